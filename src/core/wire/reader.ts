@@ -10,7 +10,10 @@ import { utf8Decode } from '../lib/bytes.ts'
 
 const EMPTY: Uint8Array = new Uint8Array(0)
 
-/** A position in bytes, moved forward by reading fields. */
+/**
+ * A position in bytes, moved forward by reading fields. Behind a failure the position is the end, so that looking at it is all that a field of fixed
+ * length needs.
+ */
 export class Reader {
   readonly #bytes: Uint8Array
   #at = 0
@@ -42,14 +45,18 @@ export class Reader {
   }
 
   u8(): number {
-    if (!this.#has(1)) return 0
-    return this.#bytes[this.#at++] as number
+    if (this.#at < this.#bytes.length) return this.#bytes[this.#at++] as number
+    this.fail()
+    return 0
   }
 
   u16(): number {
-    if (!this.#has(2)) return 0
     const at = this.#at
-    this.#at += 2
+    if (at + 2 > this.#bytes.length) {
+      this.fail()
+      return 0
+    }
+    this.#at = at + 2
     return ((this.#bytes[at] as number) << 8) | (this.#bytes[at + 1] as number)
   }
 
@@ -69,8 +76,7 @@ export class Reader {
   varint(): number {
     let value = 0
     let scale = 1
-    for (let i = 0; i < 8; i++) {
-      if (!this.#has(1)) return 0
+    for (let i = 0; i < 8 && this.#at < this.#bytes.length; i++) {
       const byte = this.#bytes[this.#at++] as number
       value += (byte & 0x7f) * scale
       if (byte < 0x80) {

@@ -7,10 +7,13 @@
  *   lengthBytes    varint length, then that many bytes
  *   text           lengthBytes of UTF-8
  */
-import { assert } from '../lib/assert.ts'
+import { AssertionError } from '../lib/assert.ts'
 import { utf8Encode } from '../lib/bytes.ts'
 
-/** Collects fields in one buffer that doubles when it is full. */
+/**
+ * Collects fields in one buffer that doubles when it is full. Most numbers fit a byte, and room is mostly there: both are looked at in place, for
+ * a call costs more than either.
+ */
 export class Writer {
   #buffer: Uint8Array
   #length = 0
@@ -26,21 +29,21 @@ export class Writer {
   }
 
   u8(value: number): void {
-    assert(isUnsigned(value, 0xff), 'an unsigned 8-bit integer')
-    this.#reserve(1)
+    if ((value & 0xff) !== value) outOfField('an unsigned 8-bit integer')
+    if (this.#length === this.#buffer.length) this.#reserve(1)
     this.#buffer[this.#length++] = value
   }
 
   u16(value: number): void {
-    assert(isUnsigned(value, 0xffff), 'an unsigned 16-bit integer')
-    this.#reserve(2)
+    if ((value & 0xffff) !== value) outOfField('an unsigned 16-bit integer')
+    if (this.#length + 2 > this.#buffer.length) this.#reserve(2)
     this.#buffer[this.#length++] = value >>> 8
     this.#buffer[this.#length++] = value
   }
 
   u32(value: number): void {
-    assert(isUnsigned(value, 0xffffffff), 'an unsigned 32-bit integer')
-    this.#reserve(4)
+    if (value >>> 0 !== value) outOfField('an unsigned 32-bit integer')
+    if (this.#length + 4 > this.#buffer.length) this.#reserve(4)
     this.#buffer[this.#length++] = value >>> 24
     this.#buffer[this.#length++] = value >>> 16
     this.#buffer[this.#length++] = value >>> 8
@@ -48,14 +51,18 @@ export class Writer {
   }
 
   u48(value: number): void {
-    assert(isUnsigned(value, 0xffff_ffff_ffff), 'an unsigned 48-bit integer')
+    if (!isUnsigned(value, 0xffff_ffff_ffff)) outOfField('an unsigned 48-bit integer')
     this.u16(Math.floor(value / 2 ** 32))
     this.u32(value % 2 ** 32)
   }
 
   varint(value: number): void {
-    assert(isUnsigned(value, Number.MAX_SAFE_INTEGER), 'an integer from 0 to 2^53 - 1')
-    this.#reserve(8)
+    if (this.#length + 8 > this.#buffer.length) this.#reserve(8)
+    if ((value & 0x7f) === value) {
+      this.#buffer[this.#length++] = value
+      return
+    }
+    if (value >>> 0 !== value && !isUnsigned(value, Number.MAX_SAFE_INTEGER)) outOfField('an integer from 0 to 2^53 - 1')
     let rest = value
     while (rest >= 0x80000000) {
       this.#buffer[this.#length++] = 0x80 | (rest % 128)
@@ -70,7 +77,7 @@ export class Writer {
 
   /** Raw bytes, copied, without their length. */
   bytes(bytes: Uint8Array): void {
-    this.#reserve(bytes.length)
+    if (this.#length + bytes.length > this.#buffer.length) this.#reserve(bytes.length)
     this.#buffer.set(bytes, this.#length)
     this.#length += bytes.length
   }
@@ -90,12 +97,14 @@ export class Writer {
   }
 
   #reserve(bytes: number): void {
-    const needed = this.#length + bytes
-    if (needed <= this.#buffer.length) return
-    const buffer = new Uint8Array(Math.max(needed, 2 * this.#buffer.length))
+    const buffer = new Uint8Array(Math.max(this.#length + bytes, 2 * this.#buffer.length))
     buffer.set(this.#buffer.subarray(0, this.#length))
     this.#buffer = buffer
   }
+}
+
+function outOfField(field: string): never {
+  throw new AssertionError(field)
 }
 
 function isUnsigned(value: number, largest: number): boolean {

@@ -10,6 +10,7 @@
  */
 import { fromHex } from '../../lib/bytes.ts'
 import { assert } from '../../lib/assert.ts'
+import type { Instantiate } from '../../lib/web-assembly.ts'
 import type { ErasureCode } from '../session-types.ts'
 import { checkDecode, checkEncode, invertPart, multiply, parityCoefficient } from './gf256.ts'
 import { MAX_SYMBOLS } from '../symbol-set.ts'
@@ -31,9 +32,6 @@ interface KernelExports {
   addSymbols(symbols: number, symbolBytes: number, count: number, sum: number, sumBytes: number): void
   sipHash(key: number, message: number, length: number, result: number): void
 }
-
-/** Gives the exports of a WebAssembly module; throws where that cannot be. */
-export type Instantiate = (bytes: Uint8Array) => unknown
 
 export interface SimdKernel {
   readonly code: ErasureCode

@@ -1,0 +1,160 @@
+/**
+ * Puts a newer layer together from an older one and their difference (docs/specs/13-layers.md §5), section by section, in order.
+ *
+ * The difference may say anything: what is read, kept and written for each section is bounded before it is done. Where the older layer is not the one
+ * that the difference was made for, or its bytes were damaged, a section may be wrong or missing; the next one does not suffer from it. So
+ * whoever takes the bytes compares them with the hashes that he has.
+ */
+import { Reader } from '../wire/reader.ts'
+import {
+  FRESH,
+  HEADS,
+  LENGTHS,
+  MAX_RANGES,
+  MAX_STREAM_BYTES,
+  maxOldBytes,
+  MIN_SECTION_BYTES,
+  NEW_BYTES,
+  ORIGINS,
+  unzigzag,
+} from './difference-format.ts'
+import { OLD, STREAM_AREA_BYTES } from './kernel/layout.ts'
+import { LayerJoiner } from './layer-joiner.ts'
+import type { LayerKernel } from './layer-kernel.ts'
+import type { SectionStart } from './section.ts'
+import { eachStream, type SplitLayer } from './split-layer.ts'
+
+/** A part of an older stream: from its first byte to behind its last. */
+interface Range {
+  readonly from: number
+  readonly to: number
+}
+
+interface SectionHead {
+  readonly start: SectionStart
+  readonly blobBytes: number
+  readonly streams: readonly { readonly length: number; readonly ranges: readonly Range[] }[]
+}
+
+/** What a section came to. */
+export interface JoinedSection {
+  /** Its place in the blob. */
+  readonly offset: number
+  readonly blobBytes: number
+  /** Its bytes, good until the next call; undefined where the older layer's streams did not fit. */
+  readonly bytes: Uint8Array | undefined
+}
+
+export class DifferenceReader {
+  readonly #old: SplitLayer
+  readonly #memory: Uint8Array
+  readonly #blobBytes: number
+  readonly #joiner: LayerJoiner
+  #parts: Reader[] = []
+  /** Where the last range of each stream ended, in this group. */
+  #reached: number[] = []
+  #section: SectionHead | undefined
+  #offset = 0
+
+  /** @param blobBytes how long the newer layer's blob is: a difference that says otherwise is damaged */
+  constructor(old: SplitLayer, blobBytes: number, kernel: LayerKernel) {
+    this.#old = old
+    this.#blobBytes = blobBytes
+    this.#memory = kernel.memory
+    this.#joiner = new LayerJoiner(kernel)
+  }
+
+  /** Whether all sections of the blob were looked at. */
+  get isOver(): boolean {
+    return this.#offset === this.#blobBytes
+  }
+
+  /** Begins the next group, with its parts unpacked. */
+  begin(parts: readonly Uint8Array[]): void {
+    this.#parts = parts.map((part) => new Reader(part))
+    this.#reached = eachStream().map(() => 0)
+  }
+
+  /**
+   * Looks at the next section: gives how far each older stream must be known before `join`. `over`: the group has no more of them; `damaged`: this
+   * cannot be a difference, and nothing more comes of it.
+   */
+  next(): readonly number[] | 'over' | 'damaged' {
+    const heads = this.#parts[HEADS] as Reader
+    if (heads.remaining === 0) return this.#parts.every((part) => part.done()) ? 'over' : 'damaged'
+    const section = this.#readHead(heads)
+    this.#section = section
+    return section?.streams.map(({ ranges }) => ranges.reduce((most, { to }) => Math.max(most, to), 0)) ?? 'damaged'
+  }
+
+  /** Puts together the section that `next` has looked at. */
+  join(): JoinedSection | 'damaged' {
+    const { start, blobBytes, streams } = this.#section as SectionHead
+    const offset = this.#offset
+    for (const [stream, { length, ranges }] of streams.entries()) if (!this.#fill(stream, length, ranges)) return 'damaged'
+    const bytes = this.#joiner.join(start)
+    this.#offset += blobBytes
+    return { offset, blobBytes, bytes: bytes?.length === blobBytes ? bytes : undefined }
+  }
+
+  #readHead(heads: Reader): SectionHead | undefined {
+    const blobBytes = heads.varint()
+    const start = { place: heads.varint(), bytesLeft: heads.varint() }
+    let sum = 0
+    const streams = eachStream().map((stream) => {
+      const length = heads.varint()
+      sum += length
+      return { length, ranges: length === 0 ? [] : this.#readRanges(heads, stream, maxOldBytes(length)) }
+    })
+    const left = this.#blobBytes - this.#offset - blobBytes
+    const isLong = blobBytes >= MIN_SECTION_BYTES || (left === 0 && blobBytes > 0)
+    const isWithin = sum <= MAX_STREAM_BYTES && streams.every(({ length }) => length <= STREAM_AREA_BYTES)
+    return heads.failed || left < 0 || !isLong || !isWithin ? undefined : { start, blobBytes, streams }
+  }
+
+  #readRanges(heads: Reader, stream: number, maxBytes: number): Range[] {
+    const count = heads.varint()
+    if (count > MAX_RANGES) heads.fail()
+    const ranges: Range[] = []
+    let room = maxBytes
+    for (let i = 0; i < count && !heads.failed; i++) {
+      const from = (this.#reached[stream] as number) + unzigzag(heads.varint())
+      const to = from + heads.varint()
+      room -= to - from
+      if (from < 0 || room < 0 || to > Number.MAX_SAFE_INTEGER) heads.fail()
+      ranges.push({ from, to })
+      this.#reached[stream] = to
+    }
+    return ranges
+  }
+
+  /** Writes the section's bytes of a stream where they are put together. False where the difference says what cannot be. */
+  #fill(stream: number, length: number, ranges: readonly Range[]): boolean {
+    const memory = this.#memory
+    let oldBytes = 0
+    for (const { from, to } of ranges) {
+      this.#old.read(stream, from, memory.subarray(OLD + oldBytes, OLD + oldBytes + to - from))
+      oldBytes += to - from
+    }
+    const [fresh, lengths, origins] = [FRESH, LENGTHS, ORIGINS].map((part) => this.#parts[part]) as [Reader, Reader, Reader]
+    const newBytes = this.#parts[NEW_BYTES + stream] as Reader
+    const target = this.#joiner.streamRoom(stream, length)
+    let at = 0
+    let way = 0
+    while (at < length) {
+      const before = fresh.varint()
+      if (fresh.failed || before > length - at) return false
+      target.set(newBytes.bytes(before), at)
+      if (newBytes.failed) return false
+      at += before
+      if (at === length) break
+      const count = lengths.varint()
+      const from = way + before + unzigzag(origins.varint())
+      if (origins.failed || count === 0 || count > length - at || from < 0 || from + count > oldBytes) return false
+      target.set(memory.subarray(OLD + from, OLD + from + count), at)
+      at += count
+      way = from + count
+    }
+    return true
+  }
+}

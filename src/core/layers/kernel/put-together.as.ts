@@ -1,0 +1,431 @@
+/**
+ * Puts the streams of a section together again: the blob's bytes as they were (docs/specs/13-layers.md §4). It chooses nothing and compresses
+ * nothing, for the streams say each token and each code.
+ *
+ * Streams may come from another node, and be wrong in any way. Each step takes something from a stream or gives up, so the work is bounded
+ * by the size of the streams; what is written is bounded by the area. A section is good if it uses up all of its streams.
+ */
+import {
+  codeOfItem,
+  CODE_LENGTHS,
+  distanceCodes,
+  DISTANCE_BASE,
+  DISTANCE_CODES,
+  DISTANCE_EXTRA,
+  END_OF_BLOCK,
+  itemsEnd,
+  LENGTH_BASE,
+  LENGTH_CODES,
+  LENGTH_EXTRA,
+  literalCodes,
+  makeCodes,
+  MAX_CODES_BYTES,
+  takeFixedLengths,
+  takeItems,
+} from './deflate.as'
+import { BLOCKS, NO_END, OUTPUT, OUTPUT_BYTES, SIZES, SLICES, STREAMS, WRAP } from './memory.as'
+
+/** Codes of literals, lengths and distances: code | bits << 16. */
+const LITERALS: usize = memory.data(320 * 4, 64)
+const DISTANCES: usize = memory.data(32 * 4, 64)
+/** For each length − 3, and once more for 258 by its longer code: code and what follows it, with their bits << 32. */
+const LENGTHS: usize = memory.data(257 * 8, 64)
+/** The code of a length − 3; of a distance − 1 below 256, and of the others by their higher bits. */
+const lengthCodes: usize = memory.data(256, 16)
+const nearCodes: usize = memory.data(256, 16)
+const farCodes: usize = memory.data(256, 16)
+let isReady = false
+
+/** The most bytes that a token gives. */
+const TOKEN_BYTES: u32 = 6
+const TAR_BLOCK: i64 = 512
+const NO_MATCH: u32 = 0xffffffff
+
+/** What comes next in the streams. */
+const AT_WRAP = 0
+const AT_PADDING = 1
+const AT_BLOCK = 2
+const IN_BLOCK = 3
+const AT_END = 4
+let place = AT_WRAP
+
+/** Bits that do not fill a byte yet. */
+let bits: u64 = 0
+let bitCount: u32 = 0
+let isLastBlock = false
+/** The part of the tar that tokens belong to now, with what is left of it, as in taking apart. */
+let isContent: u32 = 0
+let left: i64 = TAR_BLOCK
+
+let to: usize = OUTPUT
+let isBad = false
+
+/** Puts a section together at `OUTPUT`. Gives the number of whole bytes, or −1 for streams that do not fit each other. */
+export function putTogether(): i32 {
+  if (!isReady) prepare()
+  to = OUTPUT
+  isBad = false
+  startRuns()
+  while (!isBad) {
+    if (place == AT_WRAP || place == AT_PADDING) {
+      if (isUsedUp(WRAP)) break
+      putWrap()
+    } else if (place == AT_BLOCK || place == IN_BLOCK) {
+      if (isUsedUp(BLOCKS)) break
+      if (place == AT_BLOCK) putBlockHeader()
+      if (place == IN_BLOCK && !isBad) putPiece()
+    } else break
+  }
+  for (let stream: u32 = 0; stream < STREAMS; stream++) if (!isUsedUp(stream)) isBad = true
+  return isBad ? -1 : <i32>(to - OUTPUT)
+}
+
+/** Whether the next section begins within a block, so that it needs the codes of the section before. */
+export function isWithinBlock(): bool {
+  return place == IN_BLOCK
+}
+
+/**
+ * Where the next section goes on: with `bytesLeft`, and with the codes of a block that goes on, all that the sections before leave behind
+ * (docs/specs/13-layers.md §2).
+ */
+export function placeBits(): u32 {
+  return (<u32>bits & 127) | (bitCount << 7) | ((<u32>place) << 10) | ((<u32>isLastBlock) << 13) | (isContent << 14)
+}
+
+/** What is left of the tar's part. */
+export function bytesLeft(): f64 {
+  return <f64>left
+}
+
+/** Goes on at any place that `placeBits` and `bytesLeft` told; false for one that cannot be. */
+export function goOnAt(newPlace: u32, newLeft: f64): bool {
+  bitCount = (newPlace >> 7) & 7
+  bits = newPlace & 127
+  place = (newPlace >> 10) & 7
+  isLastBlock = (newPlace & (1 << 13)) != 0
+  isContent = (newPlace >> 14) & 1
+  left = <i64>newLeft
+  return newPlace >> 15 == 0 && place <= AT_END && <u32>bits >> bitCount == 0
+}
+
+function isUsedUp(stream: u32): bool {
+  return load<u32>(SLICES + stream * 8) >= load<u32>(SLICES + stream * 8, 4)
+}
+
+/** Bytes around deflate streams; before them the bits that fill a stream's last byte. */
+function putWrap(): void {
+  if (place == AT_PADDING) {
+    const padding = take(WRAP)
+    if (bitCount > 0) {
+      store<u8>(to++, <u8>(<u32>bits | (padding << bitCount)))
+      bits = 0
+      bitCount = 0
+    }
+  }
+  const record = takeVarint(WRAP)
+  const count = <usize>(record >> 2)
+  const slot = SLICES + WRAP * 8
+  const from = <usize>load<u32>(slot)
+  if (count > <usize>load<u32>(slot, 4) - from || !hasRoom(count)) {
+    isBad = true
+    return
+  }
+  memory.copy(to, from, count)
+  to += count
+  store<u32>(slot, <u32>(from + count))
+  const what = <u32>record & 3
+  place = what == 1 ? AT_BLOCK : what == 2 ? AT_WRAP : AT_END
+}
+
+function putBlockHeader(): void {
+  const head = take(BLOCKS)
+  const kind = (head >> 1) & 3
+  isLastBlock = (head & 1) != 0
+  if (!hasRoom(MAX_CODES_BYTES)) {
+    isBad = true
+    return
+  }
+  putBits(head & 7, 3)
+  if (kind == 0) return putStored((head & 8) != 0 ? take(BLOCKS) : 0)
+  if (kind == 1) takeFixedLengths()
+  else putLengths()
+  // Without good lengths there are no codes to make.
+  if (isBad || !makeBlockCodes()) {
+    isBad = true
+    return
+  }
+  place = IN_BLOCK
+}
+
+/** How a block says the lengths of its codes. */
+function putLengths(): void {
+  const slot = SLICES + BLOCKS * 8
+  const from = <usize>load<u32>(slot)
+  if (!takeItems(from, <usize>load<u32>(slot, 4))) {
+    isBad = true
+    return
+  }
+  store<u32>(slot, <u32>itemsEnd)
+  const ordered = <u32>load<u8>(from, 2)
+  putBits(load<u8>(from), 5)
+  putBits(load<u8>(from, 1), 5)
+  putBits(ordered, 4)
+  let at = from + 3
+  for (const end = at + ordered + 4; at < end; at++) putBits(load<u8>(at), 3)
+  for (; at < itemsEnd; at++) {
+    const code = codeOfItem(load<u8>(at))
+    putBits(code & 0xffff, code >> 16)
+  }
+}
+
+function putStored(padding: u32): void {
+  const length = <i64>takeVarint(BLOCKS)
+  if (length > 0xffff || !hasRoom(<usize>length + 8)) {
+    isBad = true
+    return
+  }
+  putBits(padding, (8 - bitCount) & 7)
+  store<u16>(to, <u16>length)
+  store<u16>(to, <u16>(length ^ 0xffff), 2)
+  to += 4
+  let rest = length
+  while (rest > 0) {
+    const slot = SLICES + isContent * 8
+    const from = load<u32>(slot)
+    const part = min(min(rest, left), <i64>(load<u32>(slot, 4) - from))
+    if (part == 0) {
+      isBad = true
+      return
+    }
+    memory.copy(to, from, <usize>part)
+    to += <usize>part
+    store<u32>(slot, from + <u32>part)
+    spendRun(<u32>part)
+    left -= part
+    rest -= part
+    if (left <= 0) turn()
+  }
+  place = isLastBlock ? AT_PADDING : AT_BLOCK
+}
+
+/** The tokens of a block that are in this section. */
+function putPiece(): void {
+  const record = takeVarint(BLOCKS)
+  putTokens(record >> 1)
+  if (isBad || (record & 1) == 0) return
+  const code = load<u32>(LITERALS + END_OF_BLOCK * 4)
+  putBits(code & 0xffff, code >> 16)
+  place = isLastBlock ? AT_PADDING : AT_BLOCK
+}
+
+/** Literals before the next match of each set; `NO_MATCH` where there is none in this section. */
+const runs: usize = memory.data(8, 8)
+
+function startRuns(): void {
+  for (let set: u32 = 0; set < 2; set++) store<u32>(runs + set * 4, nextRun(set))
+}
+
+function nextRun(set: u32): u32 {
+  return isUsedUp(set + 2) ? NO_MATCH : <u32>takeVarint(set + 2)
+}
+
+function spendRun(literals: u32): void {
+  const run = load<u32>(runs + isContent * 4)
+  if (run == NO_MATCH) return
+  // A match cannot begin within a stored block.
+  if (run < literals) isBad = true
+  store<u32>(runs + isContent * 4, run - literals)
+}
+
+function putTokens(count: u64): void {
+  let rest = count
+  let out = to
+  let pending = bits
+  let pendingCount = bitCount
+  const outEnd = OUTPUT + OUTPUT_BYTES - 64
+  while (rest > 0) {
+    const slot = SLICES + isContent * 8
+    let literal = <usize>load<u32>(slot)
+    const literalEnd = <usize>load<u32>(slot, 4)
+    let match = <usize>load<u32>(slot, 16)
+    const matchEnd = <usize>load<u32>(slot, 20)
+    let run = load<u32>(runs + isContent * 4)
+    let bytes = left
+    // One set of streams, until the tar's next part.
+    while (rest > 0 && bytes > 0) {
+      if (run > 0) {
+        let some = min<u64>(min<u64>(run, rest), min<u64>(<u64>bytes, literalEnd - literal))
+        some = min<u64>(some, out < outEnd ? (outEnd - out) >> 1 : 0)
+        if (some == 0) {
+          isBad = true
+          return
+        }
+        const end = literal + <usize>some
+        // Three codes of at most 15 bits fit beside 7 bits that wait.
+        while (literal + 3 <= end) {
+          const a = load<u32>(LITERALS + ((<usize>load<u8>(literal)) << 2))
+          const b = load<u32>(LITERALS + ((<usize>load<u8>(literal, 1)) << 2))
+          const c = load<u32>(LITERALS + ((<usize>load<u8>(literal, 2)) << 2))
+          pending |= (<u64>(a & 0xffff)) << pendingCount
+          pendingCount += a >> 16
+          pending |= (<u64>(b & 0xffff)) << pendingCount
+          pendingCount += b >> 16
+          pending |= (<u64>(c & 0xffff)) << pendingCount
+          pendingCount += c >> 16
+          store<u64>(out, pending)
+          out += pendingCount >> 3
+          pending >>= pendingCount & 56
+          pendingCount &= 7
+          literal += 3
+        }
+        while (literal < end) {
+          const a = load<u32>(LITERALS + ((<usize>load<u8>(literal++)) << 2))
+          pending |= (<u64>(a & 0xffff)) << pendingCount
+          pendingCount += a >> 16
+          store<u64>(out, pending)
+          out += pendingCount >> 3
+          pending >>= pendingCount & 56
+          pendingCount &= 7
+        }
+        if (run != NO_MATCH) run -= <u32>some
+        rest -= some
+        bytes -= <i64>some
+        continue
+      }
+      if (match + 3 > matchEnd || out > outEnd) {
+        isBad = true
+        return
+      }
+      const length = <u32>load<u8>(match)
+      const far = <u32>load<u16>(match, 1)
+      match += 3
+      if (match >= matchEnd) run = NO_MATCH
+      else {
+        run = load<u8>(match++)
+        if (run > 127) {
+          store<u32>(SLICES + isContent * 8, <u32>match, 16)
+          run = restOfRun(run)
+          match = <usize>load<u32>(SLICES + isContent * 8, 16)
+        }
+      }
+      const distance = far & 0x7fff
+      // Bit 15 is set for 258 by its longer code, which lies behind those of all lengths.
+      const ofLength = load<u64>(LENGTHS + ((length + (far >> 15)) << 3))
+      pending |= (ofLength & 0xffffffff) << pendingCount
+      pendingCount += <u32>(ofLength >> 32)
+      const code = <u32>(distance < 256 ? load<u8>(nearCodes + distance) : load<u8>(farCodes + (distance >> 7)))
+      const ofDistance = load<u32>(DISTANCES + (code << 2))
+      const codeBits = ofDistance >> 16
+      const extra = distance + 1 - <u32>load<u16>(DISTANCE_BASE + (code << 1))
+      pending |= (<u64>((ofDistance & 0xffff) | (extra << codeBits))) << pendingCount
+      pendingCount += codeBits + <u32>load<u8>(DISTANCE_EXTRA + code)
+      store<u64>(out, pending)
+      out += pendingCount >> 3
+      pending >>= pendingCount & 56
+      pendingCount &= 7
+      rest--
+      bytes -= length + 3
+    }
+    store<u32>(slot, <u32>literal)
+    store<u32>(slot, <u32>match, 16)
+    store<u32>(runs + isContent * 4, run)
+    left = bytes
+    if (left <= 0) turn()
+  }
+  to = out
+  bits = pending
+  bitCount = pendingCount
+}
+
+/** The rest of a number whose first byte says that there is more. */
+function restOfRun(first: u32): u32 {
+  return (first & 127) | ((<u32>takeVarint(isContent + 2)) << 7)
+}
+
+/** Goes into the next part of the tar, as the sizes say. */
+function turn(): void {
+  while (left <= 0) {
+    let blocks: i64 = 1
+    if (isContent == 0) {
+      const size = takeVarint(SIZES)
+      // One that no tar has must not make the sum run over.
+      if (size > <u64>NO_END) isBad = true
+      else blocks = <i64>size
+      if (blocks == 0) blocks = 1
+      else isContent = 1
+    } else isContent = 0
+    left += blocks * TAR_BLOCK
+  }
+}
+
+function makeBlockCodes(): bool {
+  if (!makeCodes(CODE_LENGTHS, literalCodes, LITERALS)) return false
+  // Codes that the block does not have give no bits, as it is without them in streams that are right.
+  memory.fill(LITERALS + literalCodes * 4, 0, (288 - literalCodes) * 4)
+  if (!makeCodes(CODE_LENGTHS + literalCodes, distanceCodes, DISTANCES)) return false
+  memory.fill(DISTANCES + distanceCodes * 4, 0, (32 - distanceCodes) * 4)
+  for (let length: u32 = 0; length < 257; length++) {
+    const code = length < 256 ? <u32>load<u8>(lengthCodes + length) : LENGTH_CODES - 2
+    const entry = load<u32>(LITERALS + (257 + code) * 4)
+    const codeBits = entry >> 16
+    const extra = min<u32>(length, 255) + 3 - <u32>load<u16>(LENGTH_BASE + code * 2)
+    const value = <u64>(entry & 0xffff) | ((<u64>extra) << codeBits)
+    store<u64>(LENGTHS + length * 8, value | ((<u64>(codeBits + load<u8>(LENGTH_EXTRA + code))) << 32))
+  }
+  return true
+}
+
+function prepare(): void {
+  for (let code: u32 = 0; code < LENGTH_CODES; code++) {
+    const first = <u32>load<u16>(LENGTH_BASE + code * 2) - 3
+    const last = min<u32>(255, first + (1 << load<u8>(LENGTH_EXTRA + code)) - 1)
+    for (let length = first; length <= last; length++) store<u8>(lengthCodes + length, <u8>code)
+  }
+  for (let code: u32 = 0; code < DISTANCE_CODES; code++) {
+    const first = <u32>load<u16>(DISTANCE_BASE + code * 2) - 1
+    const last = first + (1 << load<u8>(DISTANCE_EXTRA + code)) - 1
+    for (let distance = first; distance <= last; distance++) {
+      if (distance < 256) store<u8>(nearCodes + distance, <u8>code)
+      else store<u8>(farCodes + (distance >> 7), <u8>code)
+    }
+  }
+  isReady = true
+}
+
+function hasRoom(count: usize): bool {
+  return to + count + 16 <= OUTPUT + OUTPUT_BYTES
+}
+
+/** Up to 16 bits. */
+function putBits(value: u32, count: u32): void {
+  bits |= (<u64>value) << bitCount
+  bitCount += count
+  store<u64>(to, bits)
+  to += bitCount >> 3
+  bits >>= bitCount & 56
+  bitCount &= 7
+}
+
+/** The next byte of a stream; 0 behind its end. */
+function take(stream: u32): u32 {
+  const slot = SLICES + stream * 8
+  const from = load<u32>(slot)
+  if (from >= load<u32>(slot, 4)) {
+    isBad = true
+    return 0
+  }
+  store<u32>(slot, from + 1)
+  return load<u8>(from)
+}
+
+function takeVarint(stream: u32): u64 {
+  let value: u64 = 0
+  for (let shift: u64 = 0; shift < 63; shift += 7) {
+    const byte = take(stream)
+    value |= (<u64>(byte & 127)) << shift
+    if (byte < 128) return value
+  }
+  isBad = true
+  return 0
+}

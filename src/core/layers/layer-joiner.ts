@@ -1,0 +1,33 @@
+/** Puts a layer's blob together from its sections. */
+import { OUTPUT, STREAM_AREA_BYTES, STREAM_AREAS } from './kernel/layout.ts'
+import { LayerKernel } from './layer-kernel.ts'
+import type { SectionStart } from './section.ts'
+
+/** Starts have no more bits. */
+const MAX_PLACE = 0x7fff
+
+export class LayerJoiner {
+  readonly #kernel: LayerKernel
+  /** Whether the section before was put together: one that begins within a block needs its codes. */
+  #isInOrder = false
+
+  constructor(kernel: LayerKernel = new LayerKernel()) {
+    this.#kernel = kernel
+  }
+
+  /** Where `bytes` of a stream are to be written for the next section. */
+  streamRoom(stream: number, bytes: number): Uint8Array {
+    this.#kernel.setStreamBytes(stream, bytes)
+    const area = STREAM_AREAS + stream * STREAM_AREA_BYTES
+    return this.#kernel.memory.subarray(area, area + bytes)
+  }
+
+  /** The section's bytes of the blob, good until the next call; undefined where its streams do not fit each other, or its start. */
+  join({ place, bytesLeft }: SectionStart): Uint8Array | undefined {
+    const { run, memory } = this.#kernel
+    const isBeginning = place <= MAX_PLACE && run.goOnAt(place, bytesLeft) !== 0 && (this.#isInOrder || run.isWithinBlock() === 0)
+    const bytes = isBeginning ? run.putTogether() : -1
+    this.#isInOrder = bytes >= 0
+    return this.#isInOrder ? memory.subarray(OUTPUT, OUTPUT + bytes) : undefined
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * Where a layer's marks lie: places that their own bytes choose, so that equal parts of two layers are found however far apart they are.
+ * The larger a layer, the rarer its marks: the index has a limit, and a part must be some times as long as marks are apart to be found.
+ */
+import { COPIES_BYTES, OUTPUT, OUTPUT_BYTES } from './kernel/layout.ts'
+import type { LayerKernel } from './layer-kernel.ts'
+import { eachStream, type SplitLayer } from './split-layer.ts'
+
+/** The most marks that an index is made for; each takes 24 to 48 bytes. */
+const MAX_MARKS = 2 ** 19
+/** Marks of the smallest layers: one in 2^6 bytes. */
+const MIN_RARENESS = 6
+/** Equal marks of one stream beyond these are of no use, and would make looking them up slow. */
+const MAX_EQUAL = 4
+const NOTHING = -1
+
+export class MarkIndex {
+  /** One byte in 2^`rareness` has a mark, on average. */
+  readonly rareness: number
+  readonly #hashes: Uint32Array
+  readonly #positions: Float64Array
+  /** How many more marks are taken: a table that is full would be searched without end. */
+  #room: number
+
+  /** Reads all of the layer's streams once. */
+  constructor(layer: SplitLayer, kernel: LayerKernel) {
+    const bytes = layer.lengths.reduce((sum, length) => sum + length, 0)
+    let rareness = MIN_RARENESS
+    while (bytes / 2 ** rareness > MAX_MARKS) rareness++
+    this.rareness = rareness
+    let slots = 1024
+    while (slots < (2 * bytes) / 2 ** rareness) slots *= 2
+    this.#hashes = new Uint32Array(slots)
+    this.#positions = new Float64Array(slots).fill(NOTHING)
+    this.#room = (slots * 3) / 4
+    for (const stream of eachStream()) this.#add(layer, stream, kernel)
+  }
+
+  /** Where a mark of this hash lies in a stream: of several that nearest to `near`. −1 where there is none. */
+  find(stream: number, hash: number, near: number): number {
+    const own = saltedHash(stream, hash)
+    let best = NOTHING
+    for (let slot = this.#slotOf(own); this.#positions[slot] !== NOTHING; slot = this.#after(slot)) {
+      const position = this.#positions[slot] as number
+      if (this.#hashes[slot] === own && (best === NOTHING || Math.abs(position - near) < Math.abs(best - near))) best = position
+    }
+    return best
+  }
+
+  #add(layer: SplitLayer, stream: number, kernel: LayerKernel): void {
+    const length = layer.lengths[stream] as number
+    // As much at a time as there is room for if every fourth byte had a mark.
+    const most = Math.min(OUTPUT_BYTES, COPIES_BYTES / 2) - 64
+    for (let at = 0; at < length; at += most) {
+      const bytes = Math.min(most, length - at)
+      layer.read(stream, at, kernel.memory.subarray(OUTPUT, OUTPUT + bytes))
+      const marks = kernel.found(2 * kernel.run.findMarks(OUTPUT, bytes, this.rareness))
+      for (let i = 0; i < marks.length; i += 2) this.#enter(saltedHash(stream, marks[i + 1] as number), at + (marks[i] as number))
+    }
+  }
+
+  #enter(hash: number, position: number): void {
+    if (this.#room <= 0) return
+    let slot = this.#slotOf(hash)
+    for (let equal = 0; this.#positions[slot] !== NOTHING; slot = this.#after(slot)) {
+      if (this.#hashes[slot] === hash && ++equal === MAX_EQUAL) return
+    }
+    this.#room--
+    this.#hashes[slot] = hash
+    this.#positions[slot] = position
+  }
+
+  #slotOf(hash: number): number {
+    return hash & (this.#hashes.length - 1)
+  }
+
+  #after(slot: number): number {
+    return (slot + 1) & (this.#hashes.length - 1)
+  }
+}
+
+/** Equal bytes of different streams have nothing to do with each other. */
+function saltedHash(stream: number, hash: number): number {
+  return (hash ^ Math.imul(stream, 0x9e3779b1)) >>> 0
+}
