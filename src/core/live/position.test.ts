@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import * as fc from 'fast-check'
+import { Position } from './position.ts'
+
+const [A, A_AGAIN, B] = ['aaaaaaaaaaaa00000001', 'aaaaaaaaaaaa00000002', 'bbbbbbbbbbbb00000001']
+
+test('the later entry of a chain counts, and the chain that has rested longest is left out first', () => {
+  const position = new Position()
+  assert.ok(position.add(`t5,${A}:7,${B}:0,${A_AGAIN}:2`))
+  assert.deepEqual(position.of(A), { epoch: A_AGAIN, seq: 2 })
+  assert.deepEqual([position.text(), position.text(1)], [`t5,${B}:0,${A_AGAIN}:2`, `t5,${A_AGAIN}:2`])
+})
+
+test('whatever text is given, a position stays fit for a header, and reads back as itself', () => {
+  const text = fc
+    .array(fc.oneof(fc.constantFrom(`${A}:`, `${B}:1`, ',', 't', '12', '\n'), fc.string({ maxLength: 2 })))
+    .map((parts) => parts.join(''))
+  fc.assert(
+    fc.property(text, (given) => {
+      const [position, again] = [new Position(), new Position()]
+      position.add(given)
+      assert.match(position.text(), /^[\da-ft:,]*$/)
+      assert.ok(again.add(position.text()))
+      assert.equal(again.text(), position.text())
+    }),
+    { seed: 1, numRuns: 2000 },
+  )
+})

@@ -1,0 +1,72 @@
+/** Reads the fields of MPEG transport stream packets that cutting needs (ISO/IEC 13818-1 §2.4.3). Nothing is decoded. */
+import { copyBytes } from '../lib/bytes.ts'
+
+export const PACKET_BYTES = 188
+export const SYNC_BYTE = 0x47
+
+const DISCONTINUITY = 0x80
+const RANDOM_ACCESS = 0x40
+
+/** By stream type of video: whether the byte behind a start code begins something that a decoder can start with. */
+const VIDEO_STARTS: ReadonlyMap<number, (code: number) => boolean> = new Map<number, (code: number) => boolean>([
+  // MPEG-1 and MPEG-2: a sequence header. MPEG-4: a visual object sequence.
+  [0x01, (code) => code === 0xb3],
+  [0x02, (code) => code === 0xb3],
+  [0x10, (code) => code === 0xb0],
+  // H.264: an IDR picture or a sequence parameter set. H.265: a random access picture or a video parameter set.
+  [0x1b, (code) => (code & 31) === 5 || (code & 31) === 7],
+  [0x24, (code) => (code >> 1 >= 16 && code >> 1 <= 21) || code >> 1 === 32],
+])
+
+export function isVideo(streamType: number): boolean {
+  return VIDEO_STARTS.has(streamType)
+}
+
+/** The 13 bits of a packet id that begin at a byte. */
+export function pidAt(bytes: Uint8Array, at: number): number {
+  return ((bytes[at]! & 31) << 8) | bytes[at + 1]!
+}
+
+/** Whether a frame or a table begins in the packet at this offset. */
+export function isUnitStart(bytes: Uint8Array, at: number): boolean {
+  return (bytes[at + 1]! & 0x40) !== 0
+}
+
+export function payloadOf(packet: Uint8Array): Uint8Array {
+  return packet.subarray((packet[3]! & 0x20) === 0 ? 4 : 5 + packet[4]!)
+}
+
+/** Whether the frame that begins in a packet is a key frame. Some encoders don't set the flag, so the frame's first bytes count, too. */
+export function isKeyFrame(packet: Uint8Array, streamType: number): boolean {
+  if (hasFlags(packet, 0) && (packet[5]! & RANDOM_ACCESS) !== 0) return true
+  const isStart = VIDEO_STARTS.get(streamType)
+  const pes = payloadOf(packet)
+  for (let at = 9 + (pes[8] ?? 0); at + 3 < pes.length; at++)
+    if (pes[at] === 0 && pes[at + 1] === 0 && pes[at + 2] === 1 && isStart?.(pes[at + 3]!) === true) return true
+  return false
+}
+
+/** When the frame that begins in a packet is decoded, in 90,000ths of a second modulo 2^33; undefined where it does not say. */
+export function timeStampOf(packet: Uint8Array): number | undefined {
+  const pes = payloadOf(packet)
+  const stamps = (pes[7] ?? 0) >> 6
+  const at = stamps === 3 ? 14 : 9
+  if (pes[0] !== 0 || pes[1] !== 0 || pes[2] !== 1 || stamps < 2 || pes.length < at + 5) return undefined
+  return ((pes[at]! >> 1) & 7) * 2 ** 30 + ((pes[at + 1]! << 22) | ((pes[at + 2]! >> 1) << 15) | (pes[at + 3]! << 7) | (pes[at + 4]! >> 1))
+}
+
+/** A copy of packets that tells players of a gap before them, in the first packet of each id that has room for the flag. */
+export function afterGap(packets: Uint8Array): Uint8Array {
+  const copy = copyBytes(packets)
+  const marked = new Set<number>()
+  for (let at = 0; at + PACKET_BYTES <= copy.length; at += PACKET_BYTES) {
+    if (!hasFlags(copy, at) || marked.has(pidAt(copy, at + 1))) continue
+    marked.add(pidAt(copy, at + 1))
+    copy[at + 5]! |= DISCONTINUITY
+  }
+  return copy
+}
+
+function hasFlags(bytes: Uint8Array, at: number): boolean {
+  return (bytes[at + 3]! & 0x20) !== 0 && bytes[at + 4]! > 0
+}
