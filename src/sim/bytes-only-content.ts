@@ -11,6 +11,8 @@ import { runChunksFor } from '../core/swarm/geometry.ts'
 export interface ContentOptions {
   readonly contentBytes: number
   readonly chunkBytes: number
+  /** Those that are to have it. */
+  readonly peers: readonly unknown[]
   /** What a source brings to the origin per second; none: the origin has all of it when it starts. */
   readonly sourceBytesPerSec?: number
 }
@@ -50,7 +52,7 @@ export class BytesOnlyContent implements ContentView {
     this.#isGrowing = options.sourceBytesPerSec !== undefined
     this.#isSealed = !this.#isGrowing
     this.knownChunks = isOrigin && !this.#isGrowing ? this.chunks : 0
-    this.runChunks = runChunksFor(options.contentBytes, options.chunkBytes)
+    this.runChunks = runChunksFor(options.contentBytes, options.chunkBytes, options.peers.length)
   }
 
   get isComplete(): boolean {

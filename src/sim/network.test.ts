@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DEAD_AFTER_MS, Network, type HostHandler, type HostOptions, type NetworkOptions, type OutgoingFrame } from './network.ts'
+import type { HostHandler, HostOptions } from './network-host.ts'
+import { Network, type NetworkOptions } from './network.ts'
 
 /** 1,000 bytes per ms. */
 const LINK: HostOptions = { upBytesPerSec: 1_000_000, downBytesPerSec: 1_000_000 }
 const MIB = 1024 * 1024
 
-/** Sends what it is given, in turn over its receivers as far as they have room, and notes what happens to it. */
+/** Sends what it is given, and notes what happens to it. */
 class TestHost implements HostHandler {
   readonly index: number
-  readonly outgoing: OutgoingFrame[] = []
   readonly log: string[] = []
   readonly #network: Network
   onTimeout: () => void = () => undefined
@@ -20,13 +20,7 @@ class TestHost implements HostHandler {
   }
 
   send(to: TestHost, bytes: number, frame: string): void {
-    this.outgoing.push({ to: to.index, bytes, frame })
-    this.#network.wake(this.index)
-  }
-
-  nextFrame(): OutgoingFrame | undefined {
-    const at = this.outgoing.findIndex(({ to }) => this.#network.hasRoom(this.index, to))
-    return at < 0 ? undefined : this.outgoing.splice(at, 1)[0]
+    this.#network.send(this.index, to.index, bytes, frame)
   }
 
   receive(from: number, frame: unknown, now: number): void {
@@ -36,10 +30,6 @@ class TestHost implements HostHandler {
   timeout(now: number): void {
     this.log.push(`${now} timer`)
     this.onTimeout()
-  }
-
-  room(): void {
-    this.#network.wake(this.index)
   }
 
   down(other: number, now: number): void {
@@ -100,12 +90,12 @@ test('a sender whose receiver is slow has no more under way to it than the windo
   for (let frame = 0; frame < 4; frame++) sender.send(slow, 10_000, `slow ${frame}`)
   for (let frame = 0; frame < 4; frame++) sender.send(quick, 10_000, `quick ${frame}`)
   virtual.run(60, () => false)
-  assert.equal(virtual.hasRoom(sender.index, slow.index), false)
+  assert.deepEqual(virtual.waiting(sender.index), ['slow 2', 'slow 3'])
   assert.equal(quick.log.length, 4)
   assert.equal(slow.log.length, 0)
   run(virtual)
   assert.equal(slow.log.length, 4)
-  assert.equal(virtual.hasRoom(sender.index, slow.index), true)
+  assert.deepEqual(virtual.waiting(sender.index), [])
 })
 
 test('hosts of different zones share the links of the zones, those of one zone do not use them', () => {
@@ -146,7 +136,6 @@ test('a partition that heals soon delays, and nothing is lost', () => {
   const virtual = network()
   const [a, b] = [new TestHost(virtual), new TestHost(virtual)]
   virtual.partition(new Map([[b.index, 1]]))
-  assert.ok(virtual.isCut(a.index, b.index))
   a.send(b, 1000, 'first')
   a.send(b, 1000, 'second')
   virtual.at(100, () => virtual.heal())
@@ -155,30 +144,33 @@ test('a partition that heals soon delays, and nothing is lost', () => {
   assert.ok(isBalanced(virtual))
   run(virtual)
   assert.deepEqual(b.log, ['102 first from 0', '102 second from 0'])
-  assert.ok(!virtual.isCut(a.index, b.index))
 })
 
-test('a partition that lasts ends connections on both sides, and what they had under way is lost', () => {
+test('who gives up a connection in a partition loses what it had under way, and the other side hears of it when it speaks again', () => {
   const virtual = network()
-  const [a, b, c] = [new TestHost(virtual), new TestHost(virtual), new TestHost(virtual)]
-  a.send(c, 1000, 'before')
+  const [a, b] = [new TestHost(virtual), new TestHost(virtual)]
   b.send(a, 1000, 'before')
   run(virtual, 10)
   virtual.partition(new Map([[b.index, 1]]))
   a.send(b, 1000, 'cut off')
-  run(virtual, 10 + DEAD_AFTER_MS)
-  assert.deepEqual(a.log.at(-1), `${3 + DEAD_AFTER_MS} 1 is gone`)
-  assert.deepEqual(b.log, [`${3 + DEAD_AFTER_MS} 0 is gone`])
-  assert.deepEqual(c.log, ['3 before from 0'])
-  assert.equal(virtual.lostBytes, 1000)
-  assert.ok(isBalanced(virtual))
+  run(virtual, 20)
+  virtual.disconnect(a.index, b.index)
+  b.send(a, 1000, 'to nobody')
+  run(virtual, 30)
   virtual.heal()
-  a.send(b, 1000, 'again')
+  run(virtual, 40)
+  assert.deepEqual(b.log, [])
+  assert.equal(virtual.lostBytes, 1000)
+  b.send(a, 1000, 'to nobody again')
   run(virtual)
-  assert.match(b.log.at(-1)!, /again from 0/)
+  assert.match(b.log.join(), /^\S+ 0 is gone$/)
+  a.send(b, 1000, 'anew')
+  run(virtual)
+  assert.match(b.log.at(-1)!, /anew from 0/)
+  assert.ok(isBalanced(virtual))
 })
 
-test('a process that ends is noticed at once, a host that loses power when it has been silent for long', () => {
+test('a process that ends is noticed at once, a host that loses power never by itself', () => {
   for (const isSilent of [false, true]) {
     const virtual = network()
     const [a, b] = [new TestHost(virtual), new TestHost(virtual)]
@@ -186,23 +178,29 @@ test('a process that ends is noticed at once, a host that loses power when it ha
     a.send(b, 1000, 'on the way')
     virtual.at(3.5, () => virtual.crash(a.index, isSilent))
     run(virtual)
-    assert.deepEqual(b.log, ['3 before from 0', `${3.5 + (isSilent ? DEAD_AFTER_MS : 2)} 0 is gone`])
+    assert.deepEqual(b.log, ['3 before from 0', ...(isSilent ? [] : ['5.5 0 is gone'])])
     assert.equal(virtual.lostBytes, 1000)
     assert.ok(isBalanced(virtual))
+    b.send(a, 1000, 'anybody there')
+    run(virtual)
+    assert.equal(b.log.length, isSilent ? 1 : 3, 'a dial is refused by a host whose process has ended')
   }
 })
 
-test('a host that starts again ends the connections of its last life', () => {
+test('a host that starts again knows nothing of the connections of its last life', () => {
   const virtual = network()
-  const [a, b] = [new TestHost(virtual), new TestHost(virtual)]
-  a.send(b, 1000, 'before')
+  const [a, b, c] = [new TestHost(virtual), new TestHost(virtual), new TestHost(virtual)]
+  for (const other of [b, c]) a.send(other, 1000, 'before')
   virtual.at(5, () => virtual.crash(a.index, true))
   virtual.at(20, () => {
     virtual.restart(a.index)
     a.send(b, 1000, 'after')
+    c.send(a, 1000, 'still there')
   })
   run(virtual)
-  assert.deepEqual(b.log, ['3 before from 0', '22 0 is gone', '23 after from 0'])
+  assert.deepEqual(b.log, ['3 before from 0', '23 after from 0'])
+  assert.deepEqual(c.log, ['4 before from 0', '24 0 is gone'])
+  assert.deepEqual(a.log, [])
 })
 
 test('who ends a connection is not told, the other one is, and what was under way is lost', () => {
@@ -257,4 +255,21 @@ test('the same seed gives the same trace, another seed another one', () => {
   }
   assert.equal(hashOf(1), hashOf(1))
   assert.notEqual(hashOf(1), hashOf(2))
+})
+
+test('hosts that share a core read in turn, and who has to wait reads more in one go', () => {
+  const virtual = network({ latencyMs: 0, cores: 1 })
+  const quick = { upBytesPerSec: 1e9, downBytesPerSec: 1e9 }
+  const sender = new TestHost(virtual, quick)
+  const [a, b] = [new TestHost(virtual, { ...quick, machine: 'm' }), new TestHost(virtual, { ...quick, machine: 'm' })]
+  for (let frame = 0; frame < 3; frame++) for (const to of [a, b]) sender.send(to, 1000, `${frame}`)
+  virtual.run(0.2, () => false)
+  assert.deepEqual([a.log, b.log], [[], []])
+  assert.ok(isBalanced(virtual))
+  run(virtual)
+  const [first, ...others] = [...a.log, ...b.log].map((line) => Number(line.split(' ')[0]))
+  assert.ok(others.every((time) => time >= first!))
+  const turns = new Set([...a.log, ...b.log].map((line) => line.split(' ')[0]))
+  assert.equal(turns.size, 3, 'the first frame of a has a turn of its own, what came meanwhile shares one')
+  assert.ok(isBalanced(virtual))
 })

@@ -1,26 +1,23 @@
 /**
- * A virtual network of hosts: rates up and down, latency, loss, zones behind a core link, partitions, crashes, slow disks.
+ * A virtual network of hosts: rates up and down, latency, loss, zones behind a core link, partitions, crashes, slow disks, busy processors.
  *
- * The model: a host's uplink sends one frame at a time; then the frame passes, where sender and receiver are in different zones,
- * its zone's link to the core and the other zone's; then the receiver's downlink. Each of these takes frames in the order in
- * which they come to it. A frame begins to arrive while it is still being sent (packets), so the slowest link on the way sets the
- * pace and the others add nothing. A connection carries at most `windowBytes` that have not arrived, which stands for the
- * window that the agent's link keeps: a slow receiver holds its senders back. Each frame that arrives costs the receiver's uplink an
- * acknowledgement, which does not count as sent. Loss is what it does to TCP (`tcp.ts`): a connection
- * gets slower, and frames wait for what is sent again. What is lost for good is only what a connection had under way when it ended.
+ * The model: what a host sends lies in the send buffer of its connection until the uplink takes it, one frame at a time, the connections in
+ * turn; those go first whose next frame is one packet, as between packets of long frames they would. Then the frame passes, where sender
+ * and receiver are in different zones, its zone's link to the core and the other zone's; then the receiver's downlink. Each of these takes
+ * frames in the order in which they come to it. A frame begins to arrive while it is still being sent (packets), so the slowest link on the
+ * way sets the pace and the others add nothing. A connection has at most `windowBytes` on the way that the receiver has not read, which is
+ * TCP's window: a slow receiver holds its senders back. Each frame that arrives costs the receiver's uplink an acknowledgement of TCP, which
+ * does not count as sent. Loss is what it does to TCP (`tcp.ts`): a connection gets slower, and frames wait for what is sent again. What is
+ * lost for good is only what a connection had under way when it ended. Who loses power says nothing: silence is for the hosts to notice.
+ *
+ * Hosts that share the cores of a machine read a frame when they have their turn (`processor.ts`); all others read it when it comes.
  */
 import { assert } from '../core/lib/assert.ts'
 import { Random } from '../core/lib/random.ts'
 import { EventQueue } from '../core/lib/event-queue.ts'
+import { Host, type CoreLink, type HostHandler, type HostOptions, type Pipe, type Transit, type Zone } from './network-host.ts'
+import { BYTE_MS, FRAME_MS, Processor } from './processor.ts'
 import { lossyRate, retransmission } from './tcp.ts'
-
-export interface HostOptions {
-  readonly upBytesPerSec: number
-  readonly downBytesPerSec: number
-  readonly zone?: string
-  /** What the disk can write; beyond 16 MiB of backlog the host stops reading from the network. */
-  readonly diskBytesPerSec?: number
-}
 
 export interface NetworkOptions {
   readonly seed: number | string
@@ -31,89 +28,8 @@ export interface NetworkOptions {
   /** Rate of each zone's link to the core, both ways, bytes/s; none: unlimited. */
   readonly coreBytesPerSec?: number
   readonly windowBytes?: number
-}
-
-/** What a host does; called by the network. */
-export interface HostHandler {
-  /** The next frame to send, or undefined when there is none that may be sent now. */
-  nextFrame(now: number): OutgoingFrame | undefined
-  receive(from: number, frame: unknown, now: number): void
-  /** The host's timer. */
-  timeout(now: number): void
-  /** A frame has arrived: the connection has room again. */
-  room(to: number, now: number): void
-  /** The connection with the other host has ended. */
-  down(other: number, now: number): void
-}
-
-export interface OutgoingFrame {
-  readonly to: number
-  readonly bytes: number
-  readonly frame: unknown
-}
-
-/** A host as the network sees it. */
-class Host {
-  readonly index: number
-  readonly options: HostOptions
-  readonly zone: Zone
-  readonly handler: HostHandler
-  /** By receiver; made when first used. */
-  readonly pipes: Map<number, Pipe> = new Map()
-  readonly sent: Event
-  /** Hosts whose connections ended with it and that don't know yet. */
-  readonly untold: Set<number> = new Set()
-  isUp = true
-  /** Its uplink is in use, or it is being asked for what to send. */
-  isSending = false
-  sending: Transit | undefined = undefined
-  upFreeAt = 0
-  downFreeAt = 0
-  diskFreeAt = 0
-  /** When its timer is due, and when the event that looks at it comes: not later. */
-  timerAt: number = Infinity
-  timerEventAt: number = Infinity
-  sentBytes = 0
-  receivedBytes = 0
-  /** Acknowledgements of frames that came, which pass its uplink before the next frame. */
-  owedBytes = 0
-
-  constructor(index: number, options: HostOptions, zone: Zone, handler: HostHandler) {
-    this.index = index
-    this.options = options
-    this.zone = zone
-    this.handler = handler
-    this.sent = { kind: 'sent', host: this }
-  }
-}
-
-/** One direction of a connection. */
-interface Pipe {
-  inFlightBytes: number
-  /** When the last frame arrives, so that order is kept. */
-  lastArrival: number
-  /** When what was sent so far is through, where loss holds the connection back. */
-  pacedAt: number
-  isOpen: boolean
-}
-
-/** A frame on its way. */
-interface Transit {
-  readonly from: Host
-  readonly to: Host
-  readonly pipe: Pipe
-  readonly bytes: number
-  readonly frame: unknown
-}
-
-interface Zone {
-  readonly up: Link
-  readonly down: Link
-}
-
-interface Link {
-  freeAt: number
-  bytes: number
+  /** Of each machine; 2 unless given. */
+  readonly cores?: number
 }
 
 type Event =
@@ -124,13 +40,16 @@ type Event =
   | { readonly kind: 'entered-zone'; readonly transit: Transit }
   | { readonly kind: 'arrive'; readonly transit: Transit }
   | { readonly kind: 'timer'; readonly host: Host; readonly at: number }
+  /** The host's turn on a core is over. */
+  | { readonly kind: 'turned'; readonly host: Host }
   | { readonly kind: 'call'; readonly run: (now: number) => void }
 
-/** What goes back for a frame: TCP's acknowledgement, with the link's own where the frame was data. */
-const ACKNOWLEDGEMENT_BYTES = 80
+/** What goes back for a frame that comes: an acknowledgement of TCP. */
+const ACKNOWLEDGEMENT_BYTES = 66
+/** Frames up to this are one packet. */
+const PACKET_BYTES = 1514
 const DISK_BACKLOG_BYTES = 16 * 1024 * 1024
-/** After this long without a way through, a connection is given up, ms (docs/specs/02-swarm.md §3). */
-export const DEAD_AFTER_MS = 8000
+const CORES = 2
 
 export class Network {
   now = 0
@@ -144,6 +63,7 @@ export class Network {
   readonly #queue: EventQueue<Event> = new EventQueue()
   readonly #random: Random
   readonly #zones: Map<string, Zone> = new Map()
+  readonly #machines: Map<string, Processor<Host>> = new Map()
   readonly #windowBytes: number
   /** What loss leaves of a connection, bytes/ms. */
   readonly #pace: number
@@ -159,7 +79,7 @@ export class Network {
 
   addHost(options: HostOptions, handler: HostHandler): number {
     const index = this.hosts.length
-    this.hosts.push(new Host(index, options, this.#zone(options.zone ?? ''), handler))
+    this.hosts.push(new Host(index, options, this.#zone(options.zone ?? ''), handler, this.#machine(options.machine)))
     return index
   }
 
@@ -178,15 +98,20 @@ export class Network {
     this.#queue.push(at, { kind: 'timer', host, at })
   }
 
-  /** The host has something to send. */
-  wake(index: number): void {
-    const host = this.hosts[index]!
-    if (!host.isSending && host.isUp) this.#send(host)
+  /** Puts a frame into the send buffer of the connection with another host, which is made where there is none. */
+  send(from: number, to: number, bytes: number, frame: unknown): void {
+    const host = this.hosts[from]!
+    const pipe = host.pipes.get(to) ?? this.#connect(host, this.hosts[to]!)
+    if (host.processor !== undefined) host.owedMs += FRAME_MS + bytes * BYTE_MS
+    // The other end answers what comes for a connection that it does not know (any more) by ending it.
+    if (!pipe.isOpen) return this.#tellLater(pipe, 2 * this.#options.latencyMs)
+    pipe.queue.push({ bytes, frame })
+    this.#makeReady(pipe)
   }
 
-  hasRoom(from: number, to: number): boolean {
-    const pipe = this.hosts[from]!.pipes.get(to)
-    return pipe === undefined || pipe.inFlightBytes < this.#windowBytes
+  /** Frames in the send buffers of a host. */
+  waiting(index: number): unknown[] {
+    return [...this.hosts[index]!.pipes.values()].flatMap(({ queue }) => queue.map(({ frame }) => frame))
   }
 
   /** Events that are still to come; for checks of how many there are. */
@@ -203,6 +128,7 @@ export class Network {
       sent += host.sentBytes
       received += host.receivedBytes
       onTheWay += host.sending?.bytes ?? 0
+      for (const { bytes } of host.unread) onTheWay += bytes
     }
     for (const event of this.#queue.pending) if ('transit' in event) onTheWay += event.transit.bytes
     for (const transit of this.#held) onTheWay += transit.bytes
@@ -215,18 +141,17 @@ export class Network {
   crash(index: number, isSilent: boolean): void {
     const host = this.hosts[index]!
     host.isUp = false
-    host.isSending = false
+    host.isSilent = isSilent
     if (host.sending !== undefined) this.lostBytes += host.sending.bytes
     host.sending = undefined
+    for (const { bytes } of host.unread) this.lostBytes += bytes
+    host.unread.length = 0
+    host.turnFrames = 0
     this.setTimer(index, Infinity)
-    for (const other of this.hosts) {
-      if (other === host || !this.#close(host, other)) continue
-      host.untold.add(other.index)
-      this.at(this.now + (isSilent ? DEAD_AFTER_MS : this.#options.latencyMs), (now) => this.#tell(host, other, now))
-    }
+    for (const other of host.pipes.keys()) this.disconnect(index, other)
   }
 
-  /** A host that was taken off is there again, with nothing under way; who still waits for its last life learns that it is over. */
+  /** A host that was taken off is there again, with nothing under way. */
   restart(index: number): void {
     const host = this.hosts[index]!
     host.isUp = true
@@ -234,29 +159,48 @@ export class Network {
     host.owedBytes = 0
     host.downFreeAt = this.now
     host.diskFreeAt = this.now
-    for (const other of host.untold) {
-      this.at(this.now + this.#options.latencyMs, (now) => this.#tell(host, this.hosts[other]!, now))
-    }
   }
 
-  #tell(gone: Host, other: Host, now: number): void {
-    if (gone.untold.delete(other.index) && other.isUp) other.handler.down(gone.index, now)
-  }
-
-  /** A host ends its connection with another one, which hears of it after the latency; the host itself is not called. */
+  /** A host ends its connection with another one, which hears of it after the latency where it can; the host itself is not called. */
   disconnect(index: number, other: number): void {
-    if (!this.#close(this.hosts[index]!, this.hosts[other]!)) return
-    this.at(this.now + this.#options.latencyMs, (now) => {
-      if (this.hosts[other]!.isUp) this.hosts[other]!.handler.down(index, now)
+    const host = this.hosts[index]!
+    const mine = host.pipes.get(other)
+    const theirs = this.hosts[other]!.pipes.get(index)
+    host.pipes.delete(other)
+    if (mine !== undefined) this.#close(mine)
+    if (theirs === undefined) return
+    this.#close(theirs)
+    this.#tellLater(theirs, this.#options.latencyMs)
+  }
+
+  /** What is on its way is lost when it arrives. */
+  #close(pipe: Pipe): void {
+    pipe.isOpen = false
+    pipe.queue.length = 0
+  }
+
+  /** The sender of a pipe that was closed at the other end learns of it, unless nobody is there who could say so. */
+  #tellLater(pipe: Pipe, afterMs: number): void {
+    const { from, to } = pipe
+    if (this.#isCut(from, to) || (!to.isUp && to.isSilent)) return
+    this.at(this.now + afterMs, (now) => {
+      if (!from.isUp || from.pipes.get(to.index) !== pipe) return
+      from.pipes.delete(to.index)
+      from.handler.down(to.index, now)
     })
+  }
+
+  #connect(host: Host, other: Host): Pipe {
+    const isOpen = other.isUp
+    const pipe: Pipe = { from: host, to: other, queue: [], isReady: false, inFlightBytes: 0, lastArrival: 0, pacedAt: 0, isOpen }
+    host.pipes.set(other.index, pipe)
+    if (isOpen) other.pipes.set(host.index, { ...pipe, from: other, to: host, queue: [] })
+    return pipe
   }
 
   /** Only hosts of one group reach each other; hosts that are not named are group 0. */
   partition(groups: ReadonlyMap<number, number>): void {
     this.#groups = groups
-    this.at(this.now + DEAD_AFTER_MS, (now) => {
-      if (this.#groups === groups) this.#giveUpCut(now)
-    })
   }
 
   heal(): void {
@@ -264,33 +208,6 @@ export class Network {
     const held = this.#held
     this.#held = []
     for (const transit of held) this.#queue.push(this.now + this.#options.latencyMs, { kind: 'arrive', transit })
-  }
-
-  /** Ends the connections that the partition cuts. */
-  #giveUpCut(now: number): void {
-    for (const transit of this.#held) this.lostBytes += transit.bytes
-    this.#held = []
-    for (const a of this.hosts) {
-      for (const b of this.hosts) {
-        if (b.index <= a.index || !this.#isCut(a, b) || !this.#close(a, b)) continue
-        if (a.isUp) a.handler.down(b.index, now)
-        if (b.isUp) b.handler.down(a.index, now)
-      }
-    }
-  }
-
-  /** Whether there was a connection; what it had under way is lost. */
-  #close(a: Host, b: Host): boolean {
-    const pipes = [a.pipes.get(b.index), b.pipes.get(a.index)]
-    for (const pipe of pipes) if (pipe !== undefined) pipe.isOpen = false
-    a.pipes.delete(b.index)
-    b.pipes.delete(a.index)
-    return pipes.some((pipe) => pipe !== undefined)
-  }
-
-  /** Whether two hosts can't reach each other now. */
-  isCut(a: number, b: number): boolean {
-    return !this.hosts[a]!.isUp || !this.hosts[b]!.isUp || this.#isCut(this.hosts[a]!, this.hosts[b]!)
   }
 
   #isCut(a: Host, b: Host): boolean {
@@ -323,13 +240,15 @@ export class Network {
       case 'sent':
         return this.#sent(event.host)
       case 'left-zone':
-        return this.#cross(event.transit.to.zone.down, event.transit, 'entered-zone')
+        return this.#cross(event.transit.pipe.to.zone.down, event.transit, 'entered-zone')
       case 'entered-zone':
         return this.#download(event.transit)
       case 'arrive':
         return this.#arrive(event.transit)
       case 'timer':
         return this.#timer(event.host, event.at)
+      case 'turned':
+        return this.#turned(event.host)
       case 'call':
         return event.run(this.now)
     }
@@ -340,49 +259,59 @@ export class Network {
     host.timerEventAt = Infinity
     const due = host.timerAt
     if (due > this.now) return this.setTimer(host.index, due)
+    if (!host.isUp) return
+    if (host.processor !== undefined) return this.#turn(host)
     host.timerAt = Infinity
-    if (host.isUp) host.handler.timeout(this.now)
+    host.handler.timeout(this.now)
+  }
+
+  // ---- out ----
+
+  /** The pipe has its turn, if it has something to send and may. */
+  #makeReady(pipe: Pipe): void {
+    if (pipe.isReady || pipe.queue.length === 0 || pipe.inFlightBytes >= this.#windowBytes) return
+    pipe.isReady = true
+    pipe.from.ready.push(pipe)
+    if (pipe.from.sending === undefined) this.#send(pipe.from)
   }
 
   #send(host: Host): void {
-    host.isSending = true
-    const outgoing = host.handler.nextFrame(this.now)
-    if (outgoing === undefined) {
-      host.isSending = false
-      return
-    }
+    const { ready } = host
+    const short = ready.findIndex(({ queue }) => queue.length > 0 && queue[0]!.bytes <= PACKET_BYTES)
+    const [pipe] = ready.splice(Math.max(0, short), 1)
+    if (pipe === undefined) return
+    pipe.isReady = false
+    const outgoing = pipe.queue.shift()
+    // Its connection has ended meanwhile.
+    if (outgoing === undefined) return this.#send(host)
     const { bytes, frame } = outgoing
-    const to = this.hosts[outgoing.to]!
-    let pipe = host.pipes.get(outgoing.to)
-    if (pipe === undefined) {
-      pipe = { inFlightBytes: 0, lastArrival: 0, pacedAt: 0, isOpen: true }
-      host.pipes.set(outgoing.to, pipe)
-    }
     pipe.inFlightBytes += bytes
     host.sentBytes += bytes
-    host.sending = { from: host, to, pipe, bytes, frame }
+    host.sending = { pipe, bytes, frame }
     host.upFreeAt = this.now + ((bytes + host.owedBytes) / host.options.upBytesPerSec) * 1000
     host.owedBytes = 0
-    this.#queue.push(host.upFreeAt, host.sent)
+    this.#queue.push(host.upFreeAt, { kind: 'sent', host })
+    this.#makeReady(pipe)
   }
 
   #sent(host: Host): void {
     const transit = host.sending
     if (transit === undefined || this.now < host.upFreeAt) return
     host.sending = undefined
-    if (this.#options.coreBytesPerSec === undefined || transit.to.zone === host.zone) this.#download(transit)
+    if (this.#options.coreBytesPerSec === undefined || transit.pipe.to.zone === host.zone) this.#download(transit)
     else this.#cross(host.zone.up, transit, 'left-zone')
     this.#send(host)
   }
 
-  #cross(link: Link, transit: Transit, kind: 'left-zone' | 'entered-zone'): void {
+  #cross(link: CoreLink, transit: Transit, kind: 'left-zone' | 'entered-zone'): void {
     link.bytes += transit.bytes
     link.freeAt = Math.max(this.now, link.freeAt + (transit.bytes / this.#options.coreBytesPerSec!) * 1000)
     this.#queue.push(link.freeAt, { kind, transit })
   }
 
   #download(transit: Transit): void {
-    const { to, bytes } = transit
+    const { bytes } = transit
+    const { to } = transit.pipe
     let time = Math.max(this.now, to.downFreeAt + (bytes / to.options.downBytesPerSec) * 1000)
     if (to.options.diskBytesPerSec !== undefined) {
       const backlogMs = (DISK_BACKLOG_BYTES / to.options.diskBytesPerSec) * 1000
@@ -395,12 +324,12 @@ export class Network {
 
   /** The frame is through the links: now TCP decides when it is there. */
   #arriveAt(transit: Transit, time: number): void {
-    const { pipe, bytes, from } = transit
+    const { pipe, bytes } = transit
     let arrival = time
     if (this.#options.loss !== undefined) {
       pipe.pacedAt = Math.max(this.now, pipe.pacedAt) + bytes / this.#pace
       const again = retransmission(this.#random, bytes, this.#options.loss, 2 * this.#options.latencyMs)
-      from.sentBytes += again.bytes
+      pipe.from.sentBytes += again.bytes
       this.lostBytes += again.bytes
       arrival = Math.max(time, pipe.pacedAt + this.#options.latencyMs) + again.delayMs
     }
@@ -409,21 +338,73 @@ export class Network {
   }
 
   #arrive(transit: Transit): void {
-    const { from, to, pipe, bytes } = transit
+    const { pipe, bytes } = transit
+    const { from, to } = pipe
     if (!pipe.isOpen) {
       this.lostBytes += bytes
       return
     }
-    if (this.#groups !== undefined && this.#isCut(from, to)) {
+    if (this.#isCut(from, to)) {
       this.#held.push(transit)
       return
     }
-    pipe.inFlightBytes -= bytes
-    to.receivedBytes += bytes
     to.owedBytes += ACKNOWLEDGEMENT_BYTES
+    if (to.processor === undefined) return this.#read(transit)
+    to.unread.push(transit)
+    this.#turn(to)
+  }
+
+  /** The process takes a frame out of the receive buffer. */
+  #read(transit: Transit): void {
+    const { pipe, bytes, frame } = transit
+    const { from, to } = pipe
+    to.receivedBytes += bytes
+    if (!pipe.isOpen) return
+    pipe.inFlightBytes -= bytes
+    this.#makeReady(pipe)
     this.#trace(from.index, to.index, bytes)
-    to.handler.receive(from.index, transit.frame, this.now)
-    if (from.isUp) from.handler.room(to.index, this.now)
+    to.handler.receive(from.index, frame, this.now)
+  }
+
+  // ---- turns on a core ----
+
+  /** The host has something to do. */
+  #turn(host: Host): void {
+    if (host.isBusy) return
+    host.isBusy = true
+    host.processor!.wake(host)
+    this.#dispatch(host.processor!)
+  }
+
+  #dispatch(processor: Processor<Host>): void {
+    for (let next = processor.next(); next !== undefined; next = processor.next()) {
+      this.#queue.push(this.now + next.ms, { kind: 'turned', host: next.process })
+    }
+  }
+
+  /** What the host took up is done. */
+  #turned(host: Host): void {
+    const { processor, unread, handler } = host
+    for (const transit of unread.splice(0, host.turnFrames)) {
+      if (host.isUp) this.#read(transit)
+      else this.lostBytes += transit.bytes
+    }
+    if (host.isUp && host.timerAt <= this.now) {
+      host.timerAt = Infinity
+      handler.timeout(this.now)
+    }
+    host.isBusy = false
+    processor!.leave()
+    if (unread.length > 0) this.#turn(host)
+    this.#dispatch(processor!)
+  }
+
+  #machine(name: string | undefined): Processor<Host> | undefined {
+    if (name === undefined) return undefined
+    let machine = this.#machines.get(name)
+    if (machine === undefined) this.#machines.set(name, (machine = new Processor(this.#options.cores ?? CORES)))
+    machine.add()
+    return machine
   }
 
   #zone(name: string): Zone {

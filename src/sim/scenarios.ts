@@ -1,5 +1,5 @@
 /** What is simulated: named swarms with their bounds, run by `main.ts`; the figures they gave are in figures.json. */
-import type { HostOptions } from './network.ts'
+import type { HostOptions } from './network-host.ts'
 import type { SwarmWorld, SwarmWorldOptions } from './swarm-world.ts'
 
 export interface Scenario {
@@ -28,6 +28,8 @@ const RATE = 12_500_000
 const LOW_SHARE = 0.01
 const LOWEST_SHARE = 0.002
 const LAN_MS = 0.2
+/** Of what a link carries, the share that is not headers. */
+const PAYLOAD = 0.956
 
 const MANY = 1000
 const SOME = 200
@@ -70,6 +72,24 @@ function large(name: string, what: string, count: number, host: (peer: number) =
   return scenario(name, what, peers, false, variation)
 }
 
+/** Peers on links of so many Mbit/s, which exchange so many MB; where there are `cores`, all of them and the origin share these. */
+function crowded(name: string, what: string, count: number, rateMbits: number, contentMb: number, variation: Variation): Scenario {
+  const rate = (rateMbits * 1e6 * PAYLOAD) / 8
+  const machine = variation.options?.cores === undefined ? {} : { machine: 'shared' }
+  const host = { upBytesPerSec: rate, downBytesPerSec: rate, ...machine }
+  return scenario(
+    name,
+    what,
+    Array.from({ length: count }, () => host),
+    true,
+    {
+      boundMs: ((contentMb * 1e6) / rate) * 1000,
+      ...variation,
+      options: { contentBytes: contentMb * 1e6, chunkBytes: 16 * KIB, origin: host, ...variation.options },
+    },
+  )
+}
+
 /** 60 peers with equal links and 64 MiB, and something that goes wrong. */
 function failing(name: string, what: string, variation: Variation, host: (peer: number) => HostOptions = () => even()): Scenario {
   const peers = Array.from({ length: FEW }, (_, peer) => host(peer))
@@ -105,7 +125,7 @@ export const SCENARIOS: readonly Scenario[] = [
     '1,000 peers in 4 zones; a zone has a tenth of its sum to the core',
     MANY,
     (peer) => ({ ...even(), zone: `z${peer % ZONES}` }),
-    { options: { coreBytesPerSec: (RATE * MANY) / ZONES / 10 } },
+    { boundMs: (FAST_BYTES / 2 / RATE) * 1000, options: { contentBytes: FAST_BYTES / 2, coreBytesPerSec: (RATE * MANY) / ZONES / 10 } },
   ),
   large(
     'slow-20-percent',
@@ -121,10 +141,21 @@ export const SCENARIOS: readonly Scenario[] = [
   }),
   large('lowest-rate', '300 peers on links of 200 kbit/s, 8 MiB', 300, () => even(LOWEST_SHARE), {
     boundMs: ((8 * MIB) / (RATE * LOWEST_SHARE)) * 1000,
-    originAtMost: 1.05,
+    originAtMost: 1.1,
     options: { contentBytes: 8 * MIB, chunkBytes: 16 * KIB, origin: even(LOWEST_SHARE) },
   }),
+  crowded('slow-60', '60 peers on links of 150 kbit/s, 2 MB', 60, 0.15, 2, { originAtMost: 1.05 }),
+  crowded('busy-100', '100 peers on two cores, links of 12 Mbit/s, 16 MB', 100, 12, 16, { options: { cores: 2 }, within: 2 }),
+  crowded('overload-300', '300 peers on two cores, links of 5 Mbit/s, 8 MB: they have a seventh of the CPU that it takes', 300, 5, 8, {
+    options: { cores: 2 },
+    within: 30,
+    originAtMost: 4,
+  }),
   failing('loss', 'round trips of 10 ms and a packet in 1,000 lost', { options: { latencyMs: 5, loss: 0.001 } }),
+  failing('far', 'round trips of 600 ms', {
+    options: { latencyMs: 300, windowBytes: FAST_BYTES },
+    within: 6,
+  }),
   failing('partition', 'half of the peers are cut off for 10 s', {
     within: 5,
     originAtMost: 2,

@@ -4,12 +4,14 @@
  */
 import { Bitfield } from '../core/lib/bitfield.ts'
 import { Random } from '../core/lib/random.ts'
-import { encodeFrame, type SwarmMessage } from '../core/swarm/frames.ts'
+import type { SwarmMessage } from '../core/swarm/frames.ts'
+import { TrackerDials } from '../core/swarm/link-dials.ts'
 import { SwarmPeer } from '../core/swarm/peer.ts'
 import type { PeerOutput } from '../core/swarm/peer-types.ts'
 import { SwarmTracker } from '../core/swarm/tracker.ts'
 import { BytesOnlyContent, RIGHT_BYTES, WRONG_BYTES } from './bytes-only-content.ts'
-import type { HostHandler, OutgoingFrame } from './network.ts'
+import type { HostHandler } from './network-host.ts'
+import { SwarmLinks, type Frame, type SwarmLinksOwner } from './swarm-links.ts'
 import type { SwarmWorld } from './swarm-world.ts'
 
 /**
@@ -18,22 +20,11 @@ import type { SwarmWorld } from './swarm-world.ts'
  */
 export type Behaviour = 'honest' | 'liar' | 'silent' | 'wrong-bytes'
 
-type Frame = { readonly kind: 'message'; readonly message: SwarmMessage } | { readonly kind: 'up' }
-
-const UP_BYTES = 200
-const DATA_HEADER_BYTES = 16
-/** Ethernet, IP and TCP around a packet; for data they are in the rate, since its packets are full. */
-const PACKET_HEADER_BYTES = 66
-/** A connection that cannot be made is given up after this time, ms. */
-const DIAL_MS = 1000
-/** Pauses before the tracker is tried again, ms: the agent's. */
-const REDIAL_FIRST_MS = 250
-const REDIAL_MOST_MS = 5000
 const WRONG_ONE_IN = 8
 /** Chunks that a source brings at a time: a segment of the manifest. */
 const SEGMENT_CHUNKS = 8
 
-export class SwarmHost implements HostHandler {
+export class SwarmHost implements HostHandler, SwarmLinksOwner {
   readonly index: number
   readonly id: string
   readonly world: SwarmWorld
@@ -48,13 +39,11 @@ export class SwarmHost implements HostHandler {
   doneAt: number = Infinity
   /** When it first joined, ms; Infinity as long as it hasn't. */
   joinedAt: number = Infinity
-  readonly connections: Set<number> = new Set()
+  links: SwarmLinks
+  /** Whom the peer knows as neighbours. */
+  readonly neighbours: Set<number> = new Set()
   readonly #random: Random
-  readonly #control: OutgoingFrame[] = []
-  /** Neighbours with data to send, served in turn. */
-  #offered: string[] = []
-  #isTrackerReached = false
-  #trackerTries = 0
+  #trackers: TrackerDials
   /** Counts its lives: what was arranged in an earlier one is void. */
   #life = 0
 
@@ -71,6 +60,8 @@ export class SwarmHost implements HostHandler {
     this.disk = new Bitfield(this.content.chunks)
     if (this.isOrigin) this.disk.setRange(0, this.content.knownChunks)
     this.peer = this.#newPeer(0)
+    this.links = new SwarmLinks(this, world.network)
+    this.#trackers = this.#newTrackers(0)
     if (this.isOrigin) this.tracker = this.#newTracker()
   }
 
@@ -107,9 +98,14 @@ export class SwarmHost implements HostHandler {
     })
   }
 
+  #newTrackers(now: number): TrackerDials {
+    return new TrackerDials(this.isOrigin ? [] : [idOf(0)], () => this.#random.float(), now)
+  }
+
   /** Frames that wait for the uplink besides data. */
   get waitingFrames(): number {
-    return this.#control.length
+    const waiting = this.world.network.waiting(this.index) as Frame[]
+    return waiting.filter((frame) => frame.kind === 'link' || frame.bytes === 0).length
   }
 
   // ---- its lives ----
@@ -119,19 +115,17 @@ export class SwarmHost implements HostHandler {
     if (this.#life > 0) this.peer = this.#newPeer(now)
     this.#life++
     this.joinedAt = Math.min(this.joinedAt, now)
-    if (!this.isOrigin) this.#reachTracker(now)
-    else this.#feed(now)
+    this.links = new SwarmLinks(this, this.world.network)
+    this.#trackers = this.#newTrackers(now)
+    if (this.isOrigin) this.#feed(now)
     this.flush(now)
   }
 
   /** The node is gone, with all that was only in memory. */
   stop(): void {
     this.#life++
-    this.connections.clear()
-    this.#control.length = 0
-    this.#offered = []
-    this.#isTrackerReached = false
-    this.#trackerTries = 0
+    this.links.stop()
+    this.neighbours.clear()
   }
 
   #later(time: number, run: (now: number) => void): void {
@@ -158,28 +152,15 @@ export class SwarmHost implements HostHandler {
     })
   }
 
-  // ---- what the network calls ----
+  // ---- what links and network call ----
 
-  nextFrame(now: number): OutgoingFrame | undefined {
-    const control = this.#control.shift()
-    if (control !== undefined) return control
-    for (let tries = this.#offered.length; tries > 0; tries--) {
-      const id = this.#offered.shift()!
-      const to = indexOf(id)
-      if (!this.world.network.hasRoom(this.index, to)) {
-        this.#offered.push(id)
-        continue
-      }
-      const range = this.peer.nextUpload(id, now)
-      if (range === undefined) continue
-      this.#offered.push(id)
-      this.world.checks.uploaded(this, to, range)
-      const bytes = this.content.rangeBytes(range.firstChunk, range.count)
-      const message: SwarmMessage = { type: 'data', firstChunk: range.firstChunk, count: range.count, payload: this.#payload() }
-      this.flush(now)
-      return { to, bytes: bytes + DATA_HEADER_BYTES, frame: { kind: 'message', message } }
-    }
-    return undefined
+  nextData(to: number, now: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined {
+    const range = this.peer.nextUpload(idOf(to), now)
+    this.#carryOutAll(now)
+    if (range === undefined) return undefined
+    const { firstChunk, count } = range
+    this.world.checks.uploaded(this, to, range)
+    return { message: { type: 'data', firstChunk, count, payload: this.#payload() }, bytes: this.content.rangeBytes(firstChunk, count) }
   }
 
   #payload(): Uint8Array {
@@ -187,74 +168,82 @@ export class SwarmHost implements HostHandler {
   }
 
   receive(from: number, frame: unknown, now: number): void {
-    const received = frame as Frame
-    if (received.kind === 'up') this.#connected(from, now)
-    else if (received.message.type === 'announce')
-      this.tracker?.handle({ type: 'announce', from: idOf(from), message: received.message }, now)
-    else {
-      this.world.checks.heard(this, from, received.message)
-      if (received.message.type === 'close') this.#forget(from)
-      this.peer.handle({ type: 'message', from: idOf(from), message: received.message }, now)
-    }
+    const message = this.links.receive(from, frame as Frame, now)
+    if (message?.type === 'announce') this.tracker?.handle({ type: 'announce', from: idOf(from), message }, now)
+    else if (message !== undefined) this.#heard(from, message, now)
     this.flush(now)
   }
 
-  room(): void {
-    if (this.#offered.length > 0) this.world.network.wake(this.index)
+  #heard(from: number, message: SwarmMessage, now: number): void {
+    if (message.type !== 'plan' && message.type !== 'close') this.#neighbour(from, now)
+    this.world.checks.heard(this, from, message)
+    if (message.type === 'close') this.#forget(from)
+    this.peer.handle({ type: 'message', from: idOf(from), message }, now)
   }
 
   timeout(now: number): void {
-    this.peer.handleTimeout(now)
+    if (now >= this.peer.nextDeadline()) this.peer.handleTimeout(now)
+    this.links.handleTimeout(now)
     this.flush(now)
   }
 
   down(other: number, now: number): void {
-    this.#ended(other, now)
+    this.links.down(other, now)
     this.flush(now)
   }
 
-  #ended(other: number, now: number): void {
+  linkDown(other: number, now: number): void {
     const id = idOf(other)
     this.tracker?.handle({ type: 'gone', id }, now)
-    if (other === 0) this.#trackerLost(now)
+    if (other === 0 && this.#trackers.isReached) this.#trackerLost(now)
     if (this.#forget(other)) this.peer.handle({ type: 'neighbour-down', id }, now)
   }
 
   /** The channel for the content is closed; the tracker's is another matter. Whether there was one. */
   #forget(other: number): boolean {
-    if (!this.connections.delete(other)) return false
+    if (!this.neighbours.delete(other)) return false
     this.world.checks.ended(this, other)
-    this.#offered = this.#offered.filter((offered) => offered !== idOf(other))
     return true
+  }
+
+  #neighbour(other: number, now: number): void {
+    if (this.neighbours.has(other) || !this.links.has(other)) return
+    this.neighbours.add(other)
+    this.peer.handle({ type: 'neighbour-up', id: idOf(other), address: idOf(other) }, now)
   }
 
   // ---- what the machines want ----
 
   /** Carries out what the machines want. */
   flush(now: number): void {
+    if (now >= this.#trackers.nextDeadline()) this.#reachTracker(now)
+    this.#carryOutAll(now)
+    this.links.fillAll()
+    this.world.network.setTimer(this.index, Math.min(this.peer.nextDeadline(), this.links.nextDeadline(), this.#trackers.nextDeadline()))
+  }
+
+  #carryOutAll(now: number): void {
     for (let outputs = this.peer.drain(); outputs.length > 0; outputs = this.peer.drain()) {
       for (const output of outputs) this.#carryOut(output, now)
     }
-    if (this.tracker !== undefined) for (const plan of this.tracker.drain()) this.#send(indexOf(plan.to), plan.message)
-    if (this.#control.length > 0 || this.#offered.length > 0) this.world.network.wake(this.index)
-    this.world.network.setTimer(this.index, this.peer.nextDeadline())
+    if (this.tracker !== undefined) for (const plan of this.tracker.drain()) this.links.send(indexOf(plan.to), plan.message)
   }
 
   #carryOut(output: PeerOutput, now: number): void {
     switch (output.type) {
       case 'send':
-        if (!this.connections.has(indexOf(output.to))) return
-        this.#send(indexOf(output.to), this.#said(output.message))
+        if (!this.neighbours.has(indexOf(output.to))) return
+        this.links.send(indexOf(output.to), this.#said(output.message))
         if (output.message.type === 'close') this.#forget(indexOf(output.to))
         return
       case 'announce':
-        if (this.#isTrackerReached) this.#send(0, this.#said(output.message))
+        if (this.#trackers.isReached) this.links.send(0, this.#said(output.message))
         return
       case 'uploadable':
-        if (this.behaviour === 'honest' || this.behaviour === 'wrong-bytes') this.#offered.push(output.to)
+        if (this.behaviour === 'honest' || this.behaviour === 'wrong-bytes') this.links.offer(indexOf(output.to))
         return
       case 'connect':
-        return this.#connect(indexOf(output.id), now)
+        return this.#connect(indexOf(output.id))
       case 'write':
         this.world.checks.wrote(this, output)
         this.disk.setRange(output.firstChunk, output.count)
@@ -264,8 +253,7 @@ export class SwarmHost implements HostHandler {
         return this.world.completed(this, now)
       case 'misbehaved':
         this.world.misbehaviours.push({ by: this.index, who: indexOf(output.id), at: now, reason: output.reason })
-        this.world.network.disconnect(this.index, indexOf(output.id))
-        return this.#ended(indexOf(output.id), now)
+        return this.links.end(indexOf(output.id), output.reason)
       case 'reuse':
       case 'closed':
         return
@@ -280,52 +268,37 @@ export class SwarmHost implements HostHandler {
     return message
   }
 
-  #connect(other: number, now: number): void {
-    if (this.connections.has(other)) return
-    if (this.world.network.isCut(this.index, other)) {
-      this.#later(now + DIAL_MS, (later) => this.peer.handle({ type: 'neighbour-down', id: idOf(other) }, later))
-      return
-    }
-    this.#control.push({ to: other, bytes: UP_BYTES, frame: { kind: 'up' } })
-    this.#connected(other, now)
-  }
-
-  #connected(other: number, now: number): void {
-    if (this.connections.has(other)) return
-    this.connections.add(other)
-    this.peer.handle({ type: 'neighbour-up', id: idOf(other), address: idOf(other) }, now)
+  #connect(other: number): void {
+    const life = this.#life
+    this.links.dial(other, (isUp, now) => {
+      if (life !== this.#life) return
+      if (!isUp) return this.peer.handle({ type: 'neighbour-down', id: idOf(other) }, now)
+      this.links.send(other, { type: 'have', ranges: [] })
+      this.#neighbour(other, now)
+    })
   }
 
   #reachTracker(now: number): void {
-    if (this.world.network.isCut(this.index, 0)) return this.#trackerLost(now, true)
-    this.#isTrackerReached = true
-    this.#trackerTries = 0
-    this.#send(
-      0,
-      this.#said({
-        type: 'announce',
-        address: this.id,
-        zone: this.zone,
-        haveBytes: this.peer.status().haveBytes,
-        isComplete: this.peer.isDone,
-        lateStripes: [],
-        slowPeers: [],
-        lostPeers: [],
-      }),
-    )
-    this.peer.handle({ type: 'tracker', isUp: true }, now)
+    if (this.#trackers.take(now) === undefined) return
+    const life = this.#life
+    this.links.dial(0, (isUp, later) => {
+      if (life !== this.#life) return
+      if (!isUp) return this.#trackerLost(later)
+      this.#trackers.reached()
+      const { haveBytes } = this.peer.status()
+      const { id: address, zone } = this
+      const isComplete = this.peer.isDone
+      this.links.send(
+        0,
+        this.#said({ type: 'announce', address, zone, haveBytes, isComplete, lateStripes: [], slowPeers: [], lostPeers: [] }),
+      )
+      this.peer.handle({ type: 'tracker', isUp: true }, later)
+    })
   }
 
-  #trackerLost(now: number, isCertain: boolean = this.#isTrackerReached): void {
-    if (!isCertain || this.isOrigin) return
-    this.#isTrackerReached = false
+  #trackerLost(now: number): void {
+    this.#trackers.lost(now)
     this.peer.handle({ type: 'tracker', isUp: false }, now)
-    const pauseMs = Math.min(REDIAL_MOST_MS, REDIAL_FIRST_MS * 2 ** Math.min(this.#trackerTries++, 8))
-    this.#later(now + pauseMs, (later) => this.#reachTracker(later))
-  }
-
-  #send(to: number, message: Exclude<SwarmMessage, { type: 'data' }>): void {
-    this.#control.push({ to, bytes: encodeFrame(0, message).length + PACKET_HEADER_BYTES, frame: { kind: 'message', message } })
   }
 }
 

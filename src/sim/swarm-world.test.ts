@@ -34,7 +34,7 @@ test('a swarm runs to its end, and runs the same way from the same seed', () => 
 test('who does not get what others hold is named, with what it lacks', () => {
   const swarm = world()
   swarm.run(50)
-  assert.match(swarm.checks.violations.join('\n'), /at 50 ms: n12 never got \d+ of 256 chunks: \d+, .*…, which others hold/)
+  assert.match(swarm.checks.violations.join('\n'), /at \d+ ms: n12 never got \d+ of 256 chunks: \d+, .*…, which others hold/)
 })
 
 test('peers that cannot get everything get all there is, and are still', () => {

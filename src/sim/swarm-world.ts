@@ -1,7 +1,8 @@
 /**
  * A swarm in the virtual network: nodes that run the shipping machines, what befalls them, and what came of it.
  */
-import { Network, type HostOptions, type NetworkOptions } from './network.ts'
+import type { HostOptions } from './network-host.ts'
+import { Network, type NetworkOptions } from './network.ts'
 import type { ContentOptions } from './bytes-only-content.ts'
 import type { PeerLimits } from '../core/swarm/peer-types.ts'
 import type { TrackerLimits } from '../core/swarm/tracker.ts'

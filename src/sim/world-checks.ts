@@ -17,6 +17,7 @@ import type { Ranges } from '../core/swarm/ranges.ts'
 import type { ChunkRange } from '../core/swarm/upload.ts'
 import { isWrong } from './bytes-only-content.ts'
 import type { SwarmHost } from './swarm-host.ts'
+import { WINDOWS } from './swarm-links.ts'
 import type { SwarmWorld } from './swarm-world.ts'
 
 /** Violations that are kept; the run has failed with the first one. */
@@ -130,6 +131,7 @@ export class WorldChecks {
     const { downBytesPerSec } = this.#world.network.hosts[host.index]!.options
     const rated = (downBytesPerSec * MOST_OUTSTANDING_MS) / 1000
     const run = peer.runChunks * this.#world.options.chunkBytes
+    this.#limit(`bytes under way on a link of ${id}`, host.links.mostUnderWay(), WINDOWS.maxWindowBytes + run)
     this.#limit(`bytes that ${id} has asked for`, outstanding, 2 * (Math.max(MOST_OUTSTANDING_BYTES, rated) + run))
   }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EntryTable } from './entry-table.ts'
 import { randomEntries } from './fixtures.test.ts'
+import { concatBytes } from '../lib/bytes.ts'
 
 /** A table of `chunks` entries that came in runs of up to `run`. */
 function grow(chunks: number, run: number, most: number): EntryTable {
@@ -39,4 +40,25 @@ test('hashes handed out stay right while the table grows', () => {
   table.append({ firstChunk: 0, lengths, hashes }, 1000)
   assert.deepEqual(first, hashes.subarray(0, 32))
   assert.equal(first.length, 32)
+})
+
+test('the first chunk that bytes are not is found, whatever is wrong with it', () => {
+  const table = new EntryTable()
+  const lengths = [3, 1, 5, 2]
+  const bytes = Uint8Array.from({ length: 11 }, (_, i) => i)
+  /** Stands in for a hash: the bytes themselves, and how many there are. */
+  const hash = (part: Uint8Array): Uint8Array => Uint8Array.from({ length: 32 }, (_, i) => part[i] ?? 200 + part.length)
+  const parts = [bytes.subarray(0, 3), bytes.subarray(3, 4), bytes.subarray(4, 9), bytes.subarray(9, 11)]
+  table.append({ firstChunk: 0, lengths, hashes: concatBytes(parts.map(hash)) }, 4)
+  assert.equal(table.firstWrong(0, 4, bytes, hash), -1)
+  assert.equal(table.firstWrong(1, 2, Buffer.from(bytes).subarray(3, 9), hash), -1, 'a part of a buffer')
+  for (let at = 0; at < bytes.length; at++) {
+    const damaged = Uint8Array.from(bytes)
+    damaged[at] = 99
+    assert.equal(table.firstWrong(0, 4, damaged, hash), table.at(at), `byte ${at}`)
+  }
+  assert.equal(table.firstWrong(1, 2, bytes.subarray(3, 8), hash), 1, 'too short')
+  assert.throws(() => table.firstWrong(2, 3, bytes, hash), /a chunk that the manifest knows/)
+  assert.equal(table.rangeBytes(1, 3), 8)
+  assert.throws(() => table.rangeBytes(2, 3), /a chunk that the manifest knows/)
 })

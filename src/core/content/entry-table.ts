@@ -1,11 +1,14 @@
 /**
  * The entries of one manifest in memory, contiguous from chunk 0 on: all hashes in one array, all offsets in another, no
  * object for a chunk (64 Ki chunks cost 2.6 MB, at most half as much again while growing). Not a judge: who appends has verified.
+ *
+ * Checks stand in place, and ranges are gone through in one call: a delivery is over before the engine has optimised its code, and until then each
+ * call costs (there were 280 for each chunk).
  */
-import { assert } from '../lib/assert.ts'
+import { assert, AssertionError } from '../lib/assert.ts'
 import { equalBytes } from '../lib/bytes.ts'
 import type { Entries } from './format.ts'
-import { HASH_BYTES } from './primitives.ts'
+import { HASH_BYTES, type HashFunction } from './primitives.ts'
 
 export class EntryTable {
   #hashes: Uint8Array = new Uint8Array(0)
@@ -27,27 +30,48 @@ export class EntryTable {
   }
 
   length(chunk: number): number {
-    this.#check(chunk)
+    if (chunk < 0 || chunk >= this.#count) unknown()
     return (this.#offsets[chunk + 1] as number) - (this.#offsets[chunk] as number)
   }
 
   /** Where a chunk begins; for the count, where the known bytes end. */
   offset(chunk: number): number {
-    assert(chunk >= 0 && chunk <= this.#count, 'a chunk that the manifest knows')
+    if (chunk < 0 || chunk > this.#count) unknown()
     return this.#offsets[chunk] as number
+  }
+
+  /** How long `count` chunks are together. */
+  rangeBytes(first: number, count: number): number {
+    if (first < 0 || count < 0 || first + count > this.#count) unknown()
+    return (this.#offsets[first + count] as number) - (this.#offsets[first] as number)
   }
 
   /** A view: valid for ever, since an entry never changes. */
   hash(chunk: number): Uint8Array {
-    this.#check(chunk)
-    return this.#hashes.subarray(chunk * HASH_BYTES, (chunk + 1) * HASH_BYTES)
+    return this.hashes(chunk, 1)
   }
 
-  hasHash(chunk: number, hash: Uint8Array): boolean {
-    this.#check(chunk)
-    const at = chunk * HASH_BYTES
-    for (let i = 0; i < HASH_BYTES; i++) if (this.#hashes[at + i] !== hash[i]) return false
-    return true
+  /** The hashes of `count` chunks, one after the other: a view, as that of one. */
+  hashes(first: number, count: number): Uint8Array {
+    if (first < 0 || first + count > this.#count) unknown()
+    return this.#hashes.subarray(first * HASH_BYTES, (first + count) * HASH_BYTES)
+  }
+
+  /** The first of the chunks from `first` on that `bytes` are not; -1 when they are all that many chunks. */
+  firstWrong(first: number, count: number, bytes: Uint8Array, hash: HashFunction): number {
+    if (first < 0 || first + count > this.#count) unknown()
+    const hashes = this.#hashes
+    const offsets = this.#offsets
+    const begin = offsets[first] as number
+    if (bytes.length !== (offsets[first + count] as number) - begin) return first
+    // Parts of a Buffer would be Buffers, which take the engine much longer to make.
+    const plain = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
+    for (let chunk = first; chunk < first + count; chunk++) {
+      const actual = hash(plain.subarray((offsets[chunk] as number) - begin, (offsets[chunk + 1] as number) - begin))
+      const at = chunk * HASH_BYTES
+      for (let i = 0; i < HASH_BYTES; i++) if (hashes[at + i] !== actual[i]) return chunk
+    }
+    return -1
   }
 
   /** The chunk that holds the byte at `offset`, by bisection. */
@@ -65,10 +89,10 @@ export class EntryTable {
 
   /** `count` entries from `first` on; the hashes are a view. */
   slice(first: number, count: number): { firstChunk: number; lengths: number[]; hashes: Uint8Array } {
-    assert(first >= 0 && first + count <= this.#count, 'chunks that the manifest knows')
+    const hashes = this.hashes(first, count)
     const lengths: number[] = []
-    for (let chunk = first; chunk < first + count; chunk++) lengths.push(this.length(chunk))
-    return { firstChunk: first, lengths, hashes: this.#hashes.subarray(first * HASH_BYTES, (first + count) * HASH_BYTES) }
+    for (let i = 0; i < count; i++) lengths[i] = (this.#offsets[first + i + 1] as number) - (this.#offsets[first + i] as number)
+    return { firstChunk: first, lengths, hashes }
   }
 
   /** Whether those of `entries` that are known already say the same. */
@@ -113,8 +137,8 @@ export class EntryTable {
     this.#hashes = hashes
     this.#offsets = offsets
   }
+}
 
-  #check(chunk: number): void {
-    assert(chunk >= 0 && chunk < this.#count, 'a chunk that the manifest knows')
-  }
+function unknown(): never {
+  throw new AssertionError('a chunk that the manifest knows')
 }

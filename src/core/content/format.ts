@@ -58,11 +58,16 @@ export function readEntries(reader: Reader): Entries {
   const count = reader.varint()
   if (count < 1 || count > CHUNKS_PER_PAGE || firstChunk + count > MAX_CHUNKS) {
     reader.fail()
+    return { firstChunk: 0, lengths: [], hashes: reader.bytes(0) }
   }
   const lengths: number[] = []
-  while (lengths.length < count && !reader.failed) {
+  for (let i = 0; i < count; i++) {
     const length = reader.varint()
-    if (length < 1 || length > MAX_CHUNK_BYTES) reader.fail()
+    // So is what reads as 0 behind a failure.
+    if (length < 1 || length > MAX_CHUNK_BYTES) {
+      reader.fail()
+      break
+    }
     lengths.push(length)
   }
   return { firstChunk, lengths, hashes: reader.bytes(count * HASH_BYTES) }

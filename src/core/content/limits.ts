@@ -22,3 +22,6 @@ export const MAX_GROWING_HEADER_BYTES = 512
 export const MAX_SEGMENT_BYTES: number = 40 * 1024
 /** Bytes of an encoded seal. */
 export const MAX_SEAL_BYTES: number = MAX_ROOT_BYTES + 128
+
+/** The media type of a live content: a part of a topic's log or of a stream (docs/specs/16-chains.md §3). */
+export const LIVE_MEDIA_TYPE = 'application/vnd.polycast.live'

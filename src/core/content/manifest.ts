@@ -144,9 +144,19 @@ export class Manifest {
     return this.#entries.offset(chunk)
   }
 
+  /** How long `count` known chunks are together. */
+  rangeBytes(first: number, count: number): number {
+    return this.#entries.rangeBytes(first, count)
+  }
+
   /** Hash of a known chunk: a view of 32 bytes, not to be changed. */
   chunkHash(chunk: number): Uint8Array {
     return this.#entries.hash(chunk)
+  }
+
+  /** Hashes of `count` known chunks, one after the other: a view, not to be changed. */
+  chunkHashes(first: number, count: number): Uint8Array {
+    return this.#entries.hashes(first, count)
   }
 
   /** The known chunk that holds the content's byte at `offset`, which is below `knownBytes`. */
@@ -161,7 +171,12 @@ export class Manifest {
 
   /** Whether `bytes` are that known chunk, by length and hash. */
   verifyChunk(chunk: number, bytes: Uint8Array): boolean {
-    return bytes.length === this.#entries.length(chunk) && this.#entries.hasHash(chunk, this.#hash(bytes))
+    return this.#entries.firstWrong(chunk, 1, bytes, this.#hash) < 0
+  }
+
+  /** The first of `count` known chunks that `bytes` are not, by length and hash; -1 when they are those chunks. */
+  firstWrong(first: number, count: number, bytes: Uint8Array): number {
+    return this.#entries.firstWrong(first, count, bytes, this.#hash)
   }
 
   /** Takes an encoded segment; returns how many entries it added, 0 when they were known. A gap before it is `ignore`. */
@@ -233,10 +248,15 @@ export class Manifest {
    * entries before it can add. Empty when that entry is not known, or known from a page.
    */
   segmentsFrom(chunk: number, most: number = Infinity): Uint8Array[] {
-    const segments: Uint8Array[] = []
+    return this.signedFrom(chunk, most).map(({ bytes }) => bytes)
+  }
+
+  /** The same segments, each with the number of entries that are known with it. */
+  signedFrom(chunk: number, most: number = Infinity): { readonly bytes: Uint8Array; readonly end: number }[] {
+    const segments: { bytes: Uint8Array; end: number }[] = []
     for (const { firstChunk, count, signature } of this.#segments.from(chunk)) {
       if (segments.length >= most) break
-      segments.push(encodeSegment({ ...this.#entries.slice(firstChunk, count), signature }))
+      segments.push({ bytes: encodeSegment({ ...this.#entries.slice(firstChunk, count), signature }), end: firstChunk + count })
     }
     return segments
   }
@@ -245,7 +265,7 @@ export class Manifest {
   #append(entries: Entries): WireError | number {
     const known = this.knownChunks
     const longest = this.averageBytes * MAX_CHUNK_FACTOR
-    if (entries.lengths.some((length) => length > longest)) return this.#contradict('a chunk is longer than 4 times the average')
+    if (Math.max(...entries.lengths) > longest) return this.#contradict('a chunk is longer than 4 times the average')
     if (!this.#entries.agrees(entries)) return this.#contradict('entries are signed twice, and differ')
     const added = this.#entries.append(entries, this.#root?.chunkCount ?? MAX_CHUNKS)
     const problem = this.#root === undefined ? this.#sizeProblem() : this.#rootProblem(this.#root, known)

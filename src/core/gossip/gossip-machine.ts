@@ -9,7 +9,7 @@
  * What the trees send by multicast is for them alone, and goes as it is. An event or query of this node goes into the tree as it is encoded for Serf, and what a tree brings is handed to Serf's rules, which
  * also see what came by gossip: one place decides what is new. Not here: any rule of the three.
  */
-import { concatBytes } from '../lib/bytes.ts'
+import { concatBytes, copyBytes } from '../lib/bytes.ts'
 import { BroadcastMachine } from './broadcast/broadcast-machine.ts'
 import type { BroadcastOutput } from './broadcast/broadcast-types.ts'
 import { isPolycast } from './polycast-tag.ts'
@@ -38,6 +38,8 @@ export type GossipInput =
       readonly canCoalesce: boolean
       readonly wantsReport: boolean
     }
+  /** Send bytes to all other Polycast nodes by the trees alone. They are no event, and versions that don't know notices only pass them on. */
+  | { readonly type: 'notice'; readonly bytes: Uint8Array }
   /** What another node put out as `multicast` came in; nothing of the bytes is kept. */
   | { readonly type: 'multicast'; readonly bytes: Uint8Array }
   /** Which members multicast reaches from here now, in datagrams of how many bytes at the most; nobody changes `names`. */
@@ -50,6 +52,8 @@ export type GossipOutput =
   | Exclude<SerfOutput, { type: 'extension' | 'spread' }>
   /** Bytes for all Polycast nodes that multicast reaches, in one datagram. */
   | { readonly type: 'multicast'; readonly bytes: Uint8Array }
+  /** A notice of another node. */
+  | { readonly type: 'notice'; readonly bytes: Uint8Array }
   /** Which Polycast nodes have an event. */
   | {
       readonly type: 'report'
@@ -133,6 +137,11 @@ export class GossipMachine {
         this.#serf.handle({ type: 'event', name, payload, canCoalesce }, now)
         break
       }
+      case 'notice': {
+        const payload = concatBytes([Uint8Array.of(EXTENSION), input.bytes])
+        this.#broadcast.handle({ type: 'broadcast', broadcast: 0, payload, wantsReport: false }, now)
+        break
+      }
       case 'multicast':
       case 'reached':
         this.#broadcast.handle(input, now)
@@ -211,7 +220,9 @@ export class GossipMachine {
       case 'send':
         return this.#sendExtension(output.to, PART_BROADCAST, output.bytes, now)
       case 'deliver':
-        return this.#serf.handle({ type: 'spread', bytes: output.payload }, now)
+        if (output.payload[0] !== EXTENSION) return this.#serf.handle({ type: 'spread', bytes: output.payload }, now)
+        this.#outputs.push({ type: 'notice', bytes: copyBytes(output.payload.subarray(1)) })
+        return
       case 'report': {
         const { broadcast: event, reached, of, missing } = output
         this.#outputs.push({ type: 'report', event, reached, of, missing })

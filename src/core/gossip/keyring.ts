@@ -87,6 +87,11 @@ export class Keyring {
     return true
   }
 
+  /** Takes other keys in the place of its own; throws as the constructor does. */
+  replace(keys: readonly Uint8Array[]): void {
+    this.#keys = new Keyring(keys).keys
+  }
+
   #has(key: Uint8Array): boolean {
     return this.#keys.some((other) => isSameKey(other, key))
   }

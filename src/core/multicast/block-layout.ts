@@ -45,8 +45,20 @@ export function layoutOf(sealedBytes: number, parameters: SessionParameters): Bl
 /** Writes a sealed block over `symbols`, whose length is that of all source symbols. */
 export function fillSymbols(symbols: Uint8Array, sealed: Uint8Array): void {
   symbols.set(sealed)
-  symbols.fill(0, sealed.length)
-  symbols[symbols.length - 1] = symbols.length - 1 - sealed.length
+  pad(symbols, sealed.length)
+}
+
+/** So many bytes of symbols that begin with a sealed block where it lies; undefined where its buffer has no room for the padding. */
+export function symbolsInPlace({ buffer, byteOffset, length }: Uint8Array, symbolsBytes: number): Uint8Array | undefined {
+  if (byteOffset + symbolsBytes > buffer.byteLength) return undefined
+  const symbols = new Uint8Array(buffer, byteOffset, symbolsBytes)
+  pad(symbols, length)
+  return symbols
+}
+
+function pad(symbols: Uint8Array, sealedBytes: number): void {
+  symbols.fill(0, sealedBytes)
+  symbols[symbols.length - 1] = symbols.length - 1 - sealedBytes
 }
 
 /** The sealed block in its symbols, a view; undefined when the padding cannot be. */

@@ -6,7 +6,7 @@
  * blocks, up to a share of what is sent. Not here: who asks, when, and whether somebody may still lack a block.
  */
 import { assert } from '../lib/assert.ts'
-import { type BlockLayout, fillSymbols, layoutOf, maxPayloadBytes, maxSymbolBytes, windowBlocks } from './block-layout.ts'
+import { type BlockLayout, fillSymbols, layoutOf, maxPayloadBytes, maxSymbolBytes, symbolsInPlace, windowBlocks } from './block-layout.ts'
 import { DATA_HEADER_BYTES, TAGGED_FROM, writeDataHeader, writeTag } from './data-packet.ts'
 import { Pacer } from './pacer.ts'
 import { ParityAhead } from './parity-ahead.ts'
@@ -153,14 +153,14 @@ export class BlockSender {
     return this.#window.get(block)
   }
 
-  push(payload: Uint8Array): void {
+  /** @param isGiven the payload's buffer belongs to the session from here on */
+  push(payload: Uint8Array, isGiven: boolean): void {
     assert(payload.length <= this.maxPayloadBytes, 'a payload that fits a block')
     const { cipher, parameters } = this.#options
     const sealed = cipher.sealBlock(this.#taken, payload)
     assert(sealed.length === payload.length + cipher.blockOverheadBytes, 'a sealed block as long as its cipher says')
     const layout = layoutOf(sealed.length, parameters)
-    const symbols = this.#takeBuffer(layout)
-    fillSymbols(symbols, sealed)
+    const symbols = (isGiven ? symbolsInPlace(sealed, layout.k * layout.symbolBytes) : undefined) ?? this.#copied(sealed, layout)
     this.#waiting.push(new SenderBlock(this.#taken, layout, symbols, this.#limits.maxRequestsPerBlock))
     this.#taken++
     this.counters.payloadBytes += payload.length
@@ -341,9 +341,11 @@ export class BlockSender {
       this.#spare.push(block.symbols)
   }
 
-  #takeBuffer({ k, symbolBytes }: BlockLayout): Uint8Array {
+  #copied(sealed: Uint8Array, { k, symbolBytes }: BlockLayout): Uint8Array {
     const isWhole = k === this.#options.parameters.blockSymbols && symbolBytes === this.#symbolBytes
-    return (isWhole ? this.#spare.pop() : undefined) ?? new Uint8Array(k * symbolBytes)
+    const symbols = (isWhole ? this.#spare.pop() : undefined) ?? new Uint8Array(k * symbolBytes)
+    fillSymbols(symbols, sealed)
+    return symbols
   }
 }
 

@@ -10,6 +10,8 @@ export interface Member {
   readonly joinedAt: number
   readonly firstBlock: number
   heardAt: number
+  /** How often it asked again to join: it had not heard, or not read, that it has. */
+  joinsAgain: number
   /** When it heard the group last, by what it said itself: a port may pass what it sends, and nothing to it. */
   hearsAt: number
   /** When it was asked for a report that it has not answered yet; −Infinity before the first time. */
@@ -77,6 +79,7 @@ export class MemberTable {
       joinedAt: now,
       firstBlock,
       heardAt: now,
+      joinsAgain: 0,
       hearsAt: now,
       polledAt: -Infinity,
       isReached: false,

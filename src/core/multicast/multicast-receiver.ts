@@ -122,6 +122,11 @@ export class MulticastReceiver {
     this.#timers = { join: now + spreadMs, nack: Infinity, report: Infinity, silent: now + spreadMs + unreachedMs, linger: Infinity }
   }
 
+  /** Whether all blocks were sent once: what is still to come are repairs. */
+  get isEndKnown(): boolean {
+    return this.#end < Infinity
+  }
+
   handle(input: ReceiverInput, now: number): void {
     if (this.#phase === 'over') return
     switch (input.type) {

@@ -45,6 +45,15 @@ const SWEEP_MS = 50
 /** A member that is put out is told so at most this often, ms. */
 const TELL_AGAIN_MS = 50
 
+/** A session that nobody has joined in the time that it waits for a first receiver waits so many times as long: on a busy machine they come late. */
+const NOBODY_TIMES = 3
+
+/** Nobody is put out for silence or deafness before so many of the group's round trips: where queues are long or machines busy, all are late. */
+const PATIENT_ROUND_TRIPS = 4
+
+/** Who has asked so often to join, after it was welcomed, does not hear the group; who was busy meanwhile asks once or twice. */
+const DEAF_JOINS = 4
+
 /** The over-status is said so often at once: who misses all of them goes by its own timers. */
 const FAREWELLS = 2
 
@@ -93,9 +102,11 @@ export class MulticastSender {
   #statusPauseMs: number
   #quietEnds = 0
   #hasCompleted = false
+  readonly #createdAt: number
 
   constructor(options: SenderOptions, now: number) {
     this.#options = options
+    this.#createdAt = now
     this.#limits = { ...DEFAULT_SENDER_LIMITS, ...options.limits }
     const limits = this.#limits
     this.#sessionId = sessionIdBytes(options.parameters.sessionId)
@@ -133,7 +144,7 @@ export class MulticastSender {
       case 'block':
         assert(this.#wanted > 0 && !this.#isEnded, 'a block that was asked for')
         this.#wanted--
-        return this.#blocks.push(input.payload)
+        return this.#blocks.push(input.payload, input.isGiven === true)
       case 'end':
         this.#isEnded = true
         return this.#considerEnd(now)
@@ -236,6 +247,7 @@ export class MulticastSender {
       known.replay.add(counter)
       if (known.gone !== undefined) return this.#tellAgain(known, now)
       known.heardAt = now
+      known.joinsAgain++
       return this.#desk.welcome(known, now)
     }
     // One life of a receiver follows on the other: the first one is over, whatever became of it.
@@ -249,8 +261,9 @@ export class MulticastSender {
     member.replay.add(counter)
     this.#steering.setMembers(this.#members.count)
     this.#outputs.push({ type: 'joined', name: packet.name, receiver: member.receiver, app: new Uint8Array(packet.app) })
-    if (this.#members.count === 2 && this.#phase === 'joining')
-      this.#timers.start = Math.min(this.#timers.start, now + this.#limits.settleMs)
+    const { settleMs, startTimeoutMs } = this.#limits
+    if (this.#phase === 'joining' && (this.#members.count === 2 || now - this.#createdAt > startTimeoutMs))
+      this.#timers.start = Math.min(this.#timers.start, now + settleMs)
     this.#desk.welcome(member, now)
   }
 
@@ -293,7 +306,9 @@ export class MulticastSender {
     if (this.#phase !== 'joining') return
     const isComplete = this.#invited.size > 0 && this.#members.reachedCount >= this.#invited.size
     if (!isComplete && now < this.#timers.start) return
-    this.#timers.start = Infinity
+    const nobodyAt = this.#createdAt + NOBODY_TIMES * this.#limits.startTimeoutMs
+    this.#timers.start = this.#members.count === 0 && now < nobodyAt ? nobodyAt : Infinity
+    if (this.#timers.start < Infinity) return
     if (this.#members.count === 0) return this.#finish('nobody', now)
     this.#phase = 'sending'
     this.#steering.begin()
@@ -395,13 +410,17 @@ export class MulticastSender {
 
   #sweep(now: number): void {
     this.#timers.sweep = now + SWEEP_MS
-    const limits = this.#limits
-    const { reportMs } = this.#steering
+    const { reachMs, receiverSilentMs } = this.#limits
+    const { reportMs, grttMs } = this.#steering
+    const patienceMs = PATIENT_ROUND_TRIPS * grttMs
+    const silentMs = Math.max(receiverSilentMs, 4 * reportMs, patienceMs)
     this.#stall.forgive(SWEEP_MS)
     for (const member of this.#members.active.values()) {
-      if (!member.isReached) {
-        if (now - member.joinedAt > Math.max(limits.reachMs, 2 * reportMs)) this.#expel(member, 'unreached', now)
-      } else if (now - member.heardAt > Math.max(limits.receiverSilentMs, 4 * reportMs)) this.#expel(member, 'silent', now)
+      const { joinedAt, heardAt, joinsAgain, isReached } = member
+      if (now - heardAt > silentMs) this.#expel(member, isReached ? 'silent' : 'unreached', now)
+      // It speaks and goes on asking to join: it does not hear the group. Who says little may be busy.
+      else if (!isReached && joinsAgain >= DEAF_JOINS && now - joinedAt > Math.max(reachMs, 2 * reportMs, patienceMs))
+        this.#expel(member, 'unreached', now)
     }
   }
 

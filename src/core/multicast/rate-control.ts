@@ -218,6 +218,7 @@ export class SessionRate implements RateControl {
     else path.queuedSince ??= now
     if (isWhole && path.queueMs < fairQueueMs / 2) this.#futileYields = 0
     if (isWhole && path.queueMs < DRAINED_SHARE * fairQueueMs) this.#isCompetitive = false
+    if (path.isBusy) return isWhole ? this.#set(Math.min(this.#rate, path.pace), now) : undefined
     if (path.queueMs > limitMs && !this.#isCompetitive) {
       if (!isWhole) return
       if (this.#isStarting) return this.#slow.isQueueItsOwn(path, this.#paths, limitMs, now) ? undefined : this.#endStart(report, now)

@@ -37,6 +37,11 @@ export interface RateOptions {
   readonly lossQueueMs: number
   /** `fair` yields at a queue longer than this, ms: before TCP loses a packet. Higher: holds its own better where queues are always long, and makes them longer. */
   readonly fairQueueMs: number
+  /**
+   * A queue of this length, ms, is in a receiver's own socket: its machine is busy, and the rate is what it reads. Longer than the queue of any switch of a
+   * LAN; shorter: a busy receiver has less to catch up with.
+   */
+  readonly busyQueueMs: number
   /** What `scavenger` tries to keep the queue at, ms (LEDBAT's target). Higher: less timid where clocks are inexact; takes more from TCP. */
   readonly scavengerQueueMs: number
   /** Of the rate that is left after yielding to a queue. */
@@ -95,6 +100,7 @@ export const DEFAULT_RATE_OPTIONS: RateOptions = {
   startTolerance: 0.1,
   lossQueueMs: 2,
   fairQueueMs: 5,
+  busyQueueMs: 250,
   scavengerQueueMs: 3,
   yieldFactor: 0.92,
   mostFutileYields: 4,

@@ -27,6 +27,8 @@ const FOLLOW = 0.25
 const FULL_PACKETS = 200
 /** What the session counts as wire per byte of payload, where a receiver tells payload alone. */
 const WIRE_PER_PAYLOAD = 1.04
+/** The pace that a receiver is compared by is that of about the last so many ms: a process that waits for a core reads in leaps. */
+const PACE_MS = 1000
 
 export class ReceiverPath {
   readonly receiver: number
@@ -47,6 +49,10 @@ export class ReceiverPath {
   isInBursts = false
   rttMs: number | undefined = undefined
   reports = 0
+  /** Bytes per second that came through to it in the last second or so. */
+  pace = 0
+  /** Whether its own machine does not read what comes in time: its socket dropped some, or has a queue that no switch of a LAN has. */
+  isBusy = false
   /** Since when each report had an excess or an overrun. */
   troubledSince: number | undefined = undefined
   /** Since when each report told of a queue beyond the mode's limit. */
@@ -88,10 +94,10 @@ export class ReceiverPath {
     this.rttMs = report.rttMs ?? this.rttMs
     const packets = report.receivedPackets + report.lostPackets
     if (packets === 0) return this.#takeNothing(unheardBytes, now)
-    // The socket's counter of drops is read apart from the gaps: drops count for gaps that show a report later as well.
+    // The socket's counter tells of drops at once, and the gap shows when all that lay before it has been read.
     const credit = report.overrunPackets + this.#overrunCredit
     const overrun = Math.min(report.lostPackets, credit)
-    this.#overrunCredit = Math.min(credit - overrun, report.overrunPackets)
+    this.#overrunCredit = (credit - overrun) * Math.exp(-this.intervalMs / (this.intervalMs + this.queueMs))
     this.netLoss = (report.lostPackets - overrun) / packets
     this.totalLoss = report.lostPackets / packets
     this.meanLoss = this.reports === 1 ? this.totalLoss : this.meanLoss + weightOf(packets, FOLLOW) * (this.totalLoss - this.meanLoss)
@@ -99,6 +105,8 @@ export class ReceiverPath {
     // What a queue still takes in has not arrived: the lesser of the two.
     const seen = report.receivedBytesPerSec > 0 ? WIRE_PER_PAYLOAD * report.receivedBytesPerSec : Infinity
     const arrived = Math.min(sentBytesPerSec * (1 - this.totalLoss), seen)
+    this.#follow(arrived, now)
+    this.isBusy = verdict === 'overrun' || this.queueMs >= options.busyQueueMs
     if (verdict === 'clean') {
       this.troubledSince = undefined
       if (arrived >= this.#proven || now - this.#provenAt > options.provenMs) {
@@ -111,6 +119,11 @@ export class ReceiverPath {
       this.#capacity = arrived
     }
     return verdict
+  }
+
+  #follow(arrived: number, now: number): void {
+    const weight = Math.max(1 / (this.reports + 1), 1 - Math.exp((this.reportFrom - now) / PACE_MS))
+    this.pace += weight * (arrived - this.pace)
   }
 
   /** A report of nothing: the path is cut if there was something to hear, and says nothing else. */

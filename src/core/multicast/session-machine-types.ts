@@ -8,8 +8,11 @@ import type { ErasureCode, RateControl, SessionCipher, SessionParameters } from 
 export type SenderInput =
   /** These were sent an invitation: the session begins once all of them are there, and may begin without the last ones. */
   | { readonly type: 'invited'; readonly names: readonly string[] }
-  /** The next block, of at most `sender.maxPayloadBytes` bytes; only as many as `want-blocks` asked for. May be empty. */
-  | { readonly type: 'block'; readonly payload: Uint8Array }
+  /**
+   * The next block, of at most `sender.maxPayloadBytes` bytes; only as many as `want-blocks` asked for. May be empty. It is copied, unless `isGiven` says that
+   * the buffer, and what the cipher makes of it, belong to the machine from here on.
+   */
+  | { readonly type: 'block'; readonly payload: Uint8Array; readonly isGiven?: boolean }
   /** There is no other block. */
   | { readonly type: 'end' }
   /** A datagram came to the control address. `from` tells apart who sends, for the limits: nothing is ever sent there. */

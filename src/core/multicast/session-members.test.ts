@@ -35,7 +35,29 @@ test('a session that nobody joins ends as such', () => {
   const group = new VirtualGroup({ receivers: 0 })
   group.run()
   assert.equal(group.finished, 'nobody')
-  assert.equal(group.finishedAt, 2000)
+  assert.equal(group.finishedAt, 1000 + 3000)
+})
+
+test('one that joins when the session has nearly given up is served at once', () => {
+  const group = new VirtualGroup({ receivers: 0, blocks: 3 })
+  group.at(1000 + 2500, () => group.join('r0'))
+  group.run()
+  group.assertDelivered()
+  assert.ok(group.receivers[0]!.completeAt < 1000 + 2500 + 200)
+})
+
+test('a receiver that is too busy to say anything for a while after it joined is no deaf one', () => {
+  const group = new VirtualGroup({ blocks: 2000, parameters: WHOLE })
+  const busy = group.receivers[2]!
+  group.at(1001, () => {
+    busy.isDead = true
+  })
+  group.at(1000 + 1600, () => {
+    busy.isDead = false
+  })
+  group.run()
+  assert.ok(group.finishedAt > 1000 + 3000, 'the session went on meanwhile')
+  assert.deepEqual([busy.ended, group.gone.get('r2')], ['complete', 'complete'])
 })
 
 test('a single receiver is served when nobody else comes', () => {

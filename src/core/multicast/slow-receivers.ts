@@ -39,6 +39,7 @@ export class SlowReceivers {
 
   /** Whether what a receiver lost says nothing of what it can take. */
   #isUnproven(path: ReceiverPath): boolean {
+    if (path.isBusy) return false
     return path.troubledSince === undefined ? path.meanLoss < MUCH_LOSS : path.totalLoss - path.floor < SOME_LOSS
   }
 
@@ -72,6 +73,8 @@ export class SlowReceivers {
     const { slowShare, staleMs } = this.#options
     const fresh = [...paths.values()].filter((other) => now - other.lastReportAt <= staleMs)
     if (fresh.length < 2) return false
+    // A busy machine reads in leaps, and so do all others where they share one: only the pace over a longer time tells them apart.
+    if (path.isBusy) return path.pace < slowShare * upperMedian(fresh.map(({ pace }) => pace))
     const typical = slowShare * upperMedian(fresh.map(({ meanLoss }) => 1 - meanLoss))
     if (path.troubledSince === undefined) return 1 - path.meanLoss < typical
     // By what comes through of what is sent to all now; or, when all go slower for its sake, by what the others could take before.

@@ -26,6 +26,8 @@ const MAX_HAVE_PAUSE_MS = 10_000
 const MAX_ANNOUNCE_PAUSE_MS = 15_000
 /** Two announcements to the tracker are at least this long apart, ms. */
 const ANNOUNCE_PAUSE_MS = 50
+/** While multicast brings everything, neighbours are told this much more rarely: they get the same chunks at the same moment. */
+const HELD_TIMES = 8
 const MAX_REPORTED = 32
 
 export class Announcements {
@@ -84,7 +86,8 @@ export class Announcements {
   tellEveryone(now: number): void {
     const { timers, limits, pace } = this.#state
     const youngMs = Math.max(limits.fastHaveIntervalMs, (now - this.#startedAt) / 4)
-    timers.set('have', now + Math.min(limits.haveIntervalMs * pace.slowness, MAX_HAVE_PAUSE_MS, youngMs))
+    const times = Math.max(pace.slowness, this.#state.heldFrom === 0 ? HELD_TIMES : 1)
+    timers.set('have', now + Math.min(limits.haveIntervalMs * times, MAX_HAVE_PAUSE_MS, youngMs))
     if (this.#log.length === 0) return
     this.#tellThose(() => true)
     this.#base += this.#log.length

@@ -44,6 +44,8 @@ export class Downloads {
   readonly #lateness: Lateness
   /** Runs that their parent won't send: it said so, or was told that they come from elsewhere. */
   readonly #withheld: Set<number> = new Set()
+  /** Chunks that somebody on this node needs next. */
+  #wanted: Ranges = []
   /** By neighbour: runs that it was asked for, and told while held that they are not needed. */
   readonly #takenBack: Map<string, number[]> = new Map()
   #pickedAt = -Infinity
@@ -91,7 +93,7 @@ export class Downloads {
     for (let i = 0; i < ranges.length; i += 2) {
       const end = Math.min(ranges[i]! + ranges[i + 1]!, content.knownChunks + runChunks)
       for (let run = Math.floor(ranges[i]! / runChunks); run * runChunks < end; run++) {
-        if (parents[this.#state.stripeOf(run)] !== from) continue
+        if (parents[this.#state.stripeOf(run)] !== from || run * runChunks < this.#state.wantedFrom) continue
         this.#withheld.add(run)
         availability.markSeen(run, now)
       }
@@ -137,6 +139,12 @@ export class Downloads {
     }
   }
 
+  /** Somebody on this node needs these chunks next. */
+  want(ranges: Ranges, now: number): void {
+    this.#wanted = ranges
+    if (ranges.length > 0) this.pickSoon(now)
+  }
+
   /** Another way is about to bring all that is missing: what was asked for is taken back. */
   held(): void {
     for (const neighbour of this.#state.neighbours.values()) {
@@ -160,6 +168,11 @@ export class Downloads {
     this.pickSoon(now)
   }
 
+  /** More of the content was looked for on this node's own disk: the rest of that may be asked for. */
+  cleared(now: number): void {
+    if (this.#state.neighbours.size > 0 && this.#hasUncovered()) this.pickSoon(now)
+  }
+
   /** A neighbour announced something. */
   announced(now: number): void {
     if (this.#hasUncovered() || this.#requests.size > 0) this.pickSoon(now)
@@ -178,7 +191,8 @@ export class Downloads {
     }
     const { pace, limits, content } = this.#state
     // Where the content still grows, few runs can be the source's doing: then the links are slow only if runs take long to come.
-    pace.limit(content.isComplete ? Infinity : this.#lateness.usualMs / limits.minLateMs)
+    const isPacedByLinks = content.isComplete && this.#state.options.isLive !== true
+    pace.limit(isPacedByLinks ? Infinity : this.#lateness.usualMs / limits.minLateMs)
     if (this.#state.heldFrom === 0) return
     this.#requests.checkTimeouts(now)
     this.#lateness.look((run) => this.#isCovered(run, now), now)
@@ -213,6 +227,10 @@ export class Downloads {
       else order.push(run)
     }
     if (!this.#canAnyTake(now)) return
+    for (const run of this.#wantedRuns()) {
+      if (room <= 0) break
+      ask(run)
+    }
     if (room > 0 && this.#hasUncovered()) {
       for (const run of this.#uncovered(now)) {
         if (room <= 0) break
@@ -228,6 +246,19 @@ export class Downloads {
     }
     if (orders.size === 0) this.#pickDoubles(now)
     for (const [neighbour, runs] of orders) this.#send(neighbour, runs)
+  }
+
+  /** What is needed here next, and the plan brings much later. */
+  #wantedRuns(): number[] {
+    const { runChunks, content } = this.#state
+    const runs: number[] = []
+    for (let i = 0; i < this.#wanted.length; i += 2) {
+      const end = Math.min(this.#wanted[i]! + this.#wanted[i + 1]!, content.knownChunks)
+      for (let run = Math.floor(this.#wanted[i]! / runChunks); run * runChunks < end; run++) {
+        if (!this.#state.hasRun(run) && !this.#requests.has(run) && this.#lateness.isFarAhead(run)) runs.push(run)
+      }
+    }
+    return runs
   }
 
   /** Whether anybody may be asked for one more run, whatever it is; a slow peer's neighbours mostly may not. */

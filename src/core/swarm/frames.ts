@@ -24,6 +24,9 @@ export const MAX_CONTROL_BODY_BYTES: number = 128 * 1024
 export const MAX_CALL_BODY_BYTES: number = 1024 * 1024
 export const MAX_STRIPES = 32
 export const MAX_ID_BYTES = 255
+/** In a secured cluster `open` proves that its sender has a ticket, by so many proofs of this length at the most. */
+export const MAX_PROOFS = 8
+export const PROOF_BYTES = 16
 const MAX_PEERS = 256
 /** Peers that one `peers` message names at the most. */
 export const MAX_NAMED_PEERS = 64
@@ -109,7 +112,7 @@ export interface AnnounceMessage {
 /** What is said about one content. */
 export type SwarmMessage =
   /** Names the channel: all further frames on it are about this content. */
-  | { readonly type: 'open'; readonly swarmId: Uint8Array }
+  | { readonly type: 'open'; readonly swarmId: Uint8Array; readonly proofs?: Uint8Array }
   /** The sender leaves the swarm of this content; `reason` is a sentence, or the JSON of an error where the origin gives up. */
   | { readonly type: 'close'; readonly reason: string }
   /** Chunks that the sender has got and does not send by itself. */
@@ -207,6 +210,7 @@ function encodeBody(message: Exclude<SwarmMessage, { type: 'data' }>): Uint8Arra
   switch (message.type) {
     case 'open':
       out.bytes(message.swarmId)
+      if (message.proofs !== undefined) out.bytes(message.proofs)
       break
     case 'close':
       out.text(message.reason)
@@ -279,10 +283,16 @@ export function decodeBody(frameType: number, body: Uint8Array): SwarmMessage | 
   return message
 }
 
+function readOpen(input: Reader): SwarmMessage {
+  const swarmId = copyBytes(input.bytes(32))
+  const proofs = Math.min(MAX_PROOFS, Math.floor(input.remaining / PROOF_BYTES))
+  return { type: 'open', swarmId, ...(proofs === 0 ? {} : { proofs: copyBytes(input.bytes(proofs * PROOF_BYTES)) }) }
+}
+
 function readBody(frameType: number, input: Reader): SwarmMessage | WireError {
   switch (frameType) {
     case FRAME_TYPES.open:
-      return { type: 'open', swarmId: copyBytes(input.bytes(32)) }
+      return readOpen(input)
     case FRAME_TYPES.close:
       return { type: 'close', reason: input.text(MAX_REASON_BYTES) }
     case FRAME_TYPES.have:

@@ -49,6 +49,8 @@ export class HandOut {
 
   /** From which chunk on nothing is sent unasked. */
   holdFrom(now: number): number {
+    // A live source keeps the stripes abreast by itself, and its first chunks may never be wanted.
+    if (this.#state.options.isLive === true) return Infinity
     // Also asked when nothing may be sent: a stripe that nobody takes yet holds the others no longer than one that is slow.
     if (now - this.#leadSince > HOLD_MS) {
       this.#freeUntil = now + FREE_MS
@@ -61,6 +63,7 @@ export class HandOut {
 
   /** Whether a neighbour may be sent what it asked for. */
   maySendAsked(neighbour: Neighbour, now: number): boolean {
+    if (this.#state.options.isLive === true) return true
     const first = neighbour.asked[0]
     if (first === undefined || !this.#released.has(first) || this.#releasedBelow >= this.#state.content.knownChunks) return true
     return this.#repeatedRanges * NEW_PER_ASKED <= this.#newRanges || now - this.#newAt > UNTAKEN_MS

@@ -18,6 +18,8 @@ const TAIL_RUNS = 32
 const STALL_MS = 1500
 /** A parent has forgotten what it could send when it sends nothing of the stripe for this many times as long as it usually takes, but in less than the greatest time. */
 const QUIET_GAPS = 8
+/** So many runs of a stripe come sooner by plan than one could ask for them. */
+const COMING_RUNS = 8
 /** The least time between two looks, ms. */
 const LOOK_PAUSE_MS = 200
 
@@ -120,6 +122,11 @@ export class Lateness {
   /** How long a run takes to come by plan after others are known to have it, at the most as a rule, ms. */
   get usualMs(): number {
     return this.#lagMs + 4 * this.#lagDeviationMs
+  }
+
+  /** Whether the plan will bring many others of its stripe before that run. */
+  isFarAhead(run: number): boolean {
+    return run > (this.#fronts[this.#state.stripeOf(run)] ?? -1) + COMING_RUNS * this.#state.stripes
   }
 
   /** Towards the end nothing flows any more. */

@@ -38,7 +38,9 @@ export class ManifestExchange {
   // ---- getting it ----
 
   isWantedFrom(neighbour: Neighbour): boolean {
-    return !this.#state.content.isComplete && this.#parent === neighbour.id
+    const { content, options, parents } = this.#state
+    // Each parent of a live content sends it, so that a silent one does not hold up the other's stripe.
+    return !content.isComplete && (this.#parent === neighbour.id || (options.isLive === true && parents.includes(neighbour.id)))
   }
 
   /** The plan or the neighbours changed: the parent of the first stripe sends the manifest; where none is planned, whoever came first. */
@@ -71,6 +73,7 @@ export class ManifestExchange {
   #patienceMs(): number {
     const { content, pace } = this.#state
     if (this.#ahead().length > 0) return Math.min(MAX_STALL_MS, Math.max(STALL_MS, STALL_TIMES * pace.firstMs))
+    if (this.#state.options.isLive === true) return Infinity
     return content.knownChunks === 0 ? BEGINNING_STALL_MS : QUIET_STALL_MS
   }
 

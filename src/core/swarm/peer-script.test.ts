@@ -129,6 +129,7 @@ class Player {
     }
     if (subject === 'learns') return void (this.#content.knownChunks = Number(verb))
     if (subject === 'hold') return this.#handle({ type: 'hold', fromChunk: verb === 'off' ? Infinity : Number(verb) })
+    if (subject === 'wanted') return this.#handle({ type: 'wanted', ranges })
     if (subject === 'reused') return this.#handle({ type: 'reused', upTo: Number(verb) })
     if (subject === 'read') return this.#read(Number(verb), rest.includes('sealed'))
     if (subject === 'room') return this.#room(verb, Number(rest[0] ?? Infinity))

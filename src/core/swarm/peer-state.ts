@@ -12,7 +12,7 @@ import type { SwarmMessage } from './frames.ts'
 import type { Ranges } from './ranges.ts'
 import type { Neighbour } from './neighbour.ts'
 import { Pace } from './pace.ts'
-import { DEFAULT_PEER_LIMITS, type PeerLimits, type PeerOptions, type PeerOutput } from './peer-types.ts'
+import { DEFAULT_PEER_LIMITS, LIVE_PEER_LIMITS, type PeerLimits, type PeerOptions, type PeerOutput } from './peer-types.ts'
 import { Timers } from './timers.ts'
 
 export type TimerName = 'tick' | 'have' | 'fastHave' | 'announce' | 'pick' | 'peers'
@@ -38,6 +38,8 @@ export class PeerState {
   clearedTo = 0
   /** Another way brings what is missing from this chunk on: nothing of it is asked for, and parents are told to send nothing of it. */
   heldFrom: number = Infinity
+  /** Chunks below this are not wanted. */
+  wantedFrom = 0
   /** The manifest is complete and every chunk is here. */
   isDone = false
   /** All runs below this are here. */
@@ -46,7 +48,7 @@ export class PeerState {
 
   constructor(options: PeerOptions, have: Bitfield) {
     this.options = options
-    this.limits = { ...DEFAULT_PEER_LIMITS, ...options.limits }
+    this.limits = { ...DEFAULT_PEER_LIMITS, ...(options.isLive === true ? LIVE_PEER_LIMITS : {}), ...options.limits }
     this.content = options.content
     this.random = options.random
     this.have = have
@@ -108,15 +110,16 @@ export class PeerState {
     return neighbour.announced.hasRange(run * this.runChunks, this.runLength(run))
   }
 
-  /** Visits the first `most` runs that are not here, wholly known, and not left to another way, in order. */
+  /** Visits the first `most` runs that are not here, wholly known, looked for on this node's own disk, and not left to another way, in order. */
   eachMissing(most: number, visit: (run: number) => void): void {
     const { have, content, runChunks } = this
     const known = content.knownChunks
-    let chunk = have.nextClear(this.#firstMissing * runChunks)
+    if (this.wantedFrom >= known) return
+    let chunk = have.nextClear(Math.max(this.wantedFrom, this.#firstMissing * runChunks))
     this.#firstMissing = Math.floor(chunk / runChunks)
     for (let count = 0; count < most && chunk < known; count++) {
       const run = Math.floor(chunk / runChunks)
-      if ((run + 1) * runChunks > this.heldFrom) break
+      if ((run + 1) * runChunks > this.heldFrom || run * runChunks + this.runLength(run) > this.clearedTo) break
       if (content.isComplete || (run + 1) * runChunks <= known) visit(run)
       if ((run + 1) * runChunks >= known) break
       chunk = have.nextClear((run + 1) * runChunks)

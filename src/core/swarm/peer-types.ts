@@ -2,6 +2,7 @@
 import type { Random } from '../lib/random.ts'
 import type { ContentView } from './content-view.ts'
 import type { SwarmMessage } from './frames.ts'
+import type { Ranges } from './ranges.ts'
 
 export type PeerInput =
   /**
@@ -27,6 +28,13 @@ export type PeerInput =
   | { readonly type: 'hold'; readonly fromChunk: number }
   /** Another way brought these chunks, whose entries are known; verified here as those of a neighbour are. */
   | { readonly type: 'brought'; readonly firstChunk: number; readonly count: number; readonly payload: Uint8Array }
+  /**
+   * Somebody on this node reads on as these chunks come, and needs them next; none ends it. Those that the plan is about to bring are left to it, the
+   * others are asked for at once, of the origin as well.
+   */
+  | { readonly type: 'wanted'; readonly ranges: Ranges }
+  /** Of a live content: chunks below this are not wanted here. It never goes back. */
+  | { readonly type: 'skip'; readonly toChunk: number }
   /** At the origin: another way carries these chunks to peers, which pass them on: they need not be handed out to the trees first. */
   | { readonly type: 'handed-out'; readonly firstChunk: number; readonly count: number }
   /** The tracker can be reached, or can't: without it neighbours tell each other of peers. It counts as up until said otherwise. */
@@ -65,6 +73,8 @@ export interface PeerOptions {
   readonly isOrigin: boolean
   /** Look for chunks on this node's disk before any are sent. */
   readonly canReuse: boolean
+  /** The content is used while it is made: its source sets the pace, and a run that is late is soon of no use (docs/specs/16-chains.md §4). */
+  readonly isLive?: boolean
   readonly random: Random
   readonly limits?: Partial<PeerLimits>
 }
@@ -147,6 +157,18 @@ export const DEFAULT_PEER_LIMITS: PeerLimits = {
   originConnectMs: 1000,
   idleNeighbourMs: 10_000,
   pickWindowRuns: 512,
+}
+
+/** A live content is repaired within a player's buffer of a second, at the price of some runs that come twice. */
+export const LIVE_PEER_LIMITS: Partial<PeerLimits> = {
+  haveIntervalMs: 300,
+  announceIntervalMs: 1000,
+  minLateMs: 300,
+  originGraceMs: 300,
+  originHelpMs: 2000,
+  markMs: 500,
+  forgottenMs: 1000,
+  maxQuietMs: 1500,
 }
 
 /** How a peer stands, for progress and diagnosis. */

@@ -88,6 +88,11 @@ export class SwarmPeer {
     return this.#state.parents
   }
 
+  /** Chunks below this are not wanted here. */
+  get wantedFrom(): number {
+    return this.#state.wantedFrom
+  }
+
   get isDone(): boolean {
     return this.#state.isDone
   }
@@ -132,12 +137,16 @@ export class SwarmPeer {
       case 'lost':
         return this.#lost(input.firstChunk, input.count)
       case 'reused':
-        return this.#reused(input.upTo)
+        return this.#reused(input.upTo, now)
       case 'hold':
         return this.#hold(input.fromChunk, now)
       case 'brought':
         this.#grow(now)
         return this.#brought(input.firstChunk, input.count, input.payload, now)
+      case 'wanted':
+        return this.#downloads.want(input.ranges, now)
+      case 'skip':
+        return this.#skip(input.toChunk)
       case 'handed-out':
         return this.#handOut?.elsewhere(input.firstChunk, input.count)
       case 'tracker':
@@ -247,6 +256,7 @@ export class SwarmPeer {
       manifestFrom: wantsManifest ? state.content.knownChunks : -1,
     })
     if (mask !== 0) this.#downloads.cancelAsked(neighbour, mask)
+    this.#tellSkipped(neighbour)
     const clearedTo = Math.min(state.clearedTo, state.heldFrom)
     if (mask !== 0 && (clearedTo > 0 || state.heldFrom > 0)) state.send(neighbour.id, { type: 'clear', to: clearedTo })
   }
@@ -478,7 +488,7 @@ export class SwarmPeer {
     }
     if (state.content.isComplete && !this.#isEndKnown) this.#endKnown(now)
     this.#manifest.sendToAll()
-    if (!this.options.canReuse) this.#clear(known)
+    if (!this.options.canReuse) this.#clear(known, now)
     else if (known > this.#reuseAskedTo) {
       state.emit({ type: 'reuse', fromChunk: this.#reuseAskedTo, upTo: known })
       this.#reuseAskedTo = known
@@ -498,20 +508,37 @@ export class SwarmPeer {
     }
   }
 
-  #reused(upTo: number): void {
+  #reused(upTo: number, now: number): void {
     const { have, clearedTo, neighbours } = this.#state
     // Before parents may send it, they are told what is here already.
     const isSomeHere = have.nextSet(clearedTo) < upTo
     if (isSomeHere) for (const neighbour of neighbours.values()) if (neighbour.mask !== 0) this.#announcements.tell(neighbour)
-    this.#clear(upTo)
+    this.#clear(upTo, now)
   }
 
   /** Tells the parents how far they may send: no chunk comes before its manifest entry, or before this node's own disk was searched for it. */
-  #clear(upTo: number): void {
+  #clear(upTo: number, now: number): void {
     if (upTo <= this.#state.clearedTo) return
     const before = Math.min(this.#state.clearedTo, this.#state.heldFrom)
+    const isFirstWanted = this.#state.clearedTo <= this.wantedFrom
     this.#state.clearedTo = upTo
+    if (upTo <= this.wantedFrom) return
+    // A parent that knew less of the manifest has noted only a part of what is skipped.
+    if (isFirstWanted) for (const neighbour of this.#state.neighbours.values()) this.#tellSkipped(neighbour)
     if (Math.min(upTo, this.#state.heldFrom) > before) this.#tellCleared()
+    this.#downloads.cleared(now)
+  }
+
+  #skip(toChunk: number): void {
+    if (toChunk <= this.wantedFrom) return
+    this.#state.wantedFrom = toChunk
+    // Requests for skipped runs would count as unanswered.
+    this.#downloads.reset()
+    for (const neighbour of this.#state.neighbours.values()) this.#tellSkipped(neighbour)
+  }
+
+  #tellSkipped({ id, mask }: Neighbour): void {
+    if (mask !== 0 && this.wantedFrom > 0) this.#state.send(id, { type: 'cancel', ranges: [0, this.wantedFrom] })
   }
 
   #tellCleared(): void {

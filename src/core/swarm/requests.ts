@@ -145,8 +145,7 @@ export class Requests {
     const state = this.#state
     let owes = false
     state.eachMissing(state.limits.pickWindowRuns, (run) => {
-      const isCleared = run * state.runChunks + state.runLength(run) <= state.clearedTo
-      if (isCleared && state.parentOf(state.stripeOf(run)) === neighbour) owes = true
+      if (state.parentOf(state.stripeOf(run)) === neighbour) owes = true
     })
     return owes
   }

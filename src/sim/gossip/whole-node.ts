@@ -138,6 +138,7 @@ function toldOf(output: GossipOutput): SimOutput | undefined {
     case 'query-outcome':
     case 'query-done':
     case 'key-change':
+    case 'notice':
     // Links of whole nodes have no multicast; that of trees alone is in `tree-world.ts`.
     case 'multicast':
     case 'report':

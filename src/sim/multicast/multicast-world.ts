@@ -3,8 +3,8 @@
  *
  * The model: the sender wakes each tenth of a millisecond at the most, as its thread does, and its link sends a packet at a time; what finds the
  * switch's queue full is lost for all. Then the packet comes to all receivers, by a latency of one of a few classes; a port that is slower than the
- * sender's link has a queue of its own. Feedback comes back by the same latency, and gets lost as well. Receivers have no processor:
- * what comes is taken at once.
+ * sender's link has a queue of its own. Feedback comes back by the same latency, and gets lost as well. A receiver takes what comes at
+ * once, unless `shared` puts all of them on one machine, where each has to wait for a core (`receiver-process.ts`).
  */
 import { EventQueue } from '../../core/lib/event-queue.ts'
 import { Random } from '../../core/lib/random.ts'
@@ -20,9 +20,11 @@ import {
   type SenderLimits,
 } from '../../core/multicast/session-machine-types.ts'
 import type { SessionParameters } from '../../core/multicast/session-types.ts'
+import { Processor } from '../processor.ts'
 import { payloadOf, PLAIN_CIPHER, ScaledRate, TINY_CODE, TINY_DATAGRAM_BYTES, TINY_SYMBOL_BYTES } from './bytes-only-session.ts'
 import { Loss, type LossOptions } from './loss.ts'
 import { MulticastChecks } from './multicast-checks.ts'
+import { ReceiverProcess } from './receiver-process.ts'
 
 export interface PortOptions {
   readonly bytesPerSec: number
@@ -49,6 +51,8 @@ export interface MulticastWorldOptions {
   readonly portOf?: (receiver: number) => PortOptions | undefined
   /** When a receiver starts, ms. */
   readonly joinAt?: (receiver: number) => number
+  /** These receivers (all unless said) run on one machine with so many cores, and the socket of each holds so many datagrams. */
+  readonly shared?: { readonly cores: number; readonly socketDatagrams: number; readonly has?: (receiver: number) => boolean }
 }
 
 export class ReceiverHost {
@@ -73,6 +77,8 @@ export class ReceiverHost {
   isKilled = false
   /** Whether it has sent anything but JOINs. */
   hasReported = false
+  /** Where it shares its machine. */
+  process: ReceiverProcess | undefined
 
   constructor(index: number, latencyClass: number, options: MulticastWorldOptions, random: Random) {
     this.index = index
@@ -92,6 +98,7 @@ type Task =
   | { readonly type: 'port'; readonly host: ReceiverHost; readonly bytes: Uint8Array }
   | { readonly type: 'feedback'; readonly host: ReceiverHost; readonly bytes: Uint8Array }
   | { readonly type: 'wake'; readonly host: ReceiverHost }
+  | { readonly type: 'turn-over'; readonly process: ReceiverProcess }
   | { readonly type: 'task'; readonly run: (now: number) => void }
 
 /** Ethernet without its checksum, IPv4, UDP. */
@@ -103,6 +110,8 @@ const LATENCY_CLASSES = 8
 /** The sender's thread wakes at most so often, ms. */
 const WAKE_MS = 0.1
 const SAMPLE_EVERY_MS = 50
+/** A receiver looks this often at what its socket dropped, ms: as the agent does. */
+const DROPS_EVERY_MS = 200
 
 export class MulticastWorld {
   now = 0
@@ -138,6 +147,7 @@ export class MulticastWorld {
   readonly #queue: EventQueue<Task> = new EventQueue()
   readonly #classes: ReceiverHost[][] = Array.from({ length: LATENCY_CLASSES }, () => [])
   readonly #sharedLoss: Loss
+  readonly #processor: Processor<ReceiverProcess> | undefined
   readonly #parameters: SessionParameters
   readonly #random: Random
   #pumpAt = Infinity
@@ -165,6 +175,7 @@ export class MulticastWorld {
       },
       0,
     )
+    this.#processor = options.shared === undefined ? undefined : new Processor(options.shared.cores)
     const classes = random.fork('classes')
     this.hosts = Array.from({ length: receivers }, (_, index) => {
       const host = new ReceiverHost(index, classes.below(LATENCY_CLASSES), options, random.fork(`r${index}`))
@@ -240,6 +251,7 @@ export class MulticastWorld {
       now,
     )
     this.#running++
+    this.#share(host)
     this.#settle(host)
   }
 
@@ -258,6 +270,8 @@ export class MulticastWorld {
         return this.#settleSender()
       case 'wake':
         return this.#wake(task.host)
+      case 'turn-over':
+        return this.#endTurn(task.process)
       case 'task':
         return task.run(this.now)
     }
@@ -368,6 +382,10 @@ export class MulticastWorld {
 
   #receive(host: ReceiverHost, input: { readonly type: 'packet'; readonly bytes: Uint8Array }): void {
     if (host.machine === undefined) return
+    if (host.process !== undefined) {
+      host.process.arrive(input.bytes)
+      return this.#awake(host.process)
+    }
     host.machine.handle(input, this.now)
     this.#settle(host)
   }
@@ -375,8 +393,54 @@ export class MulticastWorld {
   #wake(host: ReceiverHost): void {
     if (host.machine === undefined || this.now < host.wakeAt) return
     host.wakeAt = Infinity
+    if (host.process !== undefined) return this.#awake(host.process)
     if (host.machine.nextDeadline() <= this.now) host.machine.handleTimeout(this.now)
     this.#settle(host)
+  }
+
+  // ---- receivers that share a machine ----
+
+  #share(host: ReceiverHost): void {
+    const { shared } = this.options
+    if (shared === undefined || shared.has?.(host.index) === false) return
+    this.#processor!.add()
+    host.process = new ReceiverProcess(shared.socketDatagrams, (datagrams) => {
+      const { machine } = host
+      if (machine === undefined) return
+      for (const bytes of datagrams) machine.handle({ type: 'packet', bytes }, this.now)
+      if (machine.nextDeadline() <= this.now) machine.handleTimeout(this.now)
+      this.#settle(host)
+    })
+    this.#countDrops(host)
+  }
+
+  #countDrops(host: ReceiverHost): void {
+    this.at(this.now + DROPS_EVERY_MS, () => {
+      if (host.machine === undefined || host.ended !== undefined) return
+      const packets = host.process!.takeDropped()
+      if (packets > 0) host.machine.handle({ type: 'overrun', packets }, this.now)
+      this.#countDrops(host)
+    })
+  }
+
+  #awake(process: ReceiverProcess): void {
+    if (process.isAwake) return
+    process.isAwake = true
+    this.#processor!.wake(process)
+    this.#dispatch()
+  }
+
+  #dispatch(): void {
+    for (let next = this.#processor!.next(); next !== undefined; next = this.#processor!.next())
+      this.#queue.push(this.now + next.ms, { type: 'turn-over', process: next.process })
+  }
+
+  #endTurn(process: ReceiverProcess): void {
+    process.isAwake = false
+    process.end()
+    this.#processor!.leave()
+    if (process.hasUnread) this.#awake(process)
+    this.#dispatch()
   }
 
   #settle(host: ReceiverHost): void {

@@ -42,11 +42,19 @@ const every =
     receiver % nth === from
 
 const isSlow = every(16, 5)
+const isBusy = every(5, 2)
 const isBlocked = every(8, 3)
 const isLeaving = every(8, 1)
 const isKilled = every(8, 2)
 /** Joins of many are collected into few answers, and the session waits until all are there. */
 const MANY = { senderLimits: { settleMs: 3500, startTimeoutMs: 5000, welcomeMs: 20 } } as const
+
+/** Receivers that share two cores, with the sockets that agents have. */
+const STARVED: Partial<MulticastWorldOptions> = {
+  shared: { cores: 2, socketDatagrams: 3600 },
+  link: { bytesPerSec: LINK / 40, queueBytes: 32 * 1024 },
+  rate: { mostBytesPerSec: LINK / 40 },
+}
 
 const SCENARIOS: readonly MulticastScenario[] = [
   { name: 'clean-3', what: '3 receivers, 64 MB, no loss', receivers: 3, blocks: 200, withinMs: 700, mostSent: 1.055 },
@@ -192,6 +200,35 @@ const SCENARIOS: readonly MulticastScenario[] = [
     withinMs: 0,
     mostSent: 1,
     toldWithinMs: 2 * SECOND,
+  },
+  {
+    name: 'starved-32',
+    what: '32 receivers on one machine of two cores, 32 MB, link of 25 Mbit/s',
+    receivers: 32,
+    blocks: 100,
+    options: STARVED,
+    withinMs: 14 * SECOND,
+    mostSent: 1.06,
+  },
+  {
+    name: 'starved-64',
+    what: '64 receivers on one machine of two cores, 32 MB, link of 25 Mbit/s: more than twice what they can take',
+    receivers: 64,
+    blocks: 100,
+    options: STARVED,
+    withinMs: 32 * SECOND,
+    mostSent: 1.06,
+  },
+  {
+    name: 'busy-few',
+    what: 'of 16 receivers three share one core, which takes a seventh of the rate for each; 64 MB',
+    receivers: 16,
+    blocks: 200,
+    options: { shared: { cores: 1, socketDatagrams: 3600, has: isBusy } },
+    isHarmed: isBusy,
+    withinMs: 770,
+    mostSent: 1.15,
+    toldWithinMs: 3 * SECOND,
   },
   {
     name: 'loss-1000-long',

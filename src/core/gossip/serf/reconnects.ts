@@ -16,6 +16,8 @@ import type { Entry, SerfState } from './serf-state.ts'
 const TOGETHER_MS = 30_000
 /** For how long they are tried. */
 const HEAL_FOR_MS = 10_000
+/** Where nobody has failed, a look waits so long for something else that wakes this member. */
+const MAX_WAIT_MS = 10_000
 /** Heal intervals that gossip has for telling, after the first that has come back. */
 const MAX_QUIET = 4
 
@@ -33,6 +35,8 @@ export class Reconnects {
   /** Attempts by endpoint. */
   readonly #open: Set<string> = new Set()
   #nextAt: number
+  /** Somebody had failed at the last look. */
+  #hasFailed = true
   #healing: Healing | undefined
   #healAt = Infinity
   failedCount = 0
@@ -44,7 +48,7 @@ export class Reconnects {
   }
 
   nextDeadline(): number {
-    return Math.min(this.#nextAt, this.#healAt)
+    return Math.min(this.#hasFailed ? this.#nextAt : this.#nextAt + MAX_WAIT_MS, this.#healAt)
   }
 
   handleTimeout(now: number): void {
@@ -75,6 +79,7 @@ export class Reconnects {
     const { members, random, times } = this.#state
     this.#nextAt = now + times.reconnectIntervalMs
     const failed = this.#failed()
+    this.#hasFailed = failed.length > 0
     const alive = [...members.values()].filter(({ status }) => status === 'alive' || status === 'leaving').length
     if (failed.length > 0 && random.float() <= failed.length / Math.max(alive, 1)) this.#try(failed, now)
   }

@@ -39,7 +39,9 @@ export class StateMachine {
   readonly #sent: Record<StateMessageType, SentCount> = noneSent()
   #outputs: StateOutput[] = []
   #refusedMessages = 0
-  #roundAt: number
+  /** When it compared last with somebody. */
+  #comparedAt: number
+  #changedAt: number
   #pushedAt = -Infinity
 
   constructor(options: StateOptions, now: number) {
@@ -57,7 +59,8 @@ export class StateMachine {
       // There may be more that did not fit into one answer.
       finished: (peer) => this.#send(peer, this.#reconciler.root()),
     })
-    this.#roundAt = now + this.#random.float() * settings.roundIntervalMs
+    this.#comparedAt = now + (this.#random.float() - 1) * settings.roundIntervalMs
+    this.#changedAt = now
   }
 
   /** What a node says under a key; undefined when nothing is known. Not to be changed. */
@@ -113,7 +116,7 @@ export class StateMachine {
 
   /** When to call `handleTimeout`, ms; always a time, as rounds never end. */
   nextDeadline(): number {
-    return Math.min(this.#roundAt, this.#pushAt(), this.#exchanges.nextDeadline(), this.#store.expiryAt, this.#store.collectAt)
+    return Math.min(this.#roundAt(), this.#pushAt(), this.#exchanges.nextDeadline(), this.#store.expiryAt, this.#store.collectAt)
   }
 
   handle(input: StateInput, now: number): void {
@@ -128,12 +131,20 @@ export class StateMachine {
     })
     this.#exchanges.handleTimeout(now)
     this.#push(now)
-    if (now < this.#roundAt) return
-    this.#roundAt = now + this.#settings.roundIntervalMs
+    if (now < this.#roundAt()) return
+    this.#comparedAt = now
     if (this.#live.size > 0) this.#send(this.#random.pick([...this.#live]), this.#reconciler.root())
   }
 
+  /** Rounds are rare where nothing changes: who has missed something is asked by those to whom it is new. */
+  #roundAt(): number {
+    const { roundIntervalMs, calmRoundIntervalMs, calmAfterMs } = this.#settings
+    const isCalm = this.#comparedAt - this.#changedAt > calmAfterMs
+    return this.#comparedAt + (isCalm ? calmRoundIntervalMs : roundIntervalMs)
+  }
+
   #input(input: StateInput, now: number): void {
+    if (input.type !== 'message') this.#changedAt = now
     switch (input.type) {
       case 'message':
         return this.#message(input.from, input.bytes, now)
@@ -171,9 +182,13 @@ export class StateMachine {
   #message(from: string, bytes: Uint8Array, now: number): void {
     const message = decodeStateMessage(bytes)
     if (isWireError(message)) return this.#refuse(from, message.message)
+    if (message.type !== 'root') this.#changedAt = now
     switch (message.type) {
-      case 'root':
-        return this.#sendAll(from, this.#reconciler.answerRoot(message.hash))
+      case 'root': {
+        const answer = this.#reconciler.answerRoot(message.hash)
+        if (answer.length > 0) this.#changedAt = now
+        return this.#sendAll(from, answer)
+      }
       case 'ranges':
         return this.#sendAll(from, this.#reconciler.answerRanges(message.ranges))
       case 'digests': {

@@ -40,6 +40,9 @@ export type StateOutput =
 export interface StateSettings {
   /** How often the hash of everything is compared with that of one other node. */
   readonly roundIntervalMs: number
+  /** The same where nothing has changed for `calmAfterMs`, here or at whom it spoke with. */
+  readonly calmRoundIntervalMs: number
+  readonly calmAfterMs: number
   /** How long after a push the next one may follow. */
   readonly pushIntervalMs: number
   /** How many nodes each push goes to. */
@@ -77,6 +80,8 @@ export interface StateSettings {
 
 export const DEFAULT_STATE_SETTINGS: StateSettings = {
   roundIntervalMs: 2500,
+  calmRoundIntervalMs: 10_000,
+  calmAfterMs: 60_000,
   pushIntervalMs: 100,
   fanout: 3,
   maxMessageBytes: 1200,

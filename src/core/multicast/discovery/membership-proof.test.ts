@@ -29,6 +29,16 @@ test('another name, another key, and a key or none are told apart', () => {
   assert.equal(readNode(serviceOf(describeNode('n1', [V4], plain)), keyed), 'another key')
 })
 
+test('names that are not to be heard are known to members alone', () => {
+  const nameless = { ...keyed, isNameless: true }
+  const texts = describeNode('n1', [V4, V6], nameless)
+  assert.doesNotMatch(texts.join(), /n1|one/)
+  assert.deepEqual(readNode(serviceOf(texts), nameless), { node: 'n1', endpoints: [V4, V6] })
+  assert.equal(readNode(serviceOf(texts), keyed), 'another cluster')
+  assert.equal(readNode(serviceOf(texts), { ...nameless, key: toyKey('b') }), 'another cluster')
+  assert.equal(readNode(serviceOf(describeNode('n1', [V4], keyed)), nameless), 'another cluster')
+})
+
 test('a proof is good for its node, address and port alone', () => {
   const texts = describeNode('n1', [V4], keyed)
   assert.deepEqual(readNode(serviceOf(texts), keyed), { node: 'n1', endpoints: [V4] })

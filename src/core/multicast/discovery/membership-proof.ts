@@ -31,6 +31,10 @@ export interface DiscoveryKey {
   seal(plaintext: Uint8Array, associated: Uint8Array): Uint8Array
   /** Undefined where no accepted key has sealed it. */
   open(sealed: Uint8Array, associated: Uint8Array): Uint8Array | undefined
+  /** A word in place of a name, always the same for it: strangers can tell two apart, and read neither. */
+  conceal(name: string): string
+  /** Undefined where no accepted key has made the word. */
+  reveal(word: string): string | undefined
 }
 
 /** The cluster that a node belongs to. */
@@ -39,6 +43,8 @@ export interface ClusterIdentity {
   readonly cluster: string
   /** Undefined in a cluster without encryption. */
   readonly key: DiscoveryKey | undefined
+  /** With a key, names are not said in the clear, by DNS-SD neither. */
+  readonly isNameless?: boolean
 }
 
 /** Why somebody that was found is not joined. */
@@ -50,25 +56,40 @@ export const DISCOVERY_VERSION = 1
 export const MAX_NODE_BYTES = 255
 export const PROOF_BYTES = 16
 
+/** What a node is called where everybody hears it. */
+export function spokenName(node: string, { key, isNameless = false }: ClusterIdentity): string {
+  return isNameless && key !== undefined ? key.conceal(node) : node
+}
+
 /** The TXT record of a node: `txtvers`, `cluster`, `node`, and a proof for each of its addresses, of which one family has one. */
-export function describeNode(node: string, endpoints: readonly DiscoveredEndpoint[], { cluster, key }: ClusterIdentity): string[] {
-  const texts = [`txtvers=${DISCOVERY_VERSION}`, `cluster=${cluster}`, `node=${node}`]
+export function describeNode(node: string, endpoints: readonly DiscoveredEndpoint[], identity: ClusterIdentity): string[] {
+  const { cluster, key, isNameless = false } = identity
+  const spokenCluster = isNameless && key !== undefined ? toHex(key.prove(clusterClaim(cluster))) : cluster
+  const texts = [`txtvers=${DISCOVERY_VERSION}`, `cluster=${spokenCluster}`, `node=${spokenName(node, identity)}`]
   if (key === undefined) return texts
   return [...texts, ...endpoints.map((endpoint) => `${proofName(endpoint)}=${toHex(key.prove(claim(cluster, node, endpoint)))}`)]
 }
 
 /** What a service that was found says of a node of this cluster. Addresses without a proof are left out. */
-export function readNode({ txt, port, addresses }: FoundService, { cluster, key }: ClusterIdentity): Discovered | Stranger {
+export function readNode(
+  { txt, port, addresses }: FoundService,
+  { cluster, key, isNameless = false }: ClusterIdentity,
+): Discovered | Stranger {
   const values = new Map<string, string>()
   for (const bytes of txt) {
     const [, name, value] = /^([^=]+)=(.*)$/s.exec(utf8Decode(bytes) ?? '') ?? []
     // RFC 6763 §6.4: of several with one name, the first one counts; their case does not.
     if (name !== undefined && !values.has(name.toLowerCase())) values.set(name.toLowerCase(), value!)
   }
-  const node = values.get('node') ?? ''
-  if (values.get('txtvers') !== String(DISCOVERY_VERSION) || node === '' || node.length > MAX_NODE_BYTES || port === 0)
+  const spoken = values.get('node') ?? ''
+  if (values.get('txtvers') !== String(DISCOVERY_VERSION) || spoken === '' || spoken.length > MAX_NODE_BYTES || port === 0)
     return 'not understood'
-  if (values.get('cluster') !== cluster) return 'another cluster'
+  const isHidden = isNameless && key !== undefined
+  const spokenCluster = values.get('cluster') ?? ''
+  const isOurs = isHidden ? key.check(clusterClaim(cluster), fromHex(spokenCluster) ?? new Uint8Array(0)) : spokenCluster === cluster
+  if (!isOurs) return 'another cluster'
+  const node = isHidden ? key.reveal(spoken) : spoken
+  if (node === undefined) return 'another key'
   const endpoints = addresses.map((address) => ({ address, port }))
   const hasProof = values.has('p4') || values.has('p6')
   if (key === undefined) return hasProof ? 'another key' : { node, endpoints }
@@ -85,6 +106,14 @@ export function isSameEndpoint(a: DiscoveredEndpoint, b: DiscoveredEndpoint): bo
 
 function proofName({ address }: DiscoveredEndpoint): string {
   return address.length === 4 ? 'p4' : 'p6'
+}
+
+/** text "polycast discovery cluster", text cluster. */
+function clusterClaim(cluster: string): Uint8Array {
+  const writer = new Writer(64)
+  writer.text('polycast discovery cluster')
+  writer.text(cluster)
+  return writer.finish()
 }
 
 /** text "polycast discovery", text cluster, text node, varint length and address, u16 port. */

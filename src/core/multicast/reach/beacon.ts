@@ -100,7 +100,8 @@ export function decodeBeacon(datagram: Uint8Array, cluster: number, cipher: Beac
   const size = reader.u8()
   const flags = reader.u8()
   const node = reader.u48()
-  const fields = {
+  const reports: PeerReport[] = []
+  const beacon = {
     size,
     isFast: (flags & FLAG_FAST) !== 0,
     isDeaf: (flags & FLAG_DEAF) !== 0,
@@ -112,10 +113,10 @@ export function decodeBeacon(datagram: Uint8Array, cluster: number, cipher: Beac
     largeIntervalMs: reader.u16() * INTERVAL_UNIT_MS,
     peers: reader.u16(),
     maxBytes: reader.u16(),
+    reports,
   }
   const count = reader.varint()
   if (count * REPORT_BYTES > reader.remaining) return wireError('penalise', 'a beacon with more reports than bytes')
-  const reports: PeerReport[] = []
   for (let i = 0; i < count; i++) {
     const about = reader.u48()
     const multicastBytes = reader.u16()
@@ -124,7 +125,7 @@ export function decodeBeacon(datagram: Uint8Array, cluster: number, cipher: Beac
     reports.push({ node: about, multicastBytes, isBroadcastHeard: quality >= QUALITY_BROADCAST, lossShare })
   }
   if (reader.failed) return wireError('penalise', 'a beacon that is cut off')
-  return { ...fields, reports }
+  return beacon
 }
 
 function units(ms: number): number {

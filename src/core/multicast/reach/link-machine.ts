@@ -8,9 +8,9 @@
 import type { Random } from '../../lib/random.ts'
 import { BROADCAST_SIZE, DIRECT_SIZE, encodeBeacon, reportRoom, type Beacon, type PeerReport } from './beacon.ts'
 import type { BeaconCipher } from './group-datagram.ts'
-import { takeCensus } from './census.ts'
 import { DirectReports } from './direct-reports.ts'
 import { HeardPeer } from './heard-peer.ts'
+import { Pace } from './pace.ts'
 import {
   MAX_BEACON_BYTES,
   type PathState,
@@ -38,19 +38,21 @@ export interface LinkContext {
 
 /** Payloads of datagrams to the group, as far as the link takes them; the largest one is what the link takes. */
 const SIZES: readonly number[] = [200, 1200]
-/** A node that hears nobody takes the link to have so many nodes at the most. */
-const MAX_ASSUMED_NODES = 250
 /** Times that a change is told before it has to wait for its turn. */
 const REPEATS = 3
 const MIN_GAP_MS = 150
-/** A node that hears nobody beats fast for so long after its start. */
-const FIRST_MS = 10_000
 /** Nodes of a link up to which each change is told at once. */
 const MAX_EAGER_NODES = 50
 const SWEEP_MS = 200
 const LARGE_SWEEP_MS = 500
+/** In a calm, all peers are looked at when a beacon comes, after so long; and if none comes, after as long as the second one says. */
+const CALM_SWEEP_MS = 1000
+const MAX_CALM_SWEEP_MS = 2500
 /** A look at all peers that is later than this means that the process did not get to run. */
 const HELD_UP_MS = 500
+/** Single peers are looked at less often the more there are, ms: their rounds are that much longer, too. */
+const LOOK_MS_PER_PEER = 40
+const MAX_LOOK_MS = 2000
 const MANY_PEERS = 100
 /** Who asks again for reports within this time gets one for both. */
 const DIRECT_AGAIN_MS = 3000
@@ -64,8 +66,6 @@ export class LinkMachine {
   stateAt: number
   livedMs: number | undefined
   revivals = 0
-  /** Whether it beats fast. */
-  isFast = true
   readonly #context: LinkContext
   readonly #sizes: readonly number[]
   readonly #startedAt: number
@@ -76,14 +76,12 @@ export class LinkMachine {
   /** Anything of anybody. */
   #heardAt = -Infinity
   #firstOtherwiseAt = Infinity
-  #population = 0
   #attempts = 0
-  /** The last one of the nodes that should beat fast. */
-  #highestBeater = Infinity
-  #roundMs: number
+  readonly #pace: Pace
   #lastSmallAt = -Infinity
+  #lastSweepAt = -Infinity
+  #lastLookAt = -Infinity
   #lastRoundAt = -Infinity
-  #wantedUntil = -Infinity
   #ring: number[] = []
   #cursor = 0
   /** What is to be told soon, and how often still. */
@@ -103,7 +101,9 @@ export class LinkMachine {
     this.stateAt = now
     this.#startedAt = now
     this.#joinedAt = now
-    this.#roundMs = times.roundMs
+    const datagrams = this.#sizes.length + (link.hasBroadcast ? 1 : 0)
+    const { node, memberCount } = context
+    this.#pace = new Pace({ node, isSending: link.isSending, datagrams, limits, times, memberCount }, now)
     this.#direct = new DirectReports(limits.directPerSec, random.fork('direct'), now)
     const first = now + random.float() * 200
     const isSending = link.isSending
@@ -121,6 +121,11 @@ export class LinkMachine {
     return this.#sizes.at(-1) ?? 0
   }
 
+  /** Whether it beats fast. */
+  get isFast(): boolean {
+    return this.#pace.isFast
+  }
+
   /** Whether multicast does not come, though it did or should. */
   get isDeaf(): boolean {
     return this.state === 'rejoining' || this.state === 'blocked'
@@ -133,7 +138,8 @@ export class LinkMachine {
 
   /** Beats fast for a while and asks who hears it. */
   wanted(now: number): void {
-    this.#wantedUntil = now + this.#context.times.wantedMs
+    this.#pace.wanted(now)
+    this.#lastLookAt = -Infinity
     if (this.link.isSending && now - this.#lastRoundAt > MIN_GAP_MS) this.#deadlines.round = now
   }
 
@@ -143,6 +149,7 @@ export class LinkMachine {
     const { times } = this.#context
     let peer = this.peers.get(beacon.node)
     const isNew = peer === undefined
+    const wasDeaf = peer?.beacon.isDeaf === true
     peer ??= new HeardPeer(beacon, from, now)
     if (this.isDeaf && path === 'group') for (const one of this.peers.values()) one.forgiveGaps()
     if (!peer.accept(beacon, path, from, datagramBytes, times.silenceMs, now)) {
@@ -150,17 +157,27 @@ export class LinkMachine {
       return
     }
     if (isNew) this.#add(peer, now)
+    // Who asks, or hears nothing any more, waits for beacons.
+    if (beacon.wantsReports || beacon.isDeaf !== wasDeaf) this.#changed(now)
     this.#heardAt = now
     if (path === 'group') this.#multicastCame(now)
     else if (this.state === 'listening') this.#firstOtherwiseAt = Math.min(this.#firstOtherwiseAt, now)
     this.#takeReports(peer, beacon)
     this.#compare(peer, now)
     this.show(peer, now)
+    if (this.#pace.isCalm) this.#joinIn(beacon, now)
     // An answer is never longer than the question.
     if (datagramBytes < this.#sizes[0]!) return
     const wasTold = this.#direct.toldAgoMs(peer.node, now) < DIRECT_AGAIN_MS
     if ((beacon.wantsReports && !wasTold) || (isNew && this.#isBeater(peer) && path !== 'direct')) this.#tellDirectly(peer.node, now)
     if (this.isFast && isNew) this.#deadlines.round = Math.max(now, Math.min(this.#deadlines.round, this.#lastRoundAt + times.fastMs))
+  }
+
+  /** In a calm, what can wait is done when a beacon comes: those that beat fast do so together, and nobody is woken more often than once for all of them. */
+  #joinIn(beacon: Beacon, now: number): void {
+    const isSoon = this.#deadlines.small - now < this.#pace.smallMs / 2
+    if (beacon.isFast && beacon.size === 0 && this.isFast && isSoon) this.#small(now)
+    if (now - this.#lastSweepAt >= CALM_SWEEP_MS) this.#sweep(now)
   }
 
   /** Its node is no member any more. */
@@ -181,7 +198,8 @@ export class LinkMachine {
     }
     this.peers.set(peer.node, peer)
     this.#ring.push(peer.node)
-    this.#population++
+    this.#pace.population++
+    this.#changed(now)
     if (this.peers.size % 8 === 1) this.#count(now)
   }
 
@@ -235,11 +253,7 @@ export class LinkMachine {
     const { times } = this.#context
     const lateMs = now - this.#deadlines.sweep
     if (lateMs > HELD_UP_MS) this.#forgive(lateMs, now)
-    this.#count(now)
-    for (const peer of this.peers.values()) {
-      this.#compare(peer, now)
-      this.show(peer, now)
-    }
+    if (now - this.#lastLookAt >= Math.min(MAX_LOOK_MS, LOOK_MS_PER_PEER * this.peers.size)) this.#lookAtPeers(now)
     if (this.state === 'open') {
       const deadline = this.#pathDeadline()
       if (deadline <= now) {
@@ -259,7 +273,19 @@ export class LinkMachine {
       this.#enter('listening', 0, now)
     }
     this.#tellDeafEars(now)
-    this.#deadlines.sweep = now + (this.peers.size > MANY_PEERS ? LARGE_SWEEP_MS : SWEEP_MS)
+    this.#lastSweepAt = now
+    const soonest = now + (this.peers.size > MANY_PEERS ? LARGE_SWEEP_MS : SWEEP_MS)
+    const isWaiting = this.#pace.isCalm && !this.isDeaf
+    this.#deadlines.sweep = isWaiting ? Math.max(soonest, Math.min(this.#pathDeadline(), now + MAX_CALM_SWEEP_MS)) : soonest
+  }
+
+  #lookAtPeers(now: number): void {
+    this.#lastLookAt = now
+    this.#count(now)
+    for (const peer of this.peers.values()) {
+      this.#compare(peer, now)
+      this.show(peer, now)
+    }
   }
 
   /** This node did not get to run, and heard nobody for that: it says nothing about the others, nor about the path. */
@@ -305,28 +331,26 @@ export class LinkMachine {
 
   // ---- how fast ----
 
-  /** How many there are, whether this node is one of those that beat fast, and how long its rounds are. */
+  /** How many there are, and with that whether this node is one of those that beat fast, and how long its rounds are. */
   #count(now: number): void {
-    const { node, limits, times, memberCount } = this.#context
-    const { count, told, lower, highestBeater } = takeCensus(this.peers.values(), node, limits.fastNodes, now)
-    this.#highestBeater = highestBeater
-    this.#population = count
-    const isAlone = count === 0
-    const isFirst = lower < limits.fastNodes && (!isAlone || now - Math.max(this.#startedAt, this.#heardAt) < FIRST_MS)
     const wasFast = this.isFast
-    this.isFast = this.link.isSending && (isFirst || now < this.#wantedUntil)
-    const nodes = isAlone && told === 0 ? Math.min(MAX_ASSUMED_NODES, memberCount()) : Math.max(count, told)
-    const packets = this.#sizes.length + (this.link.hasBroadcast ? 1 : 0)
-    this.#roundMs = this.isFast ? times.roundMs : Math.max(times.roundMs, ((nodes + 1) * packets * 1000) / limits.slowPacketsPerSec)
+    const pace = this.#pace
+    pace.count(this.peers.values(), this.#heardAt, now)
     if (!this.link.isSending) return
     if (!this.isFast) this.#deadlines.small = Infinity
-    else if (!wasFast || this.#deadlines.small === Infinity) this.#deadlines.small = now + times.fastMs
-    this.#deadlines.round = Math.max(Math.min(this.#deadlines.round, this.#lastRoundAt + this.#roundMs * (1 + JITTER)), now)
+    else if (!wasFast || this.#deadlines.small === Infinity) this.#deadlines.small = now + pace.smallMs
+    else this.#deadlines.small = Math.min(this.#deadlines.small, now + pace.smallMs)
+    this.#deadlines.round = Math.max(Math.min(this.#deadlines.round, this.#lastRoundAt + pace.roundMs * (1 + JITTER)), now)
+  }
+
+  /** Something is otherwise than before: in a calm, all beat as they do without one, so that each soon knows how it stands. */
+  #changed(now: number): void {
+    if (this.#pace.changed(now)) this.#count(now)
   }
 
   /** Whether it beats fast and will go on with that: at the start of many nodes, each does until it hears the others. */
   #isBeater(peer: HeardPeer): boolean {
-    return peer.beacon.isFast && peer.node <= this.#highestBeater
+    return peer.beacon.isFast && peer.node <= this.#pace.highestBeater
   }
 
   // ---- what goes ----
@@ -337,14 +361,14 @@ export class LinkMachine {
     if (this.link.hasBroadcast) this.#send(BROADCAST_SIZE, now)
     this.#small(now)
     this.#lastRoundAt = now
-    this.#deadlines.round = now + this.#roundMs * (1 + JITTER * (2 * this.#context.random.float() - 1))
+    this.#deadlines.round = now + this.#pace.roundMs * (1 + JITTER * (2 * this.#context.random.float() - 1))
   }
 
   #small(now: number): void {
     this.#send(0, now)
     this.#lastSmallAt = now
-    this.#deadlines.small = this.isFast ? now + this.#context.times.fastMs : Infinity
-    if (this.#changes.size > 0 && this.#population <= MAX_EAGER_NODES) this.#early(now, false)
+    this.#deadlines.small = this.isFast ? now + this.#pace.smallMs : Infinity
+    if (this.#changes.size > 0 && this.#pace.population <= MAX_EAGER_NODES) this.#early(now, false)
   }
 
   #send(size: number, now: number): void {
@@ -355,20 +379,20 @@ export class LinkMachine {
   }
 
   #compose(size: number, datagramBytes: number, first: number | undefined, now: number): Uint8Array {
-    const { node, run, cluster, cipher, times } = this.#context
+    const { node, run, cluster, cipher } = this.#context
     const sequence = this.#sequences.get(size) ?? 0
     this.#sequences.set(size, sequence + 1)
     const beacon: Beacon = {
       size,
       isFast: this.isFast,
       isDeaf: this.isDeaf,
-      wantsReports: now < this.#wantedUntil,
+      wantsReports: this.#pace.isWanted(now),
       node,
       run,
       sequence,
-      smallIntervalMs: this.isFast ? times.fastMs : this.#roundMs,
-      largeIntervalMs: this.#roundMs,
-      peers: this.#population,
+      smallIntervalMs: this.#pace.smallMs,
+      largeIntervalMs: this.#pace.roundMs,
+      peers: this.#pace.population,
       maxBytes: this.maxBytes,
       reports: this.#reports(reportRoom(datagramBytes, cipher), first, size === 0, now),
     }
@@ -406,14 +430,15 @@ export class LinkMachine {
     if (current === peer.told || (peer.told === '' && current === '0')) return
     peer.told = current
     this.#changes.set(peer.node, REPEATS)
-    if (this.#population <= MAX_EAGER_NODES) this.#early(now, false)
+    this.#changed(now)
+    if (this.#pace.population <= MAX_EAGER_NODES) this.#early(now, false)
     if (this.#isBeater(peer) || peer.beacon.wantsReports) this.#tellDirectly(peer.node, now)
   }
 
   /** A beacon out of turn. */
   #early(now: number, isOfPath: boolean): void {
     if (!this.link.isSending) return
-    const spread = isOfPath ? Math.min(500, 2 * this.#population) : 10 * this.#population
+    const spread = isOfPath ? Math.min(500, 2 * this.#pace.population) : 10 * this.#pace.population
     const at = Math.max(now + this.#context.random.float() * spread, this.#lastSmallAt + MIN_GAP_MS)
     this.#deadlines.early = Math.min(this.#deadlines.early, at)
     if (isOfPath) this.#deadlines.earlyBroadcast = Math.min(this.#deadlines.earlyBroadcast, at)
@@ -422,7 +447,7 @@ export class LinkMachine {
   // ---- to single nodes ----
 
   #tellDirectly(node: number, now: number): void {
-    if (this.link.isSending) this.#direct.schedule(node, this.#population, now)
+    if (this.link.isSending) this.#direct.schedule(node, this.#pace.population, now)
   }
 
   #sendTo(node: number, now: number): void {
@@ -434,14 +459,14 @@ export class LinkMachine {
 
   /** Who is heard and does not hear this node, as far as is known, is told by way of a datagram of its own: one at each look. */
   #tellDeafEars(now: number): void {
-    if (!this.link.isSending || now - this.#startedAt < 3 * this.#roundMs || this.#ring.length === 0) return
+    if (!this.link.isSending || now - this.#startedAt < 3 * this.#pace.roundMs || this.#ring.length === 0) return
     for (let steps = 0; steps < Math.min(8, this.#ring.length); steps++) {
       this.#muteCursor = (this.#muteCursor + 1) % this.#ring.length
       const peer = this.peers.get(this.#ring[this.#muteCursor]!)
-      if (peer === undefined || !peer.isFresh(now) || !(this.#isBeater(peer) || this.#population <= MAX_EAGER_NODES)) continue
+      if (peer === undefined || !peer.isFresh(now) || !(this.#isBeater(peer) || this.#pace.population <= MAX_EAGER_NODES)) continue
       const isHeard = peer.report !== undefined && (peer.report.multicastBytes > 0 || peer.report.isBroadcastHeard)
       if (isHeard && !peer.beacon.isDeaf) continue
-      if (this.#direct.toldAgoMs(peer.node, now) < this.#context.times.roundMs) continue
+      if (this.#direct.toldAgoMs(peer.node, now) < (this.#pace.isCalm ? this.#pace.roundMs : this.#context.times.roundMs)) continue
       return this.#tellDirectly(peer.node, now)
     }
   }

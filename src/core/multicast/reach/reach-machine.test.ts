@@ -34,6 +34,9 @@ class Lan {
   readonly paths: Map<string, { readonly state: PathState; readonly at: number }[]> = new Map()
   readonly rejoins: Map<string, number[]> = new Map()
   readonly #wakes: Map<string, number> = new Map()
+  readonly #wokenAt: Map<string, number> = new Map()
+  /** How often a machine had something to do, all together; within a millisecond, it is woken once. */
+  woken = 0
   readonly #frozen: Map<string, number> = new Map()
   now = 0
   /** Datagrams that went on the wire: to a group or to all counts once. */
@@ -93,6 +96,10 @@ class Lan {
   settle(name: string): void {
     const machine = this.machines.get(name)
     if (machine === undefined) return
+    if (this.now - (this.#wokenAt.get(name) ?? -Infinity) > 1) {
+      this.#wokenAt.set(name, this.now)
+      this.woken++
+    }
     for (const output of machine.drain()) {
       if (output.type === 'path') this.paths.get(name)!.push({ state: output.state, at: this.now })
       if (output.type === 'rejoin') this.rejoins.get(name)!.push(this.now)
@@ -296,7 +303,7 @@ test('when the last other node is gone, nothing is waited for', () => {
   assert.equal(lan.table('n0').size, 0)
 })
 
-test('however many nodes: the LAN carries about 50 beacons a second', () => {
+test('however many nodes: the LAN carries about 12 beacons a second', () => {
   for (const nodes of [4, 20, 48]) {
     const lan = new Lan({ nodes, startGapMs: 20 })
     lan.run(nodes * 20 + 15_000)
@@ -307,6 +314,54 @@ test('however many nodes: the LAN carries about 50 beacons a second', () => {
     assert.ok(perSec <= 55, `${nodes} nodes: ${perSec} a second`)
     assert.ok(lan.fast().length <= 3)
   }
+})
+
+test('where nothing changes, nodes are hardly woken, and go on knowing whom they reach', () => {
+  for (const [nodes, minutes] of [
+    [2, 30],
+    [8, 30],
+    [24, 6],
+  ] as const) {
+    const lan = new Lan({ nodes })
+    lan.run(6 * 60_000)
+    const known = lan.matrix()
+    const before = { sent: lan.sent, woken: lan.woken, direct: lan.direct }
+    for (let minute = 7; minute <= minutes + 6; minute++) {
+      lan.run(minute * 60_000)
+      assert.deepEqual(lan.matrix(), known, `${nodes} nodes, minute ${minute}`)
+    }
+    assert.equal(Object.keys(known).length, nodes * (nodes - 1))
+    assert.deepEqual(
+      [...lan.machines.keys()].map((name) => lan.paths.get(name)!.length),
+      Array(nodes).fill(1),
+      'no path was doubted',
+    )
+    const perSecond = (count: number): number => count / minutes / 60
+    assert.ok(perSecond(lan.sent - before.sent) < 3, `${nodes} nodes: ${perSecond(lan.sent - before.sent)} beacons/s`)
+    assert.ok(
+      perSecond(lan.woken - before.woken) / nodes < 1.5,
+      `${nodes} nodes: ${perSecond(lan.woken - before.woken) / nodes} wakes/s each`,
+    )
+    assert.equal(lan.direct, before.direct)
+  }
+})
+
+test('a port that swallows multicast after a quiet hour is noticed within 10 s by all, and a transfer in prospect ends the calm', () => {
+  const lan = new Lan({ nodes: 8 })
+  lan.run(3_600_000)
+  lan.passes = ({ to, path }) => path !== 'group' || to !== 'n5'
+  lan.run(3_610_000)
+  assert.notEqual(lan.state('n5'), 'open')
+  for (const name of lan.machines.keys()) if (name !== 'n5') assert.equal(lan.table(name).get('n5')?.multicastBytes, 0, name)
+  lan.passes = () => true
+  lan.run(3_616_000)
+  assert.equal(lan.state('n5'), 'open')
+  lan.run(7_200_000)
+  const { sent } = lan
+  lan.machines.get('n2')!.handle({ type: 'wanted' }, lan.now)
+  lan.settle('n2')
+  lan.run(lan.now + 5000)
+  assert.ok(lan.sent - sent > 50, 'beacons go as often as at the start')
 })
 
 test('of 1,000 nodes, each sends its share, and what a node remembers is bounded', () => {

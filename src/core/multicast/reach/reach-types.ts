@@ -79,6 +79,8 @@ export interface ReachLimits {
   readonly maxMatrixPeers: number
   /** Beacons per second that the nodes of a link that do not beat fast send together, as far as they know of each other. */
   readonly slowPacketsPerSec: number
+  /** The same while nothing changes. */
+  readonly calmPacketsPerSec: number
   /** Nodes of a link that beat fast. */
   readonly fastNodes: number
   /** Datagrams to single nodes per second. */
@@ -89,7 +91,8 @@ export const REACH_LIMITS: ReachLimits = {
   maxLinks: 16,
   maxPeers: 4096,
   maxMatrixPeers: 64,
-  slowPacketsPerSec: 35,
+  slowPacketsPerSec: 12,
+  calmPacketsPerSec: 1,
   fastNodes: 3,
   directPerSec: 20,
 }
@@ -97,6 +100,9 @@ export const REACH_LIMITS: ReachLimits = {
 export interface ReachTimes {
   /** Between two small beacons of a node that beats fast. */
   readonly fastMs: number
+  /** The same while nothing changes, and how long nothing has to have changed for that. */
+  readonly calmMs: number
+  readonly calmAfterMs: number
   /** Between two rounds of the larger ones of a node that beats fast, and between two rounds of any other one at the least. */
   readonly roundMs: number
   /** Silence of all that beat fast after which the path counts as dead. */
@@ -112,6 +118,8 @@ export interface ReachTimes {
 
 export const REACH_TIMES: ReachTimes = {
   fastMs: 500,
+  calmMs: 2000,
+  calmAfterMs: 300_000,
   roundMs: 2000,
   silenceMs: 2400,
   rejoinMs: 1000,

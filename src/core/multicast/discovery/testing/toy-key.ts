@@ -1,5 +1,5 @@
 /** A key for tests: its proofs and seals tell holders from others, and would stop nobody. */
-import { concatBytes, equalBytes, utf8Encode } from '../../../lib/bytes.ts'
+import { concatBytes, equalBytes, fromHex, toHex, utf8Decode, utf8Encode } from '../../../lib/bytes.ts'
 import type { DiscoveryKey } from '../membership-proof.ts'
 
 export function toyKey(secret: string): DiscoveryKey {
@@ -10,6 +10,7 @@ export function toyKey(secret: string): DiscoveryKey {
     })
     return proof
   }
+  const conceal = (name: string): string => toHex(concatBytes([prove(utf8Encode(name)).subarray(0, 2), utf8Encode(name)]))
   return {
     prove,
     check: (message, proof) => equalBytes(prove(message), proof),
@@ -17,6 +18,11 @@ export function toyKey(secret: string): DiscoveryKey {
     open: (sealed, associated) => {
       const plaintext = sealed.subarray(16)
       return equalBytes(prove(concatBytes([associated, plaintext])), sealed.subarray(0, 16)) ? plaintext : undefined
+    },
+    conceal,
+    reveal: (word) => {
+      const name = utf8Decode((fromHex(word) ?? new Uint8Array(0)).subarray(2)) ?? ''
+      return conceal(name) === word ? name : undefined
     },
   }
 }

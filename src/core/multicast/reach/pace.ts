@@ -1,0 +1,88 @@
+/**
+ * How often a node beats on a link: by how many nodes it has, by whether this one is among those that beat fast, and by how long ago something has
+ * changed. docs/specs/10-reach.md §3.
+ */
+import { takeCensus } from './census.ts'
+import type { HeardPeer } from './heard-peer.ts'
+import type { ReachLimits, ReachTimes } from './reach-types.ts'
+
+export interface PaceOptions {
+  readonly node: number
+  readonly isSending: boolean
+  /** Datagrams of a round. */
+  readonly datagrams: number
+  readonly limits: ReachLimits
+  readonly times: ReachTimes
+  /** Other members that are alive. */
+  readonly memberCount: () => number
+}
+
+/** A node that hears nobody takes the link to have so many nodes at the most. */
+const MAX_ASSUMED_NODES = 250
+/** A node that hears nobody beats fast for so long after its start. */
+const FIRST_MS = 10_000
+/** The longest time between two rounds: a beacon can name no more than 6,553 s. */
+const MAX_ROUND_MS = 3_600_000
+
+export class Pace {
+  /** Whether it beats fast. */
+  isFast = true
+  /** Nothing has changed for a while: all beat more slowly. */
+  isCalm = false
+  /** Until the next round. */
+  roundMs: number
+  /** Nodes that are heard. */
+  population = 0
+  /** The last one of the nodes that should beat fast. */
+  highestBeater: number = Infinity
+  readonly #options: PaceOptions
+  readonly #startedAt: number
+  #changedAt: number
+  #wantedUntil = -Infinity
+
+  constructor(options: PaceOptions, now: number) {
+    this.#options = options
+    this.#startedAt = now
+    this.#changedAt = now
+    this.roundMs = options.times.roundMs
+  }
+
+  /** Between two small beacons. */
+  get smallMs(): number {
+    const { fastMs, calmMs } = this.#options.times
+    if (!this.isFast) return this.roundMs
+    return this.isCalm ? calmMs : fastMs
+  }
+
+  /** Somebody came, or is heard in another way than before: true where that ends a calm. */
+  changed(now: number): boolean {
+    this.#changedAt = now
+    return this.isCalm
+  }
+
+  /** It is to beat fast for a while. */
+  wanted(now: number): void {
+    this.#wantedUntil = now + this.#options.times.wantedMs
+    this.#changedAt = now
+  }
+
+  isWanted(now: number): boolean {
+    return now < this.#wantedUntil
+  }
+
+  /** Counts who is there; `heardAt` is when anybody was heard last. */
+  count(peers: Iterable<HeardPeer>, heardAt: number, now: number): void {
+    const { node, isSending, datagrams, limits, times, memberCount } = this.#options
+    const { count, told, lower, highestBeater } = takeCensus(peers, node, limits.fastNodes, now)
+    this.highestBeater = highestBeater
+    this.population = count
+    const isAlone = count === 0
+    const isFirst = lower < limits.fastNodes && (!isAlone || now - Math.max(this.#startedAt, heardAt) < FIRST_MS)
+    this.isFast = isSending && (isFirst || this.isWanted(now))
+    this.isCalm = now - this.#changedAt > times.calmAfterMs
+    const nodes = isAlone && told === 0 ? Math.min(MAX_ASSUMED_NODES, memberCount()) : Math.max(count, told)
+    const perSec = this.isCalm ? limits.calmPacketsPerSec : limits.slowPacketsPerSec
+    const turnMs = Math.min(MAX_ROUND_MS, ((nodes + 1) * datagrams * 1000) / perSec)
+    this.roundMs = this.isFast && !this.isCalm ? times.roundMs : Math.max(times.roundMs, turnMs)
+  }
+}

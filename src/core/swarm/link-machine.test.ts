@@ -1,0 +1,156 @@
+/** Two links against each other, or one against messages that the test makes up; time is a number. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import type { LinkMessage } from './link-frames.ts'
+import type { LinkMachine, LinkOutlet } from './link-machine.ts'
+import { LinksMachine } from './links-machine.ts'
+
+const WINDOW_BYTES = 256 * 1024
+const FRAME_BYTES = 32 * 1024
+
+/** One node with one link; what it says is kept. */
+class End implements LinkOutlet {
+  readonly links: LinksMachine = new LinksMachine({ minWindowBytes: 64 * 1024, maxWindowBytes: WINDOW_BYTES })
+  readonly link: LinkMachine
+  said: LinkMessage[] = []
+  rooms = 0
+  ended = ''
+
+  constructor(name: string, now: number, meant?: string) {
+    const self = { name, address: `${name}:1`, instance: new Uint8Array(16) }
+    this.link = this.links.open({ self, meant }, this, now)
+    this.link.start()
+  }
+
+  say(message: LinkMessage): void {
+    this.said.push(message)
+  }
+
+  onHello(): void {
+    this.said = []
+  }
+
+  onRoom(): void {
+    this.rooms++
+  }
+
+  onAcknowledged(): void {
+    return
+  }
+
+  onSilence(): void {
+    return
+  }
+
+  onEnd(reason: string): void {
+    this.ended = reason
+  }
+
+  hears(now: number, ...messages: LinkMessage[]): void {
+    this.link.heard(now)
+    for (const message of messages) this.link.handle(message, now)
+  }
+
+  /** The types of what it has said since it was asked last. */
+  types(): string[] {
+    return this.said.splice(0).map(({ type }) => type)
+  }
+}
+
+function helloOf(name: string, meant?: string, version = 1): LinkMessage {
+  return { type: 'hello', version, self: { name, address: `${name}:1`, instance: new Uint8Array(16) }, meant }
+}
+
+/** An end that knows the other one, which said hello after so long. */
+function greeted(now: number, afterMs = 0): End {
+  const end = new End('a', now - afterMs)
+  end.hears(now, helloOf('b', ''))
+  return end
+}
+
+test('no more than the window is under way, and room is told once it is there again', () => {
+  const [a, b] = [greeted(1000), greeted(1000)]
+  let sent = 0
+  for (; a.link.window.hasRoom(1000); sent += FRAME_BYTES) a.link.sent(FRAME_BYTES, 1000)
+  assert.equal(sent, 4 * FRAME_BYTES)
+  b.link.received(FRAME_BYTES, 1001)
+  assert.deepEqual(b.types(), [], 'one frame is not worth an acknowledgement yet')
+  b.link.received(FRAME_BYTES, 1001)
+  const [ack] = b.said
+  assert.deepEqual(ack, { type: 'ack', bytes: 2 * FRAME_BYTES })
+  a.hears(1002, ack)
+  assert.equal(a.rooms, 1)
+})
+
+test('what came is acknowledged after 40 ms, however little it is, and once', () => {
+  const b = greeted(1000)
+  b.link.received(100, 1010)
+  assert.equal(b.links.nextDeadline(), 1050)
+  b.links.handleTimeout(1049)
+  assert.deepEqual(b.types(), [])
+  b.links.handleTimeout(1050)
+  assert.deepEqual(b.said.splice(0), [{ type: 'ack', bytes: 100 }])
+  b.links.handleTimeout(1090)
+  assert.deepEqual(b.types(), [])
+})
+
+test('who answers slowly has longer to answer', () => {
+  const slow = greeted(4000, 3000)
+  slow.link.used(4000)
+  const lookUntil = (end: number): void => {
+    for (let now = slow.links.nextDeadline(); now <= end; now = slow.links.nextDeadline()) slow.links.handleTimeout(now)
+  }
+  lookUntil(16_000)
+  assert.equal(slow.ended, '', 'four times as long as its hello took')
+  assert.deepEqual(slow.types(), ['ping', 'ping'], 'not repeated within 5 s')
+  lookUntil(17_000)
+  assert.equal(slow.ended, 'nothing was heard for 13 s')
+})
+
+test('a link that nothing goes over is asked rarely', () => {
+  const idle = greeted(1000)
+  idle.hears(9500)
+  const said: string[] = []
+  for (let now = 9500; now < 60_000 && idle.ended === ''; now += 1000) {
+    idle.links.handleTimeout(now)
+    for (const type of idle.types()) said.push(`${type} after ${(now - 9500) / 1000} s`)
+  }
+  assert.deepEqual(said, ['ping after 31 s', 'bye after 37 s'])
+  assert.equal(idle.ended, 'nothing was heard for 37 s')
+})
+
+test('a node that had no time to look takes the silence for its own', () => {
+  const a = greeted(1000)
+  a.links.handleTimeout(30_000)
+  assert.equal(a.ended, '')
+  a.links.handleTimeout(31_000)
+  assert.match(a.ended, /nothing was heard/)
+})
+
+test('who is meant is compared with who is there, and versions with each other', () => {
+  const cases: [LinkMessage, string][] = [
+    [helloOf('b', 'c'), 'this is a, not c'],
+    [helloOf('b', 'a'), ''],
+    [helloOf('b'), ''],
+    [helloOf('b', '', 2), 'it speaks version 2 of the swarm protocol, this node version 1'],
+  ]
+  for (const [hello, ended] of cases) {
+    const a = new End('a', 0)
+    a.hears(1, hello)
+    assert.equal(a.ended, ended)
+    assert.equal(a.link.readsAddressee, ended === '' && hello.type === 'hello' && hello.meant !== undefined)
+  }
+})
+
+test('a link that has ended makes room for the others, and says nothing more', () => {
+  const a = greeted(1000)
+  while (a.link.window.hasRoom(1000)) a.link.sent(FRAME_BYTES, 1000)
+  a.link.received(100, 1000)
+  a.hears(1001, { type: 'bye', reason: 'enough' })
+  assert.equal(a.ended, 'the other side ended it: enough')
+  assert.deepEqual(a.types(), ['bye'])
+  assert.equal(a.link.window.underWayBytes, 0)
+  a.links.handleTimeout(2000)
+  assert.deepEqual(a.types(), [])
+  assert.equal(a.links.nextDeadline(), Infinity)
+})

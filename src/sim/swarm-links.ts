@@ -1,0 +1,225 @@
+/**
+ * The links of a simulated node: the machines that ship, with the send buffers of the virtual network in place of sockets. Here is what
+ * the agent's data plane has in `links.ts`, `link.ts` and `pump.ts`, for one content and without bytes.
+ */
+import { encodeFrame, type SwarmMessage } from '../core/swarm/frames.ts'
+import { DialPatience } from '../core/swarm/link-dials.ts'
+import { encodeLinkFrame, type Hello, type LinkMessage } from '../core/swarm/link-frames.ts'
+import type { LinkMachine, LinkOutlet } from '../core/swarm/link-machine.ts'
+import type { WindowLimits } from '../core/swarm/link-window.ts'
+import { LinksMachine } from '../core/swarm/links-machine.ts'
+import type { Network } from './network.ts'
+
+/** What goes from node to node; `bytes` are those of the chunks in it. */
+export type Frame =
+  | { readonly kind: 'link'; readonly message: LinkMessage }
+  | { readonly kind: 'swarm'; readonly message: SwarmMessage; readonly bytes: number }
+
+/** Ethernet, IP and TCP around a packet; for data they are in the rate, since its packets are full. */
+const PACKET_HEADER_BYTES = 66
+const DATA_HEADER_BYTES = 16
+/** The agent's defaults, `swarm-upload-window` and `dial-timeout`. */
+export const WINDOWS: WindowLimits = { minWindowBytes: 256 * 1024, maxWindowBytes: 8 * 1024 * 1024 }
+const DIAL_TIMEOUT_MS = 5000
+
+export interface SwarmLinksOwner {
+  readonly index: number
+  readonly id: string
+  /** The next chunks for a neighbour, with their message and size; undefined where it has nothing for it now. */
+  nextData(to: number, now: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined
+  linkDown(other: number, now: number): void
+  /** Something may have come of what the network has not called for. */
+  flush(now: number): void
+}
+
+/** One end of a connection. */
+class SwarmLink implements LinkOutlet {
+  readonly other: number
+  readonly machine: LinkMachine
+  /** The peer has something for it. */
+  isOffered = false
+  /** The other side has lost this connection and made another one. */
+  isReplaced = false
+  /** Who waits for the hello of the other side. */
+  readonly dialled: ((isUp: boolean, now: number) => void)[] = []
+  readonly #links: SwarmLinks
+
+  constructor(links: SwarmLinks, other: number, self: Hello, machines: LinksMachine, now: number) {
+    this.#links = links
+    this.other = other
+    this.machine = machines.open({ self }, this, now)
+    this.machine.start()
+  }
+
+  say(message: LinkMessage): void {
+    if (this.isReplaced) return
+    this.#links.put(this.other, encodeLinkFrame(message).length + PACKET_HEADER_BYTES, { kind: 'link', message })
+  }
+
+  onHello(): void {
+    this.#links.answered(this, true)
+  }
+
+  onRoom(): void {
+    this.#links.fill(this)
+  }
+
+  onAcknowledged(): void {
+    return
+  }
+
+  onSilence(): void {
+    return
+  }
+
+  onEnd(): void {
+    this.#links.gone(this)
+  }
+}
+
+export class SwarmLinks {
+  readonly #owner: SwarmLinksOwner
+  readonly #network: Network
+  readonly #machine: LinksMachine = new LinksMachine(WINDOWS)
+  readonly #patience: DialPatience = new DialPatience(DIAL_TIMEOUT_MS)
+  readonly #all: Map<number, SwarmLink> = new Map()
+  /** Links that were offered something since they were filled last. */
+  readonly #due: Set<SwarmLink> = new Set()
+
+  constructor(owner: SwarmLinksOwner, network: Network) {
+    this.#owner = owner
+    this.#network = network
+  }
+
+  has(other: number): boolean {
+    return this.#all.get(other)?.machine.remote !== undefined
+  }
+
+  nextDeadline(): number {
+    return this.#machine.nextDeadline()
+  }
+
+  handleTimeout(now: number): void {
+    this.#machine.handleTimeout(now)
+  }
+
+  /** The most that is under way on any link, bytes; for checks. */
+  mostUnderWay(): number {
+    let most = 0
+    for (const { machine } of this.#all.values()) most = Math.max(most, machine.window.underWayBytes)
+    return most
+  }
+
+  // ---- connections ----
+
+  /** Calls back once there is a link to a host, or none came about in time. */
+  dial(other: number, onEnd: (isUp: boolean, now: number) => void): void {
+    const known = this.#all.get(other)
+    if (known?.machine.remote !== undefined) return onEnd(true, this.#network.now)
+    const link = known ?? this.#open(other)
+    link.dialled.push(onEnd)
+    const { limitMs } = this.#patience
+    const dialledAt = this.#network.now
+    link.dialled.push((isUp, now) => {
+      if (isUp) this.#patience.answered(now - dialledAt)
+    })
+    this.#network.at(dialledAt + limitMs, (now) => {
+      if (this.#all.get(other) !== link || link.machine.remote !== undefined) return
+      this.#patience.failed(limitMs)
+      link.machine.end('no answer', now)
+      this.#owner.flush(now)
+    })
+  }
+
+  /** The connection was ended at the other side. */
+  down(other: number, now: number): void {
+    this.#all.get(other)?.machine.end('the connection ended', now)
+  }
+
+  end(other: number, reason: string): void {
+    this.#all.get(other)?.machine.end(reason, this.#network.now)
+  }
+
+  /** The process is gone, and says nothing. */
+  stop(): void {
+    this.#all.clear()
+  }
+
+  #open(other: number): SwarmLink {
+    const { id } = this.#owner
+    const self = { name: id, address: id, instance: new Uint8Array(16) }
+    const link = new SwarmLink(this, other, self, this.#machine, this.#network.now)
+    this.#all.set(other, link)
+    return link
+  }
+
+  answered(link: SwarmLink, isUp: boolean): void {
+    for (const told of link.dialled.splice(0)) told(isUp, this.#network.now)
+  }
+
+  gone(link: SwarmLink): void {
+    const { other } = link
+    this.#due.delete(link)
+    this.#all.delete(other)
+    if (!link.isReplaced) this.#network.disconnect(this.#owner.index, other)
+    this.answered(link, false)
+    this.#owner.linkDown(other, this.#network.now)
+  }
+
+  // ---- in ----
+
+  /** What a frame says about the content, where it does; the link's own is dealt with. */
+  receive(from: number, frame: Frame, now: number): SwarmMessage | undefined {
+    const isHello = frame.kind === 'link' && frame.message.type === 'hello'
+    const known = this.#all.get(from)
+    if (isHello && known?.machine.remote !== undefined) {
+      known.isReplaced = true
+      known.machine.end('the node has dialled again', now)
+    }
+    const link = this.#all.get(from) ?? (isHello ? this.#open(from) : undefined)
+    if (link === undefined) return undefined
+    link.machine.heard(now)
+    if (frame.kind === 'link') {
+      link.machine.handle(frame.message, now)
+      return undefined
+    }
+    if (!link.machine.isGreeted(now)) return undefined
+    if (frame.bytes > 0) link.machine.received(frame.bytes, now)
+    return frame.message
+  }
+
+  // ---- out ----
+
+  put(to: number, bytes: number, frame: Frame): void {
+    this.#network.send(this.#owner.index, to, bytes, frame)
+  }
+
+  send(to: number, message: Exclude<SwarmMessage, { type: 'data' }>): void {
+    if (this.has(to)) this.put(to, encodeFrame(0, message).length + PACKET_HEADER_BYTES, { kind: 'swarm', message, bytes: 0 })
+  }
+
+  /** The peer has something for a neighbour. */
+  offer(to: number): void {
+    const link = this.#all.get(to)
+    if (link === undefined) return
+    link.isOffered = true
+    this.#due.add(link)
+  }
+
+  /** Fills all links that something was offered for. */
+  fillAll(): void {
+    for (const link of this.#due) this.fill(link)
+  }
+
+  fill(link: SwarmLink): void {
+    this.#due.delete(link)
+    const { now } = this.#network
+    while (link.isOffered && !link.machine.isEnded && link.machine.window.hasRoom(now)) {
+      const data = this.#owner.nextData(link.other, now)
+      link.isOffered = data !== undefined
+      if (data === undefined) return
+      link.machine.sent(data.bytes, now)
+      this.put(link.other, data.bytes + DATA_HEADER_BYTES, { kind: 'swarm', message: data.message, bytes: data.bytes })
+    }
+  }
+}
