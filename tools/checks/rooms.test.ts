@@ -13,6 +13,8 @@ const allowed: [string, string][] = [
   ['src/sim/network.ts', "import { Peer } from '../core/swarm/index.ts'"],
   ['src/agent/store/store.ts', "import { hash } from '@napi-rs/blake-hash'"],
   ['src/agent/store/output.ts', "import { writeOutput } from '../../outputs/output.ts'"],
+  ['src/agent/contents/openings.ts', "import { fail } from '../errors.ts'"],
+  ['src/agent/deliveries/supply.ts', "import type { Calls } from '../contents/calls.ts'"],
   ['src/cli/get.ts', "import { writeOutput } from '../outputs/output.ts'"],
   ['src/cli/send.ts', "import type { Delivery } from '../agent/http/types.ts'"],
   ['src/cli/agent.ts', "const { main } = await import('../agent/main.ts')"],
@@ -30,6 +32,7 @@ const refused: [string, string][] = [
   ['src/agent/http/server.ts', "import { main } from '../../cli/main.ts'"],
   ['src/agent/http/server.ts', "import { createServer } from 'http'"],
   ['src/agent/http/server.ts', "import { ERRORS } from '#src/agent/errors.js'"],
+  ['src/agent/contents/openings.ts', "import type { Catalog } from '../deliveries/catalog.ts'"],
   ['src/cli/send.ts', "import { startAgent } from '../agent/main.ts'"],
   ['src/cli/send.ts', "import type { Peer } from '../core/swarm/index.ts'"],
 ]

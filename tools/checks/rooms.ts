@@ -13,6 +13,8 @@ interface Room {
   readonly folder: string
   /** Folders it may import from, beside itself. */
   readonly mayImport: readonly string[]
+  /** Parts of those that it may not: what is built on it. */
+  readonly mayNotImport?: readonly string[]
   /** Folders it may import types from. */
   readonly mayImportTypesOf?: readonly string[]
   /** Whether its files, tests apart, may use packages and Node's modules. */
@@ -29,11 +31,31 @@ export const ROOMS: readonly Room[] = [
   { folder: 'src/core/gossip', mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'], mayUsePackages: false },
   { folder: 'src/core/swarm', mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'], mayUsePackages: false },
   { folder: 'src/core/multicast', mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'], mayUsePackages: false },
+  { folder: 'src/core/layers', mayImport: ['src/core/lib', 'src/core/wire'], mayUsePackages: false },
+  { folder: 'src/core/live', mayImport: ['src/core/lib', 'src/core/wire'], mayUsePackages: false },
   { folder: CORE, mayImport: [CORE], mayUsePackages: false },
   { folder: 'src/sim', mayImport: [CORE], mayUsePackages: true },
   { folder: 'src/outputs', mayImport: [CORE], mayUsePackages: true },
+  {
+    folder: 'src/agent/contents',
+    mayImport: [CORE, 'src/outputs', 'src/agent'],
+    mayNotImport: ['src/agent/deliveries', 'src/agent/http'],
+    mayUsePackages: true,
+  },
+  {
+    folder: 'src/agent/chains',
+    mayImport: [CORE, 'src/agent'],
+    mayNotImport: ['src/agent/topics', 'src/agent/streams', 'src/agent/http'],
+    mayUsePackages: true,
+  },
+  { folder: 'src/engines', mayImport: [CORE, 'src/outputs'], mayUsePackages: true },
   { folder: 'src/agent', mayImport: [CORE, 'src/outputs'], mayUsePackages: true },
-  { folder: 'src/cli', mayImport: ['src/core/lib', 'src/outputs', 'src/sim'], mayImportTypesOf: ['src/agent'], mayUsePackages: true },
+  {
+    folder: 'src/cli',
+    mayImport: ['src/core/lib', 'src/core/live', 'src/outputs', 'src/engines', 'src/sim'],
+    mayImportTypesOf: ['src/agent'],
+    mayUsePackages: true,
+  },
   { folder: 'src/dashboard', mayImport: [], mayImportTypesOf: ['src/agent'], mayUsePackages: true },
 ]
 
@@ -74,6 +96,8 @@ export function complaintAboutImport(file: string, { specifier, isType, isDynami
   }
   const target = path.join(path.dirname(file), specifier)
   const allowed = [room.folder, ...room.mayImport, ...(isType ? (room.mayImportTypesOf ?? []) : [])]
+  const refused = room.mayNotImport?.find((folder) => target.startsWith(`${folder}/`))
+  if (refused !== undefined) return `${file} imports ${specifier}: ${refused} is built on ${room.folder}, not the other way round`
   if (allowed.some((folder) => target.startsWith(`${folder}/`))) return undefined
   // The command line starts the agent in the foreground: the one thing of it that is loaded, and only then.
   if (room.folder === 'src/cli' && isDynamic && target.startsWith('src/agent/')) return undefined

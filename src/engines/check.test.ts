@@ -1,0 +1,181 @@
+/** What `image check` says of engines that do not ask the mirror, and of a mirror that does not answer. */
+import assert from 'node:assert/strict'
+import { createServer, type RequestListener } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { test, type TestContext } from 'node:test'
+import { checkEngines, whyNoMirror, type RegistryVerdict } from './check.ts'
+import { parseMirror } from './names.ts'
+import { SampleMachine, type Files } from './testing/sample-machine.ts'
+
+async function verdictOf(
+  context: TestContext,
+  program: string,
+  version: string,
+  files: Files,
+  reference: string,
+): Promise<RegistryVerdict> {
+  const machine = SampleMachine.with(context, { [program]: version }, files)
+  const [checked] = await checkEngines(machine, { runtime: 'auto', config: undefined, mirror: undefined, reference })
+  const [verdict] = checked?.verdict.registries ?? []
+  assert.ok(verdict !== undefined)
+  return verdict
+}
+
+const HOSTS = '[host."http://127.0.0.1:5001"]\n'
+const CONFIG = '/etc/containerd/config.toml'
+const NEW_TABLE = '[plugins."io.containerd.cri.v1.images".registry]\n'
+const OLD_TABLE = '[plugins."io.containerd.grpc.v1.cri".registry]\n'
+
+/** An engine with files that it does not read as their author thought; then what is said of it. */
+const SILENT: readonly (readonly [what: string, program: string, version: string, files: Files, reference: string, expected: RegExp])[] = [
+  [
+    'config_path is empty',
+    'containerd',
+    'containerd 1.7.24',
+    { [CONFIG]: 'version = 2\n', '/etc/containerd/certs.d/_default/hosts.toml': HOSTS },
+    'alpine',
+    /^never .*config_path is not set in \/etc\/containerd\/config.toml/,
+  ],
+  [
+    'config_path is a list, and the transfer service pulls',
+    'containerd',
+    'containerd v2.1.4',
+    {
+      [CONFIG]: `version = 3\n${NEW_TABLE}config_path = "/etc/containerd/certs.d:/etc/docker/certs.d"\n`,
+      '/etc/containerd/certs.d/_default/hosts.toml': HOSTS,
+    },
+    'alpine',
+    /^never .*takes for the name of one/,
+  ],
+  [
+    'config_path is in the table of the other version',
+    'containerd',
+    'containerd v2.1.4',
+    {
+      [CONFIG]: `version = 3\n${OLD_TABLE}config_path = "/etc/containerd/certs.d"\n`,
+      '/etc/containerd/certs.d/_default/hosts.toml': HOSTS,
+    },
+    'alpine',
+    /^never .*io\.containerd\.grpc\.v1\.cri.*does not read/,
+  ],
+  [
+    'mirrors stand beside config_path',
+    'containerd',
+    'containerd 1.7.24',
+    {
+      [CONFIG]: `version = 2\n${OLD_TABLE}config_path = "/etc/containerd/certs.d"\n[plugins."io.containerd.grpc.v1.cri".registry.mirrors."docker.io"]\nendpoint = ["https://cache.example.com"]\n`,
+    },
+    'alpine',
+    /^never .*does not start its CRI plugin.*remove the tables/,
+  ],
+  [
+    'a registry has a directory of its own',
+    'containerd',
+    'containerd 1.7.24',
+    {
+      [CONFIG]: `version = 2\n${OLD_TABLE}config_path = "/etc/containerd/certs.d"\n`,
+      '/etc/containerd/certs.d/_default/hosts.toml': HOSTS,
+      '/etc/containerd/certs.d/ghcr.io/hosts.toml': 'server = "https://ghcr.io"\n',
+    },
+    'ghcr.io/example/app',
+    /^never .*ghcr\.io\/hosts\.toml/,
+  ],
+  [
+    'another mirror comes first',
+    'containerd',
+    'containerd 1.7.24',
+    {
+      [CONFIG]: `version = 2\n${OLD_TABLE}config_path = "/etc/containerd/certs.d"\n`,
+      '/etc/containerd/certs.d/_default/hosts.toml': `[host."https://cache.example.com"]\n${HOSTS}`,
+    },
+    'alpine',
+    /^later .*https:\/\/cache\.example\.com is asked before it/,
+  ],
+  [
+    "docker's own store, and a registry that is not Docker Hub",
+    'dockerd',
+    'Docker version 28.5.2',
+    { '/etc/docker/daemon.json': '{"registry-mirrors": ["http://127.0.0.1:5001"]}' },
+    'ghcr.io/example/app',
+    /^limit .*Docker Hub alone.*containerd-snapshotter/,
+  ],
+  [
+    'the same with a docker that has no other store',
+    'dockerd',
+    'Docker version 20.10.24',
+    {},
+    'ghcr.io/example/app',
+    /^limit .*update docker to 28/,
+  ],
+  [
+    'podman without a table for the registry',
+    'podman',
+    'podman version 5.4.2',
+    {},
+    'registry.example.com/app',
+    /^never .*setup --registry registry\.example\.com/,
+  ],
+  [
+    'podman that may ask mirrors for digests alone',
+    'podman',
+    'podman version 5.4.2',
+    {
+      '/etc/containers/registries.conf':
+        '[[registry]]\nlocation = "ghcr.io"\nmirror-by-digest-only = true\n[[registry.mirror]]\nlocation = "127.0.0.1:5001/ghcr.io"\n',
+    },
+    'ghcr.io/example/app:1',
+    /^never .*mirror-by-digest-only/,
+  ],
+  [
+    'k3s that rewrites names',
+    'k3s',
+    'k3s version v1.34.1+k3s1',
+    {
+      '/etc/rancher/k3s/registries.yaml':
+        'mirrors:\n  ghcr.io:\n    endpoint: ["http://127.0.0.1:5001"]\n    rewrite: { "^(.*)$": "ghcr/$1" }\n',
+    },
+    'ghcr.io/example/app',
+    /^never .*rewritten/,
+  ],
+]
+
+for (const [what, program, version, files, reference, expected] of SILENT) {
+  test(`the mirror is not asked as it should be, and it is said why: ${what}`, async (context) => {
+    const { asks, file, reason, remedy } = await verdictOf(context, program, version, files, reference)
+    assert.match([asks, reason, remedy, file].join(' '), expected)
+  })
+}
+
+test('k3s hides its arguments from others: it is known all the same, and told when to restart', async (context) => {
+  const machine = SampleMachine.with(
+    context,
+    { k3s: 'k3s version v1.34.1+k3s1' },
+    {
+      '/etc/rancher/k3s/registries.yaml': 'mirrors:\n  "*":\n    endpoint: ["http://127.0.0.1:5001"]\n',
+      '/proc/uptime': '1000.00 1000.00\n',
+      '/proc/7/cmdline': '/usr/local/bin/k3s agent\0\0\0\0\0',
+      // Started 10 s after the machine was.
+      '/proc/7/stat': `7 (k3s agent) S ${'0 '.repeat(18)}1000 0 0`,
+    },
+  )
+  const [checked] = await checkEngines(machine, { runtime: 'k3s', config: undefined, mirror: undefined, reference: 'alpine' })
+  assert.match(checked?.verdict.action?.command ?? '', /k3s-agent/)
+})
+
+async function answering(context: TestContext, listener: RequestListener): Promise<string> {
+  const server = createServer(listener)
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  context.after(() => server.close())
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+test('a mirror answers as registries do, asks for a login, or is something else', async (context) => {
+  const says = async (status: number): Promise<string | undefined> => {
+    const address = await answering(context, (_request, response) => response.writeHead(status).end('{}'))
+    return whyNoMirror(parseMirror(address))
+  }
+  assert.deepEqual([await says(200), await says(401)], [undefined, undefined])
+  assert.match((await says(404)) ?? '', /no registry \(HTTP 404\)/)
+  const rude = await answering(context, (request) => request.socket.end('SSH-2.0-x\r\n'))
+  assert.match((await whyNoMirror(parseMirror(rude))) ?? '', /./)
+})

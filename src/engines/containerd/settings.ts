@@ -1,0 +1,174 @@
+/**
+ * What containerd's configuration says of registries, found as containerd finds it.
+ *
+ * - The table has another name in each version of the file; a newer containerd moves the settings of older files to the new one (its configMigration).
+ *   From 2.3 on it does so with a file of version 3 as well, and then what stands in the old table wins.
+ * - Files of `imports` come after the main one. containerd 1 takes the whole table of a plugin from the last file that has it; containerd 2 takes
+ *   each key from the last file that has it (its mergeConfig).
+ * - `config_path` may be a list of directories, joined by a colon. The CRI plugin splits it when it pulls itself. Since 2.1 it leaves pulls to the transfer service,
+ *   unless a setting stands against that (CheckLocalImagePullConfigs), and that takes the list for the name of one directory: then no file is found.
+ *   2.2 has such a list as its default.
+ */
+import { dirname, isAbsolute, join } from 'node:path'
+import type { Draft } from '../draft.ts'
+import { isAtLeast } from '../machine.ts'
+import { isRecord, Toml } from '../toml.ts'
+
+const OLD_PLUGIN = 'io.containerd.grpc.v1.cri'
+const NEW_PLUGIN = 'io.containerd.cri.v1.images'
+const MAX_FILES = 100
+
+/** One file of the configuration. */
+export interface Layer {
+  readonly path: string
+  readonly toml: Toml
+  readonly version: number
+  /** The path of the table that counts in this file for registries. */
+  readonly table: readonly string[]
+}
+
+export interface Settings {
+  /** The main file, then what it imports; none where there is no file. */
+  readonly layers: readonly Layer[]
+  /** Where `config_path` is, or is to be; undefined where there is no file. */
+  readonly place: Layer | undefined
+  /** As it is written; empty where nothing is. */
+  readonly configPath: string
+  /** The directories in which containerd looks for hosts files; none where it looks in none. */
+  readonly roots: readonly string[]
+  /** Addresses by host, in the way of containerd 1.4: they count where `config_path` is empty. */
+  readonly endpoints: Readonly<Record<string, readonly string[]>>
+  /** Something else in the old way that may not stand beside a `config_path`. */
+  readonly hasOldTls: boolean
+  readonly isCriOff: boolean
+  /** A `config_path` in a table that this containerd does not read. */
+  readonly misplaced: { readonly path: string; readonly table: string } | undefined
+}
+
+/** Reads the configuration; `program` is the version of containerd, where it is known. */
+export async function readSettings(draft: Draft, main: string, program: readonly number[] | undefined): Promise<Settings> {
+  const layers = await readLayers(draft, main, program)
+  const isNew = isSecond(program, layers)
+  const registries = layers.map((layer) => ({ layer, value: layer.toml.at(...layer.table) }))
+  // Version 1 has no merging of its own: the last file with the plugin's table has all of it.
+  const last = layers.findLast(({ toml, table }) => toml.at(...table.slice(0, -1)) !== undefined)
+  const counting = isNew ? registries : registries.filter(({ layer }) => layer === last)
+  const withPath = counting.findLast(({ value }) => isRecord(value) && value['config_path'] !== undefined)
+  const configPath = isRecord(withPath?.value) ? String(withPath.value['config_path']) : ''
+  const merged = Object.assign({}, ...counting.map(({ value }) => (isRecord(value) ? value : {}))) as Record<string, unknown>
+  const lookedIn =
+    configPath === '' && isNew && isAtLeast(program ?? [2], 2, 2) ? '/etc/containerd/certs.d:/etc/docker/certs.d' : configPath
+  const list = lookedIn.split(':').filter((path) => path !== '')
+  const isSplit = list.length < 2 || !isNew || !isAtLeast(program ?? [2, 1], 2, 1) || pullsItself(layers, merged)
+  return {
+    layers,
+    place: withPath?.layer ?? (isNew ? counting.findLast(({ value }) => value !== undefined)?.layer : last) ?? layers[0],
+    configPath,
+    roots: isSplit ? list : [],
+    endpoints: endpointsOf(merged['mirrors']),
+    hasOldTls:
+      !isNew && isRecord(merged['configs']) && Object.values(merged['configs']).some((one) => isRecord(one) && one['tls'] !== undefined),
+    isCriOff: layers.some(({ toml }) => {
+      const off = toml.at('disabled_plugins')
+      return Array.isArray(off) && off.some((name) => name === 'cri' || name === OLD_PLUGIN || name === NEW_PLUGIN)
+    }),
+    misplaced: findMisplaced(layers),
+  }
+}
+
+/** The table for registries that a new file of this containerd is to have, and the version of that file. */
+export function newFile(program: readonly number[] | undefined): { version: number; table: readonly string[] } {
+  // Version 2 is understood by both.
+  const version = program !== undefined && isAtLeast(program, 2) ? 3 : 2
+  return { version, table: ['plugins', version === 3 ? NEW_PLUGIN : OLD_PLUGIN, 'registry'] }
+}
+
+/** A table as it is written: `plugins."io.containerd.cri.v1.images".registry`. */
+export function tableName(key: readonly string[]): string {
+  return key.map((name) => (/^[\w-]+$/.test(name) ? name : JSON.stringify(name))).join('.')
+}
+
+async function readLayers(draft: Draft, main: string, program: readonly number[] | undefined): Promise<Layer[]> {
+  const layers: Layer[] = []
+  const waiting = [main]
+  const seen = new Set<string>()
+  for (let path = waiting.shift(); path !== undefined && layers.length < MAX_FILES; path = waiting.shift()) {
+    if (seen.has(path)) continue
+    seen.add(path)
+    const text = await draft.text(path)
+    if (text === undefined) continue
+    const toml = new Toml(path, text)
+    const version = Number(toml.at('version') ?? 1)
+    layers.push({ path, toml, version, table: tableOf(toml, version, program) })
+    const imports = toml.at('imports')
+    for (const one of Array.isArray(imports) ? imports.map(String) : []) waiting.push(...(await expand(draft, dirname(path), one)))
+  }
+  return layers
+}
+
+async function expand(draft: Draft, folder: string, typed: string): Promise<string[]> {
+  const path = isAbsolute(typed) ? typed : join(folder, typed)
+  if (!path.includes('*')) return [path]
+  const pattern = path
+    .replaceAll(/[\\^$.+()[\]{}|]/g, String.raw`\$&`)
+    .replaceAll('*', '[^/]*')
+    .replaceAll('?', '[^/]')
+  const names = await draft.list(dirname(path))
+  return names.map((name) => `${dirname(path)}/${name}`).filter((file) => new RegExp(`^${pattern}$`).test(file))
+}
+
+function tableOf(toml: Toml, version: number, program: readonly number[] | undefined): string[] {
+  const table = (plugin: string): string[] => ['plugins', plugin, 'registry']
+  if (program !== undefined && !isAtLeast(program, 2)) return table(version < 2 ? 'cri' : OLD_PLUGIN)
+  // containerd 2 loses the old tables of such a file when it moves their settings.
+  if (version < 2) return table(program === undefined ? 'cri' : NEW_PLUGIN)
+  const [hasOld, hasNew] = [OLD_PLUGIN, NEW_PLUGIN].map((plugin) => toml.at(...table(plugin)) !== undefined)
+  if (version === 2) return table(hasOld !== true && hasNew === true && isAtLeast(program ?? [1], 2) ? NEW_PLUGIN : OLD_PLUGIN)
+  return table(hasOld === true && version === 3 && isAtLeast(program ?? [2], 2, 3) ? OLD_PLUGIN : NEW_PLUGIN)
+}
+
+function isSecond(program: readonly number[] | undefined, layers: readonly Layer[]): boolean {
+  return program === undefined ? layers.some(({ version }) => version >= 3) : isAtLeast(program, 2)
+}
+
+function findMisplaced(layers: readonly Layer[]): Settings['misplaced'] {
+  for (const { path, toml, table } of layers) {
+    for (const plugin of ['cri', OLD_PLUGIN, NEW_PLUGIN]) {
+      const other = ['plugins', plugin, 'registry']
+      const value = plugin === table[1] ? undefined : toml.at(...other, 'config_path')
+      if (typeof value === 'string' && value !== '') return { path, table: tableName(other) }
+    }
+  }
+  return undefined
+}
+
+/** Whether a containerd that leaves pulls to its transfer service does not, for one of these settings. */
+function pullsItself(layers: readonly Layer[], registry: Readonly<Record<string, unknown>>): boolean {
+  const isSet = (value: unknown): boolean => isRecord(value) && Object.keys(value).length > 0
+  if (['mirrors', 'configs', 'auths'].some((key) => isSet(registry[key]))) return true
+  const says = (key: string): unknown => {
+    for (const { toml, table } of layers.toReversed()) {
+      const plugin = table.slice(0, -1)
+      const value = toml.at(...plugin, key) ?? toml.at(...plugin, 'containerd', key)
+      if (value !== undefined) return value
+    }
+    return undefined
+  }
+  return (
+    says('use_local_image_pull') === true ||
+    says('discard_unpacked_layers') === true ||
+    says('image_pull_with_sync_fs') === true ||
+    says('disable_snapshot_annotations') === false ||
+    (says('max_concurrent_downloads') ?? 3) !== 3
+  )
+}
+
+function endpointsOf(mirrors: unknown): Record<string, readonly string[]> {
+  if (!isRecord(mirrors)) return {}
+  return Object.fromEntries(
+    Object.entries(mirrors).map(([host, value]) => {
+      const endpoint = isRecord(value) ? value['endpoint'] : undefined
+      return [host, Array.isArray(endpoint) ? endpoint.map(String) : []]
+    }),
+  )
+}

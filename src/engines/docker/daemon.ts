@@ -1,0 +1,59 @@
+/** A running docker daemon, asked over its socket what it works with. */
+import { request } from 'node:http'
+import { isRecord } from '../toml.ts'
+
+const ANSWER_MS = 5000
+const MAX_ANSWER_BYTES = 4 * 1024 * 1024
+
+/** What `docker info` tells that matters here. */
+export interface DaemonInfo {
+  readonly version: string
+  /** Images are in containerd's store, so that hosts files count. */
+  readonly hasContainerdStore: boolean
+  /** The mirrors of Docker Hub that it uses now. */
+  readonly mirrors: readonly string[]
+}
+
+/** Undefined where nobody answers, or may be asked. */
+export async function askDaemon(socket: string): Promise<DaemonInfo | undefined> {
+  const text = await get(socket, '/info')
+  if (text === undefined) return undefined
+  let info: unknown
+  try {
+    info = JSON.parse(text)
+  } catch {
+    return undefined // it is no docker that answers
+  }
+  if (!isRecord(info) || typeof info['ServerVersion'] !== 'string') return undefined
+  const status = Array.isArray(info['DriverStatus']) ? info['DriverStatus'] : []
+  const registries = isRecord(info['RegistryConfig']) ? info['RegistryConfig'] : {}
+  const mirrors = Array.isArray(registries['Mirrors']) ? registries['Mirrors'] : []
+  return {
+    version: info['ServerVersion'],
+    hasContainerdStore: status.some(
+      (row) => Array.isArray(row) && row[0] === 'driver-type' && String(row[1]).startsWith('io.containerd.snapshotter'),
+    ),
+    mirrors: mirrors.map((url) => String(url).replace(/\/$/, '')),
+  }
+}
+
+function get(socketPath: string, path: string): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const fail = (): void => resolve(undefined)
+    const call = request({ socketPath, path, timeout: ANSWER_MS, agent: false }, (response) => {
+      const pieces: Buffer[] = []
+      let bytes = 0
+      response.on('data', (piece: Buffer) => {
+        pieces.push(piece)
+        bytes += piece.length
+        if (bytes > MAX_ANSWER_BYTES) call.destroy()
+      })
+      response.on('error', fail)
+      response.on('close', fail)
+      response.on('end', () => resolve(response.statusCode === 200 ? Buffer.concat(pieces).toString('utf8') : undefined))
+    })
+    call.on('timeout', () => call.destroy())
+    call.on('error', fail)
+    call.end()
+  })
+}

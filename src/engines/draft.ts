@@ -1,0 +1,142 @@
+/**
+ * Configuration files as they would be: read from the machine without what an earlier setup put there, changed in memory, and written by nobody before all of
+ * them are right. An engine reads its configuration from here, too, so that the same code finds out what it does now and what it would do.
+ */
+import type { Machine } from './machine.ts'
+import { unreadable } from './failure.ts'
+import { apply, type Edit } from './edit.ts'
+import { digestOf, formerOf, inLineEndsOf, toBytes, toText, type FileRecord, type Former } from './record.ts'
+
+/** One file. */
+interface Page {
+  /** What the disk has. */
+  readonly bytes: Buffer | undefined
+  readonly former: Former
+  readonly mark: string
+  text: string | undefined
+  readonly edits: Edit[]
+  readonly engines: Set<string>
+}
+
+/** A file that is to become another one. */
+export interface Change {
+  readonly path: string
+  readonly from: Buffer | undefined
+  readonly to: Buffer | undefined
+  readonly former: Former
+}
+
+export class Draft {
+  readonly machine: Machine
+  /** Records of earlier changes that this draft takes back before it begins. */
+  readonly #records: readonly FileRecord[]
+  readonly #pages: Map<string, Page> = new Map()
+  /** For whom files are changed. */
+  #engine = ''
+
+  constructor(machine: Machine, records: readonly FileRecord[] = []) {
+    this.machine = machine
+    this.#records = records
+  }
+
+  /** What is changed from now on is changed for this engine. */
+  workFor(engine: string): void {
+    this.#engine = engine
+  }
+
+  /** The text of a file, without a byte-order mark; undefined where there is none. */
+  async text(path: string): Promise<string | undefined> {
+    return (await this.#page(path)).text
+  }
+
+  /** Changes a file, or makes it. The places are those of the text as it is now. */
+  async change(path: string, edits: readonly Edit[]): Promise<void> {
+    const page = await this.#page(path)
+    page.engines.add(this.#engine)
+    const text = page.text ?? ''
+    const wanted = inLineEndsOf(text, edits)
+    page.text = apply(text, wanted)
+    page.edits.push(...wanted)
+  }
+
+  /** A file that is as it should be already, thanks to another engine, is needed by this one as well. */
+  async share(path: string): Promise<void> {
+    const page = await this.#page(path)
+    if (page.edits.length > 0) page.engines.add(this.#engine)
+  }
+
+  /** The names in a directory, those of files and directories that are to be made among them. */
+  async list(directory: string): Promise<string[]> {
+    const names = new Set(await this.machine.list(directory))
+    for (const record of this.#records) await this.#page(record.path)
+    for (const [path, { text }] of this.#pages) {
+      if (!path.startsWith(`${directory}/`)) continue
+      const [name = '', ...below] = path.slice(directory.length + 1).split('/')
+      if (text !== undefined) names.add(name)
+      else if (below.length === 0 || (await this.#isLeftEmpty(`${directory}/${name}`))) names.delete(name)
+    }
+    return [...names].toSorted()
+  }
+
+  async isDirectory(path: string): Promise<boolean> {
+    for (const record of this.#records) await this.#page(record.path)
+    const pages = [...this.#pages].filter(([file]) => file.startsWith(`${path}/`))
+    if (pages.some(([, { text }]) => text !== undefined)) return true
+    return this.machine.isDirectory(path) && !(await this.#isLeftEmpty(path))
+  }
+
+  /** All files that are to become other ones. */
+  async changes(): Promise<Change[]> {
+    for (const record of this.#records) await this.#page(record.path)
+    return [...this.#pages].flatMap(([path, { bytes, former, mark, text }]) => {
+      const to = text === undefined ? undefined : toBytes(mark, text)
+      return digestOf(bytes) === digestOf(to) ? [] : [{ path, from: bytes, to, former }]
+    })
+  }
+
+  /** What is to be remembered of the files, but for directories. */
+  records(): Omit<FileRecord, 'directories'>[] {
+    return [...this.#pages].flatMap(([path, { former, mark, text, edits, engines }]) => {
+      if (edits.length === 0) return []
+      const after = digestOf(toBytes(mark, text ?? ''))
+      return [{ path, engines: [...engines].toSorted(), before: digestOf(former.bytes), after, edits }]
+    })
+  }
+
+  /** Files in which nothing of an earlier setup was found any more as it had been. */
+  lost(): string[] {
+    return [...this.#pages].flatMap(([path, { former }]) => (former.how === 'lost' ? [path] : []))
+  }
+
+  /** Whether a directory was made by setup, and has nothing in it but what goes. */
+  async #isLeftEmpty(path: string): Promise<boolean> {
+    if (!this.#records.some(({ directories }) => directories.includes(path))) return false
+    const names = await this.machine.list(path)
+    for (const name of names) {
+      const below = `${path}/${name}`
+      const page = this.#pages.get(below)
+      if (page === undefined ? !(await this.#isLeftEmpty(below)) : page.text !== undefined) return false
+    }
+    return true
+  }
+
+  async #page(path: string): Promise<Page> {
+    const known = this.#pages.get(path)
+    if (known !== undefined) return known
+    const bytes = await this.machine.read(path)
+    const former = formerOf(
+      bytes,
+      this.#records.filter((record) => record.path === path),
+    )
+    if (former.bytes !== undefined && isWide(former.bytes)) throw unreadable(path, 'it is saved as UTF-16: save it as UTF-8')
+    const { mark, text } = former.bytes === undefined ? { mark: '', text: undefined } : toText(former.bytes)
+    const page: Page = { bytes, former, mark, text, edits: [], engines: new Set() }
+    this.#pages.set(path, page)
+    return page
+  }
+}
+
+function isWide(bytes: Uint8Array): boolean {
+  const [first, second] = bytes
+  return (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff)
+}

@@ -1,0 +1,29 @@
+/** How setting up engines fails. The command line has the table of errors and words it: this room names the row and what belongs into it. */
+
+/** Rows of the table of errors that this room names, with their params. */
+export type Refusal =
+  | { readonly code: 'usage'; readonly params: { readonly reason: string } }
+  | { readonly code: 'engine-not-found'; readonly params: { readonly engine: string; readonly looked: string } }
+  | { readonly code: 'engine-config-unreadable'; readonly params: { readonly path: string; readonly reason: string } }
+  | { readonly code: 'engine-setup-busy'; readonly params: { readonly path: string } }
+  | { readonly code: 'engine-record-unreadable'; readonly params: { readonly path: string; readonly reason: string } }
+
+/** Something about an engine that cannot be. */
+export class EngineFailure extends Error {
+  readonly refusal: Refusal
+
+  constructor(refusal: Refusal, cause?: unknown) {
+    super(refusal.code, cause === undefined ? undefined : { cause })
+    this.refusal = refusal
+  }
+}
+
+/** A configuration file that cannot be read or understood, and why. */
+export function unreadable(path: string, reason: string, cause?: unknown): EngineFailure {
+  return new EngineFailure({ code: 'engine-config-unreadable', params: { path, reason } }, cause)
+}
+
+/** The errno name of an error of node:fs, such as `ENOENT`. */
+export function errnoOf(error: unknown): string | undefined {
+  return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : undefined
+}

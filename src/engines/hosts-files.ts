@@ -1,0 +1,148 @@
+/**
+ * The files that tell containerd, and docker with containerd's image store, where to ask for images: `DIRECTORY/HOST/hosts.toml`.
+ *
+ * Of a registry the first directory counts that exists: `HOST_PORT_`, `HOST:PORT`, then `_default`, in one of containerd's directories after the other
+ * (its core/remotes/docker/config, docs/hosts.md). So a registry with a directory of its own is not reached by an entry in `_default`, and gets one itself.
+ * The files are read at each pull. The registry itself is asked after all hosts of its file.
+ */
+import type { Draft } from './draft.ts'
+import { isLocalHost, type Mirror } from './names.ts'
+import { quoted, Toml, type Table } from './toml.ts'
+
+export const DEFAULT_NAME = '_default'
+
+/** Stands above each entry, for whoever reads the file. */
+export const MARK = '# Put here by "polycast image setup"; "polycast image setup --undo" takes it out.'
+
+/** The words for all registries in a wish. */
+export const ALL = '*'
+
+/** What a new file has to say beside the mirror, so that nothing is lost that another file says of the registry. */
+export interface Further {
+  /** Lines for the registry itself, such as `server = "…"`. */
+  readonly top: readonly string[]
+  /** Mirrors that are asked after ours. */
+  readonly mirrors: readonly string[]
+}
+
+/** The directory that counts for a registry; undefined where none does. */
+export async function directoryOf(draft: Draft, roots: readonly string[], host: string): Promise<string | undefined> {
+  const underscored = host.replace(/:(\d+)$/, '_$1_')
+  for (const root of roots) {
+    for (const name of new Set([underscored, host, DEFAULT_NAME])) {
+      if (await draft.isDirectory(`${root}/${name}`)) return `${root}/${name}`
+    }
+  }
+  return undefined
+}
+
+/** Who is asked for images of a registry before itself, and by which file. */
+export async function mirrorsFor(draft: Draft, roots: readonly string[], host: string): Promise<{ mirrors: string[]; file: string }> {
+  const directory = await directoryOf(draft, roots, host)
+  const file = `${directory ?? `${roots[0] ?? ''}/${host}`}/hosts.toml`
+  const text = directory === undefined ? undefined : await draft.text(file)
+  return { mirrors: text === undefined ? [] : mirrorsIn(new Toml(file, text)), file }
+}
+
+/** Puts the mirror first for some registries, or all; `further` tells what a registry has elsewhere. Gives what is to be said of it. */
+export async function planHosts(
+  draft: Draft,
+  roots: readonly string[],
+  { mirror, registries }: { mirror: Mirror; registries: readonly string[] },
+  further: ReadonlyMap<string, Further> = new Map(),
+): Promise<string[]> {
+  const notes: string[] = []
+  const hosts = new Set([...further.keys(), ...registries].filter((host) => host !== ALL))
+  if (registries.includes(ALL)) {
+    for (const host of await hostsWithDirectories(draft, roots)) if (!isLocalHost(host)) hosts.add(host)
+  }
+  for (const host of hosts) {
+    const found = await directoryOf(draft, roots, host)
+    const isOwn = found !== undefined && !found.endsWith(`/${DEFAULT_NAME}`)
+    const more = further.get(host)
+    if (!isOwn && registries.includes(ALL) && more === undefined) continue
+    if (!isOwn && found !== undefined && (await mirrorsFor(draft, roots, host)).mirrors.length > 0) {
+      const file = `${found}/hosts.toml`
+      if (!registries.includes(ALL))
+        notes.push(`${host} is not set up, for ${file} has mirrors for it: that file gets the entry without --registry`)
+      continue
+    }
+    const directory = isOwn ? found : `${roots[0] ?? ''}/${host}`
+    notes.push(...(await addEntry(draft, directory, mirror, more)))
+  }
+  if (registries.includes(ALL)) {
+    const found = await directoryOf(draft, roots, DEFAULT_NAME)
+    // In the last of several directories it hides none of the others.
+    notes.push(...(await addEntry(draft, found ?? `${roots.at(-1) ?? ''}/${DEFAULT_NAME}`, mirror)))
+  }
+  return notes
+}
+
+async function hostsWithDirectories(draft: Draft, roots: readonly string[]): Promise<string[]> {
+  const hosts: string[] = []
+  for (const root of roots) {
+    for (const name of await draft.list(root)) {
+      if (name === DEFAULT_NAME || name.startsWith('.') || !(await draft.isDirectory(`${root}/${name}`))) continue
+      const host = name.replace(/_(\d+)_$/, ':$1')
+      if ((await directoryOf(draft, roots, host)) === `${root}/${name}`) hosts.push(host)
+    }
+  }
+  return hosts
+}
+
+async function addEntry(draft: Draft, directory: string, mirror: Mirror, further?: Further): Promise<string[]> {
+  const file = `${directory}/hosts.toml`
+  const text = (await draft.text(file)) ?? ''
+  const toml = new Toml(file, text)
+  const mirrors = mirrorsIn(toml)
+  if (mirrors.includes(mirror.url)) {
+    await draft.share(file)
+    return mirrors[0] === mirror.url ? [] : [`${file} names ${mirror.url} after other mirrors, and stays so: they are asked first`]
+  }
+  const entry = `${MARK}\n${hostEntry(mirror.url, mirror.isLocal)}`
+  const others = (further?.mirrors ?? []).filter((url) => url !== mirror.url).map((url) => `\n${hostEntry(url, true)}`)
+  const first = hostTables(toml)[0]
+  if (first !== undefined) {
+    await draft.change(file, [toml.before(first, entry)])
+    return [`${file} has mirrors of yours: they are asked after ${mirror.url}, in their order`]
+  }
+  if (text.trim() !== '') {
+    await draft.change(file, [toml.append([entry, ...others].join(''))])
+    return []
+  }
+  const top = [...(await certificateLines(draft, directory)), ...(further?.top ?? [])]
+  const lines = top.length === 0 ? '' : `${top.join('\n')}\n\n`
+  await draft.change(file, [{ at: 0, removed: text, added: lines + [entry, ...others].join('') }])
+  return top.length === 0
+    ? []
+    : [`${file} repeats what was said of this registry elsewhere, for that counts no more beside it: ${top.join('; ')}`]
+}
+
+function hostEntry(url: string, isNear: boolean): string {
+  // Somebody who swallows packets would cost 30 s a request; an agent on this machine refuses at once when it is away.
+  const limit = isNear ? '' : '  dial_timeout = "500ms"\n'
+  return `[host.${quoted(url)}]\n  capabilities = ["pull", "resolve"]\n${limit}`
+}
+
+/** Certificates that lie in a directory count only as long as it has no hosts.toml. */
+async function certificateLines(draft: Draft, directory: string): Promise<string[]> {
+  const names = await draft.list(directory)
+  const authorities = names.filter((name) => name.endsWith('.crt'))
+  const clients = names
+    .filter((name) => name.endsWith('.cert'))
+    .map((name) => [name, name.replace(/cert$/, 'key')].filter((file) => names.includes(file)))
+  return [
+    ...(authorities.length > 0 ? [`ca = ${JSON.stringify(authorities)}`] : []),
+    ...(clients.length > 0 ? [`client = ${JSON.stringify(clients.map((pair) => (pair.length === 1 ? pair[0] : pair)))}`] : []),
+  ]
+}
+
+/** The tables of hosts in the order in which they are asked. */
+function hostTables(toml: Toml): Table[] {
+  return toml.tables.filter(({ key }) => key[0] === 'host' && key.length >= 2)
+}
+
+function mirrorsIn(toml: Toml): string[] {
+  const urls = hostTables(toml).map(({ key }) => String(key[1]).replace(/\/+$/, '').replace(/\/v2$/, ''))
+  return [...new Set(urls)]
+}

@@ -1,0 +1,110 @@
+/** k3s and RKE2. They write the hosts files of their own containerd anew at each start, from `registries.yaml`. */
+import { parse } from 'yaml'
+import type { Draft } from '../draft.ts'
+import { serviceCommand, staleSince, type Action, type Engine, type Hints, type PullCommand, type Way, type Wish } from '../engine.ts'
+import { ALL } from '../hosts-files.ts'
+import { flagValues, type Machine, type Process } from '../machine.ts'
+import { isLocalHost, type Image } from '../names.ts'
+import { isRecord } from '../toml.ts'
+import { addEndpoints, readRegistries } from './registries-yaml.ts'
+
+const SOCKET = 'unix:///run/k3s/containerd/containerd.sock'
+
+type Distribution = 'k3s' | 'rke2'
+
+export async function findK3s(machine: Machine, hints: Hints): Promise<Engine | undefined> {
+  for (const distribution of ['k3s', 'rke2'] as const) {
+    const folder = `/etc/rancher/${distribution}`
+    const running = (await machine.processes(distribution)).at(0)
+    const isThere = running !== undefined || machine.program(distribution) !== undefined || machine.isDirectory(folder)
+    if (!isThere && (hints.config === undefined || distribution === 'rke2')) continue
+    const config = hints.config ?? flagValues(running?.args ?? [], '--private-registry').at(-1) ?? (await configuredFile(machine, folder))
+    return new K3s(machine, distribution, config, running)
+  }
+  return undefined
+}
+
+/** The file that is named in the configuration of the service, or the usual one. */
+async function configuredFile(machine: Machine, folder: string): Promise<string> {
+  const text = (await machine.read(`${folder}/config.yaml`))?.toString('utf8') ?? ''
+  let settings: unknown
+  try {
+    settings = parse(text)
+  } catch {
+    settings = undefined // k3s does not start with such a file either, and says why
+  }
+  const named = isRecord(settings) ? settings['private-registry'] : undefined
+  return typeof named === 'string' ? named : `${folder}/registries.yaml`
+}
+
+class K3s implements Engine {
+  readonly name = 'k3s'
+  readonly title: string
+  readonly config: string
+  readonly #machine: Machine
+  readonly #distribution: Distribution
+  readonly #running: Process | undefined
+
+  constructor(machine: Machine, distribution: Distribution, config: string, running: Process | undefined) {
+    this.#machine = machine
+    this.#distribution = distribution
+    this.config = config
+    this.#running = running
+    this.title = distribution === 'k3s' ? 'k3s' : 'RKE2'
+  }
+
+  async plan(draft: Draft, { mirror, registries: wished }: Wish): Promise<readonly string[]> {
+    const text = (await draft.text(this.config)) ?? ''
+    const { endpoints, configured, rewritten } = readRegistries(this.config, text)
+    // A registry with an entry of its own, or a login, does not come under the one for all.
+    const known = wished.includes(ALL) ? [...Object.keys(endpoints), ...configured].filter((host) => !isLocalHost(host)) : []
+    const hosts = [...new Set([...wished, ...known])].filter((host) => endpoints[host]?.includes(mirror.url) !== true)
+    const notes = rewritten
+      .filter((host) => hosts.includes(host))
+      .map(
+        (host) =>
+          `${this.config} rewrites the names of ${host}, also for our mirror, which then finds nothing: such images come from your own mirrors`,
+      )
+    const wanted = hosts.filter((host) => !rewritten.includes(host))
+    if (wanted.length === 0) {
+      await draft.share(this.config)
+      return notes
+    }
+    if (wanted.some((host) => (endpoints[host] ?? []).length > 0))
+      notes.push(`${this.config} has mirrors of yours: they are asked after ${mirror.url}, in their order`)
+    await draft.change(this.config, addEndpoints(this.config, text, wanted, mirror.url))
+    return notes
+  }
+
+  async afterChange(files: readonly string[]): Promise<Action | undefined> {
+    return files.includes(this.config) ? await this.#restart(`${this.title} reads it at its start alone; pods go on running`) : undefined
+  }
+
+  async way(draft: Draft, { host }: Image): Promise<Way> {
+    const { endpoints, configured, rewritten } = readRegistries(this.config, (await draft.text(this.config)) ?? '')
+    if (rewritten.includes(host)) return { mirrors: [], file: this.config, reason: `the names of ${host} are rewritten there` }
+    const own = endpoints[host]
+    const isAlone = own === undefined && configured.includes(host)
+    const mirrors = own ?? (isAlone ? [] : (endpoints['*'] ?? []))
+    return { mirrors: mirrors.map((url) => url.replace(/\/$/, '')), file: this.config }
+  }
+
+  async stale(draft: Draft): Promise<Action | undefined> {
+    return staleSince(draft, [this.config], this.#running?.startedAt, () =>
+      this.#restart(`${this.config} was changed after ${this.title} was started`),
+    )
+  }
+
+  async pull(_draft: Draft, { reference }: Image): Promise<PullCommand | undefined> {
+    if (this.#machine.program(this.#distribution) === undefined) return undefined
+    if (this.#distribution === 'k3s') return { program: 'k3s', args: ['crictl', 'pull', reference] }
+    return { program: '/var/lib/rancher/rke2/bin/crictl', args: ['--runtime-endpoint', SOCKET, 'pull', reference] }
+  }
+
+  async #restart(reason: string): Promise<Action> {
+    const unit = `/etc/systemd/system/${this.#distribution}-agent.service`
+    const isAgent = this.#running === undefined ? (await this.#machine.read(unit)) !== undefined : this.#running.args[1] === 'agent'
+    const service = this.#distribution === 'rke2' ? `rke2-${isAgent ? 'agent' : 'server'}` : isAgent ? 'k3s-agent' : 'k3s'
+    return { command: await serviceCommand(this.#machine, 'restart', service), reason }
+  }
+}

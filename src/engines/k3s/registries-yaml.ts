@@ -1,0 +1,151 @@
+/** `registries.yaml` of k3s and RKE2: mirrors by registry, each a list of addresses. Changed in its text, like every file. */
+import { isDeepStrictEqual } from 'node:util'
+import { isMap, isPair, isScalar, isSeq, parseDocument, type Node, type Pair, type YAMLMap } from 'yaml'
+import { apply, fromTheEnd, type Edit } from '../edit.ts'
+import { unreadable } from '../failure.ts'
+import { isRecord, quoted } from '../toml.ts'
+
+/** What the file says, as far as it matters. */
+export interface Registries {
+  /** Addresses by registry; `*` stands for those that have no entry. */
+  readonly endpoints: Readonly<Record<string, readonly string[]>>
+  /** Registries whose names are changed on the way to their mirrors. */
+  readonly rewritten: readonly string[]
+  /** Registries with a login or certificates. */
+  readonly configured: readonly string[]
+}
+
+export function readRegistries(path: string, text: string): Registries {
+  const value = parse(path, text).value
+  const mirrors = isRecord(value['mirrors']) ? value['mirrors'] : {}
+  const configs = isRecord(value['configs']) ? value['configs'] : {}
+  const listOf = (mirror: unknown): string[] => {
+    const list = isRecord(mirror) ? mirror['endpoint'] : undefined
+    return Array.isArray(list) ? list.map(String) : []
+  }
+  return {
+    endpoints: Object.fromEntries(Object.entries(mirrors).map(([host, mirror]) => [host, listOf(mirror)])),
+    rewritten: Object.entries(mirrors).flatMap(([host, mirror]) => (isRecord(mirror) && isRecord(mirror['rewrite']) ? [host] : [])),
+    configured: Object.keys(configs),
+  }
+}
+
+/** Puts an address first for some registries. Fails, with what to write, where the file has a form that cannot be added to. */
+export function addEndpoints(path: string, text: string, hosts: readonly string[], url: string): Edit[] {
+  const { contents, value } = parse(path, text)
+  const edits = fromTheEnd(editsFor(text, contents, hosts, url))
+  const wanted = structuredClone(value)
+  const mirrors = (wanted['mirrors'] = isRecord(wanted['mirrors']) ? wanted['mirrors'] : {})
+  for (const host of hosts) {
+    const mirror = (mirrors[host] = isRecord(mirrors[host]) ? mirrors[host] : {})
+    mirror['endpoint'] = [url, ...(Array.isArray(mirror['endpoint']) ? mirror['endpoint'] : [])]
+  }
+  const after = apply(text, edits)
+  const isRight = ((): boolean => {
+    try {
+      return isDeepStrictEqual(parse(path, after).value, wanted)
+    } catch {
+      return false // said below, with what to do
+    }
+  })()
+  if (isRight) return edits
+  throw unreadable(
+    path,
+    `it has a form that cannot be added to; put ${quoted(url)} first into mirrors, HOST, endpoint yourself, for HOST ${hosts.join(', ')}`,
+  )
+}
+
+function editsFor(text: string, contents: YAMLMap | undefined, hosts: readonly string[], url: string): Edit[] {
+  const block = (host: string, indent: string): string => `${quoted(host)}:\n${indent}  endpoint:\n${indent}    - ${quoted(url)}`
+  const flow = (host: string): string => `${quoted(host)}: {"endpoint": [${quoted(url)}]}`
+  const mirrors = pairOf(contents, 'mirrors')
+  if (mirrors === undefined) {
+    const whole = braced(text, contents)
+    if (whole !== undefined) return [intoBraces(whole, `"mirrors": {${hosts.map(flow).join(', ')}}`)]
+    const indent = ' '.repeat(columnOf(text, contents?.items[0]?.key))
+    const before = text === '' || text.endsWith('\n') ? '' : '\n'
+    const entries = hosts.map((host) => `${indent}  ${block(host, `${indent}  `)}\n`)
+    return [{ at: text.length, removed: '', added: `${before}${indent}mirrors:\n${entries.join('')}` }]
+  }
+  const map = isMap(mirrors.value) ? mirrors.value : undefined
+  const edits = hosts.flatMap((host) => {
+    const pair = pairOf(map, host)
+    return pair === undefined ? [] : [endpointEdit(text, pair, url)]
+  })
+  const missing = hosts.filter((host) => pairOf(map, host) === undefined)
+  if (missing.length === 0) return edits
+  const list = braced(text, map)
+  if (list !== undefined) return [...edits, intoBraces(list, missing.map(flow).join(', '))]
+  const first = map?.items[0]?.key
+  if (first !== undefined) {
+    const indent = ' '.repeat(columnOf(text, first))
+    return [...edits, { at: startOf(first), removed: '', added: missing.map((host) => `${block(host, indent)}\n${indent}`).join('') }]
+  }
+  if (braced(text, contents) !== undefined) return [inPlaceOf(text, mirrors, ` {${missing.map(flow).join(', ')}}`)]
+  const indent = `${' '.repeat(columnOf(text, mirrors.key))}  `
+  return [...edits, inPlaceOf(text, mirrors, missing.map((host) => `\n${indent}${block(host, indent)}`).join(''))]
+}
+
+function endpointEdit(text: string, pair: Pair, url: string): Edit {
+  const item = quoted(url)
+  const map = isMap(pair.value) ? pair.value : undefined
+  const endpoint = pairOf(map, 'endpoint')
+  if (endpoint === undefined) {
+    const whole = braced(text, map)
+    if (whole !== undefined) return intoBraces(whole, `"endpoint": [${item}]`)
+    const first = map?.items[0]?.key
+    if (first === undefined) return inPlaceOf(text, pair, ` {"endpoint": [${item}]}`)
+    const indent = ' '.repeat(columnOf(text, first))
+    return { at: startOf(first), removed: '', added: `endpoint:\n${indent}  - ${item}\n${indent}` }
+  }
+  const list = endpoint.value
+  if (!isSeq(list)) return inPlaceOf(text, endpoint, ` [${item}]`)
+  const at = startOf(list)
+  if (text[at] === '[') return { at: at + 1, removed: '', added: list.items.length === 0 ? item : `${item}, ` }
+  return { at, removed: '', added: `- ${item}\n${' '.repeat(columnAt(text, at))}` }
+}
+
+/** A map that is written as `{ key: value }`; undefined for another. */
+function braced(text: string, map: YAMLMap | undefined): YAMLMap | undefined {
+  return map !== undefined && text[startOf(map)] === '{' ? map : undefined
+}
+
+function intoBraces(map: YAMLMap, entry: string): Edit {
+  return { at: startOf(map) + 1, removed: '', added: map.items.length === 0 ? entry : `${entry}, ` }
+}
+
+/** Gives a key that has no value, or `null`, one. */
+function inPlaceOf(text: string, { key, value }: Pair, added: string): Edit {
+  const colon = text.indexOf(':', endOf(key)) + 1
+  return { at: colon, removed: text.slice(colon, Math.max(colon, isScalar(value) ? endOf(value) : colon)), added }
+}
+
+function parse(path: string, text: string): { contents: YAMLMap | undefined; value: Record<string, unknown> } {
+  const document = parseDocument(text)
+  const [error] = document.errors
+  if (error !== undefined) throw unreadable(path, error.message.split('\n')[0] ?? error.message, error)
+  const value: unknown = document.toJS()
+  if (value === null || value === undefined) return { contents: undefined, value: {} }
+  if (!isRecord(value) || !isMap(document.contents)) throw unreadable(path, 'it has no keys at its top')
+  return { contents: document.contents, value }
+}
+
+function pairOf(map: YAMLMap | undefined, key: string): Pair | undefined {
+  return map?.items.find((item) => isPair(item) && isScalar(item.key) && String(item.key.value) === key)
+}
+
+function startOf(node: unknown): number {
+  return (node as Node).range?.[0] ?? 0
+}
+
+function endOf(node: unknown): number {
+  return (node as Node).range?.[1] ?? 0
+}
+
+function columnOf(text: string, node: unknown): number {
+  return node === undefined ? 0 : columnAt(text, startOf(node))
+}
+
+function columnAt(text: string, at: number): number {
+  return at - (text.lastIndexOf('\n', at - 1) + 1)
+}

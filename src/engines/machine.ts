@@ -1,0 +1,220 @@
+/**
+ * The machine whose engines are meant: this one, or one whose file system is mounted below a directory, as that of a Kubernetes node is in a
+ * container. Paths are written as the machine itself has them; links lead where they lead there.
+ */
+import { execFile } from 'node:child_process'
+import { readlinkSync, statSync, type Stats } from 'node:fs'
+import { readFile, readdir, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { errnoOf, unreadable } from './failure.ts'
+
+/** No configuration file of an engine comes near to this size. */
+const MAX_CONFIG_BYTES = 4 * 1024 * 1024
+const MAX_LINKS = 40
+const PROGRAM_MS = 10_000
+/** Programs that are looked for are in one of these, whatever the PATH of a service says. */
+const PROGRAM_FOLDERS = [
+  '/usr/local/sbin',
+  '/usr/local/bin',
+  '/usr/sbin',
+  '/usr/bin',
+  '/sbin',
+  '/bin',
+  '/var/lib/rancher/rke2/bin',
+  '/opt/bin',
+]
+
+/** A process of the machine. */
+export interface Process {
+  readonly pid: number
+  readonly args: readonly string[]
+  /** When it was started, in milliseconds since 1970. */
+  readonly startedAt: number
+}
+
+export class Machine {
+  /** `/`, or the directory that the machine's file system is mounted at. */
+  readonly root: string
+  /** Where its user keeps configuration: engines that run without root read that. Undefined for root. */
+  readonly userConfig: string | undefined
+  #processes: Promise<readonly Process[]> | undefined
+
+  constructor(root = '/', userConfig?: string) {
+    this.root = root === '/' ? '/' : root.replace(/\/+$/, '')
+    this.userConfig = userConfig
+  }
+
+  /** The machine that this process runs on, or the one mounted at `root`. */
+  static here(root = '/'): Machine {
+    const isRoot = process.getuid?.() === 0 || root !== '/'
+    const home = process.env['HOME'] ?? ''
+    return new Machine(root, isRoot ? undefined : (process.env['XDG_CONFIG_HOME'] ?? `${home}/.config`))
+  }
+
+  /** A path of the machine as this process has to open it. */
+  at(path: string): string {
+    if (this.root === '/') return path
+    let reached = ''
+    let links = 0
+    const names = path.split('/')
+    for (let name = names.shift(); name !== undefined; name = names.shift()) {
+      if (name === '' || name === '.') continue
+      if (name === '..') {
+        reached = reached === '' ? '' : dirname(reached).replace(/^\/$/, '')
+        continue
+      }
+      const target = linkTarget(`${this.root}${reached}/${name}`)
+      if (target === undefined) {
+        reached += `/${name}`
+        continue
+      }
+      if (++links > MAX_LINKS) throw unreadable(path, 'too many symbolic links')
+      names.unshift(...target.split('/'))
+      if (target.startsWith('/')) reached = ''
+    }
+    return this.root + reached
+  }
+
+  /** The bytes of a file; undefined where there is none. Fails where it cannot be read. */
+  async read(path: string): Promise<Buffer | undefined> {
+    try {
+      const real = this.at(path)
+      const found = await stat(real)
+      if (!found.isFile()) throw unreadable(path, found.isDirectory() ? 'it is a directory' : 'it is no file')
+      if (found.size > MAX_CONFIG_BYTES) throw unreadable(path, `it is larger than ${MAX_CONFIG_BYTES / 1024 / 1024} MiB`)
+      return await readFile(real)
+    } catch (error) {
+      const errno = errnoOf(error)
+      if (errno === 'ENOENT' || errno === 'ENOTDIR') return undefined
+      throw errno === undefined ? error : unreadable(path, errno, error)
+    }
+  }
+
+  /** The names in a directory, sorted; none where there is no such directory. */
+  async list(path: string): Promise<string[]> {
+    try {
+      return (await readdir(this.at(path))).toSorted()
+    } catch (error) {
+      const errno = errnoOf(error)
+      if (errno === 'ENOENT' || errno === 'ENOTDIR') return []
+      throw errno === undefined ? error : unreadable(path, errno, error)
+    }
+  }
+
+  isDirectory(path: string): boolean {
+    return this.#look(path)?.isDirectory() ?? false
+  }
+
+  /** When a file was changed last, in milliseconds since 1970; undefined where there is none. */
+  changedAt(path: string): number | undefined {
+    return this.#look(path)?.mtimeMs
+  }
+
+  /** Where a program is, as a path of the machine. */
+  program(name: string): string | undefined {
+    for (const folder of PROGRAM_FOLDERS) {
+      const path = `${folder}/${name}`
+      if (this.#look(path)?.isFile() === true) return path
+    }
+    return undefined
+  }
+
+  #look(path: string): Stats | undefined {
+    try {
+      return statSync(this.at(path), { throwIfNoEntry: false })
+    } catch {
+      return undefined // something on the way is no directory, or closed to us
+    }
+  }
+
+  /** What runs a program of the machine from here, whatever PATH says. */
+  command(program: string, args: readonly string[]): [string, ...string[]] {
+    const path = this.program(program) ?? program
+    return this.root === '/' ? [path, ...args] : ['chroot', this.root, path, ...args]
+  }
+
+  /** What a program of the machine prints; undefined where it cannot be run, or fails. */
+  async run(program: string, args: readonly string[]): Promise<string | undefined> {
+    const [command, ...rest] = this.command(program, args)
+    return await new Promise((resolve) => {
+      execFile(command, rest, { timeout: PROGRAM_MS, encoding: 'utf8' }, (error, output) => resolve(error === null ? output : undefined))
+    })
+  }
+
+  /** The numbers of a program's version, `[29, 1, 3]`; undefined where it doesn't tell. */
+  async version(program: string): Promise<readonly number[] | undefined> {
+    const found = this.program(program)
+    if (found === undefined) return undefined
+    return versionIn(await this.run(found, ['--version']))
+  }
+
+  /** The processes of the machine that run one of these programs, the oldest first. */
+  async processes(...programs: string[]): Promise<Process[]> {
+    this.#processes ??= readProcesses(`${this.root === '/' ? '' : this.root}/proc`)
+    const isMeant = (path: string): boolean => programs.includes(path.slice(path.lastIndexOf('/') + 1))
+    return (await this.#processes).filter(({ args: [program = ''] }) => isMeant(program))
+  }
+
+  /** Whether systemd starts its services. */
+  hasSystemd(): boolean {
+    return this.isDirectory('/run/systemd/system')
+  }
+}
+
+/** Where a link leads; undefined where there is none. */
+function linkTarget(path: string): string | undefined {
+  try {
+    return readlinkSync(path)
+  } catch {
+    return undefined // no link, or nothing there
+  }
+}
+
+/** The first version in a text. */
+export function versionIn(text: string | undefined): readonly number[] | undefined {
+  const found = /\bv?(\d+)\.(\d+)(?:\.(\d+))?/.exec(text ?? '')
+  return found === null ? undefined : found.slice(1).map((part) => Number(part ?? 0))
+}
+
+/** Whether a version is at least another one. */
+export function isAtLeast(version: readonly number[], ...wanted: readonly number[]): boolean {
+  for (const [at, number] of wanted.entries()) {
+    const has = version[at] ?? 0
+    if (has !== number) return has > number
+  }
+  return true
+}
+
+/** What follows a flag: `--config FILE`, `--config=FILE`; the last one counts. */
+export function flagValues(args: readonly string[], ...names: string[]): string[] {
+  return args.flatMap((arg, at) => {
+    const equals = arg.indexOf('=')
+    if (equals > 0 && names.includes(arg.slice(0, equals))) return [arg.slice(equals + 1)]
+    return names.includes(arg) && args[at + 1] !== undefined ? [args[at + 1] ?? ''] : []
+  })
+}
+
+/** Ticks of /proc/PID/stat per second: the same on every Linux that Node runs on. */
+const TICKS_PER_SEC = 100
+
+async function readProcesses(folder: string): Promise<readonly Process[]> {
+  // The time of boot in /proc/stat has whole seconds alone.
+  const uptime = Number((await readFile(`${folder}/uptime`, 'utf8').catch(() => '0')).split(' ')[0])
+  const bootedAt = Date.now() - uptime * 1000
+  const names = (await readdir(folder).catch(() => [])).filter((name) => /^\d+$/.test(name))
+  const found: Process[] = []
+  for (const name of names) {
+    // One that has ended meanwhile has no files any more.
+    const [commandLine, state] = await Promise.all(
+      ['cmdline', 'stat'].map((file) => readFile(`${folder}/${name}/${file}`, 'utf8').catch(() => '')),
+    )
+    if (commandLine === undefined || commandLine === '') continue
+    // The name of the program, in parentheses, may have blanks in it: fields are counted from behind it. The start is the 22nd.
+    const ticks = Number(state?.slice(state.lastIndexOf(')') + 2).split(' ')[19] ?? 0)
+    const words = commandLine.replace(/\0+$/, '').split('\0')
+    // k3s and RKE2 write "PROGRAM server" over their arguments, to hide secrets among them.
+    const args = words.length === 1 ? commandLine.replace(/\0+$/, '').split(' ') : words
+    found.push({ pid: Number(name), args, startedAt: bootedAt + (ticks / TICKS_PER_SEC) * 1000 })
+  }
+  return found.toSorted((a, b) => a.startedAt - b.startedAt)
+}

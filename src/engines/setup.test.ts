@@ -1,0 +1,98 @@
+/** Setting engines up and back: the mirror comes first, everything else stays as it was, to the byte. */
+import assert from 'node:assert/strict'
+import { renameSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { checkEngines } from './check.ts'
+import { SAMPLES } from './testing/sample-configs.ts'
+import { SampleMachine, type Files } from './testing/sample-machine.ts'
+
+/** Files as people and their editors save them. */
+const SAVED: Readonly<Record<string, (text: string) => string>> = {
+  'as it is': (text) => text,
+  'by Windows, with empty lines at the top and no end of the last one': (text) =>
+    `\ufeff\r\n\r\n${text.trimEnd().replaceAll('\n', '\r\n')}`,
+}
+
+function savedAs(files: Files, save: (text: string) => string): Files {
+  return Object.fromEntries(
+    Object.entries(files).map(([path, text]) => {
+      const isConfig = typeof text === 'string' && /\.(?:toml|json|conf|yaml)$/.test(path)
+      return [path, isConfig ? save(text) : text]
+    }),
+  )
+}
+
+async function asked(machine: SampleMachine, registries: readonly string[]): Promise<Record<string, string>> {
+  const found: Record<string, string> = {}
+  for (const registry of registries) {
+    const [checked] = await checkEngines(machine, {
+      runtime: 'auto',
+      config: undefined,
+      mirror: undefined,
+      reference: `${registry}/example/app:1`,
+    })
+    for (const verdict of checked?.verdict.registries ?? []) found[registry] = `${verdict.asks} ${verdict.reason ?? ''}`.trim()
+  }
+  return found
+}
+
+for (const [name, { programs, files, registries }] of Object.entries(SAMPLES)) {
+  for (const [how, save] of Object.entries(SAVED)) {
+    test(`${name}, saved ${how}: the mirror is asked first, a second setup changes nothing, and undo gives the same bytes`, async (context) => {
+      const machine = SampleMachine.with(context, programs, savedAs(files, save))
+      const before = machine.tree()
+      const dry = await machine.setUp({ isDryRun: true })
+      assert.deepEqual(machine.tree(), before, 'a dry run writes nothing')
+      const report = await machine.setUp()
+      assert.deepEqual(report.files, dry.files)
+      assert.deepEqual(await asked(machine, registries), Object.fromEntries(registries.map((registry) => [registry, 'first'])))
+      const between = machine.tree()
+      const again = await machine.setUp()
+      assert.deepEqual([again.files, machine.tree()], [[], between])
+      await machine.setUp({ isUndo: true })
+      assert.deepEqual(machine.tree(), before)
+      assert.deepEqual((await machine.setUp({ isUndo: true })).files, [])
+    })
+  }
+}
+
+test('a further setup goes on from the one before: more registries, another address of the mirror', async (context) => {
+  const machine = SampleMachine.with(context, { podman: 'podman version 5.4.2', containerd: 'containerd 1.7.24' }, {})
+  const before = machine.tree()
+  await machine.setUp({ registries: ['registry.example.com:5000'] })
+  const file = '/etc/containers/registries.conf.d/polycast.conf'
+  assert.doesNotMatch(machine.file(file), /docker\.io/)
+  assert.match(machine.file('/etc/containerd/certs.d/registry.example.com:5000/hosts.toml'), /127\.0\.0\.1:5001/)
+  await machine.setUp({ mirror: '127.0.0.1:5009' })
+  assert.match(machine.file(file), /"127\.0\.0\.1:5009\/docker\.io"[^]*"127\.0\.0\.1:5009\/registry\.example\.com_5000"/)
+  assert.doesNotMatch(Object.values(machine.tree()).join('\n').replace(machine.file('/var/lib/polycast-engines/record.json'), ''), /:5001/)
+  assert.deepEqual((await machine.setUp()).files, [])
+  await machine.setUp({ isUndo: true })
+  assert.deepEqual(machine.tree(), before)
+})
+
+test('a file that two engines read stays until both are set back', async (context) => {
+  const machine = SampleMachine.with(context, { podman: 'podman version 5.4.2', crio: 'crio version 1.34.1' }, {})
+  const before = machine.tree()
+  await machine.setUp()
+  const file = '/etc/containers/registries.conf.d/polycast.conf'
+  const text = machine.file(file)
+  const registries = ['docker.io', 'ghcr.io']
+  assert.equal((await machine.setUp({ runtime: 'podman', isUndo: true })).files.length, 0)
+  assert.equal(machine.file(file), text)
+  assert.deepEqual(await asked(machine, registries), { 'docker.io': 'first', 'ghcr.io': 'first' })
+  await machine.setUp({ runtime: 'crio', isUndo: true })
+  assert.deepEqual(machine.tree(), before)
+})
+
+test('an engine that was removed is set back with the others', async (context) => {
+  const machine = SampleMachine.with(context, { podman: 'podman version 5.4.2', k3s: 'k3s version v1.34.1+k3s1' }, {})
+  const before = machine.tree()
+  await machine.setUp()
+  const program = join(machine.root, 'usr/bin/k3s')
+  renameSync(program, `${program}.gone`)
+  await machine.setUp({ isUndo: true })
+  renameSync(`${program}.gone`, program)
+  assert.deepEqual(machine.tree(), before)
+})

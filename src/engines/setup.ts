@@ -1,0 +1,147 @@
+/**
+ * Sets engines up, and back. Both are one thing: all that setup ever wrote is taken out in memory, the engines that are to be set up put in what they need, and the
+ * difference to the disk is written. So a second setup changes nothing, another address of the mirror takes the place of the first, and what a killed one has left
+ * half done is mended by the next.
+ */
+import { diffOf } from './diff.ts'
+import { Draft, type Change } from './draft.ts'
+import type { Action, Engine } from './engine.ts'
+import { engineNames, findEngine } from './engines.ts'
+import { EngineFailure } from './failure.ts'
+import { ALL } from './hosts-files.ts'
+import type { Machine } from './machine.ts'
+import { DEFAULT_MIRROR, parseMirror, parseRegistry } from './names.ts'
+import type { EngineRecord, SetupRecord } from './record.ts'
+import { Store } from './store.ts'
+
+/** What the command line was told. */
+export interface SetupOrder {
+  /** The name of an engine, or `auto`. */
+  readonly runtime: string
+  /** The configuration file of that engine. */
+  readonly config: string | undefined
+  /** Undefined: that of before, or the usual one. */
+  readonly mirror: string | undefined
+  /** They come on top of those of before; none: all. */
+  readonly registries: readonly string[]
+  readonly isDryRun: boolean
+  readonly isUndo: boolean
+}
+
+/** What became of one engine. */
+export interface EngineReport {
+  readonly name: string
+  readonly title: string
+  readonly config: string
+  readonly mirror: string
+  readonly notes: readonly string[]
+  /** What makes it take what has changed. */
+  readonly action?: Action
+}
+
+/** What setup did, or would do. */
+export interface SetupReport {
+  readonly isDryRun: boolean
+  readonly engines: readonly EngineReport[]
+  readonly files: readonly { readonly path: string; readonly what: 'made' | 'changed' | 'removed'; readonly diff: string }[]
+  /** Files that somebody has changed so much that an entry of before was not found any more: it is left as it is. */
+  readonly left: readonly string[]
+  /** Where the record is by which all of it is taken back. */
+  readonly record: string
+}
+
+/** An engine with what it is to be set up for; undefined: it is to be set back. */
+interface Intent {
+  readonly engine: Engine
+  readonly wish: EngineRecord | undefined
+  /** Whether the order is about it: the others are there because files may be shared. */
+  readonly isMeant: boolean
+}
+
+/** Does what an order says. Errors: usage, engine-not-found, engine-config-unreadable, and those of outputs; then nothing has changed. */
+export async function setUp(machine: Machine, order: SetupOrder): Promise<SetupReport> {
+  const store = new Store(machine)
+  if (order.isDryRun) return await run(machine, store, order)
+  await store.begin()
+  try {
+    return await run(machine, store, order)
+  } finally {
+    await store.end()
+  }
+}
+
+async function run(machine: Machine, store: Store, order: SetupOrder): Promise<SetupReport> {
+  const before = await store.read()
+  const intents = await intentsOf(machine, before, order)
+  // One that was set up and has gone from the machine is set back as well.
+  const undone = order.isUndo ? engineNames(order.runtime, order.config) : []
+  const names = new Set<string>([...intents.map(({ engine }) => engine.name), ...undone])
+  const isOurs = ({ engines }: { readonly engines: readonly string[] }): boolean => engines.some((name) => names.has(name))
+  const draft = new Draft(machine, before.files.filter(isOurs))
+  const notes = new Map<Engine, readonly string[]>()
+  for (const { engine, wish } of intents) {
+    if (wish === undefined) continue
+    draft.workFor(engine.name)
+    notes.set(engine, await engine.plan(draft, { mirror: parseMirror(wish.mirror), registries: wish.registries }))
+  }
+  const changes = await draft.changes()
+  const next: SetupRecord = {
+    version: 1,
+    engines: [...intents.flatMap(({ wish }) => wish ?? []), ...before.engines.filter(({ name }) => !names.has(name))],
+    files: [...draft.records().map((file) => ({ ...file, directories: [] })), ...before.files.filter((file) => !isOurs(file))],
+  }
+  if (!order.isDryRun && (changes.length > 0 || isOther(before, next))) await store.carryOut(changes, before, next)
+  const engines: EngineReport[] = []
+  for (const { engine, wish, isMeant } of intents) {
+    const files = [...before.files, ...next.files].filter((file) => file.engines.includes(engine.name)).map(({ path }) => path)
+    const own = changes.map(({ path }) => path).filter((path) => files.includes(path))
+    if (!isMeant && own.length === 0) continue
+    const action = own.length > 0 ? await engine.afterChange(own) : await engine.stale(draft)
+    const mirror = wish?.mirror ?? before.engines.find(({ name }) => name === engine.name)?.mirror ?? DEFAULT_MIRROR
+    const { name, title, config } = engine
+    engines.push({ name, title, config, mirror, notes: notes.get(engine) ?? [], ...(action === undefined ? {} : { action }) })
+  }
+  return { isDryRun: order.isDryRun, engines, files: changes.map(reportOf), left: draft.lost(), record: store.recordPath }
+}
+
+/** The engines that the order is about, and those that were set up before. Fails where there is none to set up. */
+async function intentsOf(machine: Machine, before: SetupRecord, order: SetupOrder): Promise<Intent[]> {
+  const meant = engineNames(order.runtime, order.config)
+  const registries = order.registries.length === 0 ? [ALL] : order.registries.map(parseRegistry)
+  const mirror = order.mirror === undefined ? undefined : parseMirror(order.mirror).address
+  const intents: Intent[] = []
+  for (const name of engineNames('auto')) {
+    const known = before.engines.find((engine) => engine.name === name)
+    const isMeant = meant.includes(name) && (!order.isUndo || known !== undefined)
+    if (!isMeant && known === undefined) continue
+    const config = (isMeant ? order.config : undefined) ?? known?.config
+    const engine = await findEngine(machine, name, config === undefined ? {} : { config })
+    if (engine === undefined) continue // what was set up for one that has gone is taken back with --undo
+    const wish = {
+      name,
+      mirror: mirror ?? known?.mirror ?? DEFAULT_MIRROR,
+      registries: [...new Set([...(known?.registries ?? []), ...registries])].toSorted(),
+      ...(config === undefined ? {} : { config }),
+    }
+    intents.push({ engine, isMeant, wish: isMeant ? (order.isUndo ? undefined : wish) : known })
+  }
+  if (intents.some(({ isMeant }) => isMeant) || order.isUndo) return intents
+  const looked = machine.root === '/' ? 'on this machine' : `below ${machine.root}`
+  throw new EngineFailure({
+    code: 'engine-not-found',
+    params: { engine: order.runtime === 'auto' ? 'container engine' : order.runtime, looked },
+  })
+}
+
+function isOther(before: SetupRecord, next: SetupRecord): boolean {
+  const bare = ({ engines, files }: SetupRecord): string => {
+    const list = files.map(({ path, engines: names, after }) => `${path} ${names.join()} ${after}`)
+    return JSON.stringify([engines.toSorted((a, b) => a.name.localeCompare(b.name)), list.toSorted()])
+  }
+  return bare(before) !== bare(next)
+}
+
+function reportOf(change: Change): SetupReport['files'][number] {
+  const what = change.from === undefined ? 'made' : change.to === undefined ? 'removed' : 'changed'
+  return { path: change.path, what, diff: diffOf(change) }
+}

@@ -1,0 +1,153 @@
+/** TOML with the places of its parts, so that entries can be put into a file that stays as it is. */
+import type { AST } from 'toml-eslint-parser'
+import { getStaticTOMLValue, ParseError, parseTOML } from 'toml-eslint-parser'
+import { unreadable } from './failure.ts'
+import type { Edit } from './edit.ts'
+
+/** `key = value` */
+export interface Entry {
+  readonly key: readonly string[]
+  readonly value: unknown
+  readonly start: number
+  readonly end: number
+  readonly node: AST.TOMLContentNode
+}
+
+/** `[table]` or `[[table]]` with its entries; the entries at the top of the file have the key []. */
+export interface Table {
+  /** Numbers count the tables of an array. */
+  readonly key: readonly (string | number)[]
+  /** Where the line with its name begins. */
+  readonly start: number
+  /** Where the line after that begins. */
+  readonly bodyStart: number
+  readonly entries: readonly Entry[]
+}
+
+export class Toml {
+  readonly text: string
+  readonly top: Table
+  /** In the order of the file. */
+  readonly tables: readonly Table[]
+  /** The whole, as plain objects. */
+  readonly value: Readonly<Record<string, unknown>>
+
+  /** Fails where the text is no TOML, with the line. */
+  constructor(path: string, text: string) {
+    this.text = text
+    const program = parse(path, text)
+    const body = program.body[0].body
+    this.value = getStaticTOMLValue(program)
+    const entriesOf = (nodes: readonly AST.TOMLNode[]): Entry[] =>
+      nodes.flatMap((node) => (node.type === 'TOMLKeyValue' ? [entryOf(node)] : []))
+    this.top = { key: [], start: 0, bodyStart: 0, entries: entriesOf(body) }
+    this.tables = body.flatMap((node) => {
+      if (node.type !== 'TOMLTable') return []
+      const start = text.lastIndexOf('\n', node.range[0] - 1) + 1
+      const lineEnd = text.indexOf('\n', node.key.range[1])
+      return [{ key: node.resolvedKey, start, bodyStart: lineEnd < 0 ? text.length : lineEnd + 1, entries: entriesOf(node.body) }]
+    })
+  }
+
+  /** The table that is written out with exactly this name. */
+  table(...key: readonly (string | number)[]): Table | undefined {
+    return this.tables.find((table) => isSame(table.key, key))
+  }
+
+  /** What stands at a path of keys, however it is written. */
+  at(...key: readonly string[]): unknown {
+    let value: unknown = this.value
+    for (const name of key) value = isRecord(value) && Object.hasOwn(value, name) ? value[name] : undefined
+    return value
+  }
+
+  /** The entry that gives a key its value, however its tables are written. */
+  entry(...key: readonly string[]): Entry | undefined {
+    for (const table of [this.top, ...this.tables]) {
+      const rest = key.slice(table.key.length)
+      if (!isSame(table.key, key.slice(0, table.key.length))) continue
+      for (const entry of table.entries) {
+        if (isSame(entry.key, rest)) return entry
+        const inner = insideOf(entry, rest)
+        if (inner !== undefined) return inner
+      }
+    }
+    return undefined
+  }
+
+  /** Adds lines at the end of the file, after an empty one. */
+  append(lines: string): Edit {
+    const before = this.text === '' ? '' : this.text.endsWith('\n') ? '\n' : '\n\n'
+    return { at: this.text.length, removed: '', added: `${before}${lines}` }
+  }
+
+  /** Puts lines before a table, above the comments that stand directly above it. */
+  before(table: Table, lines: string): Edit {
+    let at = table.start
+    for (let line = lineBefore(this.text, at); line !== undefined && /^[ \t]*#/.test(line.text); line = lineBefore(this.text, at))
+      at = line.start
+    // Comments at the top of a file are about the file.
+    return { at: at === 0 ? table.start : at, removed: '', added: `${lines}\n` }
+  }
+
+  /** The whole lines of an entry. */
+  lines({ start, end }: Pick<Entry, 'start' | 'end'>): { at: number; text: string } {
+    const at = this.text.lastIndexOf('\n', start - 1) + 1
+    const next = this.text.indexOf('\n', end)
+    return { at, text: this.text.slice(at, next < 0 ? this.text.length : next).replace(/\r$/, '') }
+  }
+}
+
+/** A text in quotes, as TOML, JSON and YAML all understand it. */
+export function quoted(text: string): string {
+  return JSON.stringify(text)
+}
+
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function parse(path: string, text: string): AST.TOMLProgram {
+  try {
+    return parseTOML(text)
+  } catch (error) {
+    throw unreadable(path, error instanceof ParseError ? `${lineOf(error)}: ${error.message}` : String(error), error)
+  }
+}
+
+/** The parser notices behind a line end that something is missing before it. */
+function lineOf({ lineNumber, column }: ParseError): string {
+  return column === 0 && lineNumber > 1 ? `line ${lineNumber - 1} or ${lineNumber}` : `line ${lineNumber}`
+}
+
+function entryOf(node: AST.TOMLKeyValue): Entry {
+  return {
+    key: getStaticTOMLValue(node.key),
+    value: getStaticTOMLValue(node.value),
+    start: node.range[0],
+    end: node.range[1],
+    node: node.value,
+  }
+}
+
+/** The entry of an inline table: `registry = { config_path = "" }`. */
+function insideOf({ key, node }: Entry, wanted: readonly string[]): Entry | undefined {
+  if (node.type !== 'TOMLInlineTable' || key.length >= wanted.length || !isSame(key, wanted.slice(0, key.length))) return undefined
+  const rest = wanted.slice(key.length)
+  for (const inner of node.body.map(entryOf)) {
+    if (isSame(inner.key, rest)) return inner
+    const deeper = insideOf(inner, rest)
+    if (deeper !== undefined) return deeper
+  }
+  return undefined
+}
+
+function isSame(a: readonly (string | number)[], b: readonly (string | number)[]): boolean {
+  return a.length === b.length && a.every((name, at) => name === b[at])
+}
+
+function lineBefore(text: string, at: number): { start: number; text: string } | undefined {
+  if (at === 0) return undefined
+  const start = text.lastIndexOf('\n', at - 2) + 1
+  return { start, text: text.slice(start, at) }
+}
