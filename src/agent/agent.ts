@@ -6,18 +6,24 @@
  * doesn't answer yet. Stop: in the reverse order; what runs is not ended but goes on at the next start.
  */
 import { mkdir } from 'node:fs/promises'
+import type { Worker } from 'node:worker_threads'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { formatAddress, isUnspecified, parseListenAddress } from './addresses.ts'
+import { AgentAccess } from './access/agent-access.ts'
+import { apiTokenFile, makeApiToken } from './access/api-token.ts'
+import { formatAddress, isLoopback, isUnspecified, parseListenAddress } from './addresses.ts'
 import { systemClock } from './clock.ts'
 import type { AgentConfig } from './config/options.ts'
+import { systemUptime } from './contents/steady-time.ts'
+import { keepMemoryFromCoreFiles } from './core-files.ts'
 import { startDataPlane } from './data-plane/client.ts'
 import type { AgentDataPlane } from './data-plane/client.ts'
 import type { DataPlane } from './data-plane/data-plane.ts'
-import { Deliveries } from './deliveries/deliveries.ts'
+import type { MemberPlace } from './data-plane/member-places.ts'
+import type { Deliveries } from './deliveries/deliveries.ts'
 import type { MulticastReach } from './deliveries/outbound.ts'
 import { Doctor } from './doctor/doctor.ts'
-import { asPolycastError, fromErrno } from './errors.ts'
+import { asPolycastError, fail, fromErrno } from './errors.ts'
 import type { PolycastError } from './errors.ts'
 import { GossipClient } from './gossip/client.ts'
 import { parseHandler } from './gossip/handler-spec.ts'
@@ -25,20 +31,27 @@ import { asMember } from './gossip/gossip-member.ts'
 import { EventHandlers } from './gossip/handlers.ts'
 import { runScript } from './gossip/script.ts'
 import type { AgentInfo, Readiness } from './http/api.ts'
-import { openapiDocument } from './http/openapi.ts'
 import { startHttpServer } from './http/server.ts'
 import type { HttpServer, HttpServerOptions } from './http/server.ts'
+import { startImages } from './images/start-images.ts'
+import type { ImageService } from './images/start-images.ts'
+import { LiveService } from './live-service.ts'
 import { roomLogger } from './log.ts'
 import type { Logger } from './log.ts'
 import { isSeedBy } from './membership/member.ts'
-import { createMetrics } from './metrics.ts'
+import type { Member } from './membership/member.ts'
+import { LazyMetrics } from './lazy-metrics.ts'
 import type { LogRing } from './serf-rpc/log-tap.ts'
 import type { SerfRpcServer } from './serf-rpc/server.ts'
-import type { Metrics } from './metrics.ts'
 import { OwnDirectory } from './own-directory.ts'
 import type { OwnTags } from './own-tags.ts'
 import { ReachRelay } from './multicast/reach-relay.ts'
 import { tellOpenSecrets } from './secret-files.ts'
+import type { TrustMaterial } from './trust/material.ts'
+import { prepareTrust } from './trust/prepare-trust.ts'
+import { readMaterial } from './trust/read-material.ts'
+import type { TrustKeeper } from './trust/trust-keeper.ts'
+import type { TrustOffice } from './trust/trust-office.ts'
 import { dataPlaneSettings, gossipSettings } from './worker-settings.ts'
 
 /** What a node is started with. */
@@ -46,6 +59,8 @@ export interface AgentOptions {
   readonly config: AgentConfig
   /** Whether the configuration says what others are told as this node's address; else the agent finds it out, and follows it. */
   readonly isAddressGiven: boolean
+  /** As `startGossipThread` gives it, so that it loads its modules while this one does. */
+  readonly gossipThread: Worker
   /** The package's. */
   readonly version: string
   readonly log: Logger
@@ -95,17 +110,24 @@ class RunningAgent implements Agent {
   #configured: AgentConfig
   /** One list for all who look at it: its content changes with the configuration. */
   readonly #destRoots: string[]
-  readonly #metrics: Metrics
+  readonly #metrics: LazyMetrics
   readonly #startedAt: number = Date.now()
+  /** Of a node in a secured cluster. */
+  #access: AgentAccess | undefined
   #dataPlane: AgentDataPlane | undefined
+  /** Of a node in a secured cluster. */
+  #trust: TrustKeeper | undefined
   #gossip: GossipClient | undefined
   #deliveries: Deliveries | undefined
   #doctor: Doctor | undefined
   #handlers: EventHandlers | undefined
   #ownTags: OwnTags | undefined
   #serfRpc: SerfRpcServer | undefined
+  #images: ImageService | undefined
   #http: HttpServer | undefined
   #monitoring: HttpServer | undefined
+  #live: LiveService | undefined
+  #play: { readonly host: string; readonly server: HttpServer } | undefined
   #reachRelay: ReachRelay | undefined
   #readiness: Readiness = { status: 'not-ready', reason: 'it is starting' }
   #stopping: Promise<void> | undefined
@@ -119,7 +141,7 @@ class RunningAgent implements Agent {
     this.#config = config
     this.#configured = config
     this.#destRoots = [...config.destRoots]
-    this.#metrics = createMetrics({ version: options.version })
+    this.#metrics = new LazyMetrics({ version: options.version })
   }
 
   get info(): AgentInfo {
@@ -139,6 +161,8 @@ class RunningAgent implements Agent {
         gossip: formatAddress(address, this.#gossip?.self.gossipPort ?? config.gossipPort),
         swarm: formatAddress(address, this.#dataPlane?.swarmPort ?? config.swarmPort),
         http: formatAddress(config.httpBind, this.#http?.port ?? config.httpPort),
+        ...(this.#images?.address === undefined ? {} : { mirror: this.#images.address }),
+        ...(this.#play && { play: formatAddress(isUnspecified(this.#play.host) ? address : this.#play.host, this.#play.server.port) }),
       },
       dataDirectory: config.dataDirectory,
       destRoots: [...this.#destRoots],
@@ -150,14 +174,30 @@ class RunningAgent implements Agent {
     await tellOpenSecrets(config, this.#log('agent'))
     const directory = await OwnDirectory.look(config, this.#log('agent'))
     this.#ownTags = directory.tags
-    const dataPlane = await this.#startDataPlane(directory.tags.all)
+    const seeds = await prepareTrust(config.dataDirectory)
+    const trust = await readMaterial(config.dataDirectory)
+    const starting = this.#startDataPlane(directory.tags.all, trust)
+    // What takes long to load is loaded while the thread of the data plane starts.
+    void import('./deliveries/deliveries.ts')
+    const dataPlane = await starting
     await directory.take()
-    const gossip = this.#createGossip(dataPlane, directory.tags)
+    if (trust !== undefined) await this.#secure(trust)
+    const gossip = this.#createGossip(dataPlane, directory.tags, trust !== undefined)
+    if (trust !== undefined && config.gossipEncryption !== 'required')
+      this.#log('gossip').warn(
+        { option: 'gossip-encryption' },
+        'deliveries are encrypted, and gossip is not yet: others can read and forge it',
+      )
+    if (trust !== undefined) this.#trust = await this.#createTrustKeeper(dataPlane, gossip)
+    if (trust !== undefined) tellPlaces(dataPlane, gossip)
     this.#doctor = new Doctor(gossip, dataPlane)
     const relay = this.#createReachRelay(dataPlane, gossip)
     const deliveries = await this.#openDeliveries(dataPlane, gossip, relay)
+    this.#images = await this.#startImages(dataPlane, gossip, deliveries)
+    this.#live = this.#createLive(dataPlane, gossip, deliveries)
     this.#http = await this.#startHttp(dataPlane, gossip, deliveries, { host: config.httpBind, port: config.httpPort })
     await this.#startMonitoring(dataPlane, gossip, deliveries)
+    await this.#startPlay(dataPlane, gossip, deliveries)
     // Before there is anything to hear, so that nothing is missed.
     this.#startHandlers(gossip)
     gossip.carryPayloads(deliveries.payloads, config.eventPayloadLimitBytes)
@@ -169,11 +209,38 @@ class RunningAgent implements Agent {
     if (!isUnspecified(gossip.self.address)) await dataPlane.setAddress(gossip.self.address)
     if (this.#config.multicast) relay.start()
     await deliveries.start()
+    await this.#live.start()
+    this.#trust?.serve()
+    this.#trust?.start()
     await this.#startSerfRpc(gossip)
     this.#readiness = { status: 'ready' }
-    const isExpectingMembers = hasBefore || config.join.length > 0
+    const join = [...new Set([...config.join, ...seeds])]
+    const isExpectingMembers = hasBefore || join.length > 0
     this.#acquaint(isExpectingMembers ? gossip.met(delay(MEETING_MS, undefined, { ref: false })) : undefined)
-    await this.#join(gossip, config.join)
+    await this.#join(gossip, join)
+  }
+
+  async #createTrustKeeper(dataPlane: AgentDataPlane, gossip: GossipClient): Promise<TrustKeeper> {
+    const { TrustKeeper } = await import('./trust/trust-keeper.ts')
+    const { dataDirectory } = this.#config
+    const onMaterial = (material: TrustMaterial): void => this.#access?.use(material)
+    return new TrustKeeper({ dataDirectory, dataPlane, gossip, clock: systemClock, log: this.#log('agent'), onMaterial })
+  }
+
+  async #trustOffice(gossip: GossipClient, swarmPort: number): Promise<TrustOffice> {
+    if (this.#trust === undefined) throw fail('not-secured', {})
+    const { TrustOffice } = await import('./trust/trust-office.ts')
+    return new TrustOffice(this.#trust, gossip, swarmPort)
+  }
+
+  /** A node with a certificate asks its callers for tokens, and looks at who has signed the orders that come to it. */
+  async #secure(material: TrustMaterial): Promise<void> {
+    const { dataDirectory } = this.#config
+    if (!(await keepMemoryFromCoreFiles()))
+      this.#log('agent').warn('a core file of this agent would hold its keys; ulimit -c 0 prevents one')
+    await makeApiToken(dataDirectory)
+    const takesFromMembers = (): boolean => this.#config.ordersFrom === 'members'
+    this.#access = new AgentAccess(dataDirectory, material, { now: Date.now, takesFromMembers })
   }
 
   async reload(config: AgentConfig): Promise<void> {
@@ -225,14 +292,20 @@ class RunningAgent implements Agent {
       timer = setTimeout(resolve, config.shutdownTimeoutMs, 'late')
     })
     const steps: [what: string, step: () => Promise<unknown> | undefined][] = [
+      ['mirror of images', () => this.#images?.close(config.shutdownTimeoutMs / 2)],
       ['event handlers', () => this.#handlers?.close()],
       ['Serf RPC', () => this.#serfRpc?.close()],
+      ['topics and streams', () => this.#live?.close()],
       ['deliveries', () => this.#deliveries?.close()],
       ['HTTP API', () => this.#http?.close()],
       ['monitoring', () => this.#monitoring?.close()],
+      ['address for players', () => this.#play?.server.close()],
       ['multicast', () => Promise.resolve(this.#reachRelay?.close())],
+      ['trust', () => Promise.resolve(this.#trust?.close())],
       ['gossip', () => this.#gossip?.leave({ isForGood })],
       ['data plane', () => this.#dataPlane?.close()],
+      // Where the start did not come as far as gossip.
+      ['thread of gossip', () => this.#options.gossipThread.terminate()],
     ]
     for (const [what, step] of steps) {
       try {
@@ -254,12 +327,12 @@ class RunningAgent implements Agent {
     return isAddressGiven || !isUnspecified(config.bind) ? config.advertise : undefined
   }
 
-  async #startDataPlane(tags: Readonly<Record<string, string>>): Promise<AgentDataPlane> {
+  async #startDataPlane(tags: Readonly<Record<string, string>>, trust: TrustMaterial | undefined): Promise<AgentDataPlane> {
     const { onFatal } = this.#options
     const config = this.#config
     const log = this.#log('data-plane')
     this.#dataPlane = await startDataPlane({
-      worker: dataPlaneSettings(config, { advertise: this.#givenAddress, tags }),
+      worker: dataPlaneSettings(config, { advertise: this.#givenAddress, tags, trust }),
       semiSpaceBytes: config.workerSemiSpaceBytes,
       log: (level, message, fields) => {
         log[level](fields, message)
@@ -283,13 +356,14 @@ class RunningAgent implements Agent {
     return this.#reachRelay
   }
 
-  #createGossip(dataPlane: DataPlane, ownTags: OwnTags): GossipClient {
+  #createGossip(dataPlane: DataPlane, ownTags: OwnTags, isSecured: boolean): GossipClient {
     const { onFatal } = this.#options
     const config = this.#config
     const log = this.#log('gossip')
     const gossip = new GossipClient({
+      thread: this.#options.gossipThread,
       version: this.#options.version,
-      worker: gossipSettings(config, { advertise: this.#givenAddress, tags: ownTags.all, swarmPort: dataPlane.swarmPort }),
+      worker: gossipSettings(config, { advertise: this.#givenAddress, tags: ownTags.all, swarmPort: dataPlane.swarmPort, isSecured }),
       keepTags: async (tags) => {
         await ownTags.change(tags)
         // One of them is the zone, by which the swarm knows who is near.
@@ -303,7 +377,7 @@ class RunningAgent implements Agent {
       onCrash: onFatal,
     })
     gossip.onMemberEvent(({ change, member, verdict }) => {
-      this.#metrics.memberChanges.inc({ status: asMember(member).status })
+      this.#metrics.count(({ memberChanges }) => memberChanges.inc({ status: asMember(member).status }))
       const level = change === 'failed' ? 'warn' : change === 'left' ? 'info' : 'debug'
       log[level](
         { member: member.name, address: member.address, change, by: verdict?.from, source: verdict?.source },
@@ -311,7 +385,7 @@ class RunningAgent implements Agent {
       )
     })
     gossip.onLostEvent(() => {
-      this.#metrics.lostEvents.inc()
+      this.#metrics.count(({ lostEvents }) => lostEvents.inc())
     })
     gossip.onConflict(onFatal)
     this.#gossip = gossip
@@ -320,6 +394,7 @@ class RunningAgent implements Agent {
 
   async #openDeliveries(dataPlane: DataPlane, membership: GossipClient, multicast: MulticastReach): Promise<Deliveries> {
     const config = this.#config
+    const { Deliveries } = await import('./deliveries/deliveries.ts')
     this.#deliveries = await Deliveries.open({
       dataDirectory: config.dataDirectory,
       dataPlane,
@@ -329,13 +404,17 @@ class RunningAgent implements Agent {
       timeoutMs: config.deliveryTimeoutMs,
       callTimeoutMs: config.callTimeoutMs,
       multicast,
+      acquainted: this.#acquainted,
+      guard: this.#access?.orders,
       observer: {
         receipt: ({ status, error }) => {
-          this.#metrics.receipts.inc({ result: status === 'done' ? 'done' : (error?.code ?? status) })
+          this.#metrics.count(({ receipts }) => receipts.inc({ result: status === 'done' ? 'done' : (error?.code ?? status) }))
         },
         ended: ({ state, createdAt, endedAt = createdAt }) => {
-          this.#metrics.deliveries.inc({ result: state })
-          this.#metrics.deliverySeconds.observe((endedAt - createdAt) / 1000)
+          this.#metrics.count((metrics) => {
+            metrics.deliveries.inc({ result: state })
+            metrics.deliverySeconds.observe((endedAt - createdAt) / 1000)
+          })
         },
       },
     })
@@ -358,7 +437,7 @@ class RunningAgent implements Agent {
       run: runScript,
       log: this.#log('gossip'),
       onCall: (result) => {
-        this.#metrics.handlerCalls.inc({ result })
+        this.#metrics.count(({ handlerCalls }) => handlerCalls.inc({ result }))
       },
     })
   }
@@ -371,20 +450,40 @@ class RunningAgent implements Agent {
     this.#log('http').info({ address: formatAddress(address.host, this.#monitoring.port) }, 'listening for monitoring')
   }
 
+  #createLive(dataPlane: AgentDataPlane, gossip: GossipClient, { calls, time }: Deliveries): LiveService {
+    const { dataDirectory, topicKeepMs, liveQuotaBytes: keepBytes } = this.#config
+    const node = { live: dataPlane.live, gossip: gossip.chains, calls, time, clock: systemClock, log: this.#log('live') }
+    return new LiveService(dataPlane, { ...node, dataDirectory, topicKeepMs, keepBytes, boot: systemUptime.boot })
+  }
+
+  async #startPlay(dataPlane: DataPlane, gossip: GossipClient, deliveries: Deliveries): Promise<void> {
+    const { playBind, playTopics: topics, playStreams: streams, playOrigins: origins } = this.#config
+    const address = parseListenAddress(playBind)
+    if (address === undefined) return
+    const server = await this.#startHttp(dataPlane, gossip, deliveries, { ...address, play: { topics, streams, origins } })
+    this.#play = { host: address.host, server }
+    this.#log('http').info({ address: formatAddress(address.host, server.port) }, 'listening for players and browsers')
+  }
+
   #startHttp(
     dataPlane: DataPlane,
     gossip: GossipClient,
     deliveries: Deliveries,
-    at: Pick<HttpServerOptions, 'host' | 'port' | 'isForMonitoring'>,
+    at: Pick<HttpServerOptions, 'host' | 'port' | 'isForMonitoring' | 'play'>,
   ): Promise<HttpServer> {
     const { version } = this.#options
-    const metrics = this.#metrics
+    const access = at.isForMonitoring === true || at.play !== undefined ? undefined : this.#access
     return startHttpServer({
       ...at,
+      ...(access === undefined ? {} : { access: access.api }),
+      ...(access === undefined || isLoopback(at.host) ? {} : { context: access.context }),
       parts: {
         dataPlane,
         gossip,
         deliveries,
+        images: () => this.#images!.images(),
+        live: () => this.#live!.open(),
+        trust: () => this.#trustOffice(gossip, dataPlane.swarmPort),
         leave: this.#options.onLeave,
         agent: () => this.info,
         readiness: () => this.#readiness,
@@ -394,13 +493,48 @@ class RunningAgent implements Agent {
         setRates: ({ upload, download }) =>
           this.#setLimits({ ...this.#config, uploadRateBytesPerSec: upload, downloadRateBytesPerSec: download }),
         metrics: () => this.#renderMetrics(dataPlane, deliveries),
-        openapi: () => JSON.stringify(openapiDocument(version)),
+        openapi: async () => {
+          const { openapiDocument } = await import('./http/openapi.ts')
+          return JSON.stringify(openapiDocument(version))
+        },
       },
       log: this.#log('http'),
       onRequest: ({ method, route, status, durationMs, error }) => {
-        metrics.httpRequests.inc({ method, route, status: String(status) })
-        metrics.httpSeconds.observe({ method, route }, durationMs / 1000)
-        if (error !== undefined) metrics.errors.inc({ code: error.code })
+        this.#metrics.count((metrics) => {
+          metrics.httpRequests.inc({ method, route, status: String(status) })
+          metrics.httpSeconds.observe({ method, route }, durationMs / 1000)
+          if (error !== undefined) metrics.errors.inc({ code: error.code })
+        })
+      },
+    })
+  }
+
+  #startImages(dataPlane: DataPlane, membership: GossipClient, deliveries: Deliveries): Promise<ImageService> {
+    const metrics = this.#metrics
+    const config = this.#config
+    // Registries order by that port, as others do by the API.
+    const preheatKeyFile =
+      config.preheatKeyFile === '' && this.#access !== undefined ? apiTokenFile(config.dataDirectory) : config.preheatKeyFile
+    return startImages({
+      address: config.mirror,
+      config: { ...config, preheatKeyFile },
+      guard: this.#access?.orders,
+      dataPlane,
+      supply: deliveries.blobs,
+      membership,
+      clock: systemClock,
+      log: this.#log('images'),
+      observer: {
+        answered: (kind, status) => metrics.count(({ mirrorRequests }) => mirrorRequests.inc({ kind, code: String(status) })),
+        gave: (from, bytes) => metrics.count(({ mirrorBytes }) => mirrorBytes.inc({ from }, bytes)),
+        gaveBlob: (firstMs, lastMs) =>
+          metrics.count(({ mirrorFirstByte, mirrorLastByte }) => {
+            mirrorFirstByte.observe(firstMs / 1000)
+            mirrorLastByte.observe(lastMs / 1000)
+          }),
+        wasStale: () => metrics.count(({ staleTags }) => staleTags.inc()),
+        refused: () => metrics.count(({ refusedPulls }) => refusedPulls.inc()),
+        askedRegistry: (code) => metrics.count(({ registryRequests }) => registryRequests.inc({ code })),
       },
     })
   }
@@ -411,8 +545,11 @@ class RunningAgent implements Agent {
     const address = parseListenAddress(config.serfRpc)
     if (address === undefined) return
     // Few nodes are asked to: the others need not load it.
-    const [{ readAuthKey }, { startSerfRpc }] = await Promise.all([import('./serf-rpc/auth-key.ts'), import('./serf-rpc/server.ts')])
+    const [{ readAuthKey }, { startSerfRpc }] = await Promise.all([import('./auth-key.ts'), import('./serf-rpc/server.ts')])
     const log = this.#log('serf-rpc')
+    // It can do as much as the API, and asks for as much.
+    const keyFile =
+      config.serfRpcAuthKeyFile === '' && this.#access !== undefined ? apiTokenFile(config.dataDirectory) : config.serfRpcAuthKeyFile
     this.#serfRpc = await startSerfRpc({
       ...address,
       isInsecure: config.isInsecure,
@@ -421,16 +558,17 @@ class RunningAgent implements Agent {
       logTap: this.#options.logRing,
       isEncrypted: config.encryptKeyFile !== '',
       onLeft: onLeave,
-      ...(config.serfRpcAuthKeyFile === '' ? {} : { authKey: await readAuthKey(config.serfRpcAuthKeyFile) }),
+      ...(keyFile === '' ? {} : { authKey: await readAuthKey(keyFile, 'serf-rpc-auth-key-file') }),
     })
     log.info({ address: formatAddress(address.host, this.#serfRpc.port) }, 'listening for tools of Serf')
   }
 
   async #renderMetrics(dataPlane: DataPlane, deliveries: Deliveries): Promise<{ text: string; contentType: string }> {
-    const metrics = this.#metrics
+    const metrics = await this.#metrics.made()
     metrics.applyStats(await dataPlane.stats())
     metrics.deliveriesRunning.set(deliveries.stats().outbound)
     metrics.applyStats((await this.#gossip?.gossipStats()) ?? {})
+    metrics.applyStats((await this.#live?.stats()) ?? {})
     const rpc = Object.entries(this.#serfRpc?.counters ?? {})
     metrics.applyStats(Object.fromEntries(rpc.map(([name, value]) => [`rpc.${name}`, value])))
     for (const status of ['alive', 'suspect', 'dead', 'left'] as const) {
@@ -472,4 +610,17 @@ class RunningAgent implements Agent {
   #log(room: Parameters<typeof roomLogger>[1]): Logger {
     return roomLogger(this.#options.log, room)
   }
+}
+
+/** Tells the data plane where members are, as gossip hears of it. */
+function tellPlaces(dataPlane: AgentDataPlane, gossip: GossipClient): void {
+  const placeOf = ({ name, address, swarmPort }: Member): MemberPlace => ({ name, address: formatAddress(address, swarmPort) })
+  const told = new Map<string, string>()
+  gossip.onChange((member) => {
+    const place = placeOf(member)
+    if (told.get(place.name) === place.address) return
+    told.set(place.name, place.address)
+    dataPlane.noteMembers([place])
+  })
+  dataPlane.noteMembers(gossip.members().map(placeOf))
 }

@@ -91,6 +91,51 @@ export const ERRORS = {
     isRetryable: false,
   },
 
+  // Container images.
+  'image-name-invalid': {
+    message: 'No image can be called "{name}": {reason}.',
+    advice: 'Write images as docker takes them: nginx, ghcr.io/team/app:1.2, team/app@sha256:….',
+    status: 400,
+    exitCode: 2,
+    isRetryable: false,
+  },
+  'image-not-found': {
+    message: 'There is no image {name} {where}.',
+    advice: 'List the images that this node has given to its container engine with: polycast image ls',
+    status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'image-forbidden': {
+    message: 'The registry {host} does not let this user read {name} (HTTP {status}).',
+    advice: 'Log in on this machine with docker login or podman login: polycast image pull shows the registry what they have saved.',
+    status: 403,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'member-without-images': {
+    message: 'The agent of {name} is of an earlier version, which knows nothing of images.',
+    advice: 'Bring its agent up to date; until then its container engine pulls from the registry.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'registry-failed': {
+    message: 'The registry {host} could not be asked: {reason}.',
+    advice:
+      'Check that it answers from this machine. Proxies and authorities are those of all sources (options http-proxy, ca-file); one that speaks plain HTTP is named by the option mirror-insecure.',
+    status: 502,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'mirror-unsupported': {
+    message: 'The mirror of this agent cannot do that: {reason}.',
+    advice: 'It gives the images of registries to the container engine of its machine, and takes none: push to the registry itself.',
+    status: 405,
+    exitCode: 1,
+    isRetryable: false,
+  },
+
   // Contents and the store.
   'content-not-found': {
     message: 'There is no content {id} {where}.',
@@ -116,6 +161,20 @@ export const ERRORS = {
   'content-damaged': {
     message: 'The content {id} is damaged on this disk: {reason}.',
     advice: 'Check the disk; polycast content verify {id} drops the bad chunks, and polycast get {id} fetches them again.',
+    status: 500,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'difference-impossible': {
+    message: 'The layers have no useful difference: {reason}.',
+    advice: 'Nothing needs to be done: the layer travels whole.',
+    status: 422,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'difference-damaged': {
+    message: 'The difference between two layers is damaged: {reason}.',
+    advice: 'The layer travels whole instead. If it happens again, check the disk and the memory of the machine that made the difference.',
     status: 500,
     exitCode: 1,
     isRetryable: false,
@@ -223,6 +282,13 @@ export const ERRORS = {
     exitCode: 1,
     isRetryable: false,
   },
+  'path-holds-keys': {
+    message: 'In {path} are the keys by which this agent is a member of its cluster: they never leave the machine.',
+    advice: 'Send what lies beside them, or a copy without them.',
+    status: 403,
+    exitCode: 1,
+    isRetryable: false,
+  },
   'path-changed': {
     message: 'The file {path} changed while it was read.',
     advice: 'Nothing was delivered, so that no file is a mixture of two versions. Send it again once nobody writes to it.',
@@ -288,7 +354,7 @@ export const ERRORS = {
   'not-loopback': {
     message: 'The address {address} ({option}) can be reached from other machines, and deliveries are neither encrypted nor authenticated.',
     advice:
-      'In a network where everyone may read and write everything, start with --insecure; elsewhere bind to an address of 127.0.0.0/8. Keys of gossip encrypt the membership alone.',
+      'Secure the cluster: polycast init, on its first machine, prints what to run on the others. In a network where everyone may read and write everything, --insecure does without. Keys of gossip encrypt the membership alone.',
     status: 403,
     exitCode: 2,
     isRetryable: false,
@@ -373,11 +439,143 @@ export const ERRORS = {
     isRetryable: false,
   },
 
+  // A secured cluster: who is believed to be whom.
+  'certificate-missing': {
+    message: 'This cluster is secured, and the other end of the connection showed no certificate.',
+    advice: 'Bring that machine into the cluster: polycast token create, on a seed, prints the line to run there.',
+    status: 401,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'certificate-foreign': {
+    message: 'The certificate of {name} was not issued by this cluster.',
+    advice:
+      'That machine belongs to another cluster, or to an earlier one. To bring it into this one, run the line there that polycast token create prints on a seed.',
+    status: 403,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'certificate-early': {
+    message: 'The certificate of {name} holds from {from} on, and here it is {now}.',
+    advice: 'The clock of one of both machines is wrong: compare them with date -u, and set it with: timedatectl set-ntp true',
+    status: 403,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'certificate-expired': {
+    message: 'The certificate of {name} expired at {until}, and here it is {now}.',
+    advice:
+      'Its agent renews it as soon as it reaches a seed: check that one runs, and that its swarm port is open from that machine. If the time is wrong, set the clock with: timedatectl set-ntp true',
+    status: 403,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'certificate-revoked': {
+    message: 'The certificate of {name} was revoked.',
+    advice: 'If the machine is to come back, run the line there that polycast token create prints on a seed.',
+    status: 403,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'certificate-lapsed': {
+    message: 'The certificate of {name} expired more than a year ago, at {until}.',
+    advice: 'Run the line there that polycast token create prints on a seed; deliveries and contents of that machine stay.',
+    status: 403,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'join-token-damaged': {
+    message: 'This is no whole token: {reason}.',
+    advice: 'Copy all of the line that polycast token create prints on a seed.',
+    status: 400,
+    exitCode: 2,
+    isRetryable: false,
+  },
+  'join-token-foreign': {
+    message: 'The token is of another cluster than that of {address}, or of an earlier one.',
+    advice: 'Check the address. If it is right, make a token on that machine with: polycast token create',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'join-token-refused': {
+    message: 'The seed does not let anybody in by this token: {reason}.',
+    advice: 'Make another one on that seed with: polycast token create',
+    status: 403,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'token-not-found': {
+    message: 'This seed has made no token {id}, or it was removed.',
+    advice: 'List them with: polycast token ls',
+    status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'clocks-differ': {
+    message: 'The clock of this machine is {difference} that of {address}.',
+    advice: 'Certificates need the right time: set the clock that is wrong, with timedatectl set-ntp true, and run this again.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'name-taken': {
+    message: 'Another machine of this cluster is called {name}.',
+    advice:
+      'Choose another name with --name. If it is the same machine, installed anew, make a token for it on a seed with: polycast token create --name {name}',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'seed-unreachable': {
+    message: '{address} gives no certificates: {reason}.',
+    advice: 'Check that polycast agent runs there, and that its swarm port (7947) is open from this machine.',
+    status: 502,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'not-secured': {
+    message: 'This node is in no secured cluster.',
+    advice:
+      'Begin one with polycast init, or join one by the line that polycast token create prints on its seed; then start the agent again.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'not-a-seed': {
+    message: '{name} is no seed of its secured cluster, and only seeds issue and revoke certificates.',
+    advice: 'Order it at the machine on which polycast init was run, or at one that has joined by a token with the role seed.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'already-secured': {
+    message: 'This machine is {name} of a secured cluster already; its secrets are in {path}.',
+    advice: 'To add machines, run polycast token create. To begin another cluster, stop the agent and move that directory away.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'members-not-renewed': {
+    message: 'The earlier authority is still needed: certificates of {names} are from it.',
+    advice: 'They are renewed within minutes, as long as a seed is reached; then run this again.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: true,
+  },
+
   // Deliveries and transfers.
   'delivery-not-found': {
     message: 'There is no delivery {id} on this node.',
     advice: "Deliveries are kept by the node where they were ordered; ask that node's agent (--api).",
     status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'order-refused': {
+    message: '{member} does not take this order: {reason}.',
+    advice: '{hint}',
+    status: 403,
     exitCode: 1,
     isRetryable: false,
   },
@@ -417,6 +615,44 @@ export const ERRORS = {
     isRetryable: true,
   },
 
+  // Container engines and their configuration.
+  'engine-not-found': {
+    message: 'There is no {engine} {looked}.',
+    advice: 'Install it first; or, where it is but was not found, name it with --runtime and its configuration file with --config.',
+    status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'engine-config-unreadable': {
+    message: 'The configuration {path} cannot be used: {reason}.',
+    advice: 'Mend that, or run the command as root where it may not read the file, and run it again; no file of any engine has changed.',
+    status: 500,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'engine-not-written': {
+    message: 'No engine was changed: {reason}.',
+    advice: 'Files of engines belong to root: run the command as root, and where it did run so, mend the reason first.',
+    status: 500,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'engine-setup-busy': {
+    message: 'Another polycast image setup runs on this machine (it has locked {path}).',
+    advice: 'Wait until it has ended, then run the command again.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'engine-record-unreadable': {
+    message: 'The record of what setup has changed, {path}, cannot be used: {reason}.',
+    advice:
+      'Mend that, or remove the record: then entries of before have to be taken out by hand; each has a comment with "polycast image setup".',
+    status: 500,
+    exitCode: 1,
+    isRetryable: false,
+  },
+
   // The agent, its API and its configuration.
   'api-unreachable': {
     message: 'No agent answers at {url}: {reason}.',
@@ -449,6 +685,29 @@ export const ERRORS = {
   'request-refused': {
     message: 'The request was refused: {reason}.',
     advice: 'Call the API from this machine and by its loopback address, not from a web page.',
+    status: 403,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'token-needed': {
+    message: 'This agent takes requests with a token only.',
+    advice:
+      'On its own machine the command line finds it in {file}, which root and the group of the agent can read. From elsewhere set POLYCAST_TOKEN to one that a seed makes: polycast token create --role deliver',
+    status: 401,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'token-refused': {
+    message: 'The token is not taken: {reason}.',
+    advice:
+      'Take another one: a seed makes it by polycast token create --role deliver. On the machine of the agent none is needed: unset POLYCAST_TOKEN there.',
+    status: 401,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'role-too-small': {
+    message: 'The token of {name} has the role {role}, and this takes the role {needed}.',
+    advice: 'Use a token with that role; a seed makes one: polycast token create --role {needed}',
     status: 403,
     exitCode: 1,
     isRetryable: false,
@@ -492,6 +751,113 @@ export const ERRORS = {
     message: 'This should not have happened: {reason}.',
     advice: "It is a fault of Polycast, not yours: please report it with the lines around it in the agent's log.",
     status: 500,
+    exitCode: 1,
+    isRetryable: false,
+  },
+
+  // Topics and live streams.
+  'topic-invalid': {
+    message: '{topic} is no topic: {reason}.',
+    advice: 'Write levels with / between them, such as sensors/hall/temperature.',
+    status: 400,
+    exitCode: 2,
+    isRetryable: false,
+  },
+  'topic-not-found': {
+    message: 'This node has published nothing on {topic}.',
+    advice: 'polycast topic ls names the publishers; a topic is removed at each of them.',
+    status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'too-many-topics': {
+    message: 'This node publishes {limit} topics and streams already.',
+    advice: 'Remove some with polycast topic rm, or tell messages of one topic apart by --key.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'message-too-long': {
+    message: 'A message is longer than {limit} bytes.',
+    advice: 'Deliver it as a file with polycast send, and publish its name.',
+    status: 413,
+    exitCode: 2,
+    isRetryable: false,
+  },
+  'subscription-not-found': {
+    message: 'This node remembers no subscription {name}.',
+    advice: 'polycast topic ls names those that it has; polycast sub --as begins one.',
+    status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'subscription-taken': {
+    message: 'Another subscriber has taken over the subscription {name}.',
+    advice: 'Give each subscriber of a node a name of its own.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'command-failed': {
+    message: 'The command failed for message {seq} on {topic} ({how}).',
+    advice: 'With --as the next start begins at this message. To go on after failures, end the command with || true.',
+    status: 500,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'stream-invalid': {
+    message: '{name} is no name of a stream: {reason}.',
+    advice: 'Choose a name such as cam1.',
+    status: 400,
+    exitCode: 2,
+    isRetryable: false,
+  },
+  'stream-not-found': {
+    message: 'There is no live stream {name}.',
+    advice: 'polycast stream ls names the streams. One that has ended can be played with --from.',
+    status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'stream-taken': {
+    message: 'The stream {name} has a source already, at {publisher}.',
+    advice: 'End that source, or choose another name.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'stream-unreadable': {
+    message: 'The source of {name} is no MPEG transport stream: {reason}.',
+    advice: 'ffmpeg makes one of any video: ffmpeg -re -i INPUT -c copy -f mpegts - | polycast stream send {name}',
+    status: 415,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'stream-source-failed': {
+    message: 'The source of the stream cannot be read: {reason}.',
+    advice: 'Try it with ffprobe on this machine. Players wait 30 s for the stream to go on.',
+    status: 502,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'stream-output-failed': {
+    message: 'The stream cannot be sent to {address}: {reason}.',
+    advice: 'Name the interface by its address, as in udp://239.1.1.1:5000?localaddr=10.0.0.5',
+    status: 500,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'stream-broken': {
+    message: 'The stream {name} has broken off: its source or the agent has gone.',
+    advice: 'polycast stream ls tells whether it is live again.',
+    status: 502,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'not-open': {
+    message: 'This address is not open for {what}.',
+    advice: 'The option {option} of the agent opens it.',
+    status: 403,
     exitCode: 1,
     isRetryable: false,
   },

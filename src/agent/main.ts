@@ -3,12 +3,11 @@ import { isatty } from 'node:tty'
 import { changesOf } from './config/changes.ts'
 import type { RawValue } from './config/kinds.ts'
 import { loadConfig } from './config/load.ts'
-import { printConfig } from './config/print.ts'
 import type { ResolvedConfig } from './config/resolve.ts'
 import { asPolycastError, explainError } from './errors.ts'
 import type { PolycastError } from './errors.ts'
-import { startAgent } from './agent.ts'
 import type { Agent } from './agent.ts'
+import { startGossipThread } from './gossip/thread.ts'
 import { LogOutput } from './log-output.ts'
 import { createLogger, setLogLevel } from './log.ts'
 import type { Logger } from './log.ts'
@@ -41,10 +40,13 @@ export async function runAgent(options: RunOptions): Promise<number> {
   const hangups = watchHangups(() => ended.signal('SIGHUP'))
   const resolved = await load()
   if (options.isPrintConfig) {
+    const { printConfig } = await import('./config/print.ts')
     process.stdout.write(printConfig(resolved))
     return 0
   }
   const { config } = resolved
+  const gossipThread = startGossipThread()
+  const { startAgent } = await import('./agent.ts')
   const logRing = new LogRing()
   const output = new LogOutput((lines) => log.warn({ lines }, 'lines of this log could not be written'))
   const log = createLogger({
@@ -65,6 +67,7 @@ export async function runAgent(options: RunOptions): Promise<number> {
     log.warn('this machine is called localhost, as many are, and so is this node; the option name gives it another name')
   const agent = await startAgent({
     config,
+    gossipThread,
     isAddressGiven: resolved.origins.advertise.source !== 'default',
     version: options.version,
     log,

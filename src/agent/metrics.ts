@@ -19,7 +19,7 @@ export interface MetricRow {
   readonly values?: keyof typeof VALUES
   /** Which of `BUCKETS` a histogram has. */
   readonly buckets?: keyof typeof BUCKETS
-  /** The key of `DataPlane.stats()`, `Gossip.gossipStats()` or, after `rpc.`, the counters of Serf's RPC that `applyStats` takes the value from. */
+  /** The key of `DataPlane.stats()`, `Gossip.gossipStats()`, `LiveService.stats()` or, after `rpc.`, the counters of Serf's RPC that `applyStats` takes the value from. */
   readonly stat?: string
 }
 
@@ -30,12 +30,17 @@ export const BUCKETS = {
 } as const
 
 /** All values of labels. */
-export const VALUES: Readonly<Record<'codes' | 'statuses' | 'calls' | 'deliveries' | 'receipts', readonly string[]>> = {
+export const VALUES: Readonly<
+  Record<'codes' | 'statuses' | 'calls' | 'deliveries' | 'receipts' | 'origins' | 'answers', readonly string[]>
+> = {
   codes: Object.keys(ERRORS),
   statuses: ['alive', 'suspect', 'dead', 'left'],
   calls: ['done', 'failed', 'timed-out', 'stopped', 'dropped', 'late'],
   deliveries: ['done', 'partial', 'failed', 'cancelled'],
   receipts: ['done', ...Object.keys(ERRORS)],
+  // Those that registries have given; others get a series when they come.
+  answers: ['200', '206', '401', '403', '404', '429', '500', '502', '503', 'none'],
+  origins: ['registry', 'peers', 'difference', 'disk'],
 }
 
 /** Every metric of the agent, by the name that it has in `Metrics`. */
@@ -399,6 +404,13 @@ export const METRICS = {
     labels: [],
     stat: 'store.bytes',
   },
+  storeImageBytes: {
+    name: 'polycast_store_image_bytes',
+    type: 'gauge',
+    help: 'Bytes of disk that contents of container images take in the store, or will need; a part of polycast_store_bytes.',
+    labels: [],
+    stat: 'store.imageBytes',
+  },
   storeQuotaBytes: {
     name: 'polycast_store_quota_bytes',
     type: 'gauge',
@@ -471,6 +483,131 @@ export const METRICS = {
     values: 'receipts',
   },
 
+  mirrorBytes: {
+    name: 'polycast_mirror_bytes_total',
+    type: 'counter',
+    help: 'Bytes of blobs given to container engines, by where they came from: their registry, other nodes, an older layer and what differs, or the own disk.',
+    labels: ['from'],
+    values: 'origins',
+  },
+  mirrorFirstByte: {
+    name: 'polycast_mirror_first_byte_seconds',
+    type: 'histogram',
+    help: 'From the request of a container engine for a blob to its first byte.',
+    labels: [],
+    buckets: 'long',
+  },
+  mirrorLastByte: {
+    name: 'polycast_mirror_last_byte_seconds',
+    type: 'histogram',
+    help: 'The same to its last byte. Engines take their time, too: they unpack what comes.',
+    labels: [],
+    buckets: 'long',
+  },
+  mirrorRequests: {
+    name: 'polycast_mirror_requests_total',
+    type: 'counter',
+    help: 'Requests to the mirror of images, by kind (ping, manifest, blob, tags, referrers, other) and HTTP status; 499 is a client that left.',
+    labels: ['kind', 'code'],
+  },
+  registryRequests: {
+    name: 'polycast_registry_requests_total',
+    type: 'counter',
+    help: 'Requests of this agent to registries for manifests, rights and tokens, by HTTP status; none is one without an answer. Blobs count as fetches from sources.',
+    labels: ['code'],
+    values: 'answers',
+  },
+  staleTags: {
+    name: 'polycast_mirror_stale_tags_total',
+    type: 'counter',
+    help: 'Tags that were given by the last answer of their registry, since it was silent.',
+    labels: [],
+  },
+  refusedPulls: {
+    name: 'polycast_mirror_refused_total',
+    type: 'counter',
+    help: 'Requests to the mirror of images whose credential the registry did not take.',
+    labels: [],
+  },
+
+  publishedMessages: {
+    name: 'polycast_topic_published_messages_total',
+    type: 'counter',
+    help: 'Messages that this node has published.',
+    labels: [],
+    stat: 'live.published',
+  },
+  deliveredMessages: {
+    name: 'polycast_topic_delivered_messages_total',
+    type: 'counter',
+    help: 'Messages that were handed to subscribers of this node.',
+    labels: [],
+    stat: 'live.delivered',
+  },
+  missedMessages: {
+    name: 'polycast_topic_missed_messages_total',
+    type: 'counter',
+    help: 'Messages that this node told its subscribers they have missed.',
+    labels: [],
+    stat: 'live.missed',
+  },
+  subscribers: {
+    name: 'polycast_topic_subscribers',
+    type: 'gauge',
+    help: 'Subscribers that are connected to this node.',
+    labels: [],
+    stat: 'live.subscribers',
+  },
+  viewers: {
+    name: 'polycast_stream_viewers',
+    type: 'gauge',
+    help: 'Players that are connected to this node; all players of one HLS list count as one.',
+    labels: [],
+    stat: 'live.viewers',
+  },
+  streamSkips: {
+    name: 'polycast_stream_skips_total',
+    type: 'counter',
+    help: 'Times that a player fell behind and skipped to a key frame.',
+    labels: [],
+    stat: 'live.skips',
+  },
+  liveDelay: {
+    name: 'polycast_live_delay_seconds',
+    type: 'gauge',
+    help: 'Age of the last batch when it came here, of the topic or stream where that is greatest.',
+    labels: [],
+    stat: 'live.delaySeconds',
+  },
+  liveSwarmBytes: {
+    name: 'polycast_live_swarm_bytes_total',
+    type: 'counter',
+    help: 'Bytes of topics and streams that came by swarms and their multicast sessions.',
+    labels: [],
+    stat: 'live.swarmBytes',
+  },
+  liveBroadcastBytes: {
+    name: 'polycast_live_broadcast_bytes_total',
+    type: 'counter',
+    help: 'Bytes of topics that came by the broadcast trees.',
+    labels: [],
+    stat: 'live.broadcastBytes',
+  },
+  livePushedBytes: {
+    name: 'polycast_live_pushed_bytes_total',
+    type: 'counter',
+    help: 'Bytes of topics that their publishers sent directly.',
+    labels: [],
+    stat: 'live.pushedBytes',
+  },
+  liveRequestedBytes: {
+    name: 'polycast_live_requested_bytes_total',
+    type: 'counter',
+    help: 'Bytes of topics and streams that this node asked for: history and repairs.',
+    labels: [],
+    stat: 'live.requestedBytes',
+  },
+
   httpRequests: {
     name: 'polycast_http_requests_total',
     type: 'counter',
@@ -491,9 +628,12 @@ export type MetricName = keyof typeof METRICS
 
 /** What the data plane counts: the keys that some row takes its value from. */
 export type DataPlaneStats = Record<
-  Exclude<StatKey, `serf.${string}` | `traffic.${string}` | `rpc.${string}` | `tree.${string}` | `reach.${string}`>,
+  Exclude<StatKey, `serf.${string}` | `traffic.${string}` | `rpc.${string}` | `tree.${string}` | `reach.${string}` | keyof LiveStats>,
   number
 >
+
+/** The same of topics and streams. */
+export type LiveStats = Record<Extract<StatKey, `live.${string}`>, number>
 
 type StatKey = Extract<(typeof METRICS)[MetricName], { readonly stat: string }>['stat']
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
-import { mock, test } from 'node:test'
+import { test } from 'node:test'
 import type { InterfaceAddress } from './multicast/sockets/interfaces.ts'
 import { OwnAddress, sourceTowards } from './own-address.ts'
 import { DOCKER, LO, on } from './test-interfaces.ts'
 
 test('it waits for an address, follows it, and keeps the last one while there is none', () => {
-  mock.timers.enable({ apis: ['setInterval'] })
+  let changed = (): void => undefined
   let list: InterfaceAddress[] = LO
   const told: string[] = []
   const logged: string[] = []
@@ -16,6 +16,10 @@ test('it waits for an address, follows it, and keeps the last one while there is
     onChange: (address) => told.push(address),
     log: (level, message) => logged.push(`${level} ${message}`),
     list: () => list,
+    follow: (onChange) => {
+      changed = onChange
+      return () => undefined
+    },
   })
   own.start()
   assert.equal(own.address, undefined)
@@ -27,12 +31,11 @@ test('it waits for an address, follows it, and keeps the last one while there is
     [[...LO, on('eth0', '10.1.0.8')], '10.1.0.8'],
   ] as const) {
     list = [...interfaces]
-    mock.timers.tick(1000)
+    changed()
     assert.equal(own.address, address)
   }
   assert.deepEqual(told, ['10.1.0.7', '10.1.0.8'])
   own.stop()
-  mock.timers.reset()
 })
 
 test('what the configuration says stays, whatever the machine has', () => {
@@ -69,7 +72,7 @@ test('who listens on several networks is told of at the address that its first m
 })
 
 test('while its network is away, a machine may tell another address, and comes back to the one that members have reached', () => {
-  mock.timers.enable({ apis: ['setInterval'] })
+  let changed = (): void => undefined
   const inner = on('a0', '192.168.99.1')
   let list = [...LO, inner, on('eth0', '10.1.0.7')]
   const own = new OwnAddress({
@@ -79,6 +82,10 @@ test('while its network is away, a machine may tell another address, and comes b
     onChange: () => undefined,
     log: () => undefined,
     list: () => list,
+    follow: (onChange) => {
+      changed = onChange
+      return () => undefined
+    },
     defaultInterface: () => (list.length > 3 ? 'eth0' : undefined),
   })
   own.start()
@@ -90,11 +97,10 @@ test('while its network is away, a machine may tell another address, and comes b
     [[...LO, inner, on('eth0', '10.2.0.9')], '10.2.0.9'],
   ] as const) {
     list = [...interfaces]
-    mock.timers.tick(1000)
+    changed()
     assert.equal(own.address, address)
   }
   own.stop()
-  mock.timers.reset()
 })
 
 test('the address that packets to a machine come from', async () => {

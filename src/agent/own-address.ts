@@ -8,6 +8,7 @@ import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { chooseAddress, type AddressChoice } from './address-choice.ts'
 import { isUnspecified } from './addresses.ts'
+import { followInterfaces } from './multicast/interface-watch.ts'
 import { listAddresses, type InterfaceAddress } from './multicast/sockets/interfaces.ts'
 
 export interface OwnAddressOptions {
@@ -23,6 +24,7 @@ export interface OwnAddressOptions {
   /** Instead of the machine's own, for tests. */
   readonly list?: () => readonly InterfaceAddress[]
   readonly defaultInterface?: () => string | undefined
+  readonly follow?: (onChange: () => void) => () => void
 }
 
 /** The address that this machine's packets to another one come from, as its routes say; undefined without a route. Sends nothing. */
@@ -43,7 +45,7 @@ export async function sourceTowards(address: string): Promise<string | undefined
 const DISCARD_PORT = 9
 
 /** The interface of the default route with the least metric, of IPv4, as Linux tells it. */
-function readDefaultInterface(): string | undefined {
+export function readDefaultInterface(): string | undefined {
   let text: string
   try {
     text = readFileSync('/proc/net/route', 'utf8')
@@ -55,24 +57,27 @@ function readDefaultInterface(): string | undefined {
   return defaults.toSorted((a, b) => Number(a[6]) - Number(b[6]))[0]?.[0]
 }
 
-/** Between two looks, ms. Node tells no changes of interfaces. */
-const POLL_MS = 1000
+/** Between two looks while no address changes, ms: the default route and the members may be others. */
+const LOOK_MS = 5000
 
 /** Follows the addresses of this machine. */
 export class OwnAddress {
   readonly #options: OwnAddressOptions
   readonly #list: () => readonly InterfaceAddress[]
   readonly #defaultInterface: () => string | undefined
+  readonly #follow: (onChange: () => void) => () => void
   #sources: readonly string[]
   #choice: AddressChoice | undefined
   #isMissing = false
   #timer: NodeJS.Timeout | undefined
+  #unfollow: (() => void) | undefined
 
   constructor(options: OwnAddressOptions) {
-    const { bind, given, sources = [], list = listAddresses, defaultInterface = readDefaultInterface } = options
+    const { bind, given, sources = [], list = listAddresses, defaultInterface = readDefaultInterface, follow = followInterfaces } = options
     this.#options = options
     this.#list = list
     this.#defaultInterface = defaultInterface
+    this.#follow = follow
     this.#sources = sources
     const address = given ?? (isUnspecified(bind) ? undefined : bind)
     this.#choice = address === undefined ? undefined : { address, isGuess: false }
@@ -93,12 +98,15 @@ export class OwnAddress {
   /** Looks from now on. */
   start(): void {
     if (this.#options.given !== undefined) return
-    this.#timer = setInterval(() => this.look(), POLL_MS)
+    this.#unfollow = this.#follow(() => this.look())
+    if (!this.#isFollowing) return
+    this.#timer = setInterval(() => this.look(), LOOK_MS)
     this.#timer.unref()
   }
 
   stop(): void {
     clearInterval(this.#timer)
+    this.#unfollow?.()
   }
 
   look(): void {
@@ -126,7 +134,7 @@ export class OwnAddress {
     const before = this.#choice?.address
     this.#choice = choice
     const { address } = choice
-    if (address === before || this.#timer === undefined) return
+    if (address === before || this.#unfollow === undefined) return
     log('info', 'this node is to be reached at another address', { address, before: before ?? 'none' })
     onChange(address)
   }

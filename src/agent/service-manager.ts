@@ -24,6 +24,8 @@ export class ServiceManager {
   readonly #onFailure: (reason: string) => void
   #hasFailed = false
   #told: Promise<void> = Promise.resolve()
+  /** What the socket had no room for. */
+  readonly #waiting: string[] = []
 
   constructor({ environment, onFailure }: ServiceManagerOptions) {
     const { NOTIFY_SOCKET: socket, WATCHDOG_USEC: watchdogUsec, WATCHDOG_PID: watchdogPid } = environment
@@ -51,16 +53,30 @@ export class ServiceManager {
   /** Says from now on that this thread runs, where that is wanted, twice as often as is asked for. */
   keepAlive(): void {
     if (this.#watchdogMs === 0) return
-    this.#tell('WATCHDOG=1')
-    setInterval(() => this.#tell('WATCHDOG=1'), this.#watchdogMs / 2).unref()
+    this.#tell(ALIVE)
+    setInterval(() => this.#tell(ALIVE), this.#watchdogMs / 2).unref()
   }
 
   #tell(...lines: readonly string[]): void {
     if (this.#socket === undefined) return
     const send = sender()
     if (send === undefined) return this.#tellByProgram(this.#socket, lines)
-    const reason = send(this.#socket, lines.join('\n'))
-    if (reason !== undefined) this.#fail(reason)
+    const text = lines.join('\n')
+    // Of these the next one is as good.
+    if (text === ALIVE && this.#waiting.length > 0) return
+    this.#waiting.push(text)
+    if (this.#waiting.length === 1) this.#send(this.#socket, send)
+  }
+
+  /** Sends what waits. A service manager that does not read is tried again: the agent never stands still for it. */
+  #send(socket: string, send: Sender): void {
+    while (this.#waiting.length > 0) {
+      const text = this.#waiting[0]!
+      const reason = send(socket, text)
+      if (reason === 'full' && text !== ALIVE) return void setTimeout(() => this.#send(socket, send), AGAIN_MS).unref()
+      this.#waiting.shift()
+      if (reason !== undefined && reason !== 'full') this.#fail(reason)
+    }
   }
 
   /** One after the other: what is said last counts. */
@@ -83,8 +99,12 @@ export class ServiceManager {
   }
 }
 
-/** Sends a text to a socket; gives what kept it from that. */
+/** Sends a text to a socket; gives what kept it from that, which is `full` where nobody reads there at the moment. */
 type Sender = (socket: string, text: string) => string | undefined
+
+const ALIVE = 'WATCHDOG=1'
+/** Time until a socket that was full is tried again, ms. */
+const AGAIN_MS = 50
 
 let loaded: { readonly send: Sender | undefined } | undefined
 
@@ -96,7 +116,9 @@ function sender(): Sender | undefined {
 const AF_UNIX = 1
 const SOCK_DGRAM = 2
 const SOCK_CLOEXEC = 0o2000000
-const MSG_NOSIGNAL = 0x4000
+/** MSG_NOSIGNAL, and MSG_DONTWAIT: ten messages that nobody reads fill such a socket, and the eleventh would hold up the process. */
+const FLAGS = 0x4000 | 0x40
+const EAGAIN = 11
 
 function load(): Sender | undefined {
   if (process.platform !== 'linux') return undefined
@@ -110,9 +132,10 @@ function load(): Sender | undefined {
       const bytes = Buffer.from(text)
       const descriptor = open(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0) as number
       if (descriptor < 0) return `no socket (errno ${koffi.errno()})`
-      const sent = Number(sendTo(descriptor, bytes, bytes.length, MSG_NOSIGNAL, address, address.length))
+      const sent = Number(sendTo(descriptor, bytes, bytes.length, FLAGS, address, address.length))
       const errno = koffi.errno()
       closeSync(descriptor)
+      if (sent < 0 && errno === EAGAIN) return 'full'
       return sent < 0 ? `${socket} does not take it (errno ${errno})` : undefined
     }
   } catch {

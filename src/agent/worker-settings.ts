@@ -6,22 +6,28 @@ import type { WorkerOptions } from './data-plane/worker-protocol.ts'
 import type { GossipWorkerOptions } from './gossip/worker-protocol.ts'
 import type { DiscoverySettings } from './multicast/discovery/discovery.ts'
 import { proxySettings } from './sources/proxy.ts'
+import type { TrustMaterial } from './trust/material.ts'
 
+/** What is not in the configuration. */
 interface Found {
   /** Others are told this as the node's address, whatever the machine's are; undefined where it is to be found out. */
   readonly advertise: string | undefined
   readonly tags: Readonly<Record<string, string>>
 }
 
-export function dataPlaneSettings(config: AgentConfig, { advertise, tags }: Found): WorkerOptions {
+export function dataPlaneSettings(
+  config: AgentConfig,
+  { advertise, tags, trust }: Found & { readonly trust?: TrustMaterial | undefined },
+): WorkerOptions {
   return {
+    trust,
     dataDirectory: config.dataDirectory,
     name: config.name,
     bind: config.bind,
     advertise: advertise ?? '',
     swarmPort: config.swarmPort,
     zone: tags['zone'] ?? '',
-    storeLimits: { quota: config.quotaBytes, keepFree: config.keepFreeBytes },
+    storeLimits: { quota: config.quotaBytes, keepFree: config.keepFreeBytes, images: config.imageQuotaBytes },
     partialKeepMs: config.partialKeepMs,
     stripes: config.swarmStripes,
     maxNeighbours: config.swarmMaxNeighbours,
@@ -42,21 +48,26 @@ export function dataPlaneSettings(config: AgentConfig, { advertise, tags }: Foun
       port: config.multicastPort,
       ttl: config.multicastTtl,
     },
-    source: {
-      connectTimeoutMs: config.sourceConnectTimeoutMs,
-      idleTimeoutMs: config.sourceIdleTimeoutMs,
-      retries: config.sourceRetries,
-      retryPauseMs: config.sourceRetryPauseMs,
-      maxRedirects: config.sourceMaxRedirects,
-      caFile: config.caFile,
-      proxies: proxySettings(config, process.env),
-    },
+    source: sourceSettings(config),
+  }
+}
+
+/** How sources and registries are reached. */
+export function sourceSettings(config: AgentConfig): WorkerOptions['source'] {
+  return {
+    connectTimeoutMs: config.sourceConnectTimeoutMs,
+    idleTimeoutMs: config.sourceIdleTimeoutMs,
+    retries: config.sourceRetries,
+    retryPauseMs: config.sourceRetryPauseMs,
+    maxRedirects: config.sourceMaxRedirects,
+    caFile: config.caFile,
+    proxies: proxySettings(config, process.env),
   }
 }
 
 export function gossipSettings(
   config: AgentConfig,
-  { advertise, tags, swarmPort }: Found & { readonly swarmPort: number },
+  { advertise, tags, swarmPort, isSecured }: Found & { readonly swarmPort: number; readonly isSecured: boolean },
 ): GossipWorkerOptions {
   const file = (name: string): string => join(config.dataDirectory, 'gossip', name)
   return {
@@ -71,6 +82,7 @@ export function gossipSettings(
     label: config.gossipLabel,
     isCompressing: config.gossipCompression,
     keyFile: config.encryptKeyFile === '' ? undefined : config.encryptKeyFile,
+    isSecured,
     encryption: config.gossipEncryption,
     snapshotFile: config.snapshot ? file('snapshot') : undefined,
     generationFile: file('generation'),

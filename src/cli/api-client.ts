@@ -1,8 +1,10 @@
 /** Requests to an agent's HTTP API. Nothing but node:http, because it has to start fast. */
 import { request as httpRequest } from 'node:http'
-import type { IncomingMessage } from 'node:http'
+import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
+import type { Readable } from 'node:stream'
 import type { ErrorReply } from '../agent/http/api.ts'
 import { Failure, failure } from './failure.ts'
+import { isOwnHost, tokenNearby } from './token.ts'
 
 /** Where the local agent listens unless it is told otherwise. */
 export const DEFAULT_API = 'http://127.0.0.1:7948'
@@ -10,6 +12,10 @@ export const DEFAULT_API = 'http://127.0.0.1:7948'
 /** What to send with a request. */
 export interface Request {
   readonly body?: unknown
+  /** In place of a body in JSON. */
+  readonly bytes?: Uint8Array | Readable
+  /** Many of its kind follow: its connection is kept for them. */
+  readonly isFrequent?: boolean
   readonly headers?: Readonly<Record<string, string>>
   readonly signal?: AbortSignal
 }
@@ -20,20 +26,26 @@ export class ConnectionLost extends Failure {}
 /** An agent's API. */
 export class ApiClient {
   readonly url: string
+  #token: string | undefined
   #end: AbortSignal | undefined
 
-  private constructor(url: string) {
+  private constructor(url: string, token: string | undefined) {
     this.url = url
+    this.#token = token
   }
 
-  /** `url` may lack its scheme: `127.0.0.1:7948`. Errors: usage. */
-  static async at(url: string): Promise<ApiClient> {
+  /** `url` may lack its scheme: `127.0.0.1:7948`. A token that is empty is none. Errors: usage. */
+  static async at(url: string, token: string = ''): Promise<ApiClient> {
     const full = /^[a-z]+:\/\//i.test(url) ? url : `http://${url}`
     const parsed = URL.canParse(full) ? new URL(full) : undefined
-    if (parsed === undefined || parsed.protocol !== 'http:' || parsed.pathname !== '/') {
+    if (parsed === undefined || !/^https?:$/.test(parsed.protocol) || parsed.pathname !== '/') {
       throw await failure('usage', { reason: `--api ${url} is not an address such as ${DEFAULT_API}.` })
     }
-    return new ApiClient(parsed.origin)
+    const shown = token.trim()
+    if (/[^\x21-\x7e]/.test(shown)) throw await failure('usage', { reason: 'The token is not one line without spaces.' })
+    if (shown !== '' && parsed.protocol === 'http:' && !isOwnHost(parsed.hostname))
+      throw await failure('usage', { reason: `The token would go to another machine in plain text; write --api https://${parsed.host}.` })
+    return new ApiClient(parsed.origin, shown === '' ? undefined : shown)
   }
 
   /** Requests from now on end with a signal, where they bring none of their own. */
@@ -74,31 +86,61 @@ export class ApiClient {
     return this.#open('GET', path, request)
   }
 
-  async #open(method: string, path: string, { body, headers: further, signal = this.#end }: Request): Promise<IncomingMessage> {
+  async #open(method: string, path: string, request: Request): Promise<IncomingMessage> {
+    const response = await this.#ask(method, path, request)
+    if ((response.statusCode ?? 0) < 400) return response
+    const error = await this.#failureOf(response)
+    // The agent of this machine says where its token lies: whoever may read that needs no other word.
+    const token = this.#token === undefined ? await tokenNearby(this.url, error.body) : undefined
+    if (token === undefined) throw error
+    this.#token = token
+    return this.#open(method, path, request)
+  }
+
+  async #ask(
+    method: string,
+    path: string,
+    { body, bytes, isFrequent, headers: further, signal = this.#end }: Request,
+  ): Promise<IncomingMessage> {
     const text = body === undefined ? undefined : JSON.stringify(body)
-    // Since the process began: commands that were started together are orders that were given together, whichever comes first.
-    const age = { 'polycast-age': String(Math.floor(performance.now())) }
-    const headers = text === undefined ? age : { ...age, 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) }
+    const common = {
+      // Since the process began: commands that were started together are orders that were given together, whichever comes first.
+      'polycast-age': String(Math.floor(performance.now())),
+      ...(this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` }),
+    }
+    const headers =
+      text === undefined ? common : { ...common, 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) }
     let isConnected = false
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const request = httpRequest(
+    const begin = this.url.startsWith('https:') ? await sealedRequest(this.#token) : httpRequest
+    return await new Promise<IncomingMessage>((resolve, reject) => {
+      const request = begin(
         `${this.url}${path}`,
-        { method, headers: { ...headers, ...further }, agent: false, ...(signal === undefined ? {} : { signal }) },
+        {
+          method,
+          headers: { ...headers, ...further },
+          agent: isFrequent === true ? undefined : false,
+          ...(signal === undefined ? {} : { signal }),
+        },
         resolve,
       )
       request.on('error', reject)
       request.once('socket', (socket) => {
-        socket.once('connect', () => {
+        isConnected = request.reusedSocket
+        if (isConnected) return
+        socket.once(this.url.startsWith('https:') ? 'secureConnect' : 'connect', () => {
           isConnected = true
         })
       })
-      request.end(text)
+      if (bytes === undefined || bytes instanceof Uint8Array) return void request.end(bytes ?? text)
+      // The agent may refuse a stream in the middle. It must not close the connection then, or its answer is lost.
+      request.setHeader('connection', 'keep-alive').setNoDelay(true)
+      request.flushHeaders()
+      request.once('response', (response) => response.once('end', () => request.destroy()))
+      bytes.on('error', (error) => request.destroy(error)).pipe(request)
     }).catch(async (error: unknown) => {
       if (isConnected) throw await this.#lost(reasonOf(error))
       throw await failure('api-unreachable', { url: this.url, reason: reasonOf(error) })
     })
-    if ((response.statusCode ?? 0) < 400) return response
-    throw await this.#failureOf(response)
   }
 
   async #lost(reason: string): Promise<ConnectionLost> {
@@ -115,6 +157,15 @@ export class ApiClient {
     }
     return failure('api-unreachable', { url: this.url, reason: `what answers there is no agent (HTTP ${response.statusCode ?? 0})` })
   }
+}
+
+type BeginRequest = (url: string, options: RequestOptions, answer: (response: IncomingMessage) => void) => ClientRequest
+
+/** A request over TLS to an agent whose authority the token names; without one, to whom the machine trusts. */
+async function sealedRequest(token: string | undefined): Promise<BeginRequest> {
+  const [{ request }, { authorityOf }] = await Promise.all([import('node:https'), import('../agent/access/access-token.ts')])
+  const ca = token === undefined ? undefined : authorityOf(token)
+  return (url, options, answer) => request(url, { ...options, ...(ca === undefined ? {} : { ca }) }, answer)
 }
 
 async function readText(response: IncomingMessage): Promise<string> {

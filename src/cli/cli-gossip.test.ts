@@ -6,7 +6,7 @@ import test from 'node:test'
 import type { EventSent } from '../agent/http/gossip-api.ts'
 
 const { TestApi } = await import('../agent/http/test-api.ts')
-const { until } = await import('../agent/deliveries/test-time.ts')
+const { until } = await import('../agent/test-time.ts')
 const { fail } = await import('../agent/errors.ts')
 const { jsonLines, run, start } = await import('./test-cli.ts')
 

@@ -10,7 +10,7 @@ import test from 'node:test'
 
 const { TestApi } = await import('../agent/http/test-api.ts')
 const { jsonLines, MAIN, run, start } = await import('./test-cli.ts')
-const { until } = await import('../agent/deliveries/test-time.ts')
+const { until } = await import('../agent/test-time.ts')
 const { fail } = await import('../agent/errors.ts')
 const { URL_A } = await import('../agent/deliveries/test-bed.ts')
 

@@ -8,7 +8,12 @@ import { failure } from './failure.ts'
 import { formatRtt, printable } from './format.ts'
 
 /** Runs `join`. */
-export async function join(addresses: string[], options: CommonOptions): Promise<number> {
+export async function join(
+  addresses: string[],
+  options: CommonOptions & { readonly data?: string; readonly name?: string },
+): Promise<number> {
+  if (options.data !== undefined || options.name !== undefined)
+    throw await failure('usage', { reason: '--data and --name prepare a machine for a secured cluster, which takes a --token, too.' })
   return withContext(options, async (context) => {
     const body: JoinOrder = { addresses }
     const result = await context.api.json<JoinResult>('POST', '/v1/join', { body })

@@ -8,6 +8,7 @@ export type Exit = (code: number) => void
 export function common(command: Command): Command {
   return command
     .option('--api <url>', 'the agent to talk to (POLYCAST_API; http://127.0.0.1:7948)')
+    .option('--token-file <file>', 'a file with a token for it (POLYCAST_TOKEN; by default that of its data directory)')
     .option('--json', 'JSON: one document, or one a line for what goes on')
 }
 

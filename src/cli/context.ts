@@ -1,12 +1,13 @@
 /** What every command works with: the API, where its output goes, and how it is interrupted. */
-import type { Readable } from 'node:stream'
 import { ApiClient, DEFAULT_API } from './api-client.ts'
 import { failure } from './failure.ts'
 import { LiveLines } from './live-lines.ts'
+import { readTokenFile } from './token.ts'
 
 /** The options that every command has. */
 export interface CommonOptions {
   readonly api?: string
+  readonly tokenFile?: string
   readonly json?: boolean
   readonly verbose?: boolean
 }
@@ -45,7 +46,8 @@ export class Context {
 
   /** Errors: usage. */
   static async open(options: CommonOptions): Promise<Context> {
-    const api = await ApiClient.at(options.api ?? process.env['POLYCAST_API'] ?? DEFAULT_API)
+    const token = options.tokenFile === undefined ? process.env['POLYCAST_TOKEN'] : await readTokenFile(options.tokenFile)
+    const api = await ApiClient.at(options.api ?? process.env['POLYCAST_API'] ?? DEFAULT_API, token)
     return new Context(api, options)
   }
 
@@ -71,8 +73,8 @@ export class Context {
   }
 
   /** Copies bytes to standard output, at the speed of who reads it. */
-  async copyOut(bytes: Readable): Promise<void> {
-    for await (const piece of bytes as AsyncIterable<Buffer>) {
+  async copyOut(bytes: AsyncIterable<Buffer>): Promise<void> {
+    for await (const piece of bytes) {
       if (!process.stdout.write(piece)) await new Promise((resolve) => process.stdout.once('drain', resolve))
     }
   }

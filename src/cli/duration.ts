@@ -16,3 +16,9 @@ export async function bytesPerSecond(flag: string, text: string): Promise<number
   if (typeof rate === 'number') return rate
   throw await failure('usage', { reason: `${flag} ${text}: ${rate}.` })
 }
+
+/** A time, or how long ago it was, as the API takes it. A time without a zone is one of this machine. Errors: usage, with the name of the flag. */
+export async function timeOrAgo(flag: string, text: string): Promise<string> {
+  const at = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text.length === 10 ? `${text}T00:00` : text) : Number.NaN
+  return Number.isNaN(at) ? `${await milliseconds(flag, text)}ms` : new Date(at).toISOString()
+}

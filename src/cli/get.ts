@@ -17,6 +17,9 @@ export interface GetOptions extends CommonOptions, SourceFlags {
   readonly overwrite?: boolean
 }
 
+/** A content id, or the beginning of one; anything else is a URL. */
+const CONTENT_ID = /^[0-9a-f]{8,64}$/i
+
 /** Runs the command; gives its exit code. */
 export async function get(source: string, options: GetOptions): Promise<number> {
   const context = await Context.open(options)
@@ -40,6 +43,7 @@ async function run(context: Context, source: string, options: GetOptions): Promi
   }
   const startedAt = performance.now()
   const signal = AbortSignal.any([context.interrupted, hangup()])
+  const arriving = isToStdout ? new (await import('./arriving-output.ts')).ArrivingOutput(context, signal) : undefined
   const words = { hope: 'What arrived is kept.', advice: 'What arrived is kept: the same command goes on from there' }
   // Closing the connection is what cancels a get: the agent keeps what arrived.
   const give = (): AsyncIterable<GetEvent> => context.api.lines('POST', '/v1/gets', { body, signal })
@@ -47,18 +51,24 @@ async function run(context: Context, source: string, options: GetOptions): Promi
     const shown = path === undefined || event.event === 'progress' ? event : { ...event, get: { ...event.get, output: path } }
     if (event.event === 'error') {
       context.live.clear()
-      if (context.isJson) context.printJson(shown)
+      // After some of the content, JSON would be taken for a part of it.
+      if (context.isJson && arriving?.hasBegun !== true) context.printJson(shown)
       else throw new Failure(event.error)
       return event.error.exitCode ?? 1
     }
-    if (event.event === 'progress') showProgress(context, event, performance.now() - startedAt)
+    if (event.event === 'progress') {
+      // A digest is checked when all is here.
+      if (CONTENT_ID.test(source) && options.digest === undefined && event.haveBytes > 0) arriving?.follow(source)
+      // On a terminal, what is written there counts.
+      if (arriving === undefined || !process.stdout.isTTY) showProgress(context, event, performance.now() - startedAt)
+    }
     if (event.event !== 'done') {
       if (context.isJson && !isToStdout) context.printJson(shown)
       continue
     }
     context.live.clear()
-    if (isToStdout) {
-      await context.copyOut(await context.api.bytes(`/v1/contents/${event.result.contentId}/data`, { signal }))
+    if (arriving !== undefined) {
+      await arriving.finish(event.result.contentId, event.result.totalBytes)
       return 0
     }
     if (path === undefined || writing === undefined) return showResult(context, event)

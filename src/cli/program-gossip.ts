@@ -2,16 +2,30 @@
 import type { Command } from 'commander'
 import { collect, common, SELECTOR_HELP, verbose } from './command.ts'
 import type { Exit } from './command.ts'
+import type { CommonOptions } from './context.ts'
+import { ownFiles } from './program-trust.ts'
 
 /** `members`, `join`, `leave`, `forget`, `tags`, `rate`, `rtt`, `keys`, `keygen`, `doctor`. */
 export function addCluster(program: Command, exit: Exit): void {
   addMembers(program, exit)
-  common(program.command('join <address...>').description('join the cluster of other agents: HOST or HOST:PORT')).action(
-    async (addresses: string[], options: object) => {
-      const { join } = await import('./cluster.ts')
-      exit(await join(addresses, options))
-    },
-  )
+  ownFiles(
+    common(
+      program
+        .command('join <address...>')
+        .description('join the cluster of other agents: HOST or HOST:PORT; with a token prepare this machine for a secured one')
+        .option(
+          '--token <token>',
+          'that of polycast init or token create, with which no agent needs to run yet; - reads it from standard input',
+        ),
+    ),
+  ).action(async (addresses: string[], options: CommonOptions & { readonly token?: string }) => {
+    if (options.token !== undefined) {
+      const { joinByToken } = await import('./secure.ts')
+      return exit(await joinByToken(addresses, { ...options, token: options.token }))
+    }
+    const { join } = await import('./cluster.ts')
+    exit(await join(addresses, options))
+  })
   common(program.command('leave').description('leave the cluster and stop the agent')).action(async (options: object) => {
     const { leave } = await import('./cluster.ts')
     exit(await leave(options))

@@ -7,6 +7,9 @@ import { Command } from 'commander'
 import { collect, common, SELECTOR_HELP, verbose } from './command.ts'
 import type { Exit } from './command.ts'
 import { addCluster, addMessages } from './program-gossip.ts'
+import { addImages } from './program-image.ts'
+import { addStreams, addTopics } from './program-live.ts'
+import { addTrust } from './program-trust.ts'
 import type { SimOptions } from './sim.ts'
 
 /** The program, ready to parse; `withAgent` adds the flags of `agent`, which need the table of its options. */
@@ -23,8 +26,12 @@ export async function createProgram(exit: Exit, withAgent: boolean): Promise<Com
   addSend(program, exit)
   addContent(program, exit)
   addDelivery(program, exit)
+  addImages(program, exit)
   addCluster(program, exit)
   addMessages(program, exit)
+  addTopics(program, exit)
+  addStreams(program, exit)
+  addTrust(program, exit)
   addSim(program, exit)
   const agent = program.command('agent').description('run a node in the foreground')
   if (withAgent) {

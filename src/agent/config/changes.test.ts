@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { changesOf } from './changes.ts'
+import { readConfigText } from './file.ts'
 import { resolveConfig } from './resolve.ts'
 import type { ResolvedConfig } from './resolve.ts'
 
 function configOf(text: string, interfaceAddress: string = '10.1.0.7', flags: Record<string, string> = {}): ResolvedConfig {
   return resolveConfig({
-    file: { path: '/etc/polycast.yaml', text },
+    file: { path: '/etc/polycast.yaml', entries: readConfigText('/etc/polycast.yaml', text) },
     environment: {},
     flags,
     host: {

@@ -2,13 +2,14 @@
  * How a value of each kind of option is read, checked and written.
  *
  * Whatever the source, a value comes in as text, as a list of texts or as a map of texts: the environment and flags have nothing
- * else, and the file is read without YAML's guesses at numbers and booleans, so that `zone: 007` stays what was written. The
- * schemas (zod) turn it into the value of `AgentConfig` or say what is wrong.
+ * else, and the file is read without YAML's guesses at numbers and booleans, so that `zone: 007` stays what was written. Each kind has
+ * a function that gives the value of `AgentConfig` or says what is wrong. These are plain functions because each start of an agent waits for them: to load zod takes
+ * as long as all the rest of the configuration.
  */
 
 import { isIP } from 'node:net'
 import { join, resolve } from 'node:path'
-import { z } from 'zod'
+import { patternProblem } from '../../core/live/names.ts'
 import { parseAddress, parseListenAddress } from '../addresses.ts'
 import { parseHandler } from '../gossip/handler-spec.ts'
 import { tagsProblem } from '../membership/member.ts'
@@ -27,11 +28,33 @@ export interface PathStart {
   readonly homeDirectory: string
 }
 
-/** The schema of one option. Its issues are phrases that go on "The option x cannot be y:". */
-export function schemaOf(row: OptionRow, start: PathStart): z.ZodType {
+/** Why a value cannot be taken. */
+export class Refusal {
+  /** A phrase that goes on "The option x cannot be y:". */
+  readonly reason: string
+  /** Of a list, the item that is wrong. */
+  readonly item: string | undefined
+
+  constructor(reason: string, item?: string) {
+    this.reason = reason
+    this.item = item
+  }
+}
+
+/** The value of an option that was given, as `AgentConfig` has it. */
+export function readValue(row: OptionRow, start: PathStart, given: unknown): unknown {
+  return readerOf(row, start)(given)
+}
+
+type Read<Value> = (given: unknown) => Value | Refusal
+
+function readerOf(row: OptionRow, start: PathStart): Read<unknown> {
   switch (row.kind) {
     case 'text':
-      return orNone(row, text().regex(new RegExp(row.pattern ?? '', 'u'), `it takes ${row.patternText ?? 'text'}`))
+      return orNone(
+        row,
+        only(text, (given) => new RegExp(row.pattern ?? '', 'u').test(given), `it takes ${row.patternText ?? 'text'}`),
+      )
     case 'integer':
       return number(row, (given) => (/^\d{1,16}$/.test(given) ? Number(given) : 'it takes a whole number'), String)
     case 'port':
@@ -49,23 +72,24 @@ export function schemaOf(row: OptionRow, start: PathStart): z.ZodType {
     case 'duration':
       return number(row, parseDuration, formatDuration)
     case 'boolean':
-      return text().transform((given, context) => {
+      return then(text, (given) => {
         if (/^(true|yes|on|1)$/i.test(given)) return true
         if (/^(false|no|off|0)$/i.test(given)) return false
-        return problem(context, 'it takes true or false')
+        return new Refusal('it takes true or false')
       })
-    case 'choice':
-      return text()
-        .toLowerCase()
-        .pipe(z.enum([...(row.choices ?? [])], `it takes one of ${(row.choices ?? []).join(', ')}`))
+    case 'choice': {
+      const { choices = [] } = row
+      return then(text, (given) =>
+        choices.includes(given.toLowerCase()) ? given.toLowerCase() : new Refusal(`it takes one of ${choices.join(', ')}`),
+      )
+    }
     case 'ip':
-      return text().superRefine((given, context) => {
-        if (isIP(given) === 0) context.addIssue({ code: 'custom', message: addressProblem(given) })
-      })
+      return then(text, (given) => (isIP(given) === 0 ? new Refusal(addressProblem(given)) : given))
     case 'address':
       return orNone(
         row,
-        text().refine(
+        only(
+          text,
           (given) => parseListenAddress(given) !== undefined,
           'it takes HOST:PORT, such as 127.0.0.1:7373; port 0 is any free one',
         ),
@@ -73,20 +97,25 @@ export function schemaOf(row: OptionRow, start: PathStart): z.ZodType {
     case 'path':
       return orNone(row, path(start))
     case 'proxy':
-      return orNone(row, proxy())
+      return orNone(row, parsed(parseProxy))
     case 'host-list':
       return list(
-        text().refine(
+        only(
+          text,
           (given) => parseAddress(given, 1) !== undefined,
           'it takes HOST or HOST:PORT, with an IPv6 address in brackets where a port follows',
         ),
       )
+    case 'pattern-list':
+      return list(parsed(patternProblem))
+    case 'origin-list':
+      return list(then(text, origin))
     case 'path-list':
-      return list(path(start)).refine((paths) => paths.length > 0, 'it takes at least one directory')
+      return only(list(path(start)), (paths) => paths.length > 0, 'it takes at least one directory')
     case 'tags':
-      return tags()
+      return tags
     case 'handler-list':
-      return handlers()
+      return handlers
   }
 }
 
@@ -103,8 +132,38 @@ export function formatValue(row: OptionRow, value: unknown): RawValue {
   return value as RawValue
 }
 
-function text(): z.ZodString {
-  return z.string('it takes a single text').trim().min(1, "it takes a text that isn't empty").max(4096, 'it is too long')
+/** Reads on where the first reader takes the value. */
+function then<First, Value>(first: Read<First>, next: (value: First) => Value | Refusal): Read<Value> {
+  return (given) => {
+    const value = first(given)
+    return value instanceof Refusal ? value : next(value)
+  }
+}
+
+function only<Value>(read: Read<Value>, isRight: (value: Value) => boolean, otherwise: string): Read<Value> {
+  return then(read, (value) => (isRight(value) ? value : new Refusal(otherwise)))
+}
+
+function text(given: unknown): string | Refusal {
+  if (typeof given !== 'string') return new Refusal('it takes a single text')
+  const trimmed = given.trim()
+  if (trimmed === '') return new Refusal("it takes a text that isn't empty")
+  return trimmed.length > 4096 ? new Refusal('it is too long') : trimmed
+}
+
+/** A text that a parser takes, which says in words what is wrong with one. */
+function parsed(parse: (given: string) => unknown): Read<string> {
+  return then(text, (given) => {
+    const result = parse(given)
+    return typeof result === 'string' ? new Refusal(result) : given
+  })
+}
+
+/** As browsers write it in their requests: in lower case, without a default port or a last slash. */
+function origin(given: string): string | Refusal {
+  if (given === '*') return given
+  const url = /^https?:\/\/[^/*]+\/?$/i.test(given) && URL.canParse(given) ? new URL(given) : undefined
+  return url?.origin ?? new Refusal('it takes an origin such as https://example.com, without a path, or *')
 }
 
 /** Why a text is no IP address. */
@@ -117,17 +176,11 @@ function addressProblem(given: string): string {
   return 'it takes an IP address, not the name of a host or an interface'
 }
 
-function path({ baseDirectory, homeDirectory }: PathStart): z.ZodType<string> {
-  return text()
-    .refine((given) => !given.includes('\0'), 'a path has no NUL')
-    .refine((given) => !/^~[^/]/.test(given), "~ is this user's home directory; write another one's in full, or ./~ for a name with a ~")
-    .transform((given) => (given.startsWith('~') ? join(homeDirectory, given.slice(1)) : resolve(baseDirectory, given)))
-}
-
-function proxy(): z.ZodType<string> {
-  return text().superRefine((given, context) => {
-    const parsed = parseProxy(given)
-    if (typeof parsed === 'string') context.addIssue({ code: 'custom', message: parsed })
+function path({ baseDirectory, homeDirectory }: PathStart): Read<string> {
+  return then(text, (given) => {
+    if (given.includes('\0')) return new Refusal('a path has no NUL')
+    if (/^~[^/]/.test(given)) return new Refusal("~ is this user's home directory; write another one's in full, or ./~ for a name with a ~")
+    return given.startsWith('~') ? join(homeDirectory, given.slice(1)) : resolve(baseDirectory, given)
   })
 }
 
@@ -137,71 +190,69 @@ export function withoutUser(url: string): string {
 }
 
 /** The same, or an empty text where the row allows it. */
-function orNone(row: OptionRow, schema: z.ZodType<string>): z.ZodType<string> {
-  if (row.emptyIsNone !== true) return schema
-  return z.unknown().transform((given, context): string => {
-    if (typeof given === 'string' && given.trim() === '') return ''
-    const result = schema.safeParse(given)
-    return result.success ? result.data : problem(context, result.error.issues[0]?.message ?? 'it is not understood')
-  })
+function orNone(row: OptionRow, read: Read<string>): Read<string> {
+  const isNone = (given: string): boolean =>
+    (row.emptyIsNone === true && given === '') || (row.offIsNone === true && /^(off|no|none|false)$/i.test(given))
+  return (given) => (typeof given === 'string' && isNone(given.trim()) ? '' : read(given))
 }
 
 /** A list, or a text with a line for each (the environment): commands hold commas of their own. */
-function handlers(): z.ZodType<string[]> {
-  const split = (given: unknown): unknown => (typeof given === 'string' ? given.split('\n').filter((line) => line.trim() !== '') : given)
-  const handler = text().superRefine((given, context) => {
-    const parsed = parseHandler(given)
-    if (typeof parsed === 'string') context.addIssue({ code: 'custom', message: parsed })
-  })
-  return z.preprocess(split, z.array(handler, 'it takes a list').max(100, 'it takes at most 100 entries'))
+function handlers(given: unknown): string[] | Refusal {
+  const split = typeof given === 'string' ? given.split('\n').filter((line) => line.trim() !== '') : given
+  return items(split, parsed(parseHandler), 100)
 }
 
 /** A list from a list, or from a text with commas (the environment). */
-function list<Item>(item: z.ZodType<Item>): z.ZodType<Item[]> {
-  return z.preprocess(splitText, z.array(item, 'it takes a list').max(1000, 'it takes at most 1000 entries'))
+function list<Item>(item: Read<Item>): Read<Item[]> {
+  return (given) => items(typeof given === 'string' ? given.split(',').filter((part) => part.trim() !== '') : given, item, 1000)
 }
 
-function splitText(given: unknown): unknown {
-  return typeof given === 'string' ? given.split(',').filter((part) => part.trim() !== '') : given
+function items<Item>(given: unknown, read: Read<Item>, maxItems: number): Item[] | Refusal {
+  if (!Array.isArray(given)) return new Refusal('it takes a list')
+  const taken: Item[] = []
+  for (const one of given as unknown[]) {
+    const item = read(one)
+    if (item instanceof Refusal) return new Refusal(item.reason, typeof one === 'string' ? one.trim() : undefined)
+    taken.push(item)
+  }
+  return taken.length > maxItems ? new Refusal(`it takes at most ${maxItems} entries`) : taken
 }
 
 /** A map from a map, from a list of KEY=VALUE (flags) or from a text with commas between them (the environment). */
-function tags(): z.ZodType<Record<string, string>> {
-  return z.unknown().transform((given, context): Record<string, string> => {
-    const entries: [string, string][] = []
-    if (typeof given === 'string' || Array.isArray(given)) {
-      for (const part of typeof given === 'string' ? given.split(',') : given.flatMap((one) => String(one).split(','))) {
-        if (part.trim() === '') continue
-        const equals = part.indexOf('=')
-        if (equals < 0) return problem(context, `"${part}" has no equals sign: a tag is KEY=VALUE`)
-        entries.push([part.slice(0, equals).trim(), part.slice(equals + 1).trim()])
-      }
-    } else if (typeof given === 'object' && given !== null) {
-      for (const [key, value] of Object.entries(given)) {
-        if (typeof value !== 'string') return problem(context, `the tag ${key} takes a single text`)
-        entries.push([key, value])
-      }
+function tags(given: unknown): Record<string, string> | Refusal {
+  const entries: [string, string][] = []
+  if (typeof given === 'string' || Array.isArray(given)) {
+    for (const part of typeof given === 'string' ? given.split(',') : given.flatMap((one) => String(one).split(','))) {
+      if (part.trim() === '') continue
+      const equals = part.indexOf('=')
+      if (equals < 0) return new Refusal(`"${part}" has no equals sign: a tag is KEY=VALUE`)
+      entries.push([part.slice(0, equals).trim(), part.slice(equals + 1).trim()])
     }
-    const seen = new Map<string, string>()
-    for (const [key, value] of entries) {
-      if ((seen.get(key) ?? value) !== value) return problem(context, `the tag ${key} is given twice`)
-      seen.set(key, value)
+  } else if (typeof given === 'object' && given !== null) {
+    for (const [key, value] of Object.entries(given)) {
+      if (typeof value !== 'string') return new Refusal(`the tag ${key} takes a single text`)
+      entries.push([key, value])
     }
-    const result = Object.fromEntries(entries)
-    const wrong = tagsProblem(result)
-    return wrong === undefined ? result : problem(context, wrong)
-  })
+  }
+  const seen = new Map<string, string>()
+  for (const [key, value] of entries) {
+    if ((seen.get(key) ?? value) !== value) return new Refusal(`the tag ${key} is given twice`)
+    seen.set(key, value)
+  }
+  const result = Object.fromEntries(entries)
+  const wrong = tagsProblem(result)
+  return wrong === undefined ? result : new Refusal(wrong)
 }
 
 /** A size, or a share of the disk as `50%`. */
-function space(row: OptionRow): z.ZodType<number> {
+function space(row: OptionRow): Read<number> {
   const size = number(row, (given) => parseBytes(given), formatBytes)
-  return text().transform((given, context): number => {
+  return then(text, (given) => {
     const percent = /^(\d{1,3}(?:\.\d+)?)\s*%$/.exec(given)?.[1]
     if (percent !== undefined && Number(percent) <= 100) return Number(percent) / 100
-    if (given.endsWith('%')) return problem(context, 'a share of the disk is 0% to 100%')
-    const result = size.safeParse(given)
-    return result.success ? result.data : problem(context, `${result.error.issues[0]?.message ?? ''}, or a share of the disk as 50%`)
+    if (given.endsWith('%')) return new Refusal('a share of the disk is 0% to 100%')
+    const result = size(given)
+    return result instanceof Refusal ? new Refusal(`${result.reason}, or a share of the disk as 50%`) : result
   })
 }
 
@@ -209,19 +260,14 @@ function number(
   row: Pick<OptionRow, 'min' | 'max' | 'zeroIsNone'>,
   parse: (given: string) => number | string,
   format: (value: number) => string,
-): z.ZodType<number> {
-  return text().transform((given, context) => {
+): Read<number> {
+  return then(text, (given) => {
     const value = parse(given)
-    if (typeof value === 'string') return problem(context, value)
+    if (typeof value === 'string') return new Refusal(value)
     if (value === 0 && row.zeroIsNone === true) return value
-    const orNone = row.zeroIsNone === true ? ', or 0 for none' : ''
-    if (row.min !== undefined && value < row.min) return problem(context, `${format(row.min)} is the least${orNone}`)
-    if (row.max !== undefined && value > row.max) return problem(context, `${format(row.max)} is the most`)
+    const otherwise = row.zeroIsNone === true ? ', or 0 for none' : ''
+    if (row.min !== undefined && value < row.min) return new Refusal(`${format(row.min)} is the least${otherwise}`)
+    if (row.max !== undefined && value > row.max) return new Refusal(`${format(row.max)} is the most`)
     return value
   })
-}
-
-function problem(context: z.RefinementCtx, message: string): never {
-  context.addIssue({ code: 'custom', message })
-  return z.NEVER
 }

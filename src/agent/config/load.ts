@@ -1,10 +1,12 @@
 /** Gathers what the configuration is made from: the file, the environment and facts of this machine. */
 
+import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { homedir, hostname, networkInterfaces } from 'node:os'
-import { resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { explainError, fail } from '../errors.ts'
 import { textOf } from '../text-file.ts'
+import { certifiedName } from '../trust/certified-name.ts'
 import { resolveConfig } from './resolve.ts'
 import type { RawValue } from './kinds.ts'
 import type { HostFacts, ResolvedConfig } from './resolve.ts'
@@ -23,7 +25,10 @@ export async function loadConfig(given: {
   const common = { environment: given.environment, flags: given.flags, host }
   if (path === undefined || path === '') return resolveConfig(common)
   const absolute = resolve(host.currentDirectory, path)
-  return resolveConfig({ ...common, file: { path: absolute, text: await readText(absolute) } })
+  const text = await readText(absolute)
+  // With its library, which takes 50 ms and which an agent without a file does not need.
+  const { readConfigText } = await import('./file.ts')
+  return resolveConfig({ ...common, file: { path: absolute, entries: readConfigText(absolute, text) } })
 }
 
 /** What defaults depend on, of this machine. */
@@ -39,6 +44,9 @@ export function hostFacts(environment: Readonly<Record<string, string | undefine
       .flatMap((addresses) => addresses ?? [])
       .filter((address) => !address.internal && !address.address.startsWith('fe80:'))
       .map((address) => address.address),
+    isSecured: (dataDirectory) => existsSync(join(dataDirectory, 'trust', 'node.pem')),
+    isIssuing: (dataDirectory) => existsSync(join(dataDirectory, 'trust', 'authority.key')),
+    certifiedName,
   }
 }
 

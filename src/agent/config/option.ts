@@ -24,6 +24,8 @@ export interface KindValues {
   /** The URL of a proxy; its user and password are never shown. */
   readonly proxy: string
   readonly 'host-list': readonly string[]
+  readonly 'pattern-list': readonly string[]
+  readonly 'origin-list': readonly string[]
   readonly 'path-list': readonly string[]
   readonly tags: Readonly<Record<string, string>>
   readonly 'handler-list': readonly string[]
@@ -43,6 +45,8 @@ export type Group =
   | 'Swarm'
   | 'Multicast'
   | 'Sources'
+  | 'Images'
+  | 'Topics and streams'
   | 'Deliveries'
   | 'Logs'
 
@@ -65,6 +69,8 @@ export interface OptionRow {
   readonly zeroIsNone?: boolean
   /** True where an empty text (or path) is allowed and means none. */
   readonly emptyIsNone?: boolean
+  /** True where the word off says none as well. */
+  readonly offIsNone?: boolean
   readonly choices?: readonly string[]
   /** What a text must match, and how that is said. */
   readonly pattern?: string

@@ -6,11 +6,11 @@ export const GOSSIP_OPTIONS = {
     group: 'Gossip',
     key: 'gossip-key-file',
     kind: 'path',
-    default: '',
+    default: { computed: 'trust/gossip-keys in the data directory of a secured node, else none' },
     emptyIsNone: true,
     placeholder: 'FILE',
     summary: 'file with the keys that gossip is encrypted with',
-    doc: "Keys of 16, 24 or 32 bytes in base64, one per line or as a JSON array, as Serf's keyring file has them; the first one encrypts, all of them decrypt. With it, whoever lacks the keys can neither read what members say nor join them; every member needs it. The file must be readable by the agent's user alone; polycast keygen makes a key, polycast keys changes it on all members while they run, and the agent writes such changes to the file. Without it gossip is in the clear.",
+    doc: "Keys of 16, 24 or 32 bytes in base64, one per line or as a JSON array, as Serf's keyring file has them; the first one encrypts, all of them decrypt. With it, whoever lacks the keys can neither read what members say nor join them; every member needs it. The file must be readable by the agent's user alone; polycast keygen makes a key, polycast keys changes it on all members while they run, and the agent writes such changes to the file. Nodes of a secured cluster have theirs from it, and need no such option. Without keys gossip is in the clear.",
   },
   gossipEncryption: {
     group: 'Gossip',

@@ -5,6 +5,8 @@
 
 import { DISCOVERY_OPTIONS } from './options-discovery.ts'
 import { GOSSIP_OPTIONS } from './options-gossip.ts'
+import { IMAGE_OPTIONS } from './options-images.ts'
+import { LIVE_OPTIONS } from './options-live.ts'
 import { MULTICAST_SESSION_OPTIONS } from './options-multicast-sessions.ts'
 import { MULTICAST_OPTIONS } from './options-multicast.ts'
 import { NODE_OPTIONS } from './options-node.ts'
@@ -18,6 +20,8 @@ export const OPTIONS: typeof NODE_OPTIONS &
   typeof GOSSIP_OPTIONS &
   typeof TRANSFER_OPTIONS &
   typeof SOURCE_OPTIONS &
+  typeof IMAGE_OPTIONS &
+  typeof LIVE_OPTIONS &
   typeof MULTICAST_OPTIONS &
   typeof MULTICAST_SESSION_OPTIONS = {
   ...NODE_OPTIONS,
@@ -25,6 +29,8 @@ export const OPTIONS: typeof NODE_OPTIONS &
   ...GOSSIP_OPTIONS,
   ...TRANSFER_OPTIONS,
   ...SOURCE_OPTIONS,
+  ...IMAGE_OPTIONS,
+  ...LIVE_OPTIONS,
   ...MULTICAST_OPTIONS,
   ...MULTICAST_SESSION_OPTIONS,
 }
@@ -61,4 +67,5 @@ export const RESERVED_ENVIRONMENT: Readonly<Record<string, string>> = {
   POLYCAST_PLAIN_UDP:
     'set to anything, sessions of multicast send and read datagram by datagram, as where the system calls for many are missing',
   POLYCAST_API: 'URL of the agent that the CLI talks to, where --api is not given',
+  POLYCAST_TOKEN: 'token that the CLI shows to that agent, where --token-file is not given',
 }

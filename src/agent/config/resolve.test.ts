@@ -3,7 +3,8 @@ import { test } from 'node:test'
 import { Command } from 'commander'
 import { PolycastError } from '../errors.ts'
 import { addOptionFlags, readOptionFlags } from './flags.ts'
-import { formatValue, schemaOf } from './kinds.ts'
+import { readConfigText } from './file.ts'
+import { formatValue, readValue, Refusal } from './kinds.ts'
 import { OPTION_NAMES, environmentName, flagName, optionRow } from './options.ts'
 import { printConfig } from './print.ts'
 import { resolveConfig } from './resolve.ts'
@@ -21,7 +22,8 @@ const HOST: HostFacts = {
 
 function resolve(sources: Partial<ConfigSources> & { yaml?: string } = {}): ResolvedConfig {
   const { yaml, ...rest } = sources
-  const file = yaml === undefined ? {} : { file: { path: '/etc/polycast/agent.yaml', text: yaml } }
+  const path = '/etc/polycast/agent.yaml'
+  const file = yaml === undefined ? {} : { file: { path, entries: readConfigText(path, yaml) } }
   return resolveConfig({ environment: {}, flags: {}, host: HOST, ...file, ...rest })
 }
 
@@ -51,7 +53,7 @@ test('every row is whole: unique names, a default that its own schema takes, bou
     if (typeof value === 'object') continue
     // Numbers stand in the table in their base unit.
     const text = row.kind === 'duration' && value !== 0 ? `${value}ms` : row.kind === 'space' ? formatValue(row, value) : String(value)
-    assert.ok(schemaOf(row, { baseDirectory: '/', homeDirectory: '/' }).safeParse(text).success, row.key)
+    assert.ok(!(readValue(row, { baseDirectory: '/', homeDirectory: '/' }, text) instanceof Refusal), row.key)
   }
 })
 
@@ -268,6 +270,13 @@ test('an address beyond loopback needs insecure, for bind and for advertise', ()
   assert.equal(resolve({ flags: { bind: '::', insecure: 'true' } }).config.advertise, 'fd00::7')
 })
 
+test('in a secured cluster the API may listen anywhere, and what asks for no token stays on loopback', () => {
+  const host = { ...HOST, isSecured: (directory: string) => directory === '/d' }
+  const { config } = resolve({ host, flags: { data: '/d', 'http-bind': '0.0.0.0' } })
+  assert.deepEqual([config.httpBind, config.mirror], ['0.0.0.0', '127.0.0.1:5001'])
+  refusal({ host, flags: { data: '/e', 'http-bind': '0.0.0.0' } }, 'config-invalid', /until the cluster is secured/)
+})
+
 test('the option seed and the tag role=seed are one', () => {
   const bySeed = resolve({ flags: { seed: 'true', tag: ['zone=eu'] } }).config
   assert.deepEqual([bySeed.isSeed, bySeed.tags], [true, { zone: 'eu', role: 'seed' }])
@@ -335,4 +344,13 @@ test('keys and words are taken as people type them', () => {
   assert.deepEqual([config.dataDirectory, config.joinRetryMaxMs], ['/home/ann/polycast', 90_000])
   assert.deepEqual(resolve({ yaml: 'dest-roots:\n\u00A0\u00A0-\u00A0/srv/a\u00A0b' }).config.destRoots, ['/srv/a\u00A0b'])
   refusal({ yaml: 'dest-roots: [/srv]\ndest-root: /opt' }, 'config-unreadable', /line 2: dest-root is there already, at .*:1/)
+})
+
+test('a node of a secured cluster needs no option on any network; the one that issues certificates is a seed', () => {
+  const host: HostFacts = { ...HOST, isSecured: () => true, certifiedName: () => 'web7' }
+  const { config } = resolve({ host })
+  assert.deepEqual([config.bind, config.advertise, config.httpBind, config.name], ['0.0.0.0', '10.0.0.7', '127.0.0.1', 'web7'])
+  assert.deepEqual([config.isInsecure, config.isSeed, config.encryptKeyFile.endsWith('/polycast/trust/gossip-keys')], [false, false, true])
+  assert.equal(resolve({ host: { ...host, isIssuing: () => true } }).config.tags['role'], 'seed')
+  assert.equal(resolve({ host: { ...host, isIssuing: () => true }, flags: { seed: 'false' } }).config.isSeed, false)
 })

@@ -9,12 +9,12 @@ import { dirname, join } from 'node:path'
 import { fail } from '../errors.ts'
 import { isHandlerVariable } from '../gossip/handler-call.ts'
 import { isSeedBy, tagsProblem } from '../membership/member.ts'
-import { isLoopback, isUnspecified } from '../addresses.ts'
-import { readConfigText } from './file.ts'
-import { formatValue, schemaOf, withoutUser } from './kinds.ts'
+import { formatAddress, isLoopback, isUnspecified, parseListenAddress } from '../addresses.ts'
+import { formatValue, readValue, Refusal, withoutUser } from './kinds.ts'
 import { nearest } from './nearest.ts'
 import { OPTION_NAMES, RESERVED_ENVIRONMENT, environmentName, flagName, optionRow } from './options.ts'
 import type { PolycastError } from '../errors.ts'
+import type { FileEntry } from './file.ts'
 import type { RawValue } from './kinds.ts'
 import type { AgentConfig, OptionName } from './options.ts'
 
@@ -28,11 +28,17 @@ export interface HostFacts {
   readonly currentDirectory: string
   /** Addresses of the network interfaces, loopback excluded. */
   readonly interfaceAddresses: readonly string[]
+  /** Whether the node of a data directory has a certificate, and so is in a secured cluster; by default none is. */
+  readonly isSecured?: (dataDirectory: string) => boolean
+  /** Whether it also issues certificates for others. */
+  readonly isIssuing?: (dataDirectory: string) => boolean
+  /** The name in that certificate. */
+  readonly certifiedName?: (dataDirectory: string) => string | undefined
 }
 
 /** Everything that a configuration is made from. */
 export interface ConfigSources {
-  readonly file?: { readonly path: string; readonly text: string }
+  readonly file?: { readonly path: string; readonly entries: readonly FileEntry[] }
   readonly environment: Readonly<Record<string, string | undefined>>
   /** By flag name without dashes, as `readFlags` gives them. */
   readonly flags: Readonly<Record<string, RawValue>>
@@ -69,17 +75,19 @@ export function resolveConfig(sources: ConfigSources): ResolvedConfig {
   }
   const where = (name: OptionName): string => origins.get(name)?.where ?? 'default'
   computeDefaults(values, sources.host)
+  if (where('isSeed') === 'default' && sources.host.isIssuing?.(values.get('dataDirectory') as string) === true) values.set('isSeed', true)
   const config = withSeedTag(Object.fromEntries(values) as unknown as AgentConfig, where)
-  checkTogether(config, where)
+  checkTogether(config, where, sources.host.isSecured?.(config.dataDirectory) === true)
+  checkName(config, where, sources.host)
   return { config, origins: Object.fromEntries(origins) as Record<OptionName, Origin> }
 }
 
 function gather(sources: ConfigSources): Map<OptionName, Given> {
   const given = new Map<OptionName, Given>()
   if (sources.file !== undefined) {
-    const { path, text } = sources.file
+    const { path, entries } = sources.file
     const byKey = new Map(OPTION_NAMES.flatMap((name) => [optionRow(name).key, flagName(optionRow(name))].map((key) => [key, name])))
-    for (const { key, value, line } of readConfigText(path, text)) {
+    for (const { key, value, line } of entries) {
       // As people type them: Dest_Root is dest-roots.
       const name = byKey.get(key.toLowerCase().replaceAll('_', '-'))
       const where = `${path}:${line}`
@@ -144,12 +152,9 @@ function invalid(name: OptionName, value: RawValue, where: string, reason: strin
 }
 
 function check(name: OptionName, { raw, origin, baseDirectory }: Given, { homeDirectory }: HostFacts): unknown {
-  const result = schemaOf(optionRow(name), { baseDirectory, homeDirectory }).safeParse(raw, { reportInput: true })
-  if (result.success) return result.data
-  const issue = result.error.issues[0]
-  // Of a list, the item that is wrong.
-  const item = issue?.path.length === 1 && typeof issue.input === 'string' ? issue.input : raw
-  throw invalid(name, item, origin.where, issue?.message ?? 'it is not understood')
+  const value = readValue(optionRow(name), { baseDirectory, homeDirectory }, raw)
+  if (value instanceof Refusal) throw invalid(name, value.item ?? raw, origin.where, value.reason)
+  return value
 }
 
 function fixedDefault(name: OptionName): unknown {
@@ -161,9 +166,13 @@ function computeDefaults(values: Map<OptionName, unknown>, host: HostFacts): voi
   const setDefault = (name: OptionName, make: () => unknown): void => {
     if (values.get(name) === undefined) values.set(name, make())
   }
-  setDefault('name', () => host.hostName.replace(/[^A-Za-z0-9._-]/g, '-').slice(0, 128) || 'node')
   setDefault('dataDirectory', () => (host.isRoot ? '/var/lib/polycast' : join(host.stateDirectory, 'polycast')))
-  setDefault('destRoots', () => [join(values.get('dataDirectory') as string, 'files')])
+  const dataDirectory = values.get('dataDirectory') as string
+  const ownName = (): string => host.hostName.replace(/[^A-Za-z0-9._-]/g, '-').slice(0, 128) || 'node'
+  setDefault('name', () => host.certifiedName?.(dataDirectory) ?? ownName())
+  setDefault('encryptKeyFile', () => (host.isSecured?.(dataDirectory) === true ? join(dataDirectory, 'trust', 'gossip-keys') : ''))
+  setDefault('destRoots', () => [join(dataDirectory, 'files')])
+  setDefault('bind', () => (host.isSecured?.(dataDirectory) === true ? '0.0.0.0' : '127.0.0.1'))
   const bind = values.get('bind') as string
   const family = (address: string): boolean => address.includes(':') === bind.includes(':')
   setDefault('advertise', () =>
@@ -172,6 +181,9 @@ function computeDefaults(values: Map<OptionName, unknown>, host: HostFacts): voi
   setDefault('isDiscovering', () => !isLoopback(bind))
   setDefault('multicast', () => !isLoopback(bind))
   setDefault('httpBind', () => (isLoopback(bind) ? bind : '127.0.0.1'))
+  // Beyond loopback the API asks for tokens, and the mirror does not.
+  const httpBind = values.get('httpBind') as string
+  setDefault('mirror', () => formatAddress(isLoopback(httpBind) ? httpBind : '127.0.0.1', MIRROR_PORT))
 }
 
 /** The option seed and the tags of a seed are one thing: whichever was given, both say so. */
@@ -184,15 +196,29 @@ function withSeedTag(config: AgentConfig, where: (name: OptionName) => string): 
   return { ...config, tags }
 }
 
-function checkTogether(config: AgentConfig, where: (name: OptionName) => string): void {
+/** Where engines look for the mirror of this machine. */
+const MIRROR_PORT = 5001
+
+function checkTogether(config: AgentConfig, where: (name: OptionName) => string, isSecured: boolean): void {
   const refuse = (name: OptionName, reason: string): PolycastError =>
     invalid(name, formatValue(optionRow(name), config[name]), where(name), reason)
-  if (!config.isInsecure) {
+  if (isSecured && !config.isInsecure && config.gossipEncryption !== 'required' && !isLoopback(config.bind))
+    throw refuse('gossipEncryption', 'until all members encrypt, everybody can read and forge gossip; the option insecure allows that')
+  if (!isSecured && !config.isInsecure) {
     if (!isLoopback(config.bind)) throw fail('not-loopback', { address: config.bind, option: optionText('bind', where) })
     if (!isLoopback(config.advertise)) throw fail('not-loopback', { address: config.advertise, option: optionText('advertise', where) })
   }
-  if (!isLoopback(config.httpBind))
-    throw refuse('httpBind', 'the HTTP API stays on loopback addresses; forward its port with ssh -L to reach it from elsewhere')
+  if (!isSecured && !isLoopback(config.httpBind)) {
+    const reason =
+      'the HTTP API stays on loopback addresses until the cluster is secured, by polycast init; till then ssh -L forwards its port'
+    throw refuse('httpBind', reason)
+  }
+  const mirrorHost = parseListenAddress(config.mirror)?.host ?? 'localhost'
+  if (!config.isInsecure && !isLoopback(mirrorHost) && mirrorHost !== 'localhost')
+    throw refuse('mirror', 'from other machines everybody could have the images of this one; the option insecure allows that')
+  const preheatHost = parseListenAddress(config.preheatBind)?.host ?? 'localhost'
+  if (!config.isInsecure && config.preheatKeyFile === '' && !isLoopback(preheatHost) && preheatHost !== 'localhost')
+    throw refuse('preheatBind', 'everybody who reaches it could order images; name a file with a token by preheat-key-file')
   if (isUnspecified(config.advertise)) throw refuse('advertise', 'the other members need one address to connect to')
   if (config.gossipPort !== 0 && config.gossipPort === config.swarmPort) throw refuse('swarmPort', 'it is the gossip-port already')
   if (
@@ -202,6 +228,14 @@ function checkTogether(config: AgentConfig, where: (name: OptionName) => string)
   ) {
     throw refuse('httpPort', 'it is the gossip-port or the swarm-port already')
   }
+}
+
+/** Members take a connection only from the one that its certificate names. */
+function checkName(config: AgentConfig, where: (name: OptionName) => string, { certifiedName }: HostFacts): void {
+  const certified = certifiedName?.(config.dataDirectory)
+  if (certified === undefined || certified === config.name) return
+  const reason = `the certificate in ${join(config.dataDirectory, 'trust')} is that of ${certified}, and the other members would refuse this one`
+  throw invalid('name', config.name, where('name'), reason)
 }
 
 function optionText(name: OptionName, where: (name: OptionName) => string): string {

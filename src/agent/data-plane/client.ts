@@ -4,16 +4,19 @@
 import { EventEmitter, once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { deserialiseError, fail, serialiseError, type PolycastError } from '../errors.ts'
+import type { TrustMaterial } from '../trust/material.ts'
 import { WorkerThread } from '../worker-thread.ts'
 import type {
   Caller,
   CallOptions,
   ContentInfo,
+  ContentSupply,
   DataPlane,
   LinkRate,
   PortAnswer,
   PublishedContent,
   PublishInput,
+  PublishOptions,
   ReachedNode,
   SwarmPeerProgress,
   SwarmUnderWay,
@@ -21,7 +24,10 @@ import type {
   Transfer,
   TransferProgress,
 } from './data-plane.ts'
+import { LivePlane } from './live-plane.ts'
+import type { MemberPlace } from './member-places.ts'
 import type { OutputRequest, OutputResult } from './placing.ts'
+import { ownPass } from './swarm-passes.ts'
 import type { CompletedTransfer, DataPlaneEvent, ToWorker, WorkerLimits, WorkerMethods, WorkerOptions } from './worker-protocol.ts'
 
 export interface StartOptions {
@@ -40,6 +46,7 @@ type Handler = (params: unknown, from: Caller) => Promise<unknown>
 
 /** The data plane of a running agent. */
 export interface AgentDataPlane extends DataPlane {
+  readonly live: LivePlane
   /** Whom multicast reaches from here, and the keys of the group, the primary one first; none where gossip is not encrypted. */
   setMulticast(reached: readonly ReachedNode[], keys: readonly Uint8Array[]): void
   /** Tries the port for deliveries of a member by a new connection. */
@@ -50,6 +57,10 @@ export interface AgentDataPlane extends DataPlane {
   setAddress(address: string): Promise<void>
   /** Limits that count from now on. Contents beyond a smaller quota go as far as nobody needs them. */
   setLimits(limits: WorkerLimits): Promise<void>
+  /** What a node of a secured cluster trusts from now on: links of those whom it trusts no more end at once. */
+  setTrust(trust: TrustMaterial): Promise<void>
+  /** Members whose address is new: in a secured cluster no others are dialled. */
+  noteMembers(members: readonly MemberPlace[]): void
 }
 
 /** Starts the data plane; rejects with what keeps it from starting (`data-dir-locked`, `address-in-use`, …). */
@@ -61,6 +72,7 @@ export async function startDataPlane(options: StartOptions): Promise<AgentDataPl
 
 class WorkerDataPlane implements AgentDataPlane {
   swarmPort = 0
+  readonly live: LivePlane
   readonly #thread: WorkerThread<WorkerMethods, { readonly swarmPort: number }, DataPlaneEvent>
   readonly #options: StartOptions
   readonly #publishes: Map<
@@ -87,18 +99,37 @@ class WorkerDataPlane implements AgentDataPlane {
       onEvent: (event) => this.#receive(event),
       onCrash: (error) => this.#crashed(error),
     })
+    this.live = new LivePlane(this.#thread, (ticket) => this.withPass(ticket))
   }
 
   async start(): Promise<void> {
     this.swarmPort = (await this.#thread.ready).swarmPort
   }
 
-  async publish(input: PublishInput, options: { name?: string }): Promise<PublishedContent> {
+  async publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent> {
     return (await this.#publish({ input, ...options }))!
   }
 
-  publishIfChanged(input: PublishInput, held: string, options: { name?: string } = {}): Promise<PublishedContent | undefined> {
+  publishIfChanged(input: PublishInput, held: string, options: PublishOptions = {}): Promise<PublishedContent | undefined> {
     return this.#publish({ input, held, ...options })
+  }
+
+  async publishMade(pieces: AsyncIterable<Uint8Array>, options: PublishOptions): Promise<PublishedContent> {
+    const feedId = this.#nextId++
+    const publishing = this.#publish({ input: { feedId }, ...options })
+    void this.#feed(feedId, pieces)
+    return (await publishing)!
+  }
+
+  async #feed(feedId: number, pieces: AsyncIterable<Uint8Array>): Promise<void> {
+    let error: unknown
+    try {
+      for await (const bytes of pieces) if (!(await this.#thread.call('feed', { feedId, bytes }))) return
+    } catch (raw) {
+      error = raw
+    }
+    // Where the worker has ended, that is said by `onCrash`.
+    this.#thread.call('endFeed', { feedId, ...(error === undefined ? {} : { error: serialiseError(error) }) }).catch(() => undefined)
   }
 
   async #publish(params: Omit<WorkerMethods['publish']['params'], 'publishId'>): Promise<PublishedContent | undefined> {
@@ -109,18 +140,23 @@ class WorkerDataPlane implements AgentDataPlane {
     let begun: WorkerMethods['publish']['result']
     try {
       begun = await this.#thread.call('publish', { ...params, publishId })
-      return begun === undefined ? undefined : { ...begun, sealed }
+      return begun === undefined ? undefined : { ...begun, ticket: this.withPass(begun.ticket), sealed }
     } finally {
       if (begun === undefined) this.#publishes.delete(publishId)
     }
   }
 
-  fetch(ticket: Ticket): Transfer {
+  withPass(ticket: Ticket): Ticket {
+    const { trust } = this.#options.worker
+    return trust === undefined ? ticket : { ...ticket, pass: ownPass(trust.key, ticket.swarmId) }
+  }
+
+  fetch(ticket: Ticket, options: { readonly isForImages?: boolean } = {}): Transfer {
     const transferId = this.#nextId++
     const listeners = new Set<(progress: TransferProgress) => void>()
     this.#transfers.set(transferId, listeners)
     const done: Promise<CompletedTransfer> = this.#thread
-      .call('fetch', { ticket, transferId })
+      .call('fetch', { ticket, transferId, ...options })
       .finally(() => this.#transfers.delete(transferId))
     done.catch(() => undefined)
     return {
@@ -130,6 +166,18 @@ class WorkerDataPlane implements AgentDataPlane {
         return () => listeners.delete(listener)
       },
       cancel: () => void this.#thread.call('cancelFetch', { transferId }).catch(() => undefined),
+    }
+  }
+
+  supply(swarmId: string): ContentSupply {
+    const supplyId = this.#nextId++
+    const begun = this.#thread.call('beginSupply', { supplyId, swarmId }).catch(() => undefined)
+    return {
+      add: async (offset, bytes) => {
+        await begun
+        return this.#thread.call('supply', { supplyId, offset, bytes }).catch(() => false)
+      },
+      end: () => void this.#thread.call('endSupply', { supplyId }).catch(() => undefined),
     }
   }
 
@@ -157,8 +205,9 @@ class WorkerDataPlane implements AgentDataPlane {
     return this.#thread.call('output', { contentId, dest, request })
   }
 
-  read(contentId: string, offset: number, length: number): Promise<Uint8Array> {
-    return this.#thread.call('read', { contentId, offset, length })
+  read(contentId: string, offset: number, length: number, arriving?: AbortSignal): Promise<Uint8Array> {
+    if (arriving === undefined) return this.#thread.call('read', { contentId, offset, length })
+    return this.#cancellable(arriving, (callId) => this.#thread.call('read', { contentId, offset, length, callId }))
   }
 
   contents(): Promise<ContentInfo[]> {
@@ -181,6 +230,10 @@ class WorkerDataPlane implements AgentDataPlane {
     return this.#thread.call('unpin', { id })
   }
 
+  setImageBase(id: string, isBase: boolean): Promise<void> {
+    return this.#thread.call('setImageBase', { id, isBase })
+  }
+
   remove(id: string, options: { force?: boolean } = {}): Promise<void> {
     return this.#thread.call('remove', { id, force: options.force === true })
   }
@@ -193,16 +246,22 @@ class WorkerDataPlane implements AgentDataPlane {
     return this.#thread.call('verify', { id })
   }
 
-  async call(address: string, method: string, params: unknown, options: CallOptions): Promise<unknown> {
+  call(address: string, method: string, params: unknown, { timeoutMs, member, signal }: CallOptions): Promise<unknown> {
+    return this.#cancellable(signal, (callId) =>
+      this.#thread.call('call', { address, method, params, timeoutMs, callId, ...(member === undefined ? {} : { member }) }),
+    )
+  }
+
+  /** Makes a call to the worker that the signal gives up. */
+  async #cancellable<T>(signal: AbortSignal | undefined, begin: (callId: number) => Promise<T>): Promise<T> {
     const callId = this.#nextId++
     const abort = (): void => void this.#thread.call('cancelCall', { callId }).catch(() => undefined)
-    const { timeoutMs, member } = options
-    options.signal?.throwIfAborted()
-    options.signal?.addEventListener('abort', abort, { once: true })
+    signal?.throwIfAborted()
+    signal?.addEventListener('abort', abort, { once: true })
     try {
-      return await this.#thread.call('call', { address, method, params, timeoutMs, callId, ...(member === undefined ? {} : { member }) })
+      return await begin(callId)
     } finally {
-      options.signal?.removeEventListener('abort', abort)
+      signal?.removeEventListener('abort', abort)
     }
   }
 
@@ -232,6 +291,15 @@ class WorkerDataPlane implements AgentDataPlane {
     return this.#thread.call('setLimits', { zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, multicast })
   }
 
+  noteMembers(members: readonly MemberPlace[]): void {
+    // Where the worker has ended, that is said by `onCrash`.
+    this.#thread.call('noteMembers', { members }).catch(() => undefined)
+  }
+
+  setTrust(trust: TrustMaterial): Promise<void> {
+    return this.#thread.call('setTrust', { trust })
+  }
+
   stats(): Promise<Record<string, number>> {
     return this.#thread.call('stats', null)
   }
@@ -255,6 +323,8 @@ class WorkerDataPlane implements AgentDataPlane {
       case 'progress':
         for (const listener of this.#transfers.get(message.transferId) ?? []) listener(message.progress)
         return
+      case 'chunk':
+        return this.live.arrived(message)
       case 'swarm':
         this.#watches.get(message.watchId)?.({ sentBytes: message.sentBytes, peers: message.peers })
         return

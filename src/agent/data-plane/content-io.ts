@@ -19,19 +19,24 @@ export class ContentIo {
   reusedBytes = 0
   readonly #stored: StoredContent
   readonly #fail: (error: unknown) => void
+  /** Told after chunks were written. */
+  readonly #written: () => void
   readonly #cache: RelayCache = new RelayCache(RELAY_CACHE_BYTES)
   readonly #reads: Map<Link, number> = new Map()
   readonly #held: Map<Link, () => void> = new Map()
   #unwrittenBytes = 0
+  /** Writes that the disk has not taken yet. */
+  readonly #writes: Set<Promise<void>> = new Set()
   /** Called when nothing waits to be written any more. */
   #allWritten: (() => void) | undefined
   #isReusing = false
   #reuseUpTo = 0
   #isEnded = false
 
-  constructor(stored: StoredContent, fail: (error: unknown) => void) {
+  constructor(stored: StoredContent, fail: (error: unknown) => void, written: () => void) {
     this.#stored = stored
     this.#fail = fail
+    this.#written = written
   }
 
   /** Bytes on their way to the disk. */
@@ -45,9 +50,14 @@ export class ContentIo {
   async ingest(firstChunk: number, count: number, payload: Payload): Promise<void> {
     this.#cache.add(firstChunk, count, payload.retain())
     try {
-      if (this.#stored.placedAt === undefined) await this.#stored.write(firstChunk, count, [payload.bytes])
-      else await this.#stored.refer(firstChunk, count, payload.bytes)
+      const { placedAt } = this.#stored
+      await this.#writing(
+        placedAt === undefined
+          ? this.#stored.write(firstChunk, count, [payload.bytes])
+          : this.#stored.refer(firstChunk, count, payload.bytes),
+      )
       this.#cache.written(firstChunk)
+      this.#written()
     } finally {
       payload.release()
     }
@@ -57,18 +67,33 @@ export class ContentIo {
   write(firstChunk: number, count: number, payload: Payload): void {
     this.#cache.add(firstChunk, count, payload.retain())
     const bytes = payload.bytes.length
+    if (this.#writeNow(firstChunk, count, payload)) return
     this.#unwrittenBytes += bytes
-    this.#stored.write(firstChunk, count, [payload.bytes]).then(
+    this.#writing(this.#stored.write(firstChunk, count, [payload.bytes])).then(
       () => {
         this.#cache.written(firstChunk)
         payload.release()
         this.#wrote(bytes)
+        this.#written()
       },
       (error: unknown) => {
         payload.release()
         this.#fail(error)
       },
     )
+  }
+
+  /** Mostly the disk takes chunks at once: no promise is made then. False where they are still to be written. */
+  #writeNow(firstChunk: number, count: number, payload: Payload): boolean {
+    try {
+      if (!this.#stored.writeNow(firstChunk, count, [payload.bytes])) return false
+      this.#cache.written(firstChunk)
+      this.#written()
+    } catch (error) {
+      this.#fail(error)
+    }
+    payload.release()
+    return true
   }
 
   /** Reads no more from a link while the disk is far behind. */
@@ -120,6 +145,8 @@ export class ContentIo {
     const slab = Slab.take(bytes)
     const view = slab.buffer.subarray(0, bytes)
     try {
+      // Neighbours hear of chunks before the disk has them, and ask for ranges that did not come in one piece.
+      if (!this.#stored.have.hasRange(firstChunk, count)) await Promise.allSettled(this.#writes)
       await this.#stored.read(firstChunk, count, view)
       return new Payload(view, slab)
     } catch {
@@ -143,6 +170,15 @@ export class ContentIo {
     this.#isEnded = true
     this.#resume()
     this.#cache.clear()
+  }
+
+  async #writing(write: Promise<void>): Promise<void> {
+    this.#writes.add(write)
+    try {
+      await write
+    } finally {
+      this.#writes.delete(write)
+    }
   }
 
   #wrote(bytes: number): void {

@@ -40,9 +40,11 @@ export interface ContentHost {
   readonly stored: StoredContent
   readonly view: ManifestView
   handle(input: PeerInput): void
-  /** Chunks that a session brought, unverified; the bytes are copied. */
-  brought(firstChunk: number, count: number, bytes: Uint8Array): void
+  /** Consecutive chunks that a session brought, unverified; their bytes, which come in parts, are copied. */
+  brought(firstChunk: number, count: number, parts: readonly Uint8Array[]): void
   have(): Bitfield
+  /** Chunks below this are not wanted. */
+  wantedFrom(): number
   isDone(): boolean
   /** Bytes on their way to the disk. */
   unwrittenBytes(): number
@@ -50,6 +52,8 @@ export interface ContentHost {
   isSearched(): boolean
   /** Other contents on this disk may have some of the chunks. */
   readonly canReuse: boolean
+  /** This node makes the content itself, of an older build. */
+  isSupplied(): boolean
   candidates(): Iterable<Candidate>
   invite(name: string, invitation: Uint8Array): boolean
   /** Says to who plans the swarm that nothing comes by multicast here. */
@@ -75,8 +79,8 @@ const PATIENCE = {
   /** Without new entries a manifest is as long as it is at present. */
   quiet: 60,
   quietSomeFound: 2000,
-  /** For one that goes on growing, in all. */
-  growing: 10_000,
+  /** For one that goes on growing, in all: a sender whom nobody has joined gives up after 3 s. */
+  growing: 2000,
 } as const
 /** How often it looks, ms. */
 const SEARCH_STEP_MS = 10
@@ -143,7 +147,7 @@ export class ContentMulticast {
       chunkBytes: (chunk) => view.manifest.chunkBytes(chunk),
       isMissing: (chunk) => chunk >= host.have().length || !host.have().has(chunk),
       isDone: () => host.isDone(),
-      isLacking: () => host.have().count < view.knownChunks,
+      isLacking: () => Math.max(host.wantedFrom(), host.have().nextClear(host.wantedFrom())) < view.knownChunks,
       needs: () => this.#needs(),
       hold: (fromChunk) => host.handle({ type: 'hold', fromChunk }),
       acceptManifest: (piece) => {
@@ -151,11 +155,11 @@ export class ContentMulticast {
         view.acceptManifest(piece)
         host.handle({ type: 'manifest-grew' })
       },
-      bring: (firstChunk, count, payload) => {
+      bring: (firstChunk, count, parts) => {
         // A disk that is far behind: what is let go of comes by the swarm, which waits for it.
         if (host.unwrittenBytes() > MAX_UNWRITTEN_BYTES) return
-        this.#receivedBytes += payload.length
-        host.brought(firstChunk, count, payload)
+        for (const part of parts) this.#receivedBytes += part.length
+        host.brought(firstChunk, count, parts)
       },
       decline: () => host.decline(),
       log: (level, message, fields) => this.#log(level, message, fields),
@@ -213,12 +217,17 @@ export class ContentMulticast {
   expect(waitMs: number): void {
     const total = this.#totalBytes()
     const { minBytes, isReceiving } = this.#part.settings
-    if (isReceiving && (total === undefined || total >= minBytes)) this.#intake.expect(waitMs)
+    if (isReceiving && !this.#host.isSupplied() && (total === undefined || total >= minBytes)) this.#intake.expect(waitMs)
   }
 
   invited(invitation: Uint8Array): void {
-    if (this.#part.settings.isReceiving) this.#intake.invited(invitation)
+    if (this.#part.settings.isReceiving && !this.#host.isSupplied()) this.#intake.invited(invitation)
     else this.#host.decline()
+  }
+
+  /** This node makes the content itself from now on: what it lacks afterwards is little, and comes by the swarm. */
+  supplied(): void {
+    this.#intake.leave()
   }
 
   /** A receiver does not hear the session that it was invited to. */
@@ -286,7 +295,10 @@ export class ContentMulticast {
       found = stored.have.count
     }
     // The peer machine hears of what was found at the end of the search.
-    return encodeNeeds(found > this.#host.have().count ? stored.have : this.#host.have(), MAX_APP_BYTES)
+    const needless = (found > this.#host.have().count ? stored.have : this.#host.have()).clone()
+    needless.grow(Math.max(needless.length, this.#host.wantedFrom()))
+    needless.setRange(0, this.#host.wantedFrom())
+    return encodeNeeds(needless, MAX_APP_BYTES)
   }
 
   #after(ms: number, what: () => void): () => void {

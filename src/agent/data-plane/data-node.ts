@@ -2,11 +2,13 @@
  * The data plane itself: store, links and sessions, put together. Runs in the worker thread.
  */
 import { randomBytes } from 'node:crypto'
+import type { TLSSocket } from 'node:tls'
 import { blake3 } from '@napi-rs/blake-hash'
 import { equalBytes } from '../../core/lib/bytes.ts'
 import type { SwarmMessage } from '../../core/swarm/frames.ts'
 import { formatAddress } from '../addresses.ts'
 import { BusyInterval } from '../busy-interval.ts'
+import { systemClock } from '../clock.ts'
 import { fail, isPolycastError, serialiseError } from '../errors.ts'
 import { SessionThread } from '../multicast/session/client.ts'
 import { trustedAuthorities } from '../sources/authorities.ts'
@@ -14,6 +16,8 @@ import type { DataPlaneStats } from '../metrics.ts'
 import type { Store, StoredContent, StoreEvent } from '../store/contract.ts'
 import { requireRoom } from '../store/free-space.ts'
 import { openStore } from '../store/store.ts'
+import { Throttle } from '../throttle.ts'
+import type { Issuer } from '../trust/issuer.ts'
 import { Calls } from './calls.ts'
 import { multicastStats, newMulticastFigures, type MulticastPart } from './content-multicast.ts'
 import type { Caller, ContentInfo, LinkRate, ReachedNode, Ticket } from './data-plane.ts'
@@ -21,12 +25,16 @@ import { DeliveryRates } from './delivery-rates.ts'
 import { manifestOf, verifySignature } from './heads.ts'
 import type { Hello, Link } from './link.ts'
 import { Links } from './links.ts'
+import { LiveParts } from './live-parts.ts'
+import { MemberPlaces } from './member-places.ts'
 import type { OutputRequest, OutputResult } from './placing.ts'
 import { Publishing } from './publishing.ts'
 import { Pump } from './pump.ts'
 import { RateLimit } from './rate-limit.ts'
+import { Supplying } from './supplying.ts'
 import { Session, type SessionHost } from './session.ts'
 import type { Slab } from './slabs.ts'
+import { SwarmPasses } from './swarm-passes.ts'
 import { UnderWay } from './under-way.ts'
 import type {
   CompletedTransfer,
@@ -39,25 +47,59 @@ import type {
 } from './worker-protocol.ts'
 
 export interface DataNodeEvents {
-  readonly post: (message: FromWorker) => void
+  readonly post: (message: FromWorker, handedOver?: readonly ArrayBuffer[]) => void
   readonly incomingCall: (method: string, params: unknown, from: Caller) => Promise<unknown>
 }
 
 const PROGRESS_MS = 400
 const MAX_EARLY_MESSAGES = 64
+/** Machines that ask for certificates at the same time; anybody can connect for that. */
+const MAX_APPLICANTS = 512
+/** Refused connections are logged so often at the most, ms: anybody can make them. */
+const REFUSALS_MS = 10_000
+
+/** A content that somebody here has ordered. */
+interface RunningTransfer {
+  readonly swarmId: string
+  readonly joining: Promise<Session>
+  session?: Session
+  readonly cancel: () => void
+}
+
+/** How a session begins that is not one of the content's own id, or of which more is known. */
+interface SessionStart {
+  readonly swarmId?: string
+  readonly multicastWaitMs?: number | undefined
+  readonly receivers?: number | undefined
+}
+
+/** Bytes that are read are handed over to the main thread from this length on; shorter ones may lie in a buffer with others. */
+export const LEAST_HANDED_OVER: number = 64 * 1024
 
 export class DataNode {
   readonly #options: WorkerOptions
   readonly #events: DataNodeEvents
   readonly #instance: Uint8Array = randomBytes(16)
   readonly #links: Links
+  readonly #places: MemberPlaces
+  /** Of a node in a secured cluster. */
+  readonly #passes: SwarmPasses | undefined
   readonly #calls: Calls
   readonly #sessions: Map<string, Session> = new Map()
   /** Contents that are being looked up for somebody who has opened them, with what was said since. */
   readonly #opening: Map<string, { link: Link; message: SwarmMessage }[]> = new Map()
   readonly #pump: Pump
   readonly #publishing: Publishing
-  readonly #transfers: Map<number, { session?: Session; cancel: () => void }> = new Map()
+  readonly #supplying: Supplying = new Supplying((swarmId) => this.#wantedSession(swarmId))
+  readonly #parts: LiveParts = new LiveParts({
+    store: () => this.store,
+    begin: (stored) => this.#session(stored, true, []),
+    join: (ticket) => this.#join(ticket, false, new AbortController().signal),
+    remove: (id) => this.#remove(id, true),
+    address: () => this.#address(),
+    post: (event, handedOver) => this.#events.post(event, handedOver),
+  })
+  readonly #transfers: Map<number, RunningTransfer> = new Map()
   /** Followed swarms, with what a session had sent before: that was for others. */
   readonly #watches: Map<number, { swarmId: string; session: Session | undefined; sentBytes: number }> = new Map()
   readonly #running: Map<number, AbortController> = new Map()
@@ -79,11 +121,21 @@ export class DataNode {
   readonly #underWay: UnderWay = new UnderWay()
   #ended = { sentBytes: 0, receivedBytes: 0, duplicateBytes: 0, badBytes: 0, reusedBytes: 0 }
   #droppedPeers = 0
+  /** Since the log told of them last, and the last one. */
+  #refused = { connections: 0, from: '', reason: '' }
+  readonly #refusals: Throttle = new Throttle(systemClock, REFUSALS_MS, () => {
+    this.#log('warn', 'connections to the port for deliveries were refused', this.#refused)
+    this.#refused = { connections: 0, from: '', reason: '' }
+  })
   #evictedContents = 0
+  #issuer: Issuer | undefined
+  #applicants = 0
 
   constructor(options: WorkerOptions, events: DataNodeEvents) {
     this.#options = options
     this.#advertise = options.advertise
+    this.#places = new MemberPlaces(options.trust !== undefined)
+    this.#passes = options.trust && new SwarmPasses(options.name, options.trust.key)
     this.#zone = options.zone
     this.#events = events
     this.#uploadLimit = new RateLimit(options.uploadRateBytesPerSec, now)
@@ -93,7 +145,8 @@ export class DataNode {
       settings: options.source,
       downloadLimit: this.#downloadLimit,
       store: () => this.store,
-      begin: (stored) => this.#session(stored, true, []),
+      begin: (stored, receivers) => this.#session(stored, true, [], { receivers }),
+      bringing: (stored) => this.#bringing(stored),
       isGiven: (swarmId) => this.#sessions.has(swarmId),
       address: () => this.#address(),
       post: events.post,
@@ -107,8 +160,15 @@ export class DataNode {
       maxWindowBytes: options.uploadWindowBytes,
       dialTimeoutMs: options.dialTimeoutMs,
       downloadLimit: this.#downloadLimit,
+      trust: options.trust,
+      onJoin: (socket) => void this.#letIn(socket),
+      onRefused: (from, reason) => {
+        this.#refused = { connections: this.#refused.connections + 1, from, reason }
+        this.#refusals.poke()
+      },
       now,
       owner: {
+        guard: this.#passes && { passes: this.#passes, onUnproved: (link, swarmId) => turnAway(link, swarmId, this.#notHere(swarmId)) },
         onHello: () => undefined,
         onMessage: (link, swarmId, message, slab) => this.#message(link, swarmId, message, slab),
         onCall: (link, frameType, body) => this.#calls.receive(link, frameType, body),
@@ -116,6 +176,16 @@ export class DataNode {
         onClose: (link, reason) => this.#linkClosed(link, reason),
       },
     })
+  }
+
+  /** Few nodes are asked for certificates: the others need not load what that takes. */
+  async #letIn(socket: TLSSocket): Promise<void> {
+    if (this.#applicants >= MAX_APPLICANTS) return void socket.destroy()
+    this.#applicants++
+    socket.once('close', () => this.#applicants--)
+    const [{ serveJoin }, { Issuer }] = await Promise.all([import('../trust/join-server.ts'), import('../trust/issuer.ts')])
+    this.#issuer ??= new Issuer(this.#options.dataDirectory)
+    await serveJoin(socket, this.#issuer)
   }
 
   /** Opens the store and the port; resolves with the port. */
@@ -142,41 +212,60 @@ export class DataNode {
   }
 
   handle(method: WorkerMethod, params: WorkerMethods[WorkerMethod]['params']): Promise<unknown> {
-    const handlers: { [M in WorkerMethod]: (params: WorkerMethods[M]['params']) => Promise<WorkerMethods[M]['result']> } = {
-      publish: (p) => this.#publishing.publish(p),
-      fetch: (p) => this.#fetch(p.ticket, p.transferId),
-      cancelFetch: async (p) => this.#transfers.get(p.transferId)?.cancel(),
-      watchSwarm: async (p) => {
-        const session = this.#sessions.get(p.swarmId)
-        this.#watches.set(p.watchId, { swarmId: p.swarmId, session, sentBytes: session?.sentBytes ?? 0 })
-        this.#progress.wake()
-        this.#reportSwarm(p.watchId)
-      },
-      unwatchSwarm: async (p) => void this.#watches.delete(p.watchId),
-      beginRate: async (p) => this.#beginRate(p),
-      endRate: async (p) => this.#endRate(p.rateId),
-      checkRoom: (p) => this.#checkRoom(p.ticket, p.dest),
-      output: (p) => this.#output(p.contentId, p.dest, p.request),
-      contents: async () => this.store.contents(),
-      underWay: async () => [...this.#sessions.values()].flatMap((session) => this.#underWay.of(session, now()) ?? []),
-      content: (p) => this.#content(p.id),
-      read: (p) => this.#read(p.contentId, p.offset, p.length),
-      pin: (p) => this.store.pin(p.id),
-      unpin: (p) => this.store.unpin(p.id),
-      remove: (p) => this.#remove(p.id, p.force),
-      gc: (p) => this.#gc(p.needed),
-      verify: (p) => this.#verify(p.id),
-      call: (p) => this.#call(p),
-      tryPort: (p) => this.#links.tryPort(p.address, p.name, p.timeoutMs),
-      linkRates: async () => this.#linkRates(),
-      setAddress: async (p) => this.#setAddress(p.address),
-      setLimits: (p) => this.#setLimits(p),
-      setMulticast: async (p) => this.#setMulticast(p.reached, p.keys),
-      cancelCall: async (p) => this.#running.get(p.callId)?.abort(fail('cancelled', { reason: 'the call is not needed any more' })),
-      stats: async () => this.#stats(),
-      close: () => this.#close(),
-    }
-    return (handlers[method] as (params: unknown) => Promise<unknown>)(params)
+    return (this.#handlers[method] as (params: unknown) => Promise<unknown>)(params)
+  }
+
+  readonly #handlers: { [M in WorkerMethod]: (params: WorkerMethods[M]['params']) => Promise<WorkerMethods[M]['result']> } = {
+    publish: (p) => this.#publishing.publish(p),
+    feed: (p) => this.#publishing.feeds.add(p),
+    endFeed: async (p) => this.#publishing.feeds.end(p),
+    fetch: (p) => this.#fetch(p),
+    beginSupply: (p) => this.#supplying.begin(p),
+    supply: (p) => this.#supplying.add(p),
+    endSupply: (p) => this.#supplying.end(p),
+    openPart: (p) => this.#parts.open(p.name),
+    appendPart: (p) => this.#parts.append(p),
+    closePart: (p) => this.#parts.close(p.id),
+    sharePart: async (p) => this.#parts.share(p.id),
+    followPart: (p) => this.#parts.follow(p),
+    moveFollow: (p) => this.#parts.move(p),
+    readPart: (p) => this.#parts.read(p),
+    measurePart: (p) => this.#parts.measure(p.id),
+    removePart: (p) => this.#parts.remove(p.id),
+    keepParts: (p) => this.#parts.keepOnly(p.ids),
+    cancelFetch: async (p) => this.#transfers.get(p.transferId)?.cancel(),
+    watchSwarm: async (p) => {
+      const session = this.#sessions.get(p.swarmId)
+      this.#watches.set(p.watchId, { swarmId: p.swarmId, session, sentBytes: session?.sentBytes ?? 0 })
+      this.#progress.wake()
+      this.#reportSwarm(p.watchId)
+    },
+    unwatchSwarm: async (p) => void this.#watches.delete(p.watchId),
+    beginRate: async (p) => this.#beginRate(p),
+    endRate: async (p) => this.#endRate(p.rateId),
+    checkRoom: (p) => this.#checkRoom(p.ticket, p.dest),
+    output: (p) => this.#output(p.contentId, p.dest, p.request),
+    contents: async () => this.store.contents(),
+    underWay: async () => [...this.#sessions.values()].flatMap((session) => this.#underWay.of(session, now()) ?? []),
+    content: (p) => this.#content(p.id),
+    read: (p) => (p.callId === undefined ? this.#read(p) : this.#cancellable(p.callId, ({ signal }) => this.#read(p, signal))),
+    pin: (p) => this.store.pin(p.id),
+    unpin: (p) => this.store.unpin(p.id),
+    setImageBase: (p) => this.store.setImageBase(p.id, p.isBase),
+    remove: (p) => this.#remove(p.id, p.force),
+    gc: (p) => this.#gc(p.needed),
+    verify: (p) => this.#verify(p.id),
+    call: (p) => this.#cancellable(p.callId, (abort) => this.#call(p, abort)),
+    tryPort: (p) => this.#links.tryPort(p.address, p.name, p.timeoutMs),
+    linkRates: async () => this.#linkRates(),
+    setAddress: async (p) => this.#setAddress(p.address),
+    setLimits: (p) => this.#setLimits(p),
+    setTrust: async (p) => this.#links.setTrust(p.trust),
+    noteMembers: async (p) => this.#places.note(p.members),
+    setMulticast: async (p) => this.#setMulticast(p.reached, p.keys),
+    cancelCall: async (p) => this.#running.get(p.callId)?.abort(fail('cancelled', { reason: 'the call is not needed any more' })),
+    stats: async () => this.#stats(),
+    close: () => this.#close(),
   }
 
   get store(): Store {
@@ -186,15 +275,18 @@ export class DataNode {
 
   // ---- fetching ----
 
-  async #fetch(ticket: Ticket, transferId: number): Promise<CompletedTransfer> {
+  async #fetch({ ticket, transferId, isForImages }: WorkerMethods['fetch']['params']): Promise<CompletedTransfer> {
     const abort = new AbortController()
-    const transfer: { session?: Session; cancel: () => void } = {
+    const joining = this.#join(ticket, isForImages, abort.signal)
+    const transfer: RunningTransfer = {
+      swarmId: ticket.swarmId,
+      joining,
       cancel: () => abort.abort(fail('cancelled', { reason: 'it is not wanted any more' })),
     }
     this.#transfers.set(transferId, transfer)
     this.#progress.wake()
     try {
-      const session = await this.#join(ticket, abort.signal)
+      const session = await joining
       transfer.session = session
       // What a session brought before it had all was for others.
       const before = session.isFinished ? session.progress() : { receivedBytes: 0, multicastBytes: 0, reusedBytes: 0 }
@@ -220,8 +312,9 @@ export class DataNode {
     }
   }
 
-  async #join(ticket: Ticket, signal: AbortSignal): Promise<Session> {
+  async #join(ticket: Ticket, isForImages: boolean | undefined, signal: AbortSignal): Promise<Session> {
     const { swarmId } = ticket
+    if (ticket.pass !== undefined) this.#passes?.add(swarmId, ticket.pass)
     const trackers = ticket.trackers.filter((address) => address !== this.#address())
     const running = this.#sessions.get(swarmId)
     if (running !== undefined && (!running.isFinished || (await isWhole(running.stored)))) {
@@ -233,13 +326,13 @@ export class DataNode {
     if (stored !== undefined) {
       await stored.recovered()
       if (!(await isWhole(stored))) await stored.reclaim()
-      return this.#session(stored, false, trackers, swarmId, ticket.multicastWaitMs)
+      return this.#session(stored, false, trackers, { swarmId, multicastWaitMs: ticket.multicastWaitMs })
     }
     const head = ticket.header === undefined ? await this.#askHead(swarmId, trackers, signal) : Buffer.from(ticket.header, 'base64')
     const manifest = manifestOf(head, Buffer.from(swarmId, 'hex'))
     if (manifest === undefined) throw fail('bad-request', { reason: `the ticket's header is not that of ${swarmId}` })
-    const created = await this.store.create(manifest, { name: ticket.name, diskBytes: ticket.diskBytes })
-    return this.#session(created, false, trackers, swarmId, ticket.multicastWaitMs)
+    const created = await this.store.create(manifest, { name: ticket.name, diskBytes: ticket.diskBytes, isForImages })
+    return this.#session(created, false, trackers, { swarmId, multicastWaitMs: ticket.multicastWaitMs })
   }
 
   /** Header or root of a content, from the first tracker that has it. */
@@ -247,8 +340,14 @@ export class DataNode {
     let last: unknown = fail('content-not-found', { id: swarmId, where: 'on the nodes that its ticket names' })
     for (const address of trackers) {
       try {
-        const link = await this.#links.dial(address)
-        const answer = await this.#calls.call(link, 'swarm.head', { swarmId }, AbortSignal.any([signal, AbortSignal.timeout(10_000)]))
+        const link = await this.#dial(address)
+        const proofs = this.#passes && Buffer.from(this.#passes.proofsFor(link.name, swarmId)).toString('hex')
+        const answer = await this.#calls.call(
+          link,
+          'swarm.head',
+          { swarmId, proofs },
+          AbortSignal.any([signal, AbortSignal.timeout(10_000)]),
+        )
         if (typeof answer === 'string') return Buffer.from(answer, 'base64')
       } catch (error) {
         last = error
@@ -261,7 +360,7 @@ export class DataNode {
     const manifest = this.store.find(swarmId)?.manifest
     const isByContentId = manifest !== undefined && equalBytes(manifest.contentId() ?? new Uint8Array(0), Buffer.from(swarmId, 'hex'))
     const head = isByContentId ? manifest.rootBytes() : manifest?.headerBytes
-    if (head === undefined) throw fail('content-not-found', { id: swarmId, where: `on ${this.#options.name}` })
+    if (head === undefined) throw this.#notHere(swarmId)
     return Buffer.from(head).toString('base64')
   }
 
@@ -271,15 +370,14 @@ export class DataNode {
     stored: StoredContent,
     isOrigin: boolean,
     trackers: readonly string[],
-    swarmId: string = stored.id,
-    multicastWaitMs: number = 0,
+    { swarmId = stored.id, multicastWaitMs = 0, receivers }: SessionStart = {},
   ): Session {
     const existing = this.#sessions.get(swarmId)
     if (existing !== undefined) {
       if (isOrigin) existing.becomeTracker()
       return existing
     }
-    const session = new Session({ host: this.#host(), swarmId, stored, isOrigin, trackers, multicastWaitMs })
+    const session = new Session({ host: this.#host(), swarmId, stored, isOrigin, trackers, multicastWaitMs, receivers })
     if (!session.isEnded) this.#sessions.set(swarmId, session)
     this.#progress.wake()
     this.#pump.fillAll()
@@ -305,7 +403,7 @@ export class DataNode {
       now,
       linkTo: (peer) => this.#links.byName(peer),
       dial: async (to) => {
-        const link = await this.#links.dial(to, names.get(to))
+        const link = await this.#dial(to, names.get(to))
         names.set(to, link.name)
         return link
       },
@@ -329,7 +427,7 @@ export class DataNode {
     this.#pump.sessionEnded(session)
     const status = session.peer.status()
     this.#ended.sentBytes += session.sentBytes
-    this.#ended.receivedBytes += status.receivedBytes
+    this.#ended.receivedBytes += session.receivedBytes
     this.#ended.duplicateBytes += status.duplicateBytes
     this.#ended.badBytes += status.badBytes
     this.#ended.reusedBytes += session.reusedBytes
@@ -396,31 +494,27 @@ export class DataNode {
     }
     if (message.type !== 'open') return
     const stored = this.store.find(swarmId)
-    if (stored === undefined) {
-      link.send(swarmId, {
-        type: 'close',
-        reason: JSON.stringify(serialiseError(fail('content-not-found', { id: swarmId, where: `on ${this.#options.name}` }))),
-      })
-      return link.forget(swarmId)
-    }
+    if (stored === undefined) return turnAway(link, swarmId, this.#notHere(swarmId))
     this.#opening.set(swarmId, [])
     const ready = stored.recovered().then(async () => {
       // Nobody else makes this machine fetch what it has changed or removed, or go on with what nobody here waits for.
-      if (!(await isWhole(stored)) && !this.#sessions.has(swarmId))
-        throw fail('content-not-found', { id: swarmId, where: `on ${this.#options.name}` })
+      if (!(await isWhole(stored)) && !this.#sessions.has(swarmId)) throw this.#notHere(swarmId)
     })
     const opened = ready.then(() => {
       const early = this.#opening.get(swarmId) ?? []
       this.#opening.delete(swarmId)
-      const session = this.#session(stored, false, [], swarmId)
+      const session = this.#session(stored, false, [], { swarmId })
       for (const { link: from, message: said } of early) if (!from.isClosed) session.message(from, said, NO_SLAB)
       this.#pump.fillAll()
     })
     opened.catch((error: unknown) => {
       this.#opening.delete(swarmId)
-      link.send(swarmId, { type: 'close', reason: JSON.stringify(serialiseError(error)) })
-      link.forget(swarmId)
+      turnAway(link, swarmId, error)
     })
+  }
+
+  #notHere(swarmId: string): Error {
+    return fail('content-not-found', { id: swarmId, where: `on ${this.#options.name}` })
   }
 
   #linkClosed(link: Link, reason: string): void {
@@ -443,11 +537,38 @@ export class DataNode {
     return stored?.placedAt === undefined || (await stored.checkUnchanged()) ? stored : this.store.find(id)
   }
 
-  async #read(contentId: string, offset: number, length: number): Promise<Uint8Array> {
+  /** With `arriving` it waits for bytes that are on their way here. */
+  async #read({ contentId, offset, length }: WorkerMethods['read']['params'], arriving?: AbortSignal): Promise<Uint8Array> {
+    const joining = arriving === undefined ? undefined : this.#joining(contentId)
+    if (joining !== undefined) await Promise.race([joining, aborted(arriving!)])
     const stored = await this.#find(contentId)
     if (stored === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })
     stored.touch()
-    return stored.readBytes(offset, length)
+    if (arriving === undefined) return ownBytes(stored, offset, await stored.readBytes(offset, length))
+    const session = this.#bringing(stored)
+    const { state, haveBytes, totalBytes } = stored.info()
+    if (session !== undefined) await session.arrivals.wait(offset, length, arriving)
+    else if (state !== 'complete') throw fail('content-incomplete', { id: contentId, have: haveBytes, total: totalBytes ?? 'unknown' })
+    const { manifest } = stored
+    const end = manifest.isComplete ? Math.min(offset + length, manifest.knownBytes) : offset + length
+    // Chunks that came just now were verified then; those that have lain on the disk since are verified now.
+    return ownBytes(stored, offset, await stored.readBytes(offset, Math.max(0, end - offset), session === undefined))
+  }
+
+  /** The session that has the rest of a content brought here. One may be there only to give others what is here: then nothing more comes. */
+  #bringing(stored: StoredContent): Session | undefined {
+    return [...this.#sessions.values()].find((one) => one.stored === stored && one.isWanted)
+  }
+
+  /** The session that brings a content here; of a transfer that was just ordered, once there is one. */
+  async #wantedSession(swarmId: string): Promise<Session | undefined> {
+    await this.#joining(swarmId)?.catch(() => undefined)
+    return this.#sessions.get(swarmId)
+  }
+
+  /** Resolves once a transfer that was just ordered has found its way into the store; undefined where there is none. */
+  #joining(swarmId: string): Promise<Session> | undefined {
+    return [...this.#transfers.values()].find((one) => one.swarmId === swarmId && one.session === undefined)?.joining
   }
 
   /** The disk of the store is looked at when the content is created there; from it to another one the files are copied. */
@@ -498,9 +619,18 @@ export class DataNode {
     return result
   }
 
-  async #call(p: WorkerMethods['call']['params']): Promise<unknown> {
+  /** Does what `cancelCall` gives up. */
+  async #cancellable<T>(callId: number, work: (abort: AbortController) => Promise<T>): Promise<T> {
     const abort = new AbortController()
-    this.#running.set(p.callId, abort)
+    this.#running.set(callId, abort)
+    try {
+      return await work(abort)
+    } finally {
+      this.#running.delete(callId)
+    }
+  }
+
+  async #call(p: WorkerMethods['call']['params'], abort: AbortController): Promise<unknown> {
     const timer = setTimeout(() => {
       abort.abort(fail('member-unreachable', { address: p.address, reason: `no answer to ${p.method} within ${p.timeoutMs} ms` }))
     }, p.timeoutMs)
@@ -508,17 +638,24 @@ export class DataNode {
       const { name } = this.#options
       const isSelf = p.member === undefined ? p.address === this.#address() : p.member === name
       if (isSelf) return await this.#serveCall(p.method, p.params, { name, address: this.#address() })
-      const link = await Promise.race([this.#links.dial(p.address, p.member), aborted(abort.signal)])
+      const link = await Promise.race([this.#dial(p.address, p.member), aborted(abort.signal)])
       return await this.#calls.call(link, p.method, p.params, abort.signal)
     } finally {
       clearTimeout(timer)
-      this.#running.delete(p.callId)
     }
+  }
+
+  /** Addresses come from other members: see `MemberPlaces`. */
+  async #dial(address: string, name?: string): Promise<Link> {
+    await this.#places.known(address)
+    return this.#links.dial(address, name)
   }
 
   #serveCall(method: string, params: unknown, from: Caller): Promise<unknown> {
     if (method !== 'swarm.head') return this.#events.incomingCall(method, params, from)
-    const swarmId = typeof params === 'object' && params !== null && 'swarmId' in params ? String(params.swarmId) : ''
+    const asked = Object(params) as Record<string, unknown>
+    const swarmId = String(asked['swarmId'])
+    if (this.#passes?.admits(from.name, swarmId, Buffer.from(String(asked['proofs']), 'hex')) === false) throw this.#notHere(swarmId)
     return Promise.resolve(this.#head(swarmId))
   }
 
@@ -567,7 +704,7 @@ export class DataNode {
     for (const session of this.#sessions.values()) {
       const status = session.peer.status()
       total.sentBytes += session.sentBytes
-      total.receivedBytes += status.receivedBytes
+      total.receivedBytes += session.receivedBytes
       total.duplicateBytes += status.duplicateBytes
       total.badBytes += status.badBytes
       total.reusedBytes += session.reusedBytes
@@ -588,6 +725,7 @@ export class DataNode {
       ...multicastStats(this.#multicast?.part.figures ?? newMulticastFigures()),
       'store.contents': this.store.count,
       'store.bytes': this.store.usedBytes(),
+      'store.imageBytes': this.store.imageBytes(),
       'store.quotaBytes': Number.isFinite(this.store.quotaBytes()) ? this.store.quotaBytes() : 0,
       'store.reusedBytes': total.reusedBytes,
       'store.evictedContents': this.#evictedContents,
@@ -658,9 +796,22 @@ async function isWhole(stored: StoredContent): Promise<boolean> {
   return (await stored.checkUnchanged()) && stored.isComplete
 }
 
+/** Tells a peer why this node does not speak with it about a content. */
+function turnAway(link: Link, swarmId: string, error: unknown): void {
+  link.send(swarmId, { type: 'close', reason: JSON.stringify(serialiseError(error)) })
+  link.forget(swarmId)
+}
+
 function aborted(signal: AbortSignal): Promise<never> {
   return new Promise((_, reject) => {
     if (signal.aborted) reject(signal.reason as Error)
     signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true })
   })
+}
+
+/** Bytes that the thread may hand over: the store keeps one chunk or two for whoever reads on. */
+function ownBytes({ manifest }: StoredContent, offset: number, bytes: Uint8Array): Uint8Array {
+  if (bytes.length < LEAST_HANDED_OVER) return bytes
+  const chunks = manifest.chunkAt(offset + bytes.length - 1) - manifest.chunkAt(offset) + 1
+  return chunks > 2 ? bytes : new Uint8Array(bytes)
 }

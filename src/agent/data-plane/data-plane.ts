@@ -28,7 +28,7 @@ export interface ContentInfo {
   keptAt?: string
 }
 
-/** All that a node needs in order to fetch a content: safe to send to any member, holds no credential. */
+/** All that a node needs in order to fetch a content. It holds no credential of the source. */
 export interface Ticket {
   /** Hex. The growing id while the content was being published when the ticket was made, else the content id. */
   swarmId: string
@@ -42,6 +42,8 @@ export interface Ticket {
   diskBytes?: number
   /** An invitation to a multicast session is on its way: wait so long for it before asking others for chunks, ms. */
   multicastWaitMs?: number
+  /** Hex. In a secured cluster peers serve only the members that have it. */
+  pass?: string
 }
 
 /** A content that others may fetch already, while its source may still be being read. */
@@ -79,6 +81,14 @@ export interface Transfer {
   cancel(): void
 }
 
+/** Bytes of a content that this node makes itself while it fetches it. */
+export interface ContentSupply {
+  /** The next bytes, verified like those of other nodes; any may be left out. Resolves when more can be taken, with false when nothing more is needed. */
+  add(offset: number, bytes: Uint8Array): Promise<boolean>
+  /** The rest comes from other nodes. */
+  end(): void
+}
+
 /** How far one peer of a swarm is, as its tracker was told. */
 export interface SwarmPeerProgress {
   /** The node's name. */
@@ -103,9 +113,27 @@ export interface ReachedNode {
  * Where a content is to be published from. `isKept`: its bytes come into the store, for whoever ordered it may delete the source once it was read.
  * `hasTimes`: the tree of a directory tells when each entry was last changed.
  */
-export type PublishInput =
-  | { path: string; isKept?: boolean; hasTimes?: boolean }
-  | { url: string; headers?: Record<string, string>; digest?: string }
+export type PublishInput = { path: string; isKept?: boolean; hasTimes?: boolean } | UrlInput
+
+/** A URL that is to be published. */
+export interface UrlInput {
+  readonly url: string
+  readonly headers?: Readonly<Record<string, string>>
+  /** `sha256:…`, `sha512:…` or `blake3:…` that the whole must have; without it nobody gets the last bytes as a whole content. */
+  readonly digest?: string
+  /** How long it is, where whoever knows the digest knows that too. */
+  readonly bytes?: number
+  /** With a digest: contents of this node, by id, that have some of its bytes at the same places; these are not read from the source again. */
+  readonly parts?: readonly string[]
+}
+
+export interface PublishOptions {
+  readonly name?: string
+  /** How many nodes are to have it, about. */
+  readonly receivers?: number
+  /** For container images, and no delivery: see `fetch`. */
+  readonly isForImages?: boolean
+}
 
 /** The node that a call came from. */
 export interface Caller {
@@ -159,11 +187,17 @@ export interface DataPlane {
   /** The TCP port that peers connect to. */
   readonly swarmPort: number
   /** Reads a path or URL into the store while others may fetch it; a second publish of a URL whose first one runs joins that. */
-  publish(input: PublishInput, options: { name?: string }): Promise<PublishedContent>
+  publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent>
   /** The same for a URL or a directory, unless that still has the version that is held: then undefined. It is asked once either way. */
-  publishIfChanged(input: PublishInput, held: string, options?: { name?: string }): Promise<PublishedContent | undefined>
-  /** Relays a content through the swarm into the store. */
-  fetch(ticket: Ticket): Transfer
+  publishIfChanged(input: PublishInput, held: string, options?: PublishOptions): Promise<PublishedContent | undefined>
+  /** Publishes what this node makes, while it is being made; an error of the maker ends the content. */
+  publishMade(pieces: AsyncIterable<Uint8Array>, options: PublishOptions): Promise<PublishedContent>
+  /** A ticket of this node as others need it: with a pass, in a secured cluster. Tickets of `publish` have theirs. */
+  withPass(ticket: Ticket): Ticket
+  /** Relays a content through the swarm into the store. With `isForImages` it goes when the disk gets full, unless it was here before. */
+  fetch(ticket: Ticket, options?: { readonly isForImages?: boolean }): Transfer
+  /** Begins to give bytes of a content that is being fetched. Until that ends, other nodes are asked only for what was left out or is wrong. */
+  supply(swarmId: string): ContentSupply
   /** Follows a swarm of which this node is the tracker; the function returned ends it. */
   watchSwarm(swarmId: string, listener: (progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void): () => void
   /**
@@ -175,8 +209,12 @@ export interface DataPlane {
   checkRoom(ticket: Ticket, dest: string): Promise<void>
   /** Writes a complete content to a path outside of the store: aside, then renamed. */
   output(contentId: string, dest: string, request: OutputRequest): Promise<OutputResult>
-  /** Bytes of a content whose chunks are here, verified where they do not lie in the store. */
-  read(contentId: string, offset: number, length: number): Promise<Uint8Array>
+  /**
+   * Bytes of a content whose chunks are here, verified where they do not lie in the store. With `arriving`, which gives it up, those that are on their
+   * way here are waited for, and wanted next; at the end of the content there are fewer, once that is known to be its end. What lies in the store from
+   * before is verified then, too. Rejects with `content-incomplete`, or why no more comes.
+   */
+  read(contentId: string, offset: number, length: number, arriving?: AbortSignal): Promise<Uint8Array>
   contents(): Promise<ContentInfo[]>
   /** What goes to or from other nodes at the moment. */
   underWay(): Promise<SwarmUnderWay[]>
@@ -184,6 +222,8 @@ export interface DataPlane {
   content(id: string): Promise<ContentInfo | undefined>
   pin(id: string): Promise<void>
   unpin(id: string): Promise<void>
+  /** Whether layers of images are made from this one, so that it is to stay longer than others. */
+  setImageBase(id: string, isBase: boolean): Promise<void>
   remove(id: string, options?: { force?: boolean }): Promise<void>
   gc(needed: readonly string[]): Promise<{ removed: number; bytes: number }>
   verify(id: string): Promise<{ chunks: number; bad: number[] }>

@@ -1,7 +1,7 @@
-/** Heads of contents, as tickets and other nodes give them: each is checked against the id that it stands for. */
-import { createPublicKey, verify as verifyEd25519, type KeyObject } from 'node:crypto'
+/** Heads of contents: new ones, and those that tickets and other nodes give, which are checked against their ids. */
+import { createPublicKey, generateKeyPairSync, randomBytes, sign, verify as verifyEd25519, type KeyObject } from 'node:crypto'
 import { blake3 } from '@napi-rs/blake-hash'
-import { isWireError, Manifest, type VerifySignature } from '../../core/content/index.ts'
+import { isWireError, Manifest, ManifestAuthor, type ManifestAuthorOptions, type VerifySignature } from '../../core/content/index.ts'
 import { equalBytes } from '../../core/lib/bytes.ts'
 
 const ED25519_SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex')
@@ -27,4 +27,18 @@ export function manifestOf(head: Uint8Array, swarmId: Uint8Array): Manifest | un
     if (!isWireError(manifest) && equalBytes(manifest.swarmId, swarmId)) return manifest
   }
   return undefined
+}
+
+/** The author of a new growing content, with a key that is made for it. */
+export function newAuthor(content: Omit<ManifestAuthorOptions, 'signer' | 'nonce' | 'hash'>): ManifestAuthor {
+  const { publicKey, privateKey } = generateKeyPairSync('ed25519')
+  return new ManifestAuthor({
+    ...content,
+    signer: {
+      publicKey: publicKey.export({ format: 'der', type: 'spki' }).subarray(-32),
+      sign: (message) => sign(null, message, privateKey),
+    },
+    nonce: randomBytes(16),
+    hash: blake3,
+  })
 }

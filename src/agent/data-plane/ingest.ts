@@ -5,13 +5,14 @@
  * A source that announces little is read whole first: its content is known by its content id from the start, and a receiver
  * that has it already needs nothing. All others begin as growing contents, whose pages this node signs with a key made for them.
  */
-import { createHash, generateKeyPairSync, randomBytes, sign } from 'node:crypto'
-import { averageChunkBytes, buildSealed, Chunker, ManifestAuthor, type Manifest } from '../../core/content/index.ts'
+import { createHash } from 'node:crypto'
+import { averageChunkBytes, buildSealed, Chunker, type Manifest, type ManifestAuthor } from '../../core/content/index.ts'
 import { blake3, Blake3Hasher } from '@napi-rs/blake-hash'
 import { fail } from '../errors.ts'
 import type { SourceFile } from '../sources/source-file.ts'
 import type { StoredContent, Store } from '../store/contract.ts'
 import { openSource } from '../store/placement.ts'
+import { newAuthor } from './heads.ts'
 import type { Session } from './session.ts'
 import { SlabQueue } from './slab-queue.ts'
 import type { Payload } from './slabs.ts'
@@ -29,6 +30,8 @@ export interface IngestStream {
   readonly warnings?: readonly string[]
   /** `sha256:…` or `blake3:…` that the whole has to have. */
   readonly digest?: string | undefined
+  /** It is brought for container images. */
+  readonly isForImages?: boolean | undefined
   /** The path of this machine that is read, and its files, where the bytes may stay in them; undefined where the store is to have a copy. */
   readonly origin?: { readonly path: string; readonly files: readonly SourceFile[] } | undefined
 }
@@ -45,9 +48,14 @@ export interface Ingested {
 const WHOLE_BYTES = 1024 * 1024
 /** A part of the source at least this long says that there will be more at once. */
 const BULK_BYTES = 256 * 1024
-/** A quick source is handed on in batches of this many bytes, or of what came in this time. */
+/**
+ * A quick source is handed on in batches of this many bytes, or of what came in this time, ms: more and more of it, up to the most, as each batch
+ * costs every receiver a signature to check and its neighbours a word that it may be sent.
+ */
 const BATCH_BYTES = 4 * 1024 * 1024
 const BATCH_MS = 20
+const BATCH_SHARE = 1 / 16
+const MOST_BATCH_MS = 100
 /** Bytes written but not yet on the disk, above which the source waits. */
 const MAX_WRITING_BYTES = 4 * 1024 * 1024
 
@@ -78,7 +86,7 @@ async function ingestWhole(stream: IngestStream, store: Store, begin: (stored: S
   const entries = cut(bytes, averageBytes)
   const { mediaType, treeBytes } = stream
   const manifest: Manifest = buildSealed(entries, { averageBytes, mediaType, treeBytes, hash: blake3 })
-  const stored = await store.create(manifest, { name: stream.name })
+  const stored = await store.create(manifest, { name: stream.name, isForImages: stream.isForImages })
   const release = stored.hold('a publication')
   try {
     if (!stored.isComplete) {
@@ -99,23 +107,11 @@ async function ingestWhole(stream: IngestStream, store: Store, begin: (stored: S
 }
 
 async function ingestGrowing(stream: IngestStream, store: Store, begin: (stored: StoredContent) => Session): Promise<Ingested> {
-  const { publicKey, privateKey } = generateKeyPairSync('ed25519')
-  const averageBytes = averageChunkBytes(stream.totalBytes)
-  const author = new ManifestAuthor({
-    averageBytes,
-    mediaType: stream.mediaType,
-    treeBytes: stream.treeBytes,
-    expectedBytes: stream.totalBytes,
-    signer: {
-      publicKey: publicKey.export({ format: 'der', type: 'spki' }).subarray(-32),
-      sign: (message) => sign(null, message, privateKey),
-    },
-    nonce: randomBytes(16),
-    hash: blake3,
-  })
+  const { totalBytes, mediaType, treeBytes } = stream
+  const author = newAuthor({ averageBytes: averageChunkBytes(totalBytes), mediaType, treeBytes, expectedBytes: totalBytes })
   const { origin } = stream
   const source = origin === undefined ? undefined : await openSource(origin.path, origin.files)
-  const stored = await store.create(author.manifest, { name: stream.name, source })
+  const stored = await store.create(author.manifest, { name: stream.name, source, isForImages: stream.isForImages })
   const session = begin(stored)
   const stopUsing = session.use()
   const sealed = new Growing(stream, author, stored, session)
@@ -140,6 +136,7 @@ class Growing {
   readonly #digest: Digester
   /** What was read and not handed on yet. */
   readonly #rest = new SlabQueue()
+  readonly #begunAt: number = performance.now()
   #takenAt = 0
   /** Lengths of the chunks at the beginning of `rest`. */
   #lengths: number[] = []
@@ -198,7 +195,8 @@ class Growing {
     const count = this.#lengths.length
     if (partBytes < BULK_BYTES) return count
     const now = performance.now()
-    if (this.#chunks > 0 && this.#rest.bytes < BATCH_BYTES && now - this.#takenAt < BATCH_MS) return 0
+    const batchMs = Math.min(MOST_BATCH_MS, Math.max(BATCH_MS, (now - this.#begunAt) * BATCH_SHARE))
+    if (this.#chunks > 0 && this.#rest.bytes < BATCH_BYTES && now - this.#takenAt < batchMs) return 0
     return count - ((this.#chunks + count) % this.#session.peer.runChunks)
   }
 

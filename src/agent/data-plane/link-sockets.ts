@@ -3,9 +3,10 @@
  *
  * Node gives this to sockets that dial (`onread`), and copies what comes to those that a server has accepted into fresh memory for every read:
  * twice the CPU per byte, and garbage that the engine answers with collections of the whole heap. So an accepted connection is handed to a
- * socket of the first kind.
+ * socket of the first kind. One that is encrypted can't be, but can be made into one.
  */
 import { connect, Socket } from 'node:net'
+import type { TLSSocket } from 'node:tls'
 import type { Link } from './link.ts'
 
 /** What takes a link's bytes; there once the link is. */
@@ -17,6 +18,15 @@ export interface Intake {
 
 /** The socket asks for its first buffer before there is a link: those bytes are copied. */
 const FIRST_READ_BYTES = 4096
+
+/** What still comes over an encrypted connection whose link has ended: it has to go somewhere. */
+const unwanted = Buffer.alloc(FIRST_READ_BYTES)
+
+/** Node's option `onread` of sockets. */
+interface OnRead {
+  readonly buffer: () => Uint8Array
+  readonly callback: (count: number, buffer: Uint8Array) => boolean
+}
 
 /** A connection under way. */
 export function dialInto(target: { readonly host: string; readonly port: number }, intake: Intake): Socket {
@@ -40,7 +50,71 @@ export function acceptInto(accepted: Socket, intake: Intake): Socket {
   return socket
 }
 
-function intoLink(intake: Intake): { buffer: () => Uint8Array; callback: (count: number, buffer: Uint8Array) => boolean } {
+/**
+ * Has what comes over an encrypted connection go to its link, from now on. It comes in records of 16 KiB at the most, and there is little to do for
+ * each: the link takes them once a frame may be whole, and `onTurn` is told how much has come since the event loop was here last, and how much of
+ * it the link has not taken yet.
+ */
+export function sealedInto(socket: TLSSocket, link: Link, onTurn: (link: Link, count: number, untakenBytes: number) => void): void {
+  let space: Uint8Array = unwanted
+  let untakenBytes = 0
+  let count = 0
+  const endTurn = (): void => {
+    const come = count
+    count = 0
+    onTurn(link, come, untakenBytes)
+  }
+  const come = (bytes: number): void => {
+    if (count === 0) setImmediate(endTurn)
+    count += bytes
+  }
+  // Came with the end of the handshake.
+  const early: Intake = {
+    link,
+    onRead: (_link, bytes) => {
+      come(bytes)
+      link.take(bytes)
+    },
+  }
+  for (let bytes: unknown = socket.read(); bytes instanceof Uint8Array; bytes = socket.read()) copyInto(early, bytes)
+  if (!link.isClosed) space = link.space()
+  const isDirect = readInto(socket, {
+    buffer: () => space.subarray(untakenBytes),
+    callback: (bytes) => {
+      come(bytes)
+      untakenBytes += bytes
+      if (untakenBytes < link.missingBytes && untakenBytes < space.length) return true
+      link.take(untakenBytes)
+      untakenBytes = 0
+      space = link.isClosed ? unwanted : link.space()
+      return true
+    },
+  })
+  if (!isDirect) socket.on('data', (bytes: Buffer) => copyInto(early, bytes))
+  socket.resume()
+}
+
+/**
+ * Does for a socket that is there what the option `onread` does for one that is made; false where this version of Node keeps that elsewhere.
+ * Node has no way to give the option to a socket that encrypts an accepted connection, and the symbols are the same in 20 to 26.
+ */
+function readInto(socket: TLSSocket, { buffer, callback }: OnRead): boolean {
+  const inside = socket as unknown as Record<symbol, unknown> & {
+    readonly _handle?: { useUserBuffer?: (buffer: Uint8Array) => void } | null
+  }
+  const named = (name: string): symbol | undefined => Object.getOwnPropertySymbols(inside).find(({ description }) => description === name)
+  const [current, next, done] = [named('kBuffer'), named('kBufferGen'), named('kBufferCb')]
+  const handle = inside._handle
+  if (current === undefined || next === undefined || done === undefined || handle?.useUserBuffer === undefined) return false
+  const first = buffer()
+  inside[next] = buffer
+  inside[done] = callback
+  inside[current] = first
+  handle.useUserBuffer(first)
+  return true
+}
+
+function intoLink(intake: Intake): OnRead {
   const first = Buffer.alloc(FIRST_READ_BYTES)
   return {
     buffer: () => intake.link?.space() ?? first,
@@ -53,9 +127,11 @@ function intoLink(intake: Intake): { buffer: () => Uint8Array; callback: (count:
   }
 }
 
-function copyInto({ link, onRead }: Intake, bytes: Buffer): void {
+function copyInto({ link, onRead }: Intake, bytes: Uint8Array): void {
   for (let taken = 0; link !== undefined && taken < bytes.length && !link.isClosed;) {
-    const count = bytes.copy(link.space(), 0, taken)
+    const space = link.space()
+    const count = Math.min(space.length, bytes.length - taken)
+    space.set(bytes.subarray(taken, taken + count))
     taken += count
     onRead(link, count)
   }

@@ -1,11 +1,8 @@
 /** Who is at the other end of a connection: by name and instance, on both sides, before anything else is said. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { connect } from 'node:net'
 import test from 'node:test'
 import { isPolycastError } from '../errors.ts'
-import { Link } from './link.ts'
-import { LinkRates } from './link-rates.ts'
 import { hello, LinksNode, speakTo, until } from './testing/links-node.ts'
 
 const unreachable =
@@ -31,31 +28,11 @@ test('a node that reaches itself where another is meant says so', async (t) => {
 
 test('the called side refuses who means another, though the caller does not look', async (t) => {
   const b = await LinksNode.open(t, 'b')
-  const [host, port] = b.address.split(':')
-  const socket = connect({ host: host!, port: Number(port) })
-  const closed: string[] = []
-  const link = new Link(socket, {
-    self: { name: 'a', address: '127.0.0.1:1', instance: new Uint8Array(16) },
-    meant: 'c',
-    owner: {
-      onHello: () => undefined,
-      onMessage: () => undefined,
-      onCall: () => undefined,
-      onRoom: () => undefined,
-      onClose: (_link, reason) => closed.push(reason),
-    },
-    minWindowBytes: 1,
-    maxWindowBytes: 1,
-    rates: new LinkRates(),
-    uplink: { admits: () => true, add: () => undefined, forget: () => undefined } as never,
-    now: () => 0,
-  })
-  socket.on('data', (piece) => {
-    piece.copy(link.space())
-    link.read(piece.length)
-  })
+  const socket = await speakTo(b, t, hello('a', undefined, 'c'))
+  const answer: Buffer[] = []
+  socket.on('data', (piece: Buffer) => answer.push(piece))
   await once(socket, 'close')
-  assert.match(closed[0] ?? '', /this is b, not c/)
+  assert.match(Buffer.concat(answer).toString('latin1'), /this is b, not c/)
   assert.equal(b.last, undefined, 'it never counted as a connection')
 })
 

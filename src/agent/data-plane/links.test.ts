@@ -68,7 +68,7 @@ test('the window of a link that takes seconds shrinks to what it carries in one,
       // From here on the window has found its size, about which it swings.
       if (i >= 20) underWay += (sent - acked) / 40
     }
-    for (const bytes of [underWay, sent - acked]) {
+    for (const bytes of [Math.round(underWay), sent - acked]) {
       assert.ok(bytes <= most && bytes >= least, `${bytes} bytes under way, acknowledged every ${everyMs} ms`)
     }
   }
@@ -90,15 +90,11 @@ test('who is in the middle of a frame and has become slow is heard all the same'
   time += 10
   await send(30_000, 60_000)
   time += 10
+  const { receivedBytes } = link
   // What is missing is awaited whole, as it came quickly so far.
   socket.write(data.subarray(60_000, 60_010))
-  for (; time < 30_000; time += 1000) {
-    link.checkSilence()
-    if (link.heardAt > 1020) break
-    await new Promise((resolve) => setTimeout(resolve, 5))
-  }
-  assert.ok(link.heardAt > 1020 && link.heardAt < 5000, `heard at ${link.heardAt} ms`)
-  assert.equal(link.isClosed, false)
+  link.onSilence()
+  await until('what came was read', () => link.receivedBytes === receivedBytes + 10)
   await send(60_010, data.length)
   assert.equal(node.receivedBytes, 100_000)
 })
@@ -148,7 +144,7 @@ test("what still comes over a connection that was given up touches nobody else's
   const link = await a.links.dial(`127.0.0.1:${(server.address() as AddressInfo).port}`)
   // So much waits for the other side that the last words do, too: until they are out, the socket reads on.
   for (let sent = 0; sent < 32 * 1024 * 1024; sent += SLAB_BYTES) link.sendData(SWARM, sent, 1, new Payload(Buffer.alloc(SLAB_BYTES)))
-  link.ping()
+  void link.answers()
   assert.equal(link.isClosed, false, 'data that waits is bounded by the window, and no reason to end it')
   link.close('the test has enough of it')
   const mine = Array.from({ length: 40 }, () => Slab.take(SLAB_BYTES))
@@ -169,45 +165,6 @@ test('data that is read from the disk for a link counts as under way', async (t)
   assert.ok(link.hasRoom())
 })
 
-test('a link over which answers take seconds has longer to answer, and one that nothing goes over is asked rarely', async (t) => {
-  let time = 1000
-  const node = await LinksNode.open(t, 'n', () => time)
-  const socket = await speakTo(node, t)
-  await until('it is accepted', () => node.links.count === 1)
-  time += 3000
-  socket.write(hello('slow'))
-  await until('it is known', () => node.last !== undefined)
-  const slow = node.last!
-  slow.sendCall(FRAME_TYPES.call, new Uint8Array(4))
-  time += 11_900
-  slow.checkSilence()
-  assert.equal(slow.isClosed, false, 'four times as long as its hello took')
-  time += 200
-  slow.checkSilence()
-  assert.deepEqual(node.closed, ['nothing was heard for 12 s'])
-
-  await speakTo(node, t, hello('quick'))
-  await until('the other one is known', () => node.last !== slow)
-  const quick = node.last!
-  const pinged = (afterMs: number): boolean => {
-    time += afterMs
-    const before = quick.sentBytes
-    quick.checkSilence()
-    return quick.sentBytes > before
-  }
-  assert.equal(pinged(1900), false)
-  assert.equal(pinged(200), true)
-  assert.equal(pinged(2000), false, 'one at a time')
-  time += 6000
-  quick.heardAt = time
-  assert.equal(pinged(29_900), false, 'neither chunks nor calls went over it')
-  assert.equal(pinged(200), true)
-  pinged(5800)
-  assert.equal(quick.isClosed, false)
-  pinged(200)
-  assert.equal(quick.isClosed, true)
-})
-
 test('who connects and says no whole hello is closed, however often it says a little of it', async (t) => {
   let time = 1000
   const node = await LinksNode.open(t, 'n', () => time)
@@ -221,8 +178,11 @@ test('who connects and says no whole hello is closed, however often it says a li
     await new Promise((resolve) => setTimeout(resolve, 2))
   }
   assert.equal(node.links.count, 1, 'a full link is given its time')
-  time += 1000
-  await until('it is closed', () => isEnded)
+  await until('it is closed', () => {
+    // About as fast as real time, so that the node does not take itself for having been away.
+    time += 2
+    return isEnded
+  })
   assert.equal(node.links.count, 0)
 })
 
@@ -282,17 +242,19 @@ const open = encodeFrame(3, { type: 'open', swarmId: Buffer.from(SWARM, 'hex') }
 const cases: [what: string, bytes: Uint8Array[], reason: RegExp][] = [
   ['something before its hello', [frame(FRAME_TYPES.ping, Buffer.alloc(8))], /before hello/],
   ['another version', [hello('x', 99)], /speaks version 99/],
-  ['half a hello', [frame(FRAME_TYPES.hello, Buffer.from([1, 200]))], /hello is not understood/],
-  ['hello twice', [hello('x'), hello('x')], /hello is not understood/],
+  ['half a hello', [frame(FRAME_TYPES.hello, Buffer.from([1, 200]))], /hello that is not understood/],
+  ['hello twice', [hello('x'), hello('x')], /said hello twice/],
   ['a channel that it did not open', [hello('x'), encodeFrame(7, { type: 'have', ranges: [0, 1] })], /had not opened/],
   ['a length beyond its type', [hello('x'), Buffer.from([0xff, 0xff, 0xff, 0xff, FRAME_TYPES.have, 0, 0, 0])], /at most/],
+  ['a frame of no known type', [hello('x'), frame(8, Buffer.alloc(0))], /frame of unknown type 8/],
+  ['a frame of type 0', [hello('x'), frame(0, Buffer.alloc(0))], /frame of unknown type 0/],
   ['nonsense about a content', [hello('x'), open, frame(FRAME_TYPES.have, Buffer.from([9, 0xff]), 3)], /it sent /],
   [
     'an acknowledgement of what it was never sent',
     [hello('x'), frame(FRAME_TYPES.ack, Buffer.from([0, 0, 9, 9]))],
     /more than it was sent/,
   ],
-  ['an acknowledgement without a number', [hello('x'), frame(FRAME_TYPES.ack, Buffer.from([1]))], /acknowledgement is not understood/],
+  ['an acknowledgement without a number', [hello('x'), frame(FRAME_TYPES.ack, Buffer.from([1]))], /acknowledgement that is not understood/],
 ]
 for (const [what, bytes, reason] of cases) {
   test(`who says ${what} is cut off and told why`, async (t) => {

@@ -2,22 +2,25 @@
  * All connections of this node's swarm port: dialled when somebody is needed, accepted when somebody comes, one per pair of
  * nodes as far as it can be helped (two that dial each other at the same moment use both).
  *
- * A silent connection is pinged and then given up, so that a host that lost power is noticed without TCP's patience.
- *
  * An address may belong to another machine than a moment ago. So whoever dials says whom it means, both sides compare that with who is
  * there, and nothing else is said where it is another one. Who is known by a name is told from another machine of the same name by the
  * instance, which differs from start to start.
  */
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
+import type { TLSSocket } from 'node:tls'
+import { assert } from '../../core/lib/assert.ts'
+import { DialPatience } from '../../core/swarm/link-dials.ts'
+import { LinksMachine } from '../../core/swarm/links-machine.ts'
 import { asPolycastError, fail, fromErrno } from '../errors.ts'
 import { formatAddress, parseAddress } from '../addresses.ts'
-import { BusyInterval } from '../busy-interval.ts'
+import type { TrustMaterial } from '../trust/material.ts'
 import type { PortAnswer } from './data-plane.ts'
 import type { RateLimit } from './rate-limit.ts'
 import { Link, type Hello, type LinkOptions, type LinkOwner } from './link.ts'
 import { LinkRates } from './link-rates.ts'
-import { acceptInto, dialInto, type Intake } from './link-sockets.ts'
-import { Uplink } from './uplink.ts'
+import { explainSealed, LinkSeal, refuse } from './link-seal.ts'
+import { acceptInto, dialInto, sealedInto, type Intake } from './link-sockets.ts'
+import { WakeTimer } from './wake-timer.ts'
 
 export interface LinksOptions {
   readonly self: () => Hello
@@ -26,18 +29,32 @@ export interface LinksOptions {
   readonly maxWindowBytes: number
   readonly dialTimeoutMs: number
   readonly downloadLimit: RateLimit
+  /** Of a secured node, whose links are all encrypted. */
+  readonly trust?: TrustMaterial | undefined
+  /** Takes an encrypted connection of somebody who wants to become a member. */
+  readonly onJoin?: (socket: TLSSocket) => void
+  /** Somebody at this IP address was sent away. */
+  readonly onRefused?: (address: string, reason: string) => void
   readonly now: () => number
 }
 
-const LOOK_EVERY_MS = 1000
-/** After each dial that nobody answered in time the next may take so many times longer, up to so many times the limit: it may be the link that is full. */
-const DIAL_PATIENCE = 1.5
-const MOST_DIAL_PATIENCE = 3
-/** Who was reached after some time is reached again in this many times that, ms. */
-const DIAL_TRIPS = 4
+/** What whoever has made or taken a connection wants to know of its link. */
+interface LinkEnds {
+  /** Undefined where the other side is who it is to be. */
+  readonly wrongAbout: (remote: Hello) => string | undefined
+  readonly onHello: (link: Link) => void
+  readonly onClose: (link: Link, reason: string) => void
+}
+
 const MAX_LINKS = 16_384
+/** Of those who have not shown yet who they are the oldest has to go for another one: members need milliseconds for that. */
+const MAX_VISITORS = 2048
 /** For so long one who is known by a name has time to answer when another one comes by it, ms. */
 const RIVAL_MS = 2000
+/** Certificates of open links are looked at again so often, ms: some expire. */
+const EXAMINE_EVERY_MS = 60_000
+/** So much may be encrypted by one connection's keys, bytes, with room for what goes over it until that is noticed (RFC 8446 §5.5: 2^24.5 records). */
+const MAX_SEALED_BYTES = 2 ** 38
 /** Members that are dialled at once after this node has moved. */
 const REDIALS = 32
 
@@ -47,25 +64,33 @@ export class Links {
   readonly #byName: Map<string, Link> = new Map()
   readonly #byAddress: Map<string, Link> = new Map()
   readonly #dialling: Map<string, Promise<Link>> = new Map()
-  readonly #uplink: Uplink<Link>
+  readonly #machine: LinksMachine
+  readonly #patience: DialPatience
   /** Of what was sent, by member. */
   readonly rates: LinkRates = new LinkRates()
+  readonly #seal: LinkSeal | undefined
+  /** Accepted connections of which it is not known yet what they are for, the oldest first. */
+  readonly #visitors: Set<Socket> = new Set()
+  readonly #examining: NodeJS.Timeout | undefined
   #server: Server | undefined
-  readonly #look: BusyInterval = new BusyInterval(() => this.#lookAround(), {
-    everyMs: LOOK_EVERY_MS,
-    isBusy: () => this.#all.size > 0,
-  })
-  #lookedAt = 0
-  /** What a dial may take now, ms. */
-  #dialMs: number
+  /** The machine's. */
+  readonly #timer: WakeTimer
   /** Bytes of connections that are gone. */
   #endedSentBytes = 0
   #endedReceivedBytes = 0
 
   constructor(options: LinksOptions) {
     this.#options = options
-    this.#dialMs = options.dialTimeoutMs
-    this.#uplink = new Uplink((link) => options.owner.onRoom(link), options.now)
+    this.#patience = new DialPatience(options.dialTimeoutMs)
+    this.#machine = new LinksMachine(options)
+    if (options.trust !== undefined) {
+      this.#seal = new LinkSeal(options.trust)
+      this.#examining = setInterval(() => this.#examine(), EXAMINE_EVERY_MS).unref()
+    }
+    this.#timer = new WakeTimer(() => {
+      this.#machine.handleTimeout(options.now())
+      this.#timer.arm(this.#machine.nextDeadline())
+    }, options.now)
   }
 
   /** Listens; resolves with the port. Rejects with `address-in-use` or `address-unusable`. */
@@ -76,6 +101,13 @@ export class Links {
       server.once('error', (error) => reject(fromErrno(error, { doing: 'listen', address: formatAddress(host, port), purpose: 'swarm' })))
       server.listen({ host, port, backlog: 1024 }, () => resolve((server.address() as AddressInfo).port))
     })
+  }
+
+  /** What a secured node trusts from now on: links of those whom it trusts no more end at once. */
+  setTrust(material: TrustMaterial): void {
+    assert(this.#seal !== undefined, 'a node that was started with trust material')
+    this.#seal.replace(material)
+    this.#examine()
   }
 
   byName(name: string): Link | undefined {
@@ -163,108 +195,148 @@ export class Links {
   }
 
   close(): void {
-    this.#look.stop()
     this.#server?.close()
+    clearInterval(this.#examining)
+    for (const visitor of this.#visitors) visitor.destroy()
     for (const link of this.#all) link.close('the agent is shutting down')
+    this.#timer.stop()
   }
 
   #dial(address: string, name: string | undefined, onConnect: () => void = () => undefined): Promise<Link> {
     const target = parseAddress(address, 0)
     if (target === undefined) return Promise.reject(fail('member-unreachable', { address, reason: 'that is no address' }))
     return new Promise((resolve, reject) => {
-      let isRight = false
-      const intake: Intake = { link: undefined, onRead: this.#onRead }
       const giveUp = (reason: string, cause?: Error): void => {
         clearTimeout(timer)
         socket.destroy()
         reject(fail('member-unreachable', { address, reason }, cause))
       }
       const startedAt = this.#options.now()
-      const limitMs = this.#dialMs
+      const { limitMs } = this.#patience
       const timer = setTimeout(() => {
-        this.#wasDialled(limitMs * DIAL_PATIENCE)
+        this.#patience.failed(limitMs)
         giveUp(`no answer within ${Math.round(limitMs)} ms`)
       }, limitMs)
-      const socket = dialInto(target, intake)
-      socket.once('error', (error) => giveUp(error.message, error))
+      const ends: LinkEnds = {
+        wrongAbout: (remote) => this.#otherThan(name, remote),
+        onHello: (which) => {
+          clearTimeout(timer)
+          this.#patience.answered(this.#options.now() - startedAt)
+          if (this.#byAddress.get(address)?.name !== which.name) this.#byAddress.set(address, which)
+          this.#greeted(which, true)
+          resolve(which)
+        },
+        onClose: (which, reason) => {
+          clearTimeout(timer)
+          if (this.#byAddress.get(address) === which) this.#byAddress.delete(address)
+          reject(fail('member-unreachable', { address, reason }))
+        },
+      }
+      const intake: Intake = { link: undefined, onRead: this.#onRead }
+      const sealed = this.#seal?.dial(target, name)
+      const socket = sealed?.socket ?? dialInto(target, intake)
+      socket.once('error', (error) => giveUp(sealed === undefined ? error.message : explainSealed(error), error))
       socket.once('connect', () => {
         onConnect()
-        const { owner } = this.#options
-        intake.link = this.#link(socket, name, {
-          onMessage: (...rest) => owner.onMessage(...rest),
-          onCall: (...rest) => owner.onCall(...rest),
-          onRoom: (which) => owner.onRoom(which),
-          onHello: (which) => {
-            clearTimeout(timer)
-            this.#wasDialled(DIAL_TRIPS * (this.#options.now() - startedAt))
-            const other = this.#otherThan(name, which.remote!)
-            if (other !== undefined) return which.close(other)
-            isRight = true
-            if (this.#byAddress.get(address)?.name !== which.name) this.#byAddress.set(address, which)
-            this.#greeted(which, true)
-            resolve(which)
-          },
-          onClose: (which, reason) => {
-            clearTimeout(timer)
-            if (this.#byAddress.get(address) === which) this.#byAddress.delete(address)
-            reject(fail('member-unreachable', { address, reason }))
-            if (isRight) this.#gone(which, reason)
-            else this.#count(which)
-          },
-        })
+        if (sealed === undefined) intake.link = this.#link(socket, { meant: name }, ends)
+      })
+      sealed?.socket.once('secureConnect', () => {
+        const peer = sealed.peer()
+        const wrong = typeof peer === 'string' ? peer : this.#otherThan(name, peer.identity)
+        if (typeof peer !== 'string' && wrong === undefined) return this.#linkSealed(sealed.socket, { meant: name, peer }, ends)
+        clearTimeout(timer)
+        refuse(socket, wrong!)
+        reject(fail('member-unreachable', { address, reason: wrong! }))
       })
     })
   }
 
   /** What is wrong about who answered a dial. */
-  #otherThan(name: string | undefined, remote: Hello): string | undefined {
+  #otherThan(name: string | undefined, remote: Pick<Hello, 'name'> & Partial<Hello>): string | undefined {
     if (name === undefined || remote.name === name) return undefined
     const self = this.#options.self()
-    const isSelf = Buffer.from(remote.instance).equals(self.instance)
+    const isSelf = remote.instance === undefined ? remote.name === self.name : Buffer.from(remote.instance).equals(self.instance)
     return `${isSelf ? 'this node itself' : remote.name} answers there, not ${name}`
-  }
-
-  #wasDialled(limitMs: number): void {
-    const { dialTimeoutMs } = this.#options
-    this.#dialMs = Math.min(MOST_DIAL_PATIENCE * dialTimeoutMs, Math.max(dialTimeoutMs, limitMs))
   }
 
   #accept(socket: Socket): void {
     // Before it has an address of its own, this node would tell a wrong one.
     if (this.#all.size >= MAX_LINKS || this.#options.self().address === '') return void socket.destroy()
-    const { owner } = this.#options
+    const ends: LinkEnds = { wrongAbout: () => undefined, onHello: (which) => this.#greeted(which, false), onClose: () => undefined }
+    if (this.#seal !== undefined) return void this.#receive(socket, this.#seal, ends)
     const intake: Intake = { link: undefined, onRead: this.#onRead }
-    intake.link = this.#link(acceptInto(socket, intake), undefined, {
-      onMessage: (...rest) => owner.onMessage(...rest),
-      onCall: (...rest) => owner.onCall(...rest),
-      onRoom: (which) => owner.onRoom(which),
-      onHello: (which) => this.#greeted(which, false),
-      onClose: (which, reason) => this.#gone(which, reason),
-    })
+    intake.link = this.#link(acceptInto(socket, intake), {}, ends)
+  }
+
+  async #receive(socket: Socket, seal: LinkSeal, ends: LinkEnds): Promise<void> {
+    const { onJoin, onRefused } = this.#options
+    const from = socket.remoteAddress ?? 'an unknown address'
+    const [oldest] = this.#visitors
+    if (this.#visitors.size >= MAX_VISITORS) oldest?.destroy()
+    this.#visitors.add(socket)
+    const visit = await seal.accept(socket)
+    this.#visitors.delete(socket)
+    if (visit === undefined) return
+    if (typeof visit === 'string') onRefused?.(from, visit)
+    else if (visit.type === 'link') this.#linkSealed(visit.socket, { peer: visit.peer }, ends)
+    else if (onJoin !== undefined) onJoin(visit.socket)
+    else refuse(visit.socket, 'this node lets nobody into the cluster: seeds do')
+  }
+
+  /** Ends links whose other end is not trusted any more, or whose keys have done enough; whoever needs them makes new ones. */
+  #examine(): void {
+    for (const link of this.#all) {
+      const peer = this.#seal?.examine(link.peer?.certificate)
+      if (typeof peer === 'string') link.close(peer)
+      else if (Math.max(link.sentBytes, link.receivedBytes) > MAX_SEALED_BYTES) link.close('its keys have encrypted enough')
+    }
   }
 
   readonly #onRead = (link: Link, count: number): void => {
     link.read(count)
+    this.#taken(link, count)
+  }
+
+  readonly #onTurn = (link: Link, count: number, untakenBytes: number): void => {
+    link.hear()
+    link.awaitMore(count, Infinity, untakenBytes)
+    this.#taken(link, count)
+  }
+
+  #taken(link: Link, count: number): void {
     const { downloadLimit } = this.#options
     downloadLimit.take(count)
     link.rest(downloadLimit.waitMs())
+    this.#timer.arm(this.#machine.nextDeadline())
   }
 
-  #link(socket: Socket, meant: string | undefined, owner: LinkOwner): Link {
-    const { self, minWindowBytes, maxWindowBytes, now } = this.#options
-    const options: LinkOptions = {
-      self: self(),
-      meant,
-      owner,
-      minWindowBytes,
-      maxWindowBytes,
-      uplink: this.#uplink,
-      rates: this.rates,
-      now,
-    }
-    const link = new Link(socket, options)
+  #linkSealed(socket: TLSSocket, other: Pick<LinkOptions, 'meant' | 'peer'>, ends: LinkEnds): void {
+    sealedInto(socket, this.#link(socket, other, ends), this.#onTurn)
+  }
+
+  #link(socket: Socket, other: Pick<LinkOptions, 'meant' | 'peer'>, ends: LinkEnds): Link {
+    const { self, owner, now } = this.#options
+    let isRight = false
+    const link = new Link(socket, {
+      ...other,
+      ...{ self: self(), owner, links: this.#machine, rates: this.rates, now },
+      onHello: (which) => {
+        const remote = which.remote!
+        const certified = which.peer?.identity.name ?? remote.name
+        const wrong =
+          certified === remote.name ? ends.wrongAbout(remote) : `its certificate is that of ${certified}, and not of ${remote.name}`
+        if (wrong !== undefined) return which.close(wrong)
+        isRight = true
+        ends.onHello(which)
+      },
+      onClose: (which, reason) => {
+        ends.onClose(which, reason)
+        if (isRight) this.#gone(which, reason)
+        else this.#count(which)
+      },
+    })
     this.#all.add(link)
-    this.#look.wake()
+    this.#timer.arm(this.#machine.nextDeadline())
     return link
   }
 
@@ -310,16 +382,6 @@ export class Links {
       for (const other of this.#all) if (other.name === link.name && !other.isClosed) this.#byName.set(link.name, other)
     }
     this.#options.owner.onClose(link, reason)
-  }
-
-  #lookAround(): void {
-    const now = this.#options.now()
-    this.#uplink.release()
-    const wasAway = now - this.#lookedAt > 2 * LOOK_EVERY_MS
-    this.#lookedAt = now
-    // What came while this process had no time is read after this: the silence was its own.
-    if (wasAway) return
-    for (const link of this.#all) link.checkSilence()
   }
 }
 

@@ -4,8 +4,8 @@
  * A swarm by growing id hands out header, signed segments and the seal; a swarm by content id hands out root and pages. Both
  * may be about the same stored content at the same time.
  */
-import { decodeSegment, isWireError, type Manifest, type WireError } from '../../core/content/index.ts'
-import { CHUNKS_PER_PAGE } from '../../core/content/limits.ts'
+import { isWireError, type Manifest, type WireError } from '../../core/content/index.ts'
+import { CHUNKS_PER_PAGE, LIVE_MEDIA_TYPE } from '../../core/content/limits.ts'
 import { equalBytes } from '../../core/lib/bytes.ts'
 import type { ContentView, ManifestParts } from '../../core/swarm/content-view.ts'
 import type { ManifestPart } from '../../core/swarm/frames.ts'
@@ -16,9 +16,12 @@ export class ManifestView implements ContentView {
   readonly #isByContentId: boolean
   /** The agent is told when the manifest grew by what another node sent. */
   readonly #grew: () => void
+  readonly #receivers: number | undefined
 
-  constructor(manifest: Manifest, swarmId: Uint8Array, grew: () => void) {
+  /** `receivers`: how many there will be, about, where that is known. */
+  constructor(manifest: Manifest, swarmId: Uint8Array, grew: () => void, receivers?: number) {
     this.manifest = manifest
+    this.#receivers = receivers
     this.#grew = grew
     const contentId = manifest.contentId()
     this.#isByContentId = contentId !== undefined && equalBytes(contentId, swarmId)
@@ -32,24 +35,22 @@ export class ManifestView implements ContentView {
     return this.manifest.isComplete
   }
 
+  get isLive(): boolean {
+    return this.manifest.mediaType === LIVE_MEDIA_TYPE
+  }
+
   get runChunks(): number {
-    return runChunksFor(this.manifest.root()?.totalBytes ?? this.manifest.header?.expectedBytes, this.manifest.averageBytes)
+    if (this.isLive) return 1
+    const { manifest } = this
+    return runChunksFor(manifest.root()?.totalBytes ?? manifest.header?.expectedBytes, manifest.averageBytes, this.#receivers)
   }
 
   rangeBytes(first: number, count: number): number {
-    const last = first + count - 1
-    return this.manifest.chunkOffset(last) + this.manifest.chunkBytes(last) - this.manifest.chunkOffset(first)
+    return this.manifest.rangeBytes(first, count)
   }
 
   verify(first: number, count: number, payload: Uint8Array): number {
-    if (payload.length !== this.rangeBytes(first, count)) return first
-    let offset = 0
-    for (let chunk = first; chunk < first + count; chunk++) {
-      const bytes = this.manifest.chunkBytes(chunk)
-      if (!this.manifest.verifyChunk(chunk, payload.subarray(offset, offset + bytes))) return chunk
-      offset += bytes
-    }
-    return -1
+    return this.manifest.firstWrong(first, count, payload)
   }
 
   acceptManifest(part: ManifestPart): WireError | undefined {
@@ -82,11 +83,10 @@ export class ManifestView implements ContentView {
     if (isSealNew) parts.push({ kind: 'seal', index: 0, bytes: seal })
     let next = fromChunk
     if (fromChunk < this.manifest.knownChunks) {
-      const segment = this.#isByContentId ? undefined : this.manifest.segmentsFrom(fromChunk, 1)[0]
-      const decoded = segment === undefined ? undefined : decodeSegment(segment)
-      if (segment !== undefined && decoded !== undefined && !isWireError(decoded)) {
-        parts.push({ kind: 'segment', index: 0, bytes: segment })
-        next = decoded.firstChunk + decoded.lengths.length
+      const segment = this.#isByContentId ? undefined : this.manifest.signedFrom(fromChunk, 1)[0]
+      if (segment !== undefined) {
+        parts.push({ kind: 'segment', index: 0, bytes: segment.bytes })
+        next = segment.end
       } else {
         const index = Math.floor(fromChunk / CHUNKS_PER_PAGE)
         const page = this.manifest.page(index)

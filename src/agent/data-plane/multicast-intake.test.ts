@@ -5,6 +5,7 @@ import { BlockBuilder } from '../../core/multicast/block-builder.ts'
 import { encodeInvitation, type Invitation } from '../../core/multicast/invitation.ts'
 import { keyIdOf } from '../multicast/session/cipher.ts'
 import { ManualClock } from '../manual-clock.ts'
+import type { SessionBlock } from '../multicast/session/protocol.ts'
 import { FakeSessions, type FakeReceiver } from './testing/fake-sessions.ts'
 import { MulticastIntake } from './multicast-intake.ts'
 
@@ -17,7 +18,7 @@ interface Bed {
   readonly time: ManualClock
   /** What the machine and the store were told, in order. */
   readonly told: string[]
-  readonly content: { knownChunks: number; readonly have: Set<number>; isDone: boolean }
+  readonly content: { knownChunks: number; readonly have: Set<number>; isDone: boolean; wrong?: number }
   /** The session that was joined last. */
   readonly receiver: () => FakeReceiver
 }
@@ -26,7 +27,7 @@ function bed(keys: readonly Uint8Array[] = [KEY]): Bed {
   const sessions = new FakeSessions()
   const time = new ManualClock(0)
   const told: string[] = []
-  const content = { knownChunks: 4, have: new Set<number>(), isDone: false }
+  const content: Bed['content'] = { knownChunks: 4, have: new Set<number>(), isDone: false }
   const intake = new MulticastIntake({
     name: 'h1',
     sessions,
@@ -43,8 +44,10 @@ function bed(keys: readonly Uint8Array[] = [KEY]): Bed {
     needs: () => Promise.resolve(Uint8Array.of(0, 0)),
     hold: (fromChunk) => told.push(fromChunk === Infinity ? 'go on' : fromChunk === 0 ? 'hold' : `hold from ${fromChunk}`),
     acceptManifest: ({ kind }) => told.push(`manifest ${kind}`),
-    bring: (firstChunk, count, payload) => {
-      told.push(`chunks ${firstChunk}+${count} ${payload[0]}`)
+    bring: (firstChunk, count, parts) => {
+      const { wrong = -1 } = content
+      if (firstChunk <= wrong && wrong < firstChunk + count) return void told.push(`wrong ${firstChunk}+${count}`)
+      told.push(`chunks ${firstChunk}+${count} ${parts.map((part) => part[0]).join()}`)
       for (let chunk = firstChunk; chunk < firstChunk + count; chunk++) content.have.add(chunk)
     },
     decline: () => told.push('decline'),
@@ -79,6 +82,10 @@ function blockOf(...chunks: number[]): Uint8Array {
   return builder.take(true)!
 }
 
+function received(block: number, payload: Uint8Array): { readonly type: 'received'; readonly blocks: SessionBlock[] } {
+  return { type: 'received', blocks: [{ block, payload }] }
+}
+
 /** Lets what was promised be done. */
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
@@ -105,10 +112,10 @@ void test('with the invitation the wait is as long as the session lasts', async 
   assert.equal(receiver().settings.controlPort, 5000)
   time.advance(1000)
   receiver().say({ type: 'heard' })
-  receiver().say({ type: 'received', block: 0, payload: blockOf(0, 1) })
+  receiver().say(received(0, blockOf(0, 1)))
   time.advance(1000)
-  receiver().say({ type: 'received', block: 1, payload: blockOf(2, 3) })
-  assert.deepEqual(told, ['hold', 'chunks 0+1 0', 'chunks 1+1 1', 'chunks 2+1 2', 'chunks 3+1 3'])
+  receiver().say(received(1, blockOf(2, 3)))
+  assert.deepEqual(told, ['hold', 'chunks 0+2 0,1', 'chunks 2+2 2,3'])
   receiver().say({ type: 'complete' })
   assert.deepEqual(told.at(-1), 'go on')
 })
@@ -122,7 +129,7 @@ for (const reason of ['silent', 'unreached', 'expelled', 'refused', 'stopped'] a
     assert.deepEqual(told, ['hold', 'decline', 'go on'])
     assert.ok(!intake.isActive)
     // What comes of it later is nobody's any more.
-    receiver().say({ type: 'received', block: 0, payload: blockOf(0) })
+    receiver().say(received(0, blockOf(0)))
     assert.deepEqual(told, ['hold', 'decline', 'go on'])
   })
 }
@@ -143,7 +150,7 @@ void test('a session that brings nothing that is missing holds nothing up, until
   assert.deepEqual(told, ['hold'])
   time.advance(1500)
   assert.deepEqual(told, ['hold', 'go on'])
-  receiver().say({ type: 'received', block: 0, payload: blockOf(0) })
+  receiver().say(received(0, blockOf(0)))
   assert.deepEqual(told, ['hold', 'go on', 'hold', 'chunks 0+1 0'])
   // All that is known is here, and the source is slow: nobody is to blame.
   content.knownChunks = 1
@@ -156,8 +163,8 @@ void test('who comes late leaves to the swarm what was sent before, and nothing 
   intake.invited(invitation())
   await settle()
   receiver().say({ type: 'welcomed', firstBlock: 5 })
-  receiver().say({ type: 'received', block: 6, payload: blockOf(3) })
-  receiver().say({ type: 'received', block: 5, payload: blockOf(2) })
+  receiver().say(received(6, blockOf(3)))
+  receiver().say(received(5, blockOf(2)))
   assert.deepEqual(told, ['hold', 'chunks 3+1 3', 'hold from 2', 'chunks 2+1 2'])
   time.advance(3000)
   assert.deepEqual(told.at(-1), 'go on')
@@ -168,7 +175,7 @@ void test('chunks wait for the manifest, and those that are here are passed over
   content.knownChunks = 0
   intake.invited(invitation())
   await settle()
-  receiver().say({ type: 'received', block: 0, payload: blockOf(0, 1) })
+  receiver().say(received(0, blockOf(0, 1)))
   assert.deepEqual(told, ['hold'])
   content.knownChunks = 2
   content.have.add(0)
@@ -176,11 +183,30 @@ void test('chunks wait for the manifest, and those that are here are passed over
   assert.deepEqual(told, ['hold', 'chunks 1+1 1'])
 })
 
+void test('blocks that come together are brought in as few runs as there are gaps, whatever their order', async () => {
+  const { intake, told, receiver, content } = bed()
+  content.knownChunks = 9
+  intake.invited(invitation())
+  await settle()
+  const blocks = [blockOf(4, 5), blockOf(0, 1), blockOf(2), blockOf(7)].map((payload, block) => ({ block, payload }))
+  receiver().say({ type: 'received', blocks })
+  assert.deepEqual(told, ['hold', 'chunks 0+3 0,1,2', 'chunks 4+2 4,5', 'chunks 7+1 7'])
+})
+
+void test('a chunk that is wrong spoils nothing that came with it', async () => {
+  const { intake, told, receiver, content } = bed()
+  content.wrong = 1
+  intake.invited(invitation())
+  await settle()
+  receiver().say(received(0, blockOf(0, 1, 2)))
+  assert.deepEqual(told, ['hold', 'wrong 0+3', 'chunks 0+1 0', 'wrong 1+1', 'chunks 2+1 2'])
+})
+
 void test('what is not the protocol in a block is left out', async () => {
   const { intake, told, receiver } = bed()
   intake.invited(invitation())
   await settle()
-  receiver().say({ type: 'received', block: 0, payload: Uint8Array.of(9, 9, 9) })
+  receiver().say(received(0, Uint8Array.of(9, 9, 9)))
   assert.deepEqual(told, ['hold'])
 })
 
@@ -228,4 +254,18 @@ void test('who has everything, or has ended, follows no invitation', async () =>
   intake.invited(invitation())
   await settle()
   assert.equal(sessions.receivers.length, 0)
+})
+
+void test('a content that comes by another way is not waited for, and its sender is told', async () => {
+  const { intake, told } = bed()
+  intake.leave()
+  assert.deepEqual(told, [])
+  intake.expect(300)
+  intake.leave()
+  assert.deepEqual(told, ['hold', 'decline', 'go on'])
+  intake.invited(invitation())
+  await settle()
+  intake.leave()
+  assert.deepEqual(told.slice(3), ['hold', 'decline', 'go on'])
+  assert.ok(!intake.isActive)
 })

@@ -20,6 +20,7 @@ import { discard } from './discard.ts'
 import { keyById } from '../multicast/session/cipher.ts'
 import type { MulticastSessions, ReceiverEvent, ReceiverHandle } from '../multicast/session/client.ts'
 import { isSessionGroup } from '../multicast/session/groups.ts'
+import type { SessionBlock } from '../multicast/session/protocol.ts'
 
 /** What an intake needs of the session of its content. */
 export interface IntakeHost {
@@ -41,8 +42,8 @@ export interface IntakeHost {
   /** Missing chunks come by multicast from this one on; Infinity: none do. */
   hold(fromChunk: number): void
   acceptManifest(part: ManifestPart): void
-  /** Takes chunks that are known and missing, unverified; of the bytes, a copy. */
-  bring(firstChunk: number, count: number, payload: Uint8Array): void
+  /** Takes consecutive chunks that are known and missing, unverified; of the bytes, which come in parts, a copy. */
+  bring(firstChunk: number, count: number, parts: readonly Uint8Array[]): void
   /** Says to the origin that nothing of a session comes here. */
   decline(): void
   log(level: 'info' | 'warn', message: string, fields: Record<string, unknown>): void
@@ -54,6 +55,10 @@ export interface IntakeHost {
 /** Known chunks are missing and none comes: after this long the swarm goes on, although the session lives, ms. */
 const STALLED_MS = 2500
 const LOOK_MS = 250
+/** Bytes of chunks that are brought at once: what a buffer that is used again has room for. */
+const MOST_BROUGHT_BYTES = 2 * 1024 * 1024
+
+type Chunks = AssemblerOutput & { readonly type: 'chunks' }
 
 /** What multicast has brought to one content here. */
 export interface IntakeFigures {
@@ -170,6 +175,14 @@ export class MulticastIntake {
     if (joined !== undefined) this.#take(joined, joined.assembler.manifestGrew())
   }
 
+  /** The content comes by another way. */
+  leave(): void {
+    if (!this.isActive) return
+    this.#leave()
+    this.#host.decline()
+    this.#release()
+  }
+
   end(): void {
     this.#isEnded = true
     this.#endWaiting?.()
@@ -183,9 +196,10 @@ export class MulticastIntake {
     if (this.#joined !== joined) return
     switch (event.type) {
       case 'received':
-        this.#host.figures.blocks++
-        this.#block(joined, event.block, event.payload)
-        return discard(event.payload)
+        this.#host.figures.blocks += event.blocks.length
+        this.#blocks(joined, event.blocks)
+        for (const { payload } of event.blocks) discard(payload)
+        return
       case 'given-up':
         this.#host.figures.givenUpBlocks++
         return this.#take(joined, joined.assembler.releasePieces())
@@ -210,25 +224,55 @@ export class MulticastIntake {
     }
   }
 
-  #block(joined: Joined, block: number, payload: Uint8Array): void {
-    if (block === joined.firstBlock && block > 0) this.#cameLate(joined, payload)
-    const outputs = joined.assembler.addBlock(payload)
-    // A member of the group that does not speak the protocol: what is right in other blocks is taken all the same.
-    if (!isWireError(outputs)) this.#take(joined, outputs)
+  #blocks(joined: Joined, blocks: readonly SessionBlock[]): void {
+    const chunks: Chunks[] = []
+    for (const { block, payload } of blocks) {
+      if (block === joined.firstBlock && block > 0) this.#cameLate(joined, payload)
+      const outputs = joined.assembler.addBlock(payload)
+      // A member of the group that does not speak the protocol: what is right in other blocks is taken all the same.
+      if (!isWireError(outputs)) chunks.push(...this.#acceptManifest(outputs))
+    }
+    this.#bring(joined, chunks)
   }
 
   #take(joined: Joined, outputs: readonly AssemblerOutput[]): void {
+    this.#bring(joined, this.#acceptManifest(outputs))
+  }
+
+  /** Takes the pieces of the manifest, and gives the chunks. */
+  #acceptManifest(outputs: readonly AssemblerOutput[]): Chunks[] {
+    const chunks: Chunks[] = []
     for (const output of outputs) {
       if (output.type === 'manifest') this.#host.acceptManifest(output.piece)
-      else {
-        this.#progressAt = this.#host.now()
-        this.#host.figures.bytes += output.bytes.length
-        this.#bytes += output.bytes.length
-        // It had been given up for a while, and brings chunks again.
-        if (this.#heldFrom === Infinity && !this.#host.isDone()) this.#hold(joined.firstChunk)
-        this.#host.bring(output.firstChunk, output.lengths.length, output.bytes)
-      }
+      else chunks.push(output)
     }
+    return chunks
+  }
+
+  /** Brings chunks in as few runs as there can be: each costs the peer machine and the store about as much as 100 KB of it. */
+  #bring(joined: Joined, chunks: readonly Chunks[]): void {
+    if (chunks.length === 0) return
+    const bytes = chunks.reduce((sum, run) => sum + run.bytes.length, 0)
+    this.#progressAt = this.#host.now()
+    this.#host.figures.bytes += bytes
+    this.#bytes += bytes
+    // It had been given up for a while, and brings chunks again.
+    if (this.#heldFrom === Infinity && !this.#host.isDone()) this.#hold(joined.firstChunk)
+    for (const runs of consecutive(chunks)) {
+      const [{ firstChunk }] = runs
+      this.#bringRuns(runs)
+      // One chunk that is wrong spoils all that is brought with it.
+      if (runs.length > 1 && this.#host.isMissing(firstChunk)) for (const run of runs) this.#bringRuns([run])
+    }
+  }
+
+  #bringRuns(runs: readonly [Chunks, ...Chunks[]]): void {
+    const count = runs.reduce((sum, { lengths }) => sum + lengths.length, 0)
+    this.#host.bring(
+      runs[0].firstChunk,
+      count,
+      runs.map(({ bytes }) => bytes),
+    )
   }
 
   // ---- holding ----
@@ -296,4 +340,22 @@ export class MulticastIntake {
     this.#endLooking?.()
     joined.handle?.leave()
   }
+}
+
+/** Chunks that follow each other, up to what is brought at once. */
+function consecutive(chunks: readonly Chunks[]): [Chunks, ...Chunks[]][] {
+  const groups: [Chunks, ...Chunks[]][] = []
+  let next = -1
+  let bytes = 0
+  for (const run of chunks.toSorted((a, b) => a.firstChunk - b.firstChunk)) {
+    bytes += run.bytes.length
+    const group = groups.at(-1)
+    if (group !== undefined && run.firstChunk === next && bytes <= MOST_BROUGHT_BYTES) group.push(run)
+    else {
+      groups.push([run])
+      bytes = run.bytes.length
+    }
+    next = run.firstChunk + run.lengths.length
+  }
+  return groups
 }

@@ -7,8 +7,11 @@ import { nativePath } from '../native-path.ts'
 import { createSource } from '../sources/create-source.ts'
 import { createFileSource } from '../sources/file-source.ts'
 import type { SourceFile } from '../sources/source-file.ts'
+import type { Source, SourceStream } from '../sources/source.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
-import type { PublishInput } from './data-plane.ts'
+import type { PublishInput, UrlInput } from './data-plane.ts'
+import { Feeds } from './feeds.ts'
+import { continued, type HeldPart } from './held-parts.ts'
 import { ingest, type IngestStream } from './ingest.ts'
 import type { RateLimit } from './rate-limit.ts'
 import type { Session } from './session.ts'
@@ -19,8 +22,10 @@ export interface PublishingHost {
   readonly settings: WorkerOptions['source']
   readonly downloadLimit: RateLimit
   readonly store: () => Store
-  /** Begins to give the content to others. */
-  readonly begin: (stored: StoredContent) => Session
+  /** Begins to give the content to others, about `receivers` of them. */
+  readonly begin: (stored: StoredContent, receivers: number | undefined) => Session
+  /** The session that brings a content here, where one does. */
+  readonly bringing: (stored: StoredContent) => Session | undefined
   /** Whether somebody is given the content by this id. */
   readonly isGiven: (swarmId: string) => boolean
   /** Where others find this node. */
@@ -37,6 +42,8 @@ interface OpenedInput {
   readonly version?: () => string | undefined
 }
 
+/** So long somebody who may have a chunk is waited for before the source is asked for it, ms. */
+const PEERS_MS = 500
 /** Whoever ordered it may have to find its way here first. */
 const UNWANTED_MS = 10_000
 
@@ -49,6 +56,7 @@ export interface SourceFigures {
 
 export class Publishing {
   readonly figures: SourceFigures = { fetches: 0, receivedBytes: 0, retries: 0 }
+  readonly feeds: Feeds = new Feeds()
   readonly #host: PublishingHost
   /** By the id in the store. */
   readonly #running: Map<string, { readonly abort: AbortController; wantedAt: number }> = new Map()
@@ -75,9 +83,18 @@ export class Publishing {
     for (const { abort } of this.#running.values()) abort.abort()
   }
 
-  async publish({ input, name, publishId, held }: WorkerMethods['publish']['params']): Promise<WorkerMethods['publish']['result']> {
+  async publish({
+    input,
+    isForImages,
+    name,
+    publishId,
+    held,
+    receivers,
+  }: WorkerMethods['publish']['params']): Promise<WorkerMethods['publish']['result']> {
     const abort = new AbortController()
-    const opened = 'url' in input ? await this.#openUrl(input, held, abort.signal) : await this.#openPath(input, held, abort.signal)
+    const opening = this.#open(input, held, abort.signal)
+    opening.catch(() => abort.abort())
+    const opened = await opening
     if (opened === undefined) {
       abort.abort()
       return undefined
@@ -89,8 +106,8 @@ export class Publishing {
       throw fail('source-failed', { url: location, reason })
     }
     const begun = version?.()
-    const named = { ...stream, name: name ?? stream.name }
-    const ingesting = ingest(named, this.#host.store(), this.#host.begin)
+    const named = { ...stream, name: name ?? stream.name, isForImages }
+    const ingesting = ingest(named, this.#host.store(), (stored) => this.#host.begin(stored, receivers))
     // The source holds files or a connection until it is read.
     ingesting.catch(() => abort.abort())
     const { stored, header, sealed } = await ingesting
@@ -125,6 +142,18 @@ export class Publishing {
     return this.#host.isGiven(id) ? id : stored.id
   }
 
+  async #open(
+    input: WorkerMethods['publish']['params']['input'],
+    held: string | undefined,
+    signal: AbortSignal,
+  ): Promise<OpenedInput | undefined> {
+    if ('url' in input) return this.#openUrl(input, held, signal)
+    if ('path' in input) return this.#openPath(input, held, signal)
+    const chunks = this.feeds.open(input.feedId, signal)
+    const stream = { totalBytes: undefined, treeBytes: 0, name: 'stream', mediaType: 'application/octet-stream', chunks }
+    return { stream, location: 'what this node makes' }
+  }
+
   /** Undefined where a directory is as it was when it had the version that is held. */
   async #openPath(
     input: Extract<PublishInput, { path: string }>,
@@ -149,11 +178,7 @@ export class Publishing {
   }
 
   /** Undefined where the source still has the version that is held. */
-  async #openUrl(
-    input: Extract<PublishInput, { url: string }>,
-    held: string | undefined,
-    signal: AbortSignal,
-  ): Promise<OpenedInput | undefined> {
+  async #openUrl(input: UrlInput, held: string | undefined, signal: AbortSignal): Promise<OpenedInput | undefined> {
     this.figures.fetches++
     const source = createSource(input.url, {
       ...this.#host.settings,
@@ -164,11 +189,51 @@ export class Publishing {
         }),
       ...(input.headers === undefined ? {} : { headers: input.headers }),
     })
+    if (input.digest !== undefined) return { stream: await this.#openProven(source, input, signal), location: source.location }
     const opened = held === undefined ? await source.open({ signal }) : await source.openIfChanged(held, { signal })
     if (opened === undefined) return undefined
     const chunks = this.#metered(opened.chunks)
-    const stream = { ...opened, chunks, treeBytes: 0, digest: input.digest }
-    return { stream, location: source.location, version: () => opened.validator }
+    return { stream: { ...opened, chunks, treeBytes: 0 }, location: source.location, version: () => opened.validator }
+  }
+
+  /** One whose digest is known: of whatever version, and without what is here already. */
+  async #openProven(source: Source, { digest, bytes, parts = [] }: UrlInput, signal: AbortSignal): Promise<IngestStream> {
+    const open = async (offset: number, end?: number): Promise<SourceStream> => {
+      const stream = source.openPart === undefined ? await source.open({ signal }) : await source.openPart({ signal, offset, end })
+      if (bytes === undefined || stream.totalBytes === undefined || stream.totalBytes === bytes) return stream
+      throw fail('source-failed', { url: source.location, reason: `it has ${stream.totalBytes} bytes there instead of ${bytes}` })
+    }
+    const held = source.openPart === undefined ? [] : await this.#heldParts(parts)
+    const [first] = held
+    const totalBytes = bytes ?? first?.stored.info().totalBytes
+    if (first === undefined || totalBytes === undefined) {
+      const opened = await open(0)
+      return { ...opened, totalBytes: opened.totalBytes ?? bytes, chunks: this.#metered(opened.chunks), treeBytes: 0, digest }
+    }
+    const metered = (chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> => this.#metered(chunks)
+    async function* rest(offset: number, end: number): AsyncGenerator<Uint8Array, void> {
+      yield* metered((await open(offset, end)).chunks)
+    }
+    const { name, mediaType } = first.stored.info()
+    return { totalBytes, name, mediaType, treeBytes: 0, digest, chunks: continued({ parts: held, totalBytes, rest }) }
+  }
+
+  /** Those of the contents that are here, most of them first. */
+  async #heldParts(ids: readonly string[]): Promise<HeldPart[]> {
+    const parts: HeldPart[] = []
+    for (const id of ids) {
+      const stored = this.#host.store().find(id)
+      if (stored === undefined) continue
+      await stored.recovered()
+      if (stored.have.count === 0) continue
+      const comes = async (offset: number): Promise<void> => {
+        const session = this.#host.bringing(stored)
+        if (session === undefined || session.progress().peers === 0) throw fail('content-incomplete', { id, have: offset, total: 'more' })
+        await session.arrivals.wait(offset, 1, AbortSignal.timeout(PEERS_MS))
+      }
+      parts.push({ stored, comes })
+    }
+    return parts.toSorted((a, b) => b.stored.info().haveBytes - a.stored.info().haveBytes)
   }
 
   async *#metered(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

@@ -7,6 +7,8 @@ import type { RateLimit } from './rate-limit.ts'
 import { RateTurns } from './rate-turns.ts'
 import type { Session } from './session.ts'
 
+const SOON = Promise.resolve()
+
 export class Pump {
   readonly #uploadLimit: RateLimit
   readonly #now: () => number
@@ -30,7 +32,8 @@ export class Pump {
     this.#due.add(link)
     if (this.#isDue) return
     this.#isDue = true
-    queueMicrotask(() => this.fillAll())
+    // Not `queueMicrotask`, which makes an object for the hooks of asynchronous calls and goes through them.
+    void SOON.then(() => this.fillAll())
   }
 
   /** Fills all links that something was offered for. */

@@ -11,13 +11,16 @@ import { SwarmTracker, type TrackedPeer, type TrackerLimits } from '../../core/s
 import type { PeerLimits } from '../../core/swarm/peer-types.ts'
 import { asPolycastError, deserialiseError, fail, serialiseError, type PolycastError } from '../errors.ts'
 import type { StoredContent } from '../store/contract.ts'
+import { Arrivals } from './arrivals.ts'
 import { ContentIo } from './content-io.ts'
 import type { Link } from './link.ts'
 import { ManifestView } from './manifest-view.ts'
 import { ContentMulticast, type MulticastPart } from './content-multicast.ts'
 import type { RateLimit } from './rate-limit.ts'
 import { Payload, Slab } from './slabs.ts'
+import { SuppliedBytes } from './supplied-bytes.ts'
 import { TrackerContact } from './tracker-contact.ts'
+import { WakeTimer } from './wake-timer.ts'
 
 /** What a session needs of the node it runs on. */
 export interface SessionHost {
@@ -60,6 +63,8 @@ export interface SessionOptions {
   readonly trackers: readonly string[]
   /** An invitation to a multicast session is announced: nothing is asked of others for so long, ms; 0 for none. */
   readonly multicastWaitMs: number
+  /** How many nodes are to have the content, about; undefined where that is not known. */
+  readonly receivers?: number | undefined
 }
 
 export interface SessionProgress {
@@ -85,6 +90,8 @@ export class Session {
   /** Bytes of chunks sent to peers, and all bytes sent by multicast. */
   sentBytes = 0
   readonly multicast: ContentMulticast | undefined
+  /** Who reads the content here while it comes. */
+  readonly arrivals: Arrivals
   /** How much of the content this node may send, for the deliveries that it takes part in. */
   readonly uploadLimit: RateLimit
   readonly #host: SessionHost
@@ -96,8 +103,7 @@ export class Session {
   /** Peers that announced themselves to this tracker. */
   readonly #tracked: Map<string, Link> = new Map()
   readonly #contact: TrackerContact
-  #timer: NodeJS.Timeout | undefined
-  #timerAt = Infinity
+  readonly #timer: WakeTimer
   #isFlushing = false
   #isEnded = false
   #pendingPayload: Payload | undefined
@@ -105,11 +111,16 @@ export class Session {
   #idleSince: number
   #isFinishing = false
   #givenUpAt = Infinity
+  #supplied: SuppliedBytes | undefined
+  #suppliedBytes = 0
+  /** From which chunk on missing ones come by multicast, or are made here; Infinity where none are. */
+  readonly #heldFrom: { multicast: number; supplied: number } = { multicast: Infinity, supplied: Infinity }
   readonly #waiters: Set<{ resolve: () => void; reject: (error: Error) => void }> = new Set()
   #error: PolycastError | undefined
   #isFinished = false
   /** Chunks below this were looked for on this node's disk. */
   #searchedTo = 0
+  #follower: { readonly onChunk: (chunk: number, bytes: Uint8Array) => void; readonly onEnd: () => void } | undefined
 
   constructor(options: SessionOptions) {
     const { host, stored } = options
@@ -126,12 +137,21 @@ export class Session {
       random: Math.random,
     })
     this.#idleSince = host.now()
-    this.#io = new ContentIo(stored, (error) => this.failWith(error))
+    this.#timer = new WakeTimer(
+      () => this.#timeout(),
+      () => host.now(),
+    )
+    this.arrivals = new Arrivals(stored, (ranges) => this.#handle({ type: 'wanted', ranges }))
+    this.#io = new ContentIo(
+      stored,
+      (error) => this.failWith(error),
+      () => this.arrivals.look(),
+    )
     this.#releaseHold = stored.hold('a transfer', {
       isIdle: () => !this.isUsed(host.now()) && !host.isFollowed(this.swarmId),
       end: () => this.end('the content was removed'),
     })
-    this.#view = new ManifestView(stored.manifest, Buffer.from(options.swarmId, 'hex'), () => this.#persistManifest())
+    this.#view = new ManifestView(stored.manifest, Buffer.from(options.swarmId, 'hex'), () => this.#persistManifest(), options.receivers)
     this.peer = new SwarmPeer(
       {
         id: host.name,
@@ -139,7 +159,8 @@ export class Session {
         zone: host.zone,
         content: this.#view,
         isOrigin: options.isOrigin,
-        canReuse: host.canReuse && !options.isOrigin,
+        canReuse: host.canReuse && !options.isOrigin && !this.#view.isLive,
+        isLive: this.#view.isLive,
         random: new Random(`${host.name} ${options.swarmId}`),
         limits: host.peerLimits,
       },
@@ -175,15 +196,25 @@ export class Session {
     return false
   }
 
+  /** Somebody on this node has the rest brought here. */
+  get isWanted(): boolean {
+    return this.#users > 0
+  }
+
   /** Nobody has used the session for long. */
   isIdle(now: number): boolean {
     if (this.isUsed(now)) this.#idleSince = now
     return now - this.#idleSince > IDLE_MS
   }
 
-  /** Bytes that other contents on this disk gave. */
+  /** Bytes of chunks that came from other nodes. */
+  get receivedBytes(): number {
+    return this.peer.status().receivedBytes - this.#suppliedBytes
+  }
+
+  /** Bytes that other contents on this disk gave, as they are or by what was made of them. */
   get reusedBytes(): number {
-    return this.#io.reusedBytes
+    return this.#io.reusedBytes + this.#suppliedBytes
   }
 
   progress(): SessionProgress {
@@ -192,7 +223,7 @@ export class Session {
     return {
       haveBytes: status.haveBytes,
       totalBytes: manifest.root()?.totalBytes ?? manifest.header?.expectedBytes,
-      receivedBytes: status.receivedBytes,
+      receivedBytes: this.receivedBytes,
       multicastBytes: this.multicast?.receivedBytes ?? 0,
       reusedBytes: this.reusedBytes,
       peers: status.neighbours,
@@ -254,7 +285,43 @@ export class Session {
     this.multicast?.becomeOrigin()
   }
 
+  /** Something on this node makes the content's bytes, and nothing is asked of others until it ends. Whoever did so before has ended. */
+  supply(): SuppliedBytes {
+    this.#supplied?.end()
+    const supplied = new SuppliedBytes({
+      manifest: this.stored.manifest,
+      isMissing: (chunk) => !this.peer.have.has(chunk),
+      hold: (fromChunk) => this.#hold('supplied', fromChunk),
+      bring: (firstChunk, count, parts) => {
+        const before = this.peer.status().haveBytes
+        this.#brought(firstChunk, count, parts)
+        this.#suppliedBytes += this.peer.status().haveBytes - before
+      },
+    })
+    this.#supplied = supplied
+    this.multicast?.supplied()
+    return supplied
+  }
+
+  /** Tells of each chunk that comes, as a view that holds for the call. Resolves when the session ends; rejects where that is a fault. */
+  async follow(onChunk: (chunk: number, bytes: Uint8Array) => void): Promise<void> {
+    this.use()
+    if (!this.#isEnded) await new Promise<void>((onEnd) => (this.#follower = { onChunk, onEnd }))
+    if (this.#error !== undefined) throw this.#error
+  }
+
+  /** Chunks of a live content below this one are not wanted here. */
+  skipTo(toChunk: number): void {
+    this.#handle({ type: 'skip', toChunk })
+  }
+
   // ---- what happens ----
+
+  /** The author of a live content has written these chunks to the store. */
+  appended(firstChunk: number, count: number): void {
+    this.#handle({ type: 'stored', firstChunk, count })
+    this.multicast?.grew()
+  }
 
   /** The author's side: chunks were read from the source and are in the manifest; `parts` are their bytes. */
   async ingested(firstChunk: number, count: number, payload: Payload): Promise<void> {
@@ -269,6 +336,7 @@ export class Session {
     this.peer.handle({ type: 'manifest-grew' }, this.#host.now())
     this.flush()
     this.multicast?.grew()
+    this.arrivals.look()
   }
 
   /** Chunks turned out damaged on disk. */
@@ -293,8 +361,7 @@ export class Session {
         else if (link === this.#contact.link) this.multicast?.invited(message.invitation)
         return this.flush()
       case 'data':
-        this.#data(link, message, slab, now)
-        break
+        return this.#data(link, message, slab, now)
       case 'plan':
         if (link !== this.#contact.link) return
         this.peer.handle({ type: 'message', from: link.name, message }, now)
@@ -349,8 +416,9 @@ export class Session {
   end(reason: string): void {
     if (this.#isEnded) return
     this.#isEnded = true
-    clearTimeout(this.#timer)
+    this.#timer.stop()
     this.multicast?.end()
+    this.#supplied?.end()
     this.#contact.end()
     const links = new Set([...this.#links.values(), ...this.#tracked.values()])
     if (this.#contact.link !== undefined) links.add(this.#contact.link)
@@ -363,6 +431,8 @@ export class Session {
     const error = this.#error ?? fail('cancelled', { reason })
     for (const waiter of this.#waiters) waiter.reject(error)
     this.#waiters.clear()
+    this.arrivals.end(error)
+    this.#follower?.onEnd()
     this.#host.sessionEnded(this)
   }
 
@@ -377,7 +447,7 @@ export class Session {
     }
     for (const plan of this.tracker?.drain() ?? []) this.#tracked.get(plan.to)?.send(this.swarmId, plan.message)
     this.#isFlushing = false
-    this.#armTimer()
+    this.#timer.arm(this.peer.nextDeadline())
   }
 
   #carryOut(output: PeerOutput): void {
@@ -435,14 +505,23 @@ export class Session {
    * Copied into a slab, which is used again: what is kept for others while it is written would else be garbage that is old when it is freed,
    * and of that the engine bears little (measured: a collection of the whole heap for every 9 MB, a third of the CPU).
    */
-  #brought(firstChunk: number, count: number, bytes: Uint8Array): void {
-    const slab = Slab.take(bytes.length)
-    slab.buffer.set(bytes)
-    const payload = new Payload(slab.buffer.subarray(0, bytes.length), slab)
+  #brought(firstChunk: number, count: number, parts: readonly Uint8Array[]): void {
+    const slab = Slab.take(this.#view.rangeBytes(firstChunk, count))
+    let end = 0
+    for (const part of parts) {
+      slab.buffer.set(part, end)
+      end += part.length
+    }
+    const payload = new Payload(slab.buffer.subarray(0, end), slab)
     this.#pendingPayload = payload
     this.#handle({ type: 'brought', firstChunk, count, payload: payload.bytes })
     payload.release()
     this.#pendingPayload = undefined
+  }
+
+  #hold(by: 'multicast' | 'supplied', fromChunk: number): void {
+    this.#heldFrom[by] = fromChunk
+    this.#handle({ type: 'hold', fromChunk: Math.min(this.#heldFrom.multicast, this.#heldFrom.supplied) })
   }
 
   #handle(input: PeerInput): void {
@@ -458,13 +537,15 @@ export class Session {
       name: host.name,
       stored: this.stored,
       view: this.#view,
-      handle: (input) => this.#handle(input),
-      brought: (firstChunk, count, bytes) => this.#brought(firstChunk, count, bytes),
+      handle: (input) => (input.type === 'hold' ? this.#hold('multicast', input.fromChunk) : this.#handle(input)),
+      brought: (firstChunk, count, parts) => this.#brought(firstChunk, count, parts),
       have: () => peer.have,
+      wantedFrom: () => peer.wantedFrom,
       isDone: () => peer.isDone,
       unwrittenBytes: () => this.#io.unwrittenBytes,
       canReuse: peer.options.canReuse,
       isSearched: () => !peer.options.canReuse || this.#searchedTo >= this.#view.knownChunks,
+      isSupplied: () => this.#heldFrom.supplied < Infinity,
       candidates: () => this.tracker?.peers() ?? [],
       invite: (name, invitation) => {
         const link = this.#tracked.get(name)
@@ -488,6 +569,8 @@ export class Session {
   }
 
   #write(firstChunk: number, count: number, written: Uint8Array): void {
+    for (let chunk = firstChunk, at = 0; this.#follower !== undefined && chunk < firstChunk + count; chunk++)
+      this.#follower.onChunk(chunk, written.subarray(at, (at += this.#view.rangeBytes(chunk, 1))))
     // What the machine held back until its manifest came is a copy of its own.
     const payload = this.#pendingPayload?.holding(written) ?? new Payload(written)
     this.#io.write(firstChunk, count, payload)
@@ -524,6 +607,7 @@ export class Session {
     this.#searchedTo = to
     this.peer.handle({ type: 'reused', upTo: to }, now)
     this.flush()
+    this.arrivals.look()
   }
 
   async #finish(): Promise<void> {
@@ -542,19 +626,11 @@ export class Session {
   #persistManifest(): void {
     this.stored.manifestGrew(true).catch((error: unknown) => this.fail(asPolycastError(error)))
     this.multicast?.grew()
-  }
-
-  /** A timer that is due sooner than anything stays: setting it anew for each message would cost more than waking once too often. */
-  #armTimer(): void {
-    const deadline = this.peer.nextDeadline()
-    if (deadline >= this.#timerAt) return
-    clearTimeout(this.#timer)
-    this.#timerAt = deadline
-    this.#timer = setTimeout(() => this.#timeout(), Math.max(0, Math.ceil(deadline - this.#host.now())))
+    this.#supplied?.grew()
+    this.arrivals.look()
   }
 
   #timeout(): void {
-    this.#timerAt = Infinity
     const now = this.#host.now()
     this.peer.handleTimeout(now)
     this.#checkStall(now)

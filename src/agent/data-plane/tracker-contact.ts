@@ -1,11 +1,6 @@
-/** The way from a session to a tracker of its swarm: dials one after the other until one answers, and again when it is lost. */
+/** The way from a session to a tracker of its swarm: dials when `TrackerDials` says so. */
+import { TrackerDials } from '../../core/swarm/link-dials.ts'
 import type { Link } from './link.ts'
-
-const REDIAL_FIRST_MS = 250
-/** Hundreds of peers that dial every 5 s fill a link of 200 kbit/s with what begins connections, so that none comes about. */
-const REDIAL_MOST_MS = 15_000
-/** Beyond them those that were named first are forgotten. */
-const MAX_ADDRESSES = 16
 
 export interface TrackerContactOptions {
   /** Swarm addresses, in the order in which they are tried; none where this node is the tracker. */
@@ -22,16 +17,13 @@ export interface TrackerContactOptions {
 /** The link to the tracker of one swarm. */
 export class TrackerContact {
   readonly #options: TrackerContactOptions
+  readonly #dials: TrackerDials
   #link: Link | undefined
-  #tries = 0
   #timer: NodeJS.Timeout | undefined
-  #isEnded = false
-  #isDialling = false
-  #addresses: readonly string[]
 
   constructor(options: TrackerContactOptions) {
     this.#options = options
-    this.#addresses = options.addresses
+    this.#dials = new TrackerDials(options.addresses, options.random, performance.now())
   }
 
   /** The tracker's link while there is one. */
@@ -39,50 +31,53 @@ export class TrackerContact {
     return this.#link
   }
 
-  /** Dials the next address; never rejects. */
+  /** Dials, where it is time; never rejects. */
   async connect(): Promise<void> {
-    if (this.#addresses.length === 0 || this.#isEnded) return
-    const address = this.#addresses[this.#tries++ % this.#addresses.length]!
-    this.#isDialling = true
-    try {
-      const link = await this.#options.dial(address)
-      if (this.#isEnded) return
-      this.#link = link
-      this.#tries = 0
-      this.#options.onUp(link)
-    } catch {
-      // Unreachable now: the swarm goes on without it, and it is tried again.
-      if (!this.#isEnded) this.lost()
-    } finally {
-      this.#isDialling = false
-    }
+    await this.#dial(performance.now())
   }
 
-  /** Somebody else has ordered the same swarm: where no tracker hears this node, those that the newest order names are tried first, and now. */
+  /** Somebody else has ordered the same swarm, and names these trackers. */
   add(addresses: readonly string[]): void {
-    const added = addresses.filter((address) => !this.#addresses.includes(address))
-    if (added.length === 0) return
-    this.#addresses = [...added, ...this.#addresses].slice(0, MAX_ADDRESSES)
-    if (this.#link !== undefined) return
-    this.#tries = 0
-    clearTimeout(this.#timer)
-    if (!this.#isDialling) void this.connect()
+    const now = performance.now()
+    this.#dials.add(addresses, now)
+    void this.#dial(now)
   }
 
   /** The link is gone, or the tracker doesn't want it. */
   lost(): void {
     this.#link = undefined
-    if (this.#isEnded) return
-    clearTimeout(this.#timer)
-    const { random } = this.#options
-    const pauseMs = Math.min(REDIAL_MOST_MS, REDIAL_FIRST_MS * 2 ** Math.min(this.#tries, 8)) * (1 + random() / 2)
-    this.#timer = setTimeout(() => void this.connect(), pauseMs)
+    if (this.#dials.isOver) return
+    this.#dials.lost(performance.now())
+    this.#arm()
     this.#options.onDown()
   }
 
   /** No more tries. */
   end(): void {
-    this.#isEnded = true
+    this.#dials.end()
     clearTimeout(this.#timer)
+  }
+
+  #arm(): void {
+    clearTimeout(this.#timer)
+    const deadline = this.#dials.nextDeadline()
+    if (deadline === Infinity) return
+    this.#timer = setTimeout(() => void this.#dial(deadline), Math.ceil(deadline - performance.now()))
+  }
+
+  async #dial(now: number): Promise<void> {
+    const address = this.#dials.take(now)
+    if (address === undefined) return
+    clearTimeout(this.#timer)
+    try {
+      const link = await this.#options.dial(address)
+      if (this.#dials.isOver) return
+      this.#link = link
+      this.#dials.reached()
+      this.#options.onUp(link)
+    } catch {
+      // Unreachable now: the swarm goes on without it, and it is tried again.
+      this.lost()
+    }
   }
 }

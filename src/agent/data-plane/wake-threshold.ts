@@ -5,7 +5,7 @@
  * Node has no call for it: where koffi is missing, the process is woken for every piece.
  */
 import type { Socket } from 'node:net'
-import { systemCalls, type SystemCalls } from '../multicast/sockets/system-calls.ts'
+import { descriptorOf, systemCalls, type SystemCalls } from '../multicast/sockets/system-calls.ts'
 
 /** SOL_SOCKET and SO_RCVLOWAT. */
 const LEVEL = 1
@@ -27,9 +27,7 @@ export class WakeThreshold {
     if (bytes === this.#bytes) return
     const calls = this.#calls()
     if (calls === undefined) return
-    // Asked for each time: once the socket is closed, its number may belong to another file.
-    const { _handle: handle } = this.#socket as unknown as { readonly _handle?: { readonly fd?: number } | null }
-    const descriptor = handle?.fd ?? -1
+    const descriptor = descriptorOf(this.#socket)
     if (descriptor >= 0 && calls.setOption(descriptor, LEVEL, OPTION, bytes)) this.#bytes = bytes
   }
 }

@@ -1,11 +1,11 @@
 /** The data plane's thread: answers the main thread's calls with what `Node` does, and carries the node's events to it. */
 import { parentPort, workerData } from 'node:worker_threads'
 import { deserialiseError, serialiseError } from '../errors.ts'
-import { DataNode } from './data-node.ts'
+import { DataNode, LEAST_HANDED_OVER } from './data-node.ts'
 import type { FromWorker, ToWorker, WorkerMethod, WorkerMethods, WorkerOptions } from './worker-protocol.ts'
 
 const port = parentPort!
-const post = (message: FromWorker): void => port.postMessage(message)
+const post = (message: FromWorker, handedOver: readonly ArrayBuffer[] = []): void => port.postMessage(message, handedOver)
 
 const answers: Map<number, { resolve: (result: unknown) => void; reject: (error: Error) => void }> = new Map()
 let nextCall = 1
@@ -34,7 +34,9 @@ port.on('message', (message: ToWorker) => {
 async function run(id: number, method: WorkerMethod, params: unknown): Promise<void> {
   try {
     const result = await node.handle(method, params as WorkerMethods[WorkerMethod]['params'])
-    post({ type: 'result', id, result })
+    // To copy them costs more than to read them.
+    const isLong = method === 'read' && result instanceof Uint8Array && result.byteLength >= LEAST_HANDED_OVER
+    post({ type: 'result', id, result }, isLong ? [result.buffer as ArrayBuffer] : [])
   } catch (error) {
     post({ type: 'error', id, error: serialiseError(error) })
   }

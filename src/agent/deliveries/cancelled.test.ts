@@ -7,7 +7,7 @@ import test from 'node:test'
 import { fail, serialiseError } from '../errors.ts'
 import type { Delivery } from './deliveries.ts'
 import { Bed, failsWith, KIB, receiptOf } from './test-bed.ts'
-import { pass, passUntil, until } from './test-time.ts'
+import { pass, passUntil, until } from '../test-time.ts'
 
 const MINUTE = 60_000
 

@@ -2,8 +2,9 @@
  * What the records of the catalog come to, and how much of the past is kept. Plain data: where the records lie is the catalog's matter
  * (catalog.ts).
  */
-import type { CatalogLimits, CatalogRecord, GetRecord, InboundRecord, KnownName, OrderRecord } from './catalog.ts'
-import type { TimeMark } from './steady-time.ts'
+import type { CatalogLimits, CatalogRecord, GetRecord, InboundRecord, OrderRecord } from './catalog.ts'
+import type { KnownName } from '../contents/known-contents.ts'
+import type { TimeMark } from '../contents/steady-time.ts'
 import { WrittenPlaces } from './written-places.ts'
 
 const DEFAULT_WRITTEN = 10_000
@@ -18,6 +19,8 @@ export class CatalogState {
   readonly names: Map<string, KnownName> = new Map()
   readonly digests: Map<string, string> = new Map()
   readonly paths: Map<string, { stamp: string; contentId: string }> = new Map()
+  /** By content: the selectors of those who were given it. */
+  readonly given: Map<string, Set<string>> = new Map()
   readonly orders: Map<string, OrderRecord> = new Map()
   readonly inbounds: Map<string, InboundRecord> = new Map()
   readonly gets: Map<string, GetRecord> = new Map()
@@ -57,6 +60,13 @@ export class CatalogState {
         this.paths.set(record.path, { stamp: record.stamp, contentId: record.contentId })
         trim(this.paths, this.#limits.names)
         return
+      case 'given': {
+        const selectors = this.given.get(record.contentId) ?? new Set()
+        this.given.delete(record.contentId)
+        this.given.set(record.contentId, selectors.add(record.to))
+        trim(this.given, this.#limits.names)
+        return
+      }
       case 'order':
         this.#forget(record.order.id)
         this.orders.set(record.order.id, { ...record.order, members: nameless(record.order.members) })
@@ -175,6 +185,7 @@ export class CatalogState {
     for (const [url, name] of this.names) yield { t: 'name', url, ...name }
     for (const [digest, contentId] of this.digests) yield { t: 'digest', digest, contentId }
     for (const [path, known] of this.paths) yield { t: 'path', path, ...known }
+    for (const [contentId, selectors] of this.given) for (const to of selectors) yield { t: 'given', contentId, to }
     for (const order of this.orders.values()) yield* recordsOf(order)
     for (const inbound of this.inbounds.values()) yield { t: 'inbound', inbound }
     for (const get of this.gets.values()) yield { t: 'get', get }

@@ -8,27 +8,18 @@
  */
 import { randomBytes } from 'node:crypto'
 import { stat } from 'node:fs/promises'
+import type { OrderSignature } from '../access/signed-order.ts'
 import type { Ticket } from '../data-plane/data-plane.ts'
 import type { FileAttributes, Placing } from '../data-plane/placing.ts'
 import type { ErrorBody } from '../errors.ts'
 import { CatalogState, UNTOLD_FACTOR } from './catalog-state.ts'
 import type { GetResult, Receipt } from './delivery-info.ts'
-import { RecordLog } from './record-log.ts'
-import type { TimeMark } from './steady-time.ts'
+import type { KnownContents, KnownName, KnownRecord } from '../contents/known-contents.ts'
+import { RecordLog } from '../contents/record-log.ts'
+import type { RecordedSource } from '../contents/source-name.ts'
+import type { TimeMark } from '../contents/steady-time.ts'
 import type { WrittenRecord } from './write-order.ts'
 import type { WrittenPlaces } from './written-places.ts'
-
-/** What an order names, without what is never written down. */
-export type RecordedSource =
-  | { kind: 'path'; path: string }
-  | {
-      kind: 'url'
-      url: string
-      hasHeaders: boolean
-      /** What the URL stands for, where the order says so. */
-      key?: string
-    }
-  | { kind: 'id'; id: string }
 
 /** A delivery ordered on this node. */
 export interface OrderRecord {
@@ -64,6 +55,10 @@ export interface OrderRecord {
   here?: boolean
   /** This node's name where the selector means it, and it is no receiver since the order was given here. */
   leftOut?: string
+  /** The content that the order names by its id, where this node had it. */
+  namedContent?: string
+  /** Whoever gave it with a token of his own has signed it; else this node does, anew for each receiver. */
+  signed?: OrderSignature
   contentId?: string
   totalBytes?: number
   /** How long a file was when it was ordered: shown until it has been read. */
@@ -97,6 +92,10 @@ export interface InboundRecord {
   /** The most that this node passes on of it; undefined where there is no limit. */
   rateBytesPerSec?: number
   progressMs: number
+  /** In a secured cluster. */
+  signed?: OrderSignature
+  /** Below which destinations whoever signed it may write; undefined for all that this node allows. */
+  within?: readonly string[]
   /** Its files are being put into place: a restart finishes that. */
   isPlacing?: true
   receipt?: Receipt
@@ -121,18 +120,10 @@ export interface GetRecord {
   ended?: { at: number; isCancelled: boolean; result?: GetResult; error?: ErrorBody }
 }
 
-/** The content that a URL stood for when it was last fetched, and the source's version of it, where it names one. */
-export interface KnownName {
-  readonly contentId: string
-  readonly version?: string
-}
-
 /** One record of the log: the change it makes to the state. */
 export type CatalogRecord =
-  | { t: 'name'; url: string; contentId: string; version?: string }
+  | KnownRecord
   | { t: 'unname'; url: string }
-  | { t: 'digest'; digest: string; contentId: string }
-  | { t: 'path'; path: string; stamp: string; contentId: string }
   | { t: 'order'; order: OrderRecord }
   | { t: 'order-ticket'; id: string; ticket: Ticket; isTracker: boolean; warnings?: readonly string[]; attempt: number; isAnew?: true }
   | { t: 'order-sealed'; id: string; contentId: string; totalBytes: number }
@@ -163,6 +154,7 @@ export interface CatalogLimits {
   receipts?: number
 }
 
+const NOBODY: ReadonlySet<string> = new Set()
 const DEFAULT_LIMITS: CatalogLimits = { names: 100_000, ended: 500 }
 /** The log is rewritten at start when it is longer than this. */
 const COMPACT_BYTES = 1024 * 1024
@@ -173,7 +165,7 @@ const ORDER_ENDED = '{"t":"order-ended"'
 const MAX_ORDER_HEAD = 180
 
 /** The catalog of one data directory, opened by `Catalog.open`. */
-export class Catalog {
+export class Catalog implements KnownContents {
   readonly #log: RecordLog
   readonly #state: CatalogState
 
@@ -222,7 +214,6 @@ export class Catalog {
     return this.#state.written
   }
 
-  /** What a URL stood for when it was last fetched. */
   nameOf(url: string): KnownName | undefined {
     return this.#state.names.get(url)
   }
@@ -232,20 +223,22 @@ export class Catalog {
     return this.#state.names.get(url)?.contentId
   }
 
-  /** The content id whose bytes were found to have a digest (`sha256:…`, `blake3:…`). */
   contentOfDigest(digest: string): string | undefined {
     return this.#state.digests.get(digest)
   }
 
-  /** The content id that was read from a file when it looked like this (path-stamp.ts). */
   contentOfPath(path: string, stamp: string): string | undefined {
     const known = this.#state.paths.get(path)
     return known?.stamp === stamp ? known.contentId : undefined
   }
 
-  /** What a path was when it was last read, and its content. */
   knownPath(path: string): { readonly stamp: string; readonly contentId: string } | undefined {
     return this.#state.paths.get(path)
+  }
+
+  /** The selectors of all who were given a content; none where nobody has said whom it is for. */
+  givenTo(contentId: string): ReadonlySet<string> {
+    return this.#state.given.get(contentId) ?? NOBODY
   }
 
   /** Applies a change at once and writes it; resolves when it outlives the process. `sync` makes it outlive the machine. */

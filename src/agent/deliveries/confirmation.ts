@@ -10,12 +10,12 @@
 import type { Clock } from '../clock.ts'
 import { asPolycastError, deserialiseError, fail, isPolycastError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
-import type { Calls, ServiceLog } from './calls.ts'
+import type { Calls, ServiceLog } from '../contents/calls.ts'
 import type { InboundRecord } from './catalog.ts'
 import { confirmResult, standingResult } from './messages.ts'
 import type { ConfirmResult } from './messages.ts'
-import { pause } from './pause.ts'
-import type { SteadyTime } from './steady-time.ts'
+import { pause } from '../contents/pause.ts'
+import type { SteadyTime } from '../contents/steady-time.ts'
 
 interface Parts {
   readonly calls: Calls

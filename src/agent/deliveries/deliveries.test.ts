@@ -6,9 +6,9 @@ import test from 'node:test'
 import { fail } from '../errors.ts'
 import type { SendOrder } from './deliveries.ts'
 import type { DeliveryEvent } from './delivery-info.ts'
-import { idOf, PIECE_BYTES } from './fake-content.ts'
+import { idOf, PIECE_BYTES } from '../contents/fake-content.ts'
 import { Bed, failsWith, KIB, receiptOf, URL_A } from './test-bed.ts'
-import { gate, pass, passUntil, until } from './test-time.ts'
+import { gate, pass, passUntil, until } from '../test-time.ts'
 
 test('a file that only the sender has comes to all others, with a receipt from each', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])

@@ -4,18 +4,26 @@
  * It knows members and contents only through `Membership` and `DataPlane`. What runs is in memory, what must outlive the
  * process in the catalog (catalog.ts); sending is outbound.ts, receiving inbound.ts, bringing contents here gets.ts.
  */
+import { setMaxListeners } from 'node:events'
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { TREE_MEDIA_TYPE } from '../../core/content/tree.ts'
+import type { OrderGiver } from '../access/api-access.ts'
+import type { OrderGuard } from '../access/order-guard.ts'
+import { refuseSecrets } from '../access/own-secrets.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, serialiseError } from '../errors.ts'
 import type { Placing } from '../data-plane/placing.ts'
 import { nativePath } from '../native-path.ts'
+import { LayerDifferences } from '../layers/layer-differences.ts'
 import type { Membership } from '../membership/membership.ts'
-import { Acquisitions, orCancelled } from './acquisitions.ts'
-import { Calls, isLive } from './calls.ts'
-import type { ServiceLog } from './calls.ts'
+import { Blobs } from '../contents/blobs.ts'
+import { BlobRegister } from '../contents/blob-register.ts'
+import type { BlobSupply } from '../contents/blob-supply.ts'
+import { Acquisitions, orCancelled } from '../contents/acquisitions.ts'
+import { Calls, isLive } from '../contents/calls.ts'
+import type { ServiceLog } from '../contents/calls.ts'
 import { Catalog } from './catalog.ts'
 import type { OrderRecord } from './catalog.ts'
 import { systemClock } from '../clock.ts'
@@ -29,23 +37,25 @@ import { newId } from './ids.ts'
 import { Inbounds } from './inbound.ts'
 import { askParams, progressParams, receiptParams } from './messages.ts'
 import type { ReceiptParams } from './messages.ts'
-import { Openings } from './openings.ts'
+import { Openings } from '../contents/openings.ts'
+import { mayHaveBy } from './may-have.ts'
+import { termsOf, wordsOf } from './order-words.ts'
 import { Payloads } from './payloads.ts'
 import { Outbound } from './outbound.ts'
 import type { DeliveryObserver, MulticastReach, OutboundParts } from './outbound.ts'
-import { Publications } from './publications.ts'
+import { Publications } from '../contents/publications.ts'
 import { Recalls } from './recalls.ts'
 import { givenAtOf, infoOf, tellSoFar } from './receivers.ts'
 import { isReceiver, namesOf, parseSelector } from './selector.ts'
-import { parseSendSource, withoutHeaders } from './source-name.ts'
-import type { SourceName } from './source-name.ts'
-import { SteadyTime, systemUptime } from './steady-time.ts'
-import type { Uptime } from './steady-time.ts'
+import { parseSendSource, withoutHeaders } from '../contents/source-name.ts'
+import type { SourceName } from '../contents/source-name.ts'
+import { SteadyTime, systemUptime } from '../contents/steady-time.ts'
+import type { Uptime } from '../contents/steady-time.ts'
 import { Supplies } from './supply.ts'
 import type { Supply } from './supply.ts'
 import { SupplyRates } from './supply-rates.ts'
-import { Transfers } from './transfers.ts'
-import { UrlReadings } from './url-readings.ts'
+import { Transfers } from '../contents/transfers.ts'
+import { UrlReadings } from '../contents/url-readings.ts'
 import { WriteOrder } from './write-order.ts'
 
 /** An order to bring a content to the members of a selector. */
@@ -99,6 +109,15 @@ interface Opening {
   readonly order: SendOrder
   readonly createdAt: number
   readonly abort: AbortController
+  readonly giver: OrderGiver | undefined
+}
+
+/** How an order is given; `abort` ends with the delivery. */
+interface Giving {
+  readonly abort: AbortController
+  readonly isKept: boolean
+  readonly ageMs: number
+  readonly giver: OrderGiver | undefined
 }
 
 /** What the service needs. */
@@ -124,6 +143,10 @@ export interface DeliveriesOptions {
   maxInbound?: number
   /** Whom multicast reaches; by default nobody. */
   multicast?: MulticastReach
+  /** Resolves when the other members are known, or are not worth waiting for any longer. By default they are. */
+  acquainted?: Promise<void>
+  /** Who may order what, in a secured cluster. */
+  guard?: OrderGuard | undefined
 }
 
 const DEFAULT_CALL_TIMEOUT_MS = 10_000
@@ -133,17 +156,24 @@ const NO_MULTICAST: MulticastReach = { minReceivers: Infinity, isReached: () => 
 const DEFAULT_MAX_INBOUND = 256
 /** Deliveries ordered here that may run at the same time. */
 const MAX_OUTBOUND = 1_000
+/** Older layers of images are taken apart on the disk only as long as so much of it stays free, bytes. */
+const SCRATCH_FREE_BYTES = 1024 ** 3
 /** How often the steady time is noted: after a reboot it goes on from there. */
 const TIME_MARK_MS = 10 * 60_000
 
 /** The delivery service; made by `Deliveries.open`. */
 export class Deliveries {
+  /** Blobs by digest, as container registries name them. */
+  readonly blobs: BlobSupply
+  readonly #blobs: Blobs
+  readonly #layers: LayerDifferences
   /** What is too long for a message of gossip. */
   readonly payloads: Payloads
   readonly #catalog: Catalog
-  readonly #calls: Calls
+  /** Calls to members, and the steady time: topics and streams use them, too. */
+  readonly calls: Calls
+  readonly time: SteadyTime
   readonly #clock: Clock
-  readonly #time: SteadyTime
   readonly #log: ServiceLog
   readonly #supplies: Supplies
   readonly #gets: Gets
@@ -152,6 +182,7 @@ export class Deliveries {
   readonly #rates: SupplyRates
   readonly #outboundParts: OutboundParts
   readonly #timeoutMs: number
+  readonly #dataDirectory: string
   readonly #running = new Map<string, Outbound>()
   readonly #transfers: Transfers
   /** Those of them that the last end of this process interrupted, until `start` goes on with them. */
@@ -163,27 +194,47 @@ export class Deliveries {
   #lastGivenAt: number
   #endMarking: () => void = () => undefined
 
-  private constructor(options: DeliveriesOptions, catalog: Catalog) {
+  private constructor(options: DeliveriesOptions, catalog: Catalog, register: BlobRegister) {
     const { dataPlane, membership, log, clock = systemClock, uptime = systemUptime } = options
     const time = new SteadyTime(clock, uptime, catalog.time)
     const closing = new AbortController()
+    // Each call under way listens to it.
+    setMaxListeners(0, closing.signal)
     const calls = new Calls(dataPlane, membership, () => time.now())
     const transfers = new Transfers(dataPlane)
     this.#transfers = transfers
     const publications = new Publications(dataPlane, calls, catalog, log)
-    const readings = new UrlReadings({ publications, catalog, clock, time, log })
-    const openings = new Openings({ calls, clock, time, log, publications, readings, transfers, closing: closing.signal })
+    const readings = new UrlReadings({ publications, known: catalog, clock, time, log, mustProve: options.guard !== undefined })
+    const mayHave = options.guard === undefined ? undefined : mayHaveBy(catalog, calls)
+    const openings = new Openings({ calls, clock, time, log, publications, readings, transfers, closing: closing.signal, mayHave })
     const acquisitions = new Acquisitions({ dataPlane, clock, time, log, publications, readings, openings, transfers })
+    this.#layers = new LayerDifferences({ directory: join(options.dataDirectory, 'images', 'scratch'), keepFreeBytes: SCRATCH_FREE_BYTES })
+    this.#blobs = new Blobs({
+      dataPlane,
+      calls,
+      clock,
+      log,
+      known: catalog,
+      register,
+      publications,
+      openings,
+      transfers,
+      acquainted: options.acquainted ?? Promise.resolve(),
+      layers: this.#layers,
+      closing: closing.signal,
+    })
+    this.blobs = this.#blobs
     const callTimeoutMs = options.callTimeoutMs ?? DEFAULT_CALL_TIMEOUT_MS
     const destRoots = options.destRoots ?? [join(options.dataDirectory, 'files')]
     this.#catalog = catalog
-    this.#calls = calls
+    this.calls = calls
     this.#clock = clock
-    this.#time = time
+    this.time = time
     this.#log = log
     this.#lastGivenAt = Math.max(0, ...[...catalog.orders.values()].map(givenAtOf))
     this.#closing = closing
     this.#timeoutMs = options.timeoutMs ?? 0
+    this.#dataDirectory = options.dataDirectory
     this.payloads = new Payloads(
       { dataPlane, calls, clock, log, publications, acquisitions, callTimeoutMs, closing: closing.signal },
       join(options.dataDirectory, 'payloads'),
@@ -200,6 +251,7 @@ export class Deliveries {
       transfers,
       writeOrder: new WriteOrder(catalog, time),
       destRoots,
+      guard: options.guard,
       maxInbound: options.maxInbound ?? DEFAULT_MAX_INBOUND,
       callTimeoutMs,
     })
@@ -219,6 +271,7 @@ export class Deliveries {
       callTimeoutMs,
       observer: options.observer ?? NO_OBSERVER,
       multicast: options.multicast ?? NO_MULTICAST,
+      guard: options.guard,
     }
     calls.handle('delivery.receipt', receiptParams, (params, from) => this.#serveReceipt(params, from.name))
     calls.handle('delivery.confirm', askParams, ({ id }, from) => Promise.resolve(this.#recalls.standingOf(id, from.name)))
@@ -230,7 +283,9 @@ export class Deliveries {
 
   /** Opens the catalog and declares the calls; `start` goes on with what was interrupted and answers them. Errors: data-dir-unusable, no-space. */
   static async open(options: DeliveriesOptions): Promise<Deliveries> {
-    const deliveries = new Deliveries(options, await Catalog.open(join(options.dataDirectory, 'catalog')))
+    const { dataDirectory, log } = options
+    const catalog = await Catalog.open(join(dataDirectory, 'catalog'))
+    const deliveries = new Deliveries(options, catalog, await BlobRegister.open(join(dataDirectory, 'blobs'), log))
     await deliveries.payloads.open()
     deliveries.#markTime()
     deliveries.#findInterrupted()
@@ -243,21 +298,22 @@ export class Deliveries {
     for (const outbound of this.#interrupted.splice(0)) outbound.start()
     this.#gets.resume()
     this.#recalls.start()
-    this.#calls.answer()
+    this.calls.answer()
   }
 
   /**
    * Orders a delivery; resolves when its source was opened and the order is durable, long before it ends.
    * `isKept`: its source may be deleted once it was read. `ageMs`: how long ago the order was given; what the source of a URL answered since then serves it.
-   * Errors: selector-invalid, selector-empty, usage, path-…, source-…, content-not-found, bad-request (the id is another delivery's), overloaded.
+   * `giver`: gives it with a token of his own, and so under his own name.
+   * Errors: selector-invalid, selector-empty, usage, path-…, source-…, content-not-found, order-refused, bad-request (the id is another delivery's), overloaded.
    */
-  send(order: SendOrder, isKept = false, ageMs = 0): Promise<Delivery> {
+  send(order: SendOrder, isKept = false, ageMs = 0, giver?: OrderGiver): Promise<Delivery> {
     const { id = newId('send', this.#clock.now()) } = order
     const known = this.find(id) ?? this.#opening.get(id)?.delivery
     if (known !== undefined) return this.#sameOrder(known, order, id)
     const abort = new AbortController()
-    const delivery = this.#send({ ...order, id }, abort, isKept, ageMs).finally(() => this.#opening.delete(id))
-    this.#opening.set(id, { delivery, order, createdAt: this.#clock.now(), abort })
+    const delivery = this.#send({ ...order, id }, { abort, isKept, ageMs, giver }).finally(() => this.#opening.delete(id))
+    this.#opening.set(id, { delivery, order, createdAt: this.#clock.now(), abort, giver })
     return delivery
   }
 
@@ -272,6 +328,15 @@ export class Deliveries {
     const error = serialiseError(fail('cancelled', { reason: 'while its source was being opened' }))
     const ended = { sentBytes: 0, createdAt, endedAt: this.#clock.now(), timeoutMs, error, members: [] }
     return { id, state: 'cancelled', source, name, selector, dest, ...ended }
+  }
+
+  /** Whether a delivery was ordered here with another token than this one, or by the operator. */
+  isOfAnother(id: string, { certificate }: OrderGiver): boolean {
+    const opening = this.#opening.get(id)
+    const order = this.#catalog.orders.get(id)
+    if (opening === undefined && order === undefined) return false
+    const signer = opening === undefined ? order?.signed?.certificate : opening.giver?.certificate.raw.toString('base64')
+    return signer !== certificate.raw.toString('base64')
   }
 
   /** A delivery ordered on this node. */
@@ -339,7 +404,9 @@ export class Deliveries {
         ...[...this.#opening.values()].map(({ delivery }) => delivery),
       ].map((part) => part.catch(() => undefined)),
     )
-    this.#calls.close()
+    await this.#layers.close()
+    await this.#blobs.close()
+    this.calls.close()
     this.#rates.close()
     this.#endMarking()
     this.#markTime()
@@ -347,29 +414,31 @@ export class Deliveries {
     await this.#catalog.close()
   }
 
-  /** `abort` ends with the delivery. */
-  async #send(order: SendOrder & { id: string }, abort: AbortController, isKept: boolean, ageMs: number): Promise<Delivery> {
+  async #send(order: SendOrder & { id: string }, { abort, isKept, ageMs, giver }: Giving): Promise<Delivery> {
     const { id } = order
+    const { guard } = this.#outboundParts
     if (this.#closing.signal.aborted) throw fail('shutting-down', {})
     if (this.#running.size >= MAX_OUTBOUND) throw fail('overloaded', { reason: `${this.#running.size} deliveries run already` })
     const [createdAt, givenAt] = [this.#clock.now(), this.#nextGivenAt()]
     const selector = parseSelector(order.selector)
-    const self = this.#calls.member(this.#calls.selfName)
-    const live = [...this.#calls.live(), ...(self === undefined ? [] : [self])].filter(
-      (member) => isLive(member) && isReceiver(selector, member, this.#calls.selfName, order.here),
+    const { self } = this.calls
+    const live = [...this.calls.live(), self].filter(
+      (member) => isLive(member) && isReceiver(selector, member, this.calls.selfName, order.here),
     )
     // Known to be down: they get a receipt that says so, and the delivery if they come back before its end.
-    const down = this.#calls.others().filter((member) => member.status === 'dead' && isReceiver(selector, member, this.#calls.selfName))
+    const down = this.calls.others().filter((member) => member.status === 'dead' && isReceiver(selector, member, this.calls.selfName))
     const timeoutMs = order.timeoutMs ?? this.#timeoutMs
     const awaited = this.#awaited(namesOf(selector), selector.terms.size)
     // Where the order has a time, a machine that is named may still come.
     if (live.length === 0 && (timeoutMs === 0 || awaited.length === 0)) throw fail('selector-empty', { selector: order.selector })
+    if (giver !== undefined) guard?.checkGiver(giver, live)
     const names = new Set([...[...live, ...down].map((member) => member.name), ...awaited])
     const source = parseSendSource(order.source, order.headers, order.sourceKey)
+    if (guard !== undefined && source.kind === 'path') await refuseSecrets(this.#dataDirectory, source.path)
     const shape = await this.#shapeOf(source)
     checkPlacing(order.placing, shape.isTree)
     const { name, placing, fresh: isFresh = false, staleIfError: mayBeStale = false } = order
-    const freshness = { isFresh, mayBeStale, since: this.#time.now() - ageMs }
+    const freshness = { isFresh, mayBeStale, since: this.time.now() - ageMs }
     const supply = await this.#open(source, { name, placing, freshness, isKept, signal: abort.signal }, abort)
     const record: OrderRecord = {
       id,
@@ -388,10 +457,11 @@ export class Deliveries {
       isTracker: supply.isTracker,
       warnings: supply.warnings ?? [],
       ...(order.here === true ? { here: true } : {}),
-      ...(self !== undefined && !names.has(self.name) && isReceiver(selector, self, self.name, true) ? { leftOut: self.name } : {}),
+      ...(!names.has(self.name) && isReceiver(selector, self, self.name, true) ? { leftOut: self.name } : {}),
       attempt: 0,
       members: Object.fromEntries([...names].map((name) => [name, null])),
     }
+    if (giver !== undefined && guard !== undefined) record.signed = guard.sign(wordsOf(record, this.calls.selfName), termsOf(record), giver)
     const written = this.#catalog.record({ t: 'order', order: record })
     // The catalog's own record is the one that changes with what is recorded.
     const outbound = new Outbound(this.#outboundParts, this.#catalog.orders.get(id) ?? record, source, abort)
@@ -403,11 +473,12 @@ export class Deliveries {
   }
 
   /** What a source looks like, as far as it can be told before it is read; who reads it says what is wrong with it. */
-  async #shapeOf(source: SourceName): Promise<Pick<OrderRecord, 'isTree' | 'attributes' | 'expectedBytes'>> {
+  async #shapeOf(source: SourceName): Promise<Pick<OrderRecord, 'isTree' | 'attributes' | 'expectedBytes' | 'namedContent'>> {
     if (source.kind === 'url') return { isTree: false }
     if (source.kind === 'id') {
       const info = await this.#outboundParts.dataPlane.content(source.id).catch(() => undefined) // an ambiguous id is refused when it is opened
-      return info === undefined ? {} : { isTree: info.mediaType === TREE_MEDIA_TYPE }
+      if (info === undefined) return {}
+      return { isTree: info.mediaType === TREE_MEDIA_TYPE, ...(info.state === 'complete' ? { namedContent: info.id } : {}) }
     }
     const found = await stat(nativePath(source.path)).catch(() => undefined)
     if (found === undefined) return {}
@@ -430,13 +501,13 @@ export class Deliveries {
 
   /** The steady time, made unique: the orders of a node are told apart and ordered by it, over its restarts too. */
   #nextGivenAt(): number {
-    this.#lastGivenAt = Math.max(this.#lastGivenAt + 1, Math.floor(this.#time.now()))
+    this.#lastGivenAt = Math.max(this.#lastGivenAt + 1, Math.floor(this.time.now()))
     return this.#lastGivenAt
   }
 
   /** Notes the steady time, now and from time to time. */
   #markTime(): void {
-    this.#catalog.record({ t: 'time', mark: this.#time.mark() }).catch((error: unknown) => {
+    this.#catalog.record({ t: 'time', mark: this.time.mark() }).catch((error: unknown) => {
       this.#log.error(
         { reason: asPolycastError(error).message },
         'the catalog cannot be written; after a reboot, orders may end early or late',

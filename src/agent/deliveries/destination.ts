@@ -54,6 +54,37 @@ export async function resolveDestination(roots: readonly string[], request: Dest
   throw refused(wanted)
 }
 
+/**
+ * The same for an order whose signer may write to some places alone, and below them; undefined for all. Gives the roots that hold for it, too:
+ * links that lead from its places elsewhere below the node's roots lead out of these. Errors: as above.
+ */
+export async function resolveWithin(
+  roots: readonly string[],
+  request: DestinationRequest,
+  places: readonly string[] | undefined,
+): Promise<{ path: string; roots: readonly string[] }> {
+  const words = wantedPath(request)
+  // What leads upwards is refused there.
+  if (places === undefined || words.split('/').includes('..')) return { path: await resolveDestination(roots, request), roots }
+  const [first = ''] = roots
+  const wanted = resolve(first, words)
+  const place = places.map((one) => resolve(first, one)).find((one) => one === wanted || isBelow(one, wanted))
+  if (place === undefined) throw fail('dest-outside-root', { path: printable(wanted), roots: places.join(', ') })
+  const below = { ...request, dest: wanted }
+  const inner = roots.filter((root) => resolve(root) === place || isBelow(place, resolve(root)))
+  const narrowed = inner.length > 0 ? inner : place === wanted ? roots : await rootAt(roots, place, request)
+  return { path: await resolveDestination(narrowed, below), roots: narrowed }
+}
+
+/** A place below the roots as the only root. As long as it is not there, no link in it can lead out. */
+async function rootAt(roots: readonly string[], place: string, request: DestinationRequest): Promise<readonly string[]> {
+  const real = await resolveDestination(roots, { ...request, dest: place })
+  return stat(nativePath(real)).then(
+    () => [place],
+    () => roots,
+  )
+}
+
 /** Whether one destination is in another one that is a directory, by their words alone. */
 export function isInside(roots: readonly string[], request: WantedPlace, directory: WantedPlace): boolean {
   const [root = ''] = roots

@@ -4,9 +4,9 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 import { fail } from '../errors.ts'
-import { idOf } from './fake-content.ts'
+import { idOf } from '../contents/fake-content.ts'
 import { Bed, failsWith, KIB, URL_A } from './test-bed.ts'
-import { passUntil, until } from './test-time.ts'
+import { passUntil, until } from '../test-time.ts'
 
 test('a get of a URL by many nodes at once is one fetch from the source', async (t) => {
   const bed = await Bed.open(t, ['seed1', 'seed2', 'seed3', 'n1', 'n2', 'n3', 'n4'])

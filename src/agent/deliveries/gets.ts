@@ -10,13 +10,13 @@ import { asPolycastError, deserialiseError, fail, serialiseError } from '../erro
 import type { PolycastError } from '../errors.ts'
 import type { GetRecord } from './catalog.ts'
 import type { GetEvent, GetInfo, GetResult } from './delivery-info.ts'
-import { parseDigest } from './digest.ts'
-import type { Digest } from './digest.ts'
+import { parseDigest } from '../contents/digest.ts'
+import type { Digest } from '../contents/digest.ts'
 import { infoOf, RunningGet } from './get-run.ts'
 import type { GetParts } from './get-run.ts'
 import { newId } from './ids.ts'
-import { parseGetSource, withoutHeaders } from './source-name.ts'
-import type { SourceName } from './source-name.ts'
+import { parseGetSource, withoutHeaders } from '../contents/source-name.ts'
+import type { SourceName } from '../contents/source-name.ts'
 
 /** An order to bring a content here. */
 export interface GetOrder {

@@ -1,18 +1,20 @@
 /** One delivery being received: its content comes into the store, then to its destination. Whom it answers is inbound.ts's matter. */
+import type { OrderGuard } from '../access/order-guard.ts'
 import type { Clock } from '../clock.ts'
 import type { DataPlane, TransferProgress } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError, serialiseError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
 import { Throttle } from '../throttle.ts'
-import { orCancelled } from './acquisitions.ts'
-import type { Calls, ServiceLog } from './calls.ts'
+import { orCancelled } from '../contents/acquisitions.ts'
+import type { Calls, ServiceLog } from '../contents/calls.ts'
 import type { Catalog, InboundRecord } from './catalog.ts'
 import { Confirmation } from './confirmation.ts'
 import type { Receipt } from './delivery-info.ts'
-import { resolveDestination } from './destination.ts'
-import { nothing } from './messages.ts'
-import type { SteadyTime } from './steady-time.ts'
-import type { TransferHold, TransferResult, Transfers } from './transfers.ts'
+import { resolveWithin } from './destination.ts'
+import { wordsOf } from './order-words.ts'
+import { nothing } from '../contents/messages.ts'
+import type { SteadyTime } from '../contents/steady-time.ts'
+import type { TransferHold, TransferResult, Transfers } from '../contents/transfers.ts'
 import type { GivenOrder, WriteOrder } from './write-order.ts'
 
 export interface InboundRunParts {
@@ -27,6 +29,8 @@ export interface InboundRunParts {
   /** Directories below which deliveries may be written; relative destinations are below the first. */
   readonly destRoots: readonly string[]
   readonly callTimeoutMs: number
+  /** In a secured cluster. */
+  readonly guard?: OrderGuard | undefined
   /** A signal that aborts when some member comes (back) to life. */
   readonly woken: () => AbortSignal
 }
@@ -154,8 +158,9 @@ export class InboundRun {
     const { dataPlane, transfers, destRoots } = this.#parts
     const { signal } = this.#abort
     if (!this.#isPlacing) {
+      this.#mustBeAllowed()
       this.#mustStand(await this.#confirmation.askFirst(signal))
-      this.#path = await resolveDestination(destRoots, this.#record)
+      this.#path = (await resolveWithin(destRoots, this.#record, this.#record.within)).path
       await dataPlane.checkRoom(this.#record.ticket, this.#path)
     }
     this.written()
@@ -186,14 +191,16 @@ export class InboundRun {
     const writes = writeOrder.writes
     const { receivedBytes, multicastBytes, reusedBytes } = result
     this.#progress = { ...this.#progress, receivedBytes, multicastBytes, reusedBytes }
-    const path = await resolveDestination(destRoots, this.#record)
+    const { path, roots } = await resolveWithin(destRoots, this.#record, this.#record.within)
     if (!this.#isPlacing) this.#mustStand(await this.#confirmation.ask(signal, !writeOrder.isContested(path, this.#order)))
     const endTurn = await writeOrder.take(path, signal)
     try {
       // A delivered file may be the only copy, and another order may have replaced it meanwhile.
       const mayBeGone = !isLast && writeOrder.writes !== writes
       if (mayBeGone && (await dataPlane.content(result.contentId))?.state !== 'complete') return undefined
-      return await this.#place(result, path)
+      if (!this.#isPlacing) this.#mustBeAllowed(result.contentId)
+      await this.#noteReceivers(result.contentId)
+      return await this.#place(result, path, roots)
     } finally {
       endTurn()
     }
@@ -206,9 +213,29 @@ export class InboundRun {
     throw why
   }
 
+  /** Whoever gave the order may have lost the right to it since, and has named a content where he did not leave it to the origin. */
+  #mustBeAllowed(contentId?: string): void {
+    const { calls, guard } = this.#parts
+    const { origin, signed } = this.#record
+    // What was taken before the cluster was secured has no signature, and goes on.
+    if (guard === undefined || signed === undefined) return
+    guard.check(wordsOf(this.#record, origin.name), signed, calls.self)
+    if (contentId === undefined || signed.content === undefined || signed.content === contentId) return
+    const reason = `${origin.name} gives another content than the order names`
+    throw fail('order-refused', { member: calls.selfName, reason, hint: `Find out what runs on ${origin.name}.` })
+  }
+
+  /** Others get the content from here if they are named as well. */
+  async #noteReceivers(contentId: string): Promise<void> {
+    const { catalog, guard } = this.#parts
+    const { origin, signed } = this.#record
+    if (guard === undefined || signed === undefined) return
+    for (const to of [signed.selector, `name=${origin.name}`]) await catalog.record({ t: 'given', contentId, to })
+  }
+
   /** Writes the content to its destination, unless a newer order has been there. From its beginning on it is not given up any more. */
-  async #place({ contentId, totalBytes }: TransferResult, path: string): Promise<Receipt> {
-    const { dataPlane, catalog, destRoots, writeOrder } = this.#parts
+  async #place({ contentId, totalBytes }: TransferResult, path: string, roots: readonly string[]): Promise<Receipt> {
+    const { dataPlane, catalog, writeOrder } = this.#parts
     const newer = writeOrder.newerAt(path, this.#order)
     if (newer !== undefined) {
       if (newer.path !== path || newer.contentId !== contentId) throw writeOrder.superseded(newer)
@@ -222,7 +249,7 @@ export class InboundRun {
     const spared = writeOrder.newerInside(path, this.#order)
     const request = {
       overwrite: true,
-      roots: destRoots,
+      roots,
       ...(spared.length === 0 ? {} : { spared }),
       ...(attributes === undefined ? {} : { attributes }),
       ...(placing === undefined ? {} : { placing }),

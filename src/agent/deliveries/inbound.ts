@@ -8,14 +8,16 @@
 import { mkdir } from 'node:fs/promises'
 import { asPolycastError, deserialiseError, fail, fromErrno, isPolycastError } from '../errors.ts'
 import type { ErrorBody } from '../errors.ts'
-import { isLive } from './calls.ts'
+import { isLive } from '../contents/calls.ts'
 import type { InboundRecord } from './catalog.ts'
-import { pause } from './pause.ts'
-import { checkCanBeWritten, isInside, resolveDestination } from './destination.ts'
+import { pause } from '../contents/pause.ts'
+import { checkCanBeWritten, isInside, resolveWithin } from './destination.ts'
 import { InboundRun } from './inbound-run.ts'
 import type { InboundRunParts } from './inbound-run.ts'
-import { askParams, cancelParams, nothing, offerParams } from './messages.ts'
+import { nothing } from '../contents/messages.ts'
+import { askParams, cancelParams, offerParams } from './messages.ts'
 import type { CancelResult, OfferParams, StandingResult } from './messages.ts'
+import { wordsOf } from './order-words.ts'
 
 interface Parts extends Omit<InboundRunParts, 'woken'> {
   /** Deliveries that are received at the same time; more are refused as `overloaded` and offered again by their origin. */
@@ -92,7 +94,7 @@ export class Inbounds {
   }
 
   async #serveOffer(params: OfferParams, from: { name: string; address: string }): Promise<StandingResult> {
-    const { catalog, time } = this.#parts
+    const { calls, catalog, time, guard } = this.#parts
     if (this.#closing.signal.aborted) throw fail('shutting-down', {})
     const known = catalog.inbounds.get(params.id)
     if (known !== undefined && known.origin.name !== from.name)
@@ -107,8 +109,9 @@ export class Inbounds {
     }
     if (known === undefined && this.#running.size >= this.#parts.maxInbound)
       throw fail('overloaded', { reason: `it receives ${this.#running.size} deliveries already` })
+    const within = guard?.check(wordsOf(params, from.name), params.signed, calls.self)
     // A destination that can't be is refused before anything is fetched.
-    const destination = await resolveDestination(this.#parts.destRoots, params).catch((error: unknown) => {
+    const { path: destination } = await resolveWithin(this.#parts.destRoots, params, within).catch((error: unknown) => {
       if (!isPolycastError(error, 'dest-missing-directory') || !this.#isBeingDelivered(params)) throw error
       // It is offered again until the directory is there, or will not come.
       throw fail('overloaded', { reason: 'the directory that it goes into is still being delivered' }, error)
@@ -133,6 +136,8 @@ export class Inbounds {
       ...(params.remainingMs === undefined ? {} : { deadline: now + params.remainingMs + DEADLINE_GRACE_MS }),
       ...(params.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: params.rateBytesPerSec }),
       progressMs: params.progressMs,
+      ...(params.signed === undefined ? {} : { signed: params.signed }),
+      ...(within === undefined ? {} : { within }),
       isAcknowledged: false,
     }
     const before = this.#running.get(params.id)

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import test from 'node:test'
 import type { Delivery } from './deliveries.ts'
 import { Bed, KIB, receiptOf } from './test-bed.ts'
-import { gate, pass, passUntil, until } from './test-time.ts'
+import { gate, pass, passUntil, until } from '../test-time.ts'
 
 const MINUTE = 60_000
 const YEARS = 20 * 365 * 24 * 60 * MINUTE

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ManualClock } from '../manual-clock.ts'
 import { Limiter } from './limiter.ts'
-import { turns } from './test-time.ts'
+import { turns } from '../test-time.ts'
 
 /** Tasks that end when they are told to, and which of them have started. */
 function tasks(limits: { first: number; least: number; most: number }) {

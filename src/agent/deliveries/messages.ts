@@ -1,36 +1,17 @@
 /**
- * The calls between nodes about contents and deliveries: their names, what they take and what they give (docs/specs/03-deliveries.md §2).
- *
- * Everything here came from another node: bounded, and checked before use. Both sides check: params on arrival, results on
- * return. Unknown keys are dropped, so that a later version may add some.
+ * The calls between nodes about deliveries: their names, what they take and what they give (docs/specs/03-deliveries.md §2). They are
+ * checked as those about contents are (contents/messages.ts).
  */
 import { z } from 'zod'
+import type { OrderSignature } from '../access/signed-order.ts'
 import type { Ticket } from '../data-plane/data-plane.ts'
 import type { FileAttributes, PlacedFiles, Placing } from '../data-plane/placing.ts'
-import { fail } from '../errors.ts'
 import type { ErrorBody } from '../errors.ts'
+import { bytes, errorBody, hex, nodeName, ticket, time } from '../contents/messages.ts'
 import type { Receipt } from './delivery-info.ts'
 
-const bytes = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER)
-const time = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
-const hex = z.string().regex(/^[0-9a-f]{64}$/)
-const idText = z.string().regex(/^[0-9a-f]{8,64}$/)
 const deliveryId = z.string().min(1).max(128)
-const nodeName = z.string().min(1).max(255)
-const nodeAddress = z.string().min(1).max(300)
 const path = z.string().max(4096)
-
-/** No ticket keeps a receiver waiting for longer, ms. */
-const MAX_MULTICAST_WAIT_MS = 1_000
-
-const ticket: z.ZodType<Ticket> = z.object({
-  swarmId: hex,
-  trackers: z.array(nodeAddress).min(1).max(16),
-  name: z.string().max(4096),
-  header: z.exactOptional(z.string().max(1024 * 1024)),
-  diskBytes: z.exactOptional(bytes),
-  multicastWaitMs: z.exactOptional(z.number().min(0).max(MAX_MULTICAST_WAIT_MS)),
-})
 
 const placing: z.ZodType<Placing> = z.object({
   mode: z.exactOptional(z.string().regex(/^[0-7]{3,4}$/)),
@@ -43,16 +24,18 @@ const placing: z.ZodType<Placing> = z.object({
 
 const placedFiles: z.ZodType<PlacedFiles> = z.object({ written: bytes, unchanged: bytes, removed: bytes, changedHere: bytes })
 
-const errorBody: z.ZodType<ErrorBody> = z.object({
-  code: z.string().max(64),
-  message: z.string().max(8192),
-  advice: z.string().max(8192),
-  isRetryable: z.boolean(),
-  exitCode: z.exactOptional(z.number().int()),
-  params: z.record(z.string().max(64), z.union([z.string().max(8192), z.number()])),
+/** In a secured cluster: who has given the order, and what he has signed of it. */
+export const orderSignature: z.ZodType<OrderSignature> = z.object({
+  selector: z.string().max(64 * 1024),
+  here: z.exactOptional(z.boolean()),
+  content: z.exactOptional(hex),
+  at: time,
+  certificate: z.string().max(8192),
+  signature: z.string().max(256),
+  bridges: z.exactOptional(z.array(z.string().max(8192)).max(8)),
 })
 
-const receipt: z.ZodType<Receipt> = z.object({
+export const receipt: z.ZodType<Receipt> = z.object({
   member: nodeName,
   status: z.enum(['done', 'failed', 'left', 'unreachable']),
   error: z.exactOptional(errorBody),
@@ -66,58 +49,6 @@ const receipt: z.ZodType<Receipt> = z.object({
   durationMs: time,
   at: time,
 })
-
-/** `content.open`: lets the caller fetch a content. An owner that doesn't have the URL's content begins to fetch it; an id that isn't here gives null. */
-export interface OpenParams {
-  url?: string
-  headers?: Record<string, string>
-  /** Read the source whole, even where it says that nothing has changed. */
-  fresh?: boolean
-  /** What the URL stands for, where its own text does not tell. */
-  key?: string
-  /** Where the source can't be reached, the last content that it gave will do. */
-  staleIfError?: boolean
-  /** How long ago the order was given, ms: what the source answered since then serves it. */
-  ageMs?: number
-  id?: string
-}
-export const openParams: z.ZodType<OpenParams> = z.object({
-  url: z.exactOptional(z.string().max(8192)),
-  headers: z.exactOptional(z.record(z.string().max(256), z.string().max(16 * 1024))),
-  fresh: z.exactOptional(z.boolean()),
-  key: z.exactOptional(z.string().max(8192)),
-  staleIfError: z.exactOptional(z.boolean()),
-  ageMs: z.exactOptional(time),
-  id: z.exactOptional(idText),
-})
-export interface OpenResult {
-  ticket: Ticket
-  /** Known once the source was read to its end. */
-  contentId?: string
-  totalBytes?: number
-  /** The source of the URL was asked; version 0.1 gives what it knows. */
-  isCurrent?: boolean
-}
-export const openResult: z.ZodType<OpenResult | null> = z.nullable(
-  z.object({
-    ticket,
-    contentId: z.exactOptional(hex),
-    totalBytes: z.exactOptional(bytes),
-    isCurrent: z.exactOptional(z.boolean()),
-  }),
-)
-
-/** `content.sealed`: waits a while for a publication's end; raises the error that it ended with. */
-export interface SealedParams {
-  swarmId: string
-}
-export const sealedParams: z.ZodType<SealedParams> = z.object({ swarmId: hex })
-export type SealedResult = { state: 'running' } | { state: 'unknown' } | { state: 'sealed'; contentId: string; totalBytes: number }
-export const sealedResult: z.ZodType<SealedResult> = z.discriminatedUnion('state', [
-  z.object({ state: z.literal('running') }),
-  z.object({ state: z.literal('unknown') }),
-  z.object({ state: z.literal('sealed'), contentId: hex, totalBytes: bytes }),
-])
 
 /** `content.limit`: holds what the called node sends of a content to the rate of a delivery, 0 for none, for so long; earlier versions do not know the call. */
 export interface LimitParams {
@@ -161,6 +92,8 @@ export interface OfferParams {
   rateBytesPerSec?: number
   /** Tell the origin the progress this often; 0: never, the tracker does. */
   progressMs: number
+  /** In a secured cluster. */
+  signed?: OrderSignature
 }
 export const offerParams: z.ZodType<OfferParams> = z.object({
   id: deliveryId,
@@ -177,6 +110,7 @@ export const offerParams: z.ZodType<OfferParams> = z.object({
   remainingMs: z.exactOptional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
   rateBytesPerSec: z.exactOptional(z.number().positive().max(Number.MAX_SAFE_INTEGER)),
   progressMs: z.number().min(0).max(3_600_000),
+  signed: z.exactOptional(orderSignature),
 })
 
 /** How a receiver stands with a delivery, as `delivery.offer` and `delivery.ask` tell. */
@@ -227,14 +161,3 @@ export interface CancelResult {
   receipt?: Receipt
 }
 export const cancelResult: z.ZodType<CancelResult> = z.object({ receipt: z.exactOptional(receipt) })
-
-/** The answer of calls that give nothing. */
-export const nothing: z.ZodType<unknown> = z.unknown()
-
-/** What was received, checked. Errors: bad-request, which names the first thing that is wrong. */
-export function checked<T>(schema: z.ZodType<T>, value: unknown): T {
-  const result = schema.safeParse(value)
-  if (result.success) return result.data
-  const issue = result.error.issues[0]
-  throw fail('bad-request', { reason: `${issue?.path.join('.') || 'the message'}: ${issue?.message ?? 'not understood'}` })
-}

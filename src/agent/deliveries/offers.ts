@@ -1,17 +1,20 @@
 /** Offering one delivery to its receivers: each is called until it has taken the offer or refused it. What follows from the answers is outbound.ts. */
+import type { OrderGuard } from '../access/order-guard.ts'
 import type { Clock } from '../clock.ts'
 import { asPolycastError, fail, isPolycastError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
-import type { Calls, ServiceLog } from './calls.ts'
+import { isUnknownCall } from '../contents/calls.ts'
+import type { Calls, ServiceLog } from '../contents/calls.ts'
 import type { Catalog, OrderRecord } from './catalog.ts'
 import type { Receipt } from './delivery-info.ts'
 import { Limiter } from './limiter.ts'
 import { standingResult } from './messages.ts'
+import { termsOf, wordsOf } from './order-words.ts'
 import type { OfferParams, StandingResult } from './messages.ts'
-import { pause } from './pause.ts'
+import { pause } from '../contents/pause.ts'
 import { givenAtOf } from './receivers.ts'
 import type { Receiver } from './receivers.ts'
-import type { SteadyTime } from './steady-time.ts'
+import type { SteadyTime } from '../contents/steady-time.ts'
 import type { Supply } from './supply.ts'
 
 const RETRY_FIRST_MS = 200
@@ -36,6 +39,8 @@ interface Parts {
   readonly time: SteadyTime
   readonly log: ServiceLog
   readonly callTimeoutMs: number
+  /** In a secured cluster. */
+  readonly guard?: OrderGuard | undefined
 }
 
 /** What the offers need to know of their delivery, and tell it. */
@@ -45,6 +50,8 @@ export interface OfferingDelivery {
   readonly signal: AbortSignal
   /** What to offer; an error where the content is lost: then the receivers are only asked; undefined while that isn't known yet. */
   supply(): Supply | PolycastError | undefined
+  /** Settles once that is written down. */
+  supplyWritten(): Promise<void>
   /** Whether the receiver still has no receipt. */
   isWanting(receiver: Receiver): boolean
   /** Whether the receiver will be invited to a multicast session, as far as can be told. */
@@ -114,7 +121,8 @@ export class Offers {
         unreachedSince = isPolycastError(error, 'member-unreachable') ? (unreachedSince ?? calledAt) : undefined
         const isUnreached = unreachedSince !== undefined && this.#parts.time.now() - unreachedSince >= UNREACHED_MS
         if (isUnreached && delivery.unreached(receiver, asPolycastError(error))) return void this.#lookFor(receiver)
-        if (!isEarly && !isPassing(error)) throw isUnknownCall(error) ? fail('member-outdated', { name: receiver.name }) : error
+        if (!isEarly && !isPassing(error))
+          throw isUnknownCall(error, 'delivery.place') ? fail('member-outdated', { name: receiver.name }) : error
         log.debug(
           { delivery: delivery.order.id, member: receiver.name, reason: asPolycastError(error).message },
           'a member did not take the offer; trying again',
@@ -143,8 +151,9 @@ export class Offers {
 
   async #call(receiver: Receiver): Promise<Exclude<StandingResult, { state: 'unknown' }>> {
     const { order, signal } = this.#delivery
-    const { calls, catalog, time, callTimeoutMs } = this.#parts
+    const { calls, catalog, time, callTimeoutMs, guard } = this.#parts
     const options = { timeoutMs: callTimeoutMs, signal }
+    await this.#delivery.supplyWritten()
     const supply = this.#delivery.supply()
     if (supply === undefined || supply instanceof Error) {
       const standing = await calls.call(receiver, 'delivery.ask', { id: order.id }, standingResult, options)
@@ -152,6 +161,7 @@ export class Offers {
       return standing
     }
     const leftMs = remainingMs(order, time)
+    const signed = order.signed ?? guard?.sign(wordsOf(order, calls.selfName), termsOf(order))
     const params: OfferParams = {
       id: order.id,
       ticket:
@@ -170,6 +180,7 @@ export class Offers {
       ...(leftMs === undefined ? {} : { remainingMs: leftMs }),
       ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
       progressMs: supply.isTracker ? 0 : RECEIVER_PROGRESS_MS,
+      ...(signed === undefined ? {} : { signed }),
     }
     // To a name that nobody has, nothing is on its way.
     if (calls.member(receiver.name) !== undefined) receiver.mayRun = true
@@ -185,11 +196,6 @@ export class Offers {
 /** Time left for a delivery; undefined where there is no limit. */
 function remainingMs(order: OrderRecord, time: SteadyTime): number | undefined {
   return order.timeoutMs === 0 ? undefined : Math.max(0, givenAtOf(order) + order.timeoutMs - time.now())
-}
-
-/** Whether a member's agent has not heard of the call. */
-function isUnknownCall(error: unknown): boolean {
-  return isPolycastError(error, 'bad-request') && String(error.params['reason']).endsWith('no method delivery.place')
 }
 
 /** Whether the same offer may be taken a little later. */

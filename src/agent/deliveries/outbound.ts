@@ -7,12 +7,13 @@
  * offered a renewed ticket. After a restart of this node the delivery goes on from the catalog;
  * where its content is lost, it asks the receivers how they stand and tells the truth.
  */
+import type { OrderGuard } from '../access/order-guard.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError, serialiseError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
 import type { Member } from '../membership/member.ts'
-import type { Calls, ServiceLog } from './calls.ts'
-import { isLive } from './calls.ts'
+import type { Calls, ServiceLog } from '../contents/calls.ts'
+import { isLive } from '../contents/calls.ts'
 import type { Catalog, OrderRecord } from './catalog.ts'
 import type { Clock } from '../clock.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from './delivery-info.ts'
@@ -22,8 +23,8 @@ import { givenAtOf, infoOf, newReceiver, partialError, receiptFor, shownTotal, t
 import type { Receiver } from './receivers.ts'
 import { isReceiver, namesOf, parseSelector } from './selector.ts'
 import type { Selector } from './selector.ts'
-import type { SourceName } from './source-name.ts'
-import type { SteadyTime } from './steady-time.ts'
+import type { SourceName } from '../contents/source-name.ts'
+import type { SteadyTime } from '../contents/steady-time.ts'
 import type { Supplies, Supply } from './supply.ts'
 import { SupplyLine } from './supply-line.ts'
 import type { SupplyRates } from './supply-rates.ts'
@@ -44,6 +45,8 @@ export interface OutboundParts {
   readonly callTimeoutMs: number
   readonly observer: DeliveryObserver
   readonly multicast: MulticastReach
+  /** In a secured cluster. */
+  readonly guard?: OrderGuard | undefined
 }
 
 /** Whom multicast reaches from this node. */
@@ -64,13 +67,16 @@ export interface DeliveryObserver {
 const PROGRESS_EVENT_MS = 200
 /**
  * Why a receiver failed that another ticket may help. `path-changed`: the source here is read again. `content-not-found`: this node was killed before
- * what it had read lay on the disk, and its receivers were back at it before it had read the source again.
+ * what it had read lay on the disk, and its receivers were back at it before it had read the source again. `source-forbidden` and
+ * `source-not-found`: the source was read by the signed URL of another order, which has expired.
  */
 const HELPED_BY_TICKET: ReadonlySet<string | undefined> = new Set([
   'transfer-stalled',
   'member-unreachable',
   'path-changed',
   'content-not-found',
+  'source-forbidden',
+  'source-not-found',
 ])
 
 /** A delivery that runs. */
@@ -120,6 +126,7 @@ export class Outbound {
       signal: abort.signal,
       sealed: (sealed) => {
         this.#endReading()
+        if (parts.guard !== undefined) this.#note(parts.catalog.record({ t: 'given', contentId: sealed.contentId, to: order.selector }))
         if (order.contentId !== sealed.contentId) this.#note(parts.catalog.record({ t: 'order-sealed', id: order.id, ...sealed }))
         this.#throttle.poke()
       },
@@ -140,6 +147,7 @@ export class Outbound {
       order,
       signal: abort.signal,
       supply: () => this.#supply.current,
+      supplyWritten: () => this.#supply.written,
       isWanting: (receiver) => this.#isWanting(receiver),
       isToBeInvited: (receiver) => this.#isToBeInvited(receiver),
       taken: (receiver) => {

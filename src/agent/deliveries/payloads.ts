@@ -11,11 +11,11 @@ import { z } from 'zod'
 import type { Clock } from '../clock.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, fromErrno } from '../errors.ts'
-import type { Acquired, Acquisitions } from './acquisitions.ts'
-import { isLive, type Calls, type ServiceLog } from './calls.ts'
-import { nothing } from './messages.ts'
-import { pause } from './pause.ts'
-import type { Publications } from './publications.ts'
+import type { Acquired, Acquisitions } from '../contents/acquisitions.ts'
+import { isLive, type Calls, type ServiceLog } from '../contents/calls.ts'
+import { nothing } from '../contents/messages.ts'
+import { pause } from '../contents/pause.ts'
+import type { Publications } from '../contents/publications.ts'
 
 /** All that a node needs in order to fetch a payload. */
 interface Reference {
@@ -24,6 +24,7 @@ interface Reference {
   /** The node that shared it, and its swarm addresses. */
   readonly node: string
   readonly trackers: readonly string[]
+  readonly pass?: string
 }
 
 interface PayloadReceipt {
@@ -83,7 +84,8 @@ export class Payloads {
       })
       const publication = await publications.passing(path, NAME)
       const { contentId, totalBytes } = await publication.sealed
-      return { contentId, bytes: totalBytes, node: calls.selfName, trackers: [calls.selfAddress] }
+      const { trackers, pass } = publications.ticket({ swarmId: contentId, name: NAME })
+      return { contentId, bytes: totalBytes, node: calls.selfName, trackers, ...(pass === undefined ? {} : { pass }) }
     } finally {
       await rm(path, { force: true })
     }
@@ -134,7 +136,7 @@ export class Payloads {
   }
 
   /** From the node that shared it as long as that one lives. */
-  async #acquire({ contentId, bytes, node, trackers }: Reference, options: Parameters<Acquisitions['opened']>[1]): Promise<Acquired> {
+  async #acquire({ contentId, bytes, node, trackers, pass }: Reference, options: Parameters<Acquisitions['opened']>[1]): Promise<Acquired> {
     const { acquisitions, calls } = this.#parts
     const byId = (): Promise<Acquired> => acquisitions.acquire({ kind: 'id', id: contentId }, options)
     const member = calls.member(node)
@@ -144,7 +146,7 @@ export class Payloads {
       if (changed.name === node && !isLive(changed)) gone.abort()
     })
     const opened = {
-      ticket: { swarmId: contentId, trackers: [...trackers], name: NAME },
+      ticket: { swarmId: contentId, trackers: [...trackers], name: NAME, ...(pass === undefined ? {} : { pass }) },
       known: { contentId, totalBytes: bytes },
       owner: { name: node, address: trackers[0] ?? '' },
       publication: undefined,

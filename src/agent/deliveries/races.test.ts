@@ -7,7 +7,7 @@ import test from 'node:test'
 import { fail, serialiseError } from '../errors.ts'
 import { Deliveries } from './deliveries.ts'
 import { Bed, failsWith, KIB, URL_A } from './test-bed.ts'
-import { gate, until } from './test-time.ts'
+import { gate, until } from '../test-time.ts'
 
 const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined }
 

@@ -7,15 +7,15 @@
 import type { Clock } from '../clock.ts'
 import { asPolycastError, fail, serialiseError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
-import type { Calls, ServiceLog } from './calls.ts'
-import { isLive } from './calls.ts'
+import type { Calls, ServiceLog } from '../contents/calls.ts'
+import { isLive } from '../contents/calls.ts'
 import type { Catalog, OrderRecord } from './catalog.ts'
 import type { Receipt } from './delivery-info.ts'
 import { cancelResult } from './messages.ts'
 import type { ConfirmResult } from './messages.ts'
-import { pause } from './pause.ts'
+import { pause } from '../contents/pause.ts'
 import { givenAtOf } from './receivers.ts'
-import type { SteadyTime } from './steady-time.ts'
+import type { SteadyTime } from '../contents/steady-time.ts'
 
 interface Parts {
   readonly catalog: Catalog

@@ -3,7 +3,10 @@ import { fail, serialiseError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
 import type { OrderRecord } from './catalog.ts'
 import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt } from './delivery-info.ts'
-import type { SteadyTime } from './steady-time.ts'
+import type { SteadyTime } from '../contents/steady-time.ts'
+
+/** What the receipts of an order to several members come from, whatever it brings them. */
+export type ReceivedOrder = Pick<OrderRecord, 'members' | 'ended' | 'createdAt' | 'givenAt' | 'totalBytes'>
 
 /** One member of a running delivery. */
 export interface Receiver {
@@ -38,7 +41,7 @@ export function newReceiver(name: string, receipt?: Receipt): Receiver {
 }
 
 /** The steady time at which an order was given. One of an earlier version has the clock's, with which the steady time began. */
-export function givenAtOf({ givenAt: given, createdAt }: OrderRecord): number {
+export function givenAtOf({ givenAt: given, createdAt }: Pick<OrderRecord, 'givenAt' | 'createdAt'>): number {
   return given ?? createdAt
 }
 
@@ -47,8 +50,8 @@ export function receiptFor(
   receiver: Receiver,
   status: 'failed' | 'left' | 'unreachable',
   error: PolycastError,
-  order: OrderRecord,
-  time: SteadyTime,
+  order: ReceivedOrder,
+  time: Pick<SteadyTime, 'now' | 'clockAt'>,
 ): Receipt {
   const now = time.now()
   return {
@@ -64,7 +67,7 @@ export function receiptFor(
 }
 
 /** The state of a delivery that has ended, or of one that runs. */
-export function stateOf(order: OrderRecord): DeliveryInfo['state'] {
+export function stateOf(order: ReceivedOrder): DeliveryInfo['state'] {
   if (order.ended === undefined) return 'running'
   if (order.ended.isCancelled) return 'cancelled'
   const receipts = Object.values(order.members)
@@ -77,7 +80,7 @@ export function stateOf(order: OrderRecord): DeliveryInfo['state'] {
 const MAX_NAMED = 10
 
 /** Why an ended delivery isn't done: undefined if it is. */
-export function partialError(order: OrderRecord): PolycastError | undefined {
+export function partialError(order: ReceivedOrder): PolycastError | undefined {
   const entries = Object.entries(order.members)
   const failed = entries.filter(([, receipt]) => receipt?.status !== 'done')
   if (failed.length === 0) return undefined
@@ -135,7 +138,8 @@ export function tellSoFar(delivery: DeliveryInfo, listener: (event: DeliveryEven
   for (const { receipt } of delivery.members) if (receipt !== undefined) listener({ event: 'receipt', id: delivery.id, receipt })
 }
 
-function memberOf(name: string, live: Receiver | undefined, receipt: Receipt | undefined): DeliveryMember {
+/** What is shown of one member. */
+export function memberOf(name: string, live: Receiver | undefined, receipt: Receipt | undefined): DeliveryMember {
   if (receipt !== undefined)
     return {
       name,

@@ -5,9 +5,9 @@ import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 import { fail } from '../errors.ts'
-import { idOf } from './fake-content.ts'
+import { idOf } from '../contents/fake-content.ts'
 import { Bed, KIB, receiptOf, URL_A } from './test-bed.ts'
-import { gate, pass, passUntil, until } from './test-time.ts'
+import { gate, pass, passUntil, until } from '../test-time.ts'
 
 test('a receiver that is killed and started again goes on and sends its receipt', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2'])

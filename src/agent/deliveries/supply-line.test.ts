@@ -51,3 +51,34 @@ test('what was sent is counted once, whoever renews the supply, and however ofte
   other({ sentBytes: 70, peers: [] })
   assert.equal(line.sentBytes, 1170)
 })
+
+test('a new ticket and its number are there together, and are offered once they are written down', async () => {
+  const supplyOf = (swarmId: string): Supply =>
+    ({ ticket: { swarmId, trackers: [], name: 'f' }, isTracker: false, sealed: new Promise(() => undefined) }) as unknown as Supply
+  const order = { id: 'd', attempt: 0 }
+  let endWriting = (): void => undefined
+  const parts = {
+    rates: { begin: () => () => undefined },
+    clock: { now: () => 0, schedule: (_ms: number, wake: () => void) => (queueMicrotask(wake), () => undefined) },
+    supplies: { renew: () => Promise.resolve(supplyOf('bb')) },
+    catalog: {
+      record: ({ attempt }: { attempt: number }) => {
+        order.attempt = attempt
+        return new Promise<void>((resolve) => (endWriting = resolve))
+      },
+    },
+  } as unknown as ConstructorParameters<typeof SupplyLine>[0]
+  const delivery = { order, signal: new AbortController().signal } as unknown as ConstructorParameters<typeof SupplyLine>[1]
+  const line = new SupplyLine(parts, delivery)
+  line.use(supplyOf('aa'))
+  const renewal = line.renew()
+  while (order.attempt === 0) await new Promise((resolve) => setImmediate(resolve))
+  assert.equal((line.current as Supply).ticket.swarmId, 'bb')
+  let isWritten = false
+  void line.written.then(() => (isWritten = true))
+  await new Promise((resolve) => setImmediate(resolve))
+  assert.equal(isWritten, false)
+  endWriting()
+  await renewal
+  assert.equal(isWritten, true)
+})

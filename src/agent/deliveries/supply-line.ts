@@ -3,14 +3,14 @@ import type { Clock } from '../clock.ts'
 import type { DataPlane, SwarmPeerProgress } from '../data-plane/data-plane.ts'
 import { asPolycastError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
-import type { ServiceLog } from './calls.ts'
+import type { ServiceLog } from '../contents/calls.ts'
 import type { Catalog, OrderRecord } from './catalog.ts'
-import { pause } from './pause.ts'
-import type { Sealed } from './publications.ts'
-import type { SourceName } from './source-name.ts'
+import { pause } from '../contents/pause.ts'
+import type { Sealed } from '../contents/publications.ts'
+import type { SourceName } from '../contents/source-name.ts'
 import type { Supplies, Supply } from './supply.ts'
 import type { SupplyRates } from './supply-rates.ts'
-import { isRefusal } from './url-readings.ts'
+import { isRefusal } from '../contents/url-readings.ts'
 
 interface Parts {
   readonly dataPlane: DataPlane
@@ -52,6 +52,7 @@ export class SupplyLine {
   #current: Supply | undefined
   #error: PolycastError | undefined
   #renewal: Promise<void> | undefined
+  #written: Promise<void> = Promise.resolve()
   #readings = 1
   #unwatch: (() => void) | undefined
   #endRate: (() => void) | undefined
@@ -68,6 +69,11 @@ export class SupplyLine {
   /** What to offer; an error where the content is lost here; undefined while that isn't known. */
   get current(): Supply | PolycastError | undefined {
     return this.#current ?? this.#error
+  }
+
+  /** Settles once the current ticket and its attempt are written down: what is offered before would be forgotten with this process. Never rejects. */
+  get written(): Promise<void> {
+    return this.#written
   }
 
   /** Whether a receiver that stalled may be helped by another ticket. */
@@ -112,8 +118,7 @@ export class SupplyLine {
       const supply = await this.#parts.supplies.reopen(order, signal)
       if (signal.aborted) return
       const isSame = supply.ticket.swarmId === order.ticket.swarmId && supply.ticket.trackers.join() === order.ticket.trackers.join()
-      if (!isSame) await this.#record(supply)
-      this.use(supply)
+      await this.#replace(supply, !isSame)
     } catch (error) {
       if (signal.aborted) return
       this.#error = asPolycastError(error)
@@ -172,13 +177,20 @@ export class SupplyLine {
     await pause(this.#parts.clock, RENEW_FIRST_MS * 2 ** order.attempt, signal)
     const supply = await this.#parts.supplies.renew(order, before, source, signal)
     if (signal.aborted) return
-    await this.#record(supply)
-    if (supply !== before) this.use(supply)
+    await this.#replace(supply, true)
   }
 
-  async #record({ ticket, isTracker, isAnew, warnings = [] }: Supply): Promise<void> {
+  /** Takes another supply. A new ticket counts as an attempt, and there is no moment in which a receiver could be offered one with the number of the other. */
+  async #replace(supply: Supply, isNew: boolean): Promise<void> {
+    const written = isNew ? this.#record(supply) : Promise.resolve()
+    this.#written = written.catch(() => undefined)
+    if (supply !== this.#current) this.use(supply)
+    await written
+  }
+
+  #record({ ticket, isTracker, isAnew, warnings = [] }: Supply): Promise<void> {
     const { order } = this.#delivery
-    await this.#parts.catalog.record({
+    return this.#parts.catalog.record({
       t: 'order-ticket',
       id: order.id,
       ticket,

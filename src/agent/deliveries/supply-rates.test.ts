@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
 import { Bed, KIB, URL_A } from './test-bed.ts'
-import { until } from './test-time.ts'
+import { until } from '../test-time.ts'
 
 /** The rates that the nodes hold now, 0 for none: a delivery counts once on each. */
 function ratesOf(bed: Bed, ...names: string[]): number[][] {

@@ -5,15 +5,15 @@
 import type { Ticket } from '../data-plane/data-plane.ts'
 import type { Placing } from '../data-plane/placing.ts'
 import { fail, isPolycastError } from '../errors.ts'
-import type { Calls } from './calls.ts'
-import { isLive } from './calls.ts'
+import type { Calls } from '../contents/calls.ts'
+import { isLive } from '../contents/calls.ts'
 import type { OrderRecord } from './catalog.ts'
-import type { Openings } from './openings.ts'
-import type { Publication, Publications, Sealed } from './publications.ts'
-import { loggable } from './source-name.ts'
-import type { SourceName } from './source-name.ts'
-import type { SteadyTime } from './steady-time.ts'
-import type { Freshness } from './url-readings.ts'
+import type { Openings } from '../contents/openings.ts'
+import type { Publication, Publications, Sealed } from '../contents/publications.ts'
+import { loggable } from '../contents/source-name.ts'
+import type { SourceName } from '../contents/source-name.ts'
+import type { SteadyTime } from '../contents/steady-time.ts'
+import type { Freshness } from '../contents/url-readings.ts'
 
 /** A ticket, and what is known of its content. */
 export interface Supply {
@@ -93,7 +93,7 @@ export class Supplies {
     if (here === undefined) return this.#openElsewhere(order, signal, source)
     const own = this.#parts.publications.ofContent(here)
     // The receivers know the swarm by the id that they were given.
-    return { ticket: { ...order.ticket, trackers: own.ticket.trackers }, isTracker: true, sealed: own.sealed }
+    return { ticket: this.#parts.publications.ticket(order.ticket), isTracker: true, sealed: own.sealed }
   }
 
   /** From the source again; where that is gone, from a receiver that has it already. */

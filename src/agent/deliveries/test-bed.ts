@@ -3,15 +3,16 @@ import assert from 'node:assert/strict'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { OrderGuard } from '../access/order-guard.ts'
 import type { Clock } from '../clock.ts'
 import { isPolycastError } from '../errors.ts'
 import { ManualClock } from '../manual-clock.ts'
-import type { ServiceLog } from './calls.ts'
+import type { ServiceLog } from '../contents/calls.ts'
 import { Deliveries } from './deliveries.ts'
 import type { SendOrder } from './deliveries.ts'
 import type { DeliveryInfo, Receipt } from './delivery-info.ts'
-import { FakeCluster } from './fake-cluster.ts'
-import type { FakeNode } from './fake-node.ts'
+import { FakeCluster } from '../contents/fake-cluster.ts'
+import type { FakeNode } from '../contents/fake-node.ts'
 
 export const KIB = 1024
 /** A URL that a test may give a source to. */
@@ -29,6 +30,8 @@ export class Bed {
   readonly reached: Set<string> = new Set()
   /** Called with a service that was opened, before it starts. */
   whileStarting: (service: Deliveries) => void = () => undefined
+  /** Of nodes in a secured cluster. */
+  readonly guards: Map<string, OrderGuard> = new Map()
   /** By how much the clock of a node is set wrong, ms. */
   readonly clockError: Map<string, number> = new Map()
   readonly #crashed: Deliveries[] = []
@@ -69,6 +72,7 @@ export class Bed {
       log,
       clock,
       uptime: { boot: 'the same', now: () => this.clock.now() },
+      guard: this.guards.get(name),
       multicast: { minReceivers: 2, isReached: (member) => this.reached.has(member), wanted: () => undefined },
     })
     this.services.set(name, service)

@@ -11,9 +11,9 @@
 import { sep } from 'node:path'
 import { fail } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
-import { orCancelled } from './acquisitions.ts'
+import { orCancelled } from '../contents/acquisitions.ts'
 import type { Catalog } from './catalog.ts'
-import type { SteadyTime } from './steady-time.ts'
+import type { SteadyTime } from '../contents/steady-time.ts'
 
 /** An order as its receivers compare it with others. */
 export interface GivenOrder {

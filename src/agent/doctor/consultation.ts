@@ -2,9 +2,9 @@
  * What a node asks others in the doctor's query about deliveries, and what they answer: JSON, as short as a query of Serf has to be. All of it
  * comes from other nodes: what cannot be read says nothing. docs/specs/04-gossip.md §7.4.
  */
-import { z } from 'zod'
-import { utf8Decode, utf8Encode } from '../../core/lib/bytes.ts'
+import { utf8Encode } from '../../core/lib/bytes.ts'
 import type { LinkRate, PortAnswer } from '../data-plane/data-plane.ts'
+import { lazySchema, type LazySchema } from '../lazy-schema.ts'
 
 /** What is asked. */
 export interface Question {
@@ -29,20 +29,23 @@ export interface Reply {
 const MAX_REPLY_BYTES = 640
 const MAX_REASON = 200
 
-const question: z.ZodType<Question> = z.object({
-  port: z.exactOptional(z.boolean()),
-  links: z.exactOptional(z.union([z.literal(true), z.string().max(255)])),
-})
+const question: LazySchema<Question> = lazySchema((z) =>
+  z.object({
+    port: z.exactOptional(z.boolean()),
+    links: z.exactOptional(z.union([z.literal(true), z.string().max(255)])),
+  }),
+)
 
-const amount = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
-
-const reply: z.ZodType<Reply> = z.object({
-  port: z.exactOptional(
-    z.object({ result: z.enum(['answered', 'refused', 'unreachable', 'silent', 'closed']), reason: z.string().max(MAX_REASON) }),
-  ),
-  links: z.exactOptional(
-    z.array(z.object({ member: z.string().min(1).max(255), bytesPerSec: amount, bytes: amount, agoMs: amount })).max(MAX_REPLY_BYTES),
-  ),
+const reply: LazySchema<Reply> = lazySchema((z) => {
+  const amount = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
+  return z.object({
+    port: z.exactOptional(
+      z.object({ result: z.enum(['answered', 'refused', 'unreachable', 'silent', 'closed']), reason: z.string().max(MAX_REASON) }),
+    ),
+    links: z.exactOptional(
+      z.array(z.object({ member: z.string().min(1).max(255), bytesPerSec: amount, bytes: amount, agoMs: amount })).max(MAX_REPLY_BYTES),
+    ),
+  })
 })
 
 export function encodeQuestion(asked: Question): Uint8Array {
@@ -51,7 +54,7 @@ export function encodeQuestion(asked: Question): Uint8Array {
 
 /** Undefined where it cannot be read. */
 export function decodeQuestion(payload: Uint8Array): Question | undefined {
-  return question.safeParse(parsed(payload)).data
+  return question.acceptJson(payload)
 }
 
 /** As many of the links as there is room for, the first ones first. */
@@ -69,13 +72,5 @@ export function encodeReply({ port, links = [] }: Reply): Uint8Array {
 
 /** Nothing for one who does not know the question. */
 export function decodeReply(payload: Uint8Array): Reply {
-  return reply.safeParse(parsed(payload)).data ?? {}
-}
-
-function parsed(payload: Uint8Array): unknown {
-  try {
-    return JSON.parse(utf8Decode(payload) ?? '')
-  } catch {
-    return undefined
-  }
+  return reply.acceptJson(payload) ?? {}
 }

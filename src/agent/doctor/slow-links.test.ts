@@ -37,6 +37,14 @@ test('the machine is named that all slow links have in common', () => {
   }
 })
 
+test('a machine that sent to nobody but a slow one is not slow', () => {
+  const links = [
+    ...[link('h3', 'h2', 1.7), link('h2', 'h1', 1.8), link('h1', 'h2', 2), link('h0', 'h2', 2.1)],
+    ...[link('h1', 'h3', 47), link('h0', 'h1', 77)],
+  ]
+  assert.deepEqual([...slowLinks(links, NOW).keys()], ['h2'])
+})
+
 test('one that only sends slowly is named for that', () => {
   const links = MEASURED.map((one) => (one.to === 'h2' ? { ...one, bytesPerSec: 80 * MBIT } : one))
   const findings = slowLinks(links, NOW)

@@ -19,35 +19,63 @@ const LEAST_OTHERS = 2
 /** What was longer ago says nothing of now, ms. */
 const INTEREST_MS = 60 * 60_000
 
-/** By member: that its link is slow. */
+/** A machine that looks slow in one direction, and how fast the others usually are, bytes/s; undefined where there are too few others. */
+interface Suspect {
+  readonly speed: MachineSpeed
+  readonly end: 'from' | 'to'
+  readonly usual: number | undefined
+}
+
+/**
+ * By member: that its link is slow.
+ *
+ * Those with the most partners are judged first. A link to a machine that was found slow says nothing about its other end, so it doesn't count
+ * there: a machine that sent to nobody but a slow one is not slow.
+ */
 export function slowLinks(links: readonly LinkSpeed[], now: number): ReadonlyMap<string, Finding> {
   const recent = links.filter(({ at }) => now - at < INTEREST_MS)
+  const suspects = [...suspectsOf(recent, 'to'), ...suspectsOf(recent, 'from')]
   const findings = new Map<string, Finding>()
-  for (const end of ['to', 'from'] as const) {
-    const machines = machineSpeeds(recent, end)
-    for (const machine of machines) {
-      const { name, bytes, bytesPerSec, members } = machine
-      const others = machines.flatMap((other) => (other === machine ? [] : [other.bytesPerSec]))
-      const usual = others.length < LEAST_OTHERS ? undefined : others[Math.floor(others.length / 2)]!
-      const isSlow =
-        usual === undefined
-          ? members > 1 && bytesPerSec < MAX_ALONE_BYTES_PER_SEC
-          : bytesPerSec < MAX_BYTES_PER_SEC && bytesPerSec * FACTOR < usual
-      if (!isSlow || bytes < LEAST_BYTES || findings.has(name)) continue
-      const [moved, partners] = end === 'to' ? ['took', 'from'] : ['sent', 'to']
-      findings.set(name, {
-        code: 'link-slow',
-        severity: 'warning',
-        sentence: `The link of ${name} is slow: it ${moved} the last deliveries at ${mbits(bytesPerSec)} Mbit/s.`,
-        evidence: [
-          `${partners} ${members} ${members === 1 ? 'member' : 'members'}: ${mbits(bytesPerSec)} Mbit/s`,
-          ...(usual === undefined ? [] : [`other machines: typically ${mbits(usual)} Mbit/s`]),
-        ],
-        advice: `See what the interface of ${name} has negotiated (ethtool), its cable and switch port, its Wi-Fi, limits of its virtual machine, and polycast rate there.`,
-      })
-    }
+  for (const { speed, end, usual } of suspects.toSorted((a, b) => b.speed.members - a.speed.members)) {
+    const { name } = speed
+    if (findings.has(name)) continue
+    const other = end === 'to' ? 'from' : 'to'
+    const telling = recent.filter((link) => link[end] === name && !findings.has(link[other]))
+    const [machine] = machineSpeeds(telling, end)
+    if (machine !== undefined && isSlow(machine, usual)) findings.set(name, findingOf({ speed: machine, end, usual }))
   }
   return findings
+}
+
+function suspectsOf(links: readonly LinkSpeed[], end: 'from' | 'to'): Suspect[] {
+  const machines = machineSpeeds(links, end)
+  return machines.flatMap((speed, k) => {
+    // The machines are in order of their speed, so the median of the others is found without looking at them.
+    const middle = Math.floor((machines.length - 1) / 2)
+    const usual = machines.length - 1 < LEAST_OTHERS ? undefined : machines[middle < k ? middle : middle + 1]!.bytesPerSec
+    return isSlow(speed, usual) ? [{ speed, end, usual }] : []
+  })
+}
+
+function isSlow({ bytes, bytesPerSec, members }: MachineSpeed, usual: number | undefined): boolean {
+  if (bytes < LEAST_BYTES) return false
+  if (usual === undefined) return members > 1 && bytesPerSec < MAX_ALONE_BYTES_PER_SEC
+  return bytesPerSec < MAX_BYTES_PER_SEC && bytesPerSec * FACTOR < usual
+}
+
+function findingOf({ speed, end, usual }: Suspect): Finding {
+  const { name, members, bytesPerSec } = speed
+  const [moved, partners] = end === 'to' ? ['took', 'from'] : ['sent', 'to']
+  return {
+    code: 'link-slow',
+    severity: 'warning',
+    sentence: `The link of ${name} is slow: it ${moved} the last deliveries at ${mbits(bytesPerSec)} Mbit/s.`,
+    evidence: [
+      `${partners} ${members} ${members === 1 ? 'member' : 'members'}: ${mbits(bytesPerSec)} Mbit/s`,
+      ...(usual === undefined ? [] : [`other machines: typically ${mbits(usual)} Mbit/s`]),
+    ],
+    advice: `See what the interface of ${name} has negotiated (ethtool), its cable and switch port, its Wi-Fi, limits of its virtual machine, and polycast rate there.`,
+  }
 }
 
 /** How fast each machine could take (`to`) or send (`from`) what went over its links last, the slowest first. */

@@ -3,6 +3,7 @@
  * neither see nor set.
  */
 import { fail } from '../errors.ts'
+import { CHAIN_PREFIX } from './chain-gossip.ts'
 import type { StateChange } from './gossip.ts'
 
 const KEY = 'polycast-version'
@@ -15,12 +16,16 @@ export function versionEntry(version: string): { key: string; value: Uint8Array 
 
 /** The state without what agents tell of themselves. */
 export function ofUsers(state: ReadonlyMap<string, Uint8Array>): ReadonlyMap<string, Uint8Array> {
-  return new Map([...state].filter(([key]) => key !== KEY))
+  return new Map([...state].filter(([key]) => !isOwn(key)))
 }
 
 /** Users have all other keys to themselves. Throws `bad-request`. */
 export function requireUsers(key: string): void {
-  if (key === KEY) throw fail('bad-request', { reason: `the key ${KEY} is Polycast's own` })
+  if (isOwn(key)) throw fail('bad-request', { reason: `the key ${key} is Polycast's own` })
+}
+
+function isOwn(key: string): boolean {
+  return key === KEY || key.startsWith(CHAIN_PREFIX)
 }
 
 /** The versions that were heard of. */

@@ -2,7 +2,7 @@
  * The main thread's end of gossip: starts the worker and turns its messages into the `Gossip` interface. Keeps a copy of the members, so
  * that who asks for them need not wait.
  */
-import { Worker } from 'node:worker_threads'
+import type { Worker } from 'node:worker_threads'
 import { systemClock } from '../clock.ts'
 import { asPolycastError, fail, type PolycastError } from '../errors.ts'
 import { Listeners } from '../listeners.ts'
@@ -30,6 +30,7 @@ import type {
   UserEventRecord,
 } from './gossip.ts'
 import { AgentVersions, ofUsers, requireUsers, versionEntry } from './agent-versions.ts'
+import { ChainGossip } from './chain-gossip.ts'
 import { DOCTOR_QUERY } from './doctor-query.ts'
 import { asMember, MemberCopies } from './gossip-member.ts'
 import { encodeOutcome, type HandlerOutcome } from './handler-outcome.ts'
@@ -48,6 +49,8 @@ import type {
 } from './worker-protocol.ts'
 
 export interface StartGossipOptions {
+  /** As `startGossipThread` gives it. */
+  readonly thread: Worker
   readonly worker: GossipWorkerOptions
   /** Of Polycast, for the other members to know. */
   readonly version: string
@@ -66,6 +69,11 @@ const MAX_REJOINS = 16
 
 /** Gossip of one node, as its main thread has it. */
 export class GossipClient implements Gossip {
+  readonly chains: ChainGossip = new ChainGossip({
+    set: (key, value) =>
+      value === undefined ? this.#call('removeState', { key }) : this.#call('setState', { key, value, ttlMs: undefined }),
+    notify: (bytes) => this.#call('notice', { bytes }),
+  })
   readonly #options: StartGossipOptions
   readonly #replies: Map<number, (reply: QueryReply) => void> = new Map()
   readonly #members: Map<string, GossipMember> = new Map()
@@ -167,17 +175,12 @@ export class GossipClient implements Gossip {
 
   /** `hasBefore`: members are known from before the start, which it goes back to by itself. */
   async start(): Promise<{ gossipPort: number; hasBefore: boolean }> {
-    const worker = new Worker(new URL('./worker.js', import.meta.url), {
-      name: 'gossip',
-      workerData: this.#options.worker,
-      // What it holds is the table of members, which is old; what it makes anew is small and short-lived.
-      resourceLimits: { maxYoungGenerationSizeMb: 2 },
-    })
-    this.#thread = new WorkerThread(worker, {
+    this.#thread = new WorkerThread(this.#options.thread, {
       name: 'gossip',
       onEvent: (event) => this.#receive(event),
       onCrash: (error) => this.#crashed(error),
     })
+    this.#thread.post(this.#options.worker)
     const { port, self, rejoin } = await this.#thread.ready
     this.#members.set(self.name, self)
     await this.#call('setState', { ...versionEntry(this.#options.version), ttlMs: undefined })
@@ -414,6 +417,11 @@ export class GossipClient implements Gossip {
     await this.#call('reachWanted', null)
   }
 
+  /** Takes other keys for this node alone, the primary one first; does nothing where gossip is not encrypted. */
+  replaceKeys(keys: readonly Uint8Array[]): Promise<void> {
+    return this.#call('replaceKeys', { keys })
+  }
+
   /** The keys of gossip, the primary one first; none where it is in the clear. */
   ringKeys(): Promise<readonly Uint8Array[]> {
     return this.#call('ringKeys', null)
@@ -471,7 +479,9 @@ export class GossipClient implements Gossip {
       case 'query-reply':
         return this.#replies.get(message.queryId)?.(message.reply)
       case 'state':
-        return this.#versions.take(message.change) ? undefined : this.#states.call(message.change)
+        return this.#versions.take(message.change) || this.chains.take(message.change) ? undefined : this.#states.call(message.change)
+      case 'notice':
+        return this.chains.notices.call(message.bytes)
       case 'reach':
         return this.#reachChanged(message.entries)
       case 'conflict-lost':
@@ -515,6 +525,7 @@ export class GossipClient implements Gossip {
     if (change === 'reaped') {
       this.#members.delete(member.name)
       this.#versions.forget(member.name)
+      this.chains.forget(member.name)
     } else this.#members.set(member.name, member)
     this.#changes.call(asMember(member))
     this.#memberEvents.call({ ...event, member })

@@ -17,7 +17,7 @@ import type { SerfMember } from '../../core/gossip/serf/serf-types.ts'
 import { QUERY_FLAGS } from '../../core/gossip/serf-messages.ts'
 import { readSnapshot } from '../../core/gossip/serf/snapshot.ts'
 import { assert } from '../../core/lib/assert.ts'
-import { utf8Encode } from '../../core/lib/bytes.ts'
+import { equalBytes, utf8Encode } from '../../core/lib/bytes.ts'
 import { Random } from '../../core/lib/random.ts'
 import { isLoopback, parseAddress } from '../addresses.ts'
 import { explainError, fail, fromErrno } from '../errors.ts'
@@ -302,6 +302,13 @@ export class GossipNode {
     }
   }
 
+  #replaceKeys(keys: readonly Uint8Array[]): void {
+    const before = this.#keyring?.keys
+    if (before === undefined || (before.length === keys.length && before.every((key, index) => equalBytes(key, keys[index]!)))) return
+    this.#keyring!.replace(keys)
+    this.#keepKeys('replace')
+  }
+
   /** What is done to the keys counts from now on, whether it can be kept or not: without a word, the next start would be without it. */
   #keepKeys(operation: string): void {
     const { keyFile } = this.#options
@@ -331,6 +338,7 @@ export class GossipNode {
     forget: ({ name, isPrune }) => this.#order({ type: 'force-leave', node: name, isPrune }),
     explain: ({ name }) => this.#verdict(this.#running.serf.verdict(name)),
     event: (params) => this.#event(params),
+    notice: ({ bytes }) => this.#handle({ type: 'notice', bytes }),
     query: (params) => this.#query(params),
     cancelQuery: ({ queryId }) => this.#queryDone(queryId, { acks: 0, responses: 0 }),
     respond: ({ id, payload, isOutcome = false }) => this.#order({ type: 'respond', request: id, payload, isOutcome }),
@@ -342,6 +350,7 @@ export class GossipNode {
     },
     removeState: ({ key }) => this.#handle({ type: 'remove-state', key }),
     ringKeys: () => this.#lanKeyring?.keys ?? [],
+    replaceKeys: ({ keys }) => this.#replaceKeys(keys),
     coordinate: ({ name }) => this.#running.serf.coordinate(name),
     reachWanted: () => this.#reach?.wanted(),
     doctor: async ({ target }) =>
@@ -386,6 +395,8 @@ export class GossipNode {
         })
       case 'recalled':
         return this.#post({ type: 'recalled', member: this.#member(output.member) })
+      case 'notice':
+        return this.#post(output)
       case 'event':
         this.#lastEventTime = output.event.time
         return this.#post({ type: 'user-event', event: output.event })

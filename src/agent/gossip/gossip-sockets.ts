@@ -183,7 +183,11 @@ export class GossipSockets {
   // ---- packets ----
 
   #bindPackets(port: number): Promise<PacketSocket> {
-    const socket = createSocket({ type: this.#isV6 ? 'udp6' : 'udp4' })
+    const socket = createSocket({
+      type: this.#isV6 ? 'udp6' : 'udp4',
+      // Addresses alone are sent to: to look them up as names takes a turn of the event loop for each packet.
+      lookup: (address, _options, callback) => callback(null, address, this.#isV6 ? 6 : 4),
+    })
     return new Promise((resolve, reject) => {
       socket.once('error', (error) => {
         socket.close()

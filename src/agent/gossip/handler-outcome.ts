@@ -3,8 +3,8 @@
  *
  * It has to fit into a response, and what a command complains of may hold anything: one line of it is told, as short plain text.
  */
-import { z } from 'zod'
 import type { Clock } from '../clock.ts'
+import { lazySchema, type LazySchema } from '../lazy-schema.ts'
 
 /** How the handlers of one member ended. */
 export interface HandlerOutcome {
@@ -29,12 +29,14 @@ const SAY_BEFORE_MS = 500
 /** Of all as JSON, where quotes take twice their room: a response has 1024 bytes with the name of its member. */
 const MAX_OUTCOME_BYTES = 640
 
-const text = z.string().max(MAX_TEXT_BYTES).transform(plainLine)
-const outcome: z.ZodType<HandlerOutcome> = z.object({
-  result: z.enum(['answered', 'done', 'received', 'no-handler', 'running', 'lost', 'failed']),
-  reason: z.exactOptional(text),
-  exitCode: z.exactOptional(z.int().min(0).max(255)),
-  complaint: z.exactOptional(text),
+const outcome: LazySchema<HandlerOutcome> = lazySchema((z) => {
+  const text = z.string().max(MAX_TEXT_BYTES).transform(plainLine)
+  return z.object({
+    result: z.enum(['answered', 'done', 'received', 'no-handler', 'running', 'lost', 'failed']),
+    reason: z.exactOptional(text),
+    exitCode: z.exactOptional(z.int().min(0).max(255)),
+    complaint: z.exactOptional(text),
+  })
 })
 
 export function encodeOutcome({ result, reason, exitCode, complaint }: HandlerOutcome): Uint8Array {
@@ -50,12 +52,7 @@ export function encodeOutcome({ result, reason, exitCode, complaint }: HandlerOu
 
 /** Undefined for what is none, or says something that this version does not know. */
 export function decodeOutcome(bytes: Uint8Array): HandlerOutcome | undefined {
-  try {
-    return outcome.safeParse(JSON.parse(Buffer.from(bytes).toString('utf8'))).data
-  } catch {
-    // No JSON: what came is no outcome.
-    return undefined
-  }
+  return outcome.acceptJson(bytes)
 }
 
 /** What the outcomes of several handlers come to: a failure counts most, then an answer. */

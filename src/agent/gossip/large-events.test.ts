@@ -1,7 +1,7 @@
 /** Events with payloads that go by another way: what is announced, fetched, told of, lost and reported. The carrier is one in memory. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { pass, passUntil, until } from '../deliveries/test-time.ts'
+import { pass, passUntil, until } from '../test-time.ts'
 import { fail, isPolycastError } from '../errors.ts'
 import { ManualClock } from '../manual-clock.ts'
 import type { EventReport, LostEvent, UserEventRecord } from './gossip.ts'

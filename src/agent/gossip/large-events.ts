@@ -8,9 +8,9 @@
  * Not here: how payloads travel. The delivery service does that, behind `PayloadCarrier`.
  */
 import { randomBytes } from 'node:crypto'
-import { z } from 'zod'
 import type { Clock } from '../clock.ts'
 import { asPolycastError, fail } from '../errors.ts'
+import { lazySchema, type LazySchema } from '../lazy-schema.ts'
 import type { EventOptions, EventReport, LostEvent, UserEventRecord } from './gossip.ts'
 import { PayloadReports } from './payload-reports.ts'
 
@@ -32,6 +32,8 @@ export interface PayloadReference {
   /** The node that shared it, and its swarm addresses. */
   readonly node: string
   readonly trackers: readonly string[]
+  /** Of its swarm, in a secured cluster. */
+  readonly pass?: string
 }
 
 /** What a receiver tells the node that shared a payload. */
@@ -76,14 +78,17 @@ interface Announced extends PayloadReference {
 }
 
 /** The content of a payload event, as JSON; unknown keys are dropped, so that a later version may add some. */
-const announced: z.ZodType<Announced> = z.object({
-  name: z.string().max(4096),
-  contentId: z.string().regex(/^[0-9a-f]{64}$/),
-  bytes: z.int().min(0),
-  node: z.string().min(1).max(255),
-  trackers: z.array(z.string().min(1).max(300)).min(1).max(16),
-  report: z.exactOptional(z.string().max(64)),
-})
+const announced: LazySchema<Announced> = lazySchema((z) =>
+  z.object({
+    name: z.string().max(4096),
+    contentId: z.string().regex(/^[0-9a-f]{64}$/),
+    bytes: z.int().min(0),
+    node: z.string().min(1).max(255),
+    trackers: z.array(z.string().min(1).max(300)).min(1).max(16),
+    pass: z.exactOptional(z.string().max(64)),
+    report: z.exactOptional(z.string().max(64)),
+  }),
+)
 
 /** The large events of one node, both ways. */
 export class LargeEvents {
@@ -130,7 +135,7 @@ export class LargeEvents {
   take(event: UserEventRecord): boolean {
     if (event.name !== PAYLOAD_EVENT) return false
     const { maxBytes, log } = this.#options
-    const content = announcedIn(event.payload)
+    const content = announced.acceptJson(event.payload)
     if (content === undefined) log('warn', 'an event that names a payload cannot be read', { bytes: event.payload.length })
     else if (content.bytes > maxBytes) {
       const reason = `its payload has ${content.bytes} bytes, and the option event-payload-limit allows ${maxBytes} here`
@@ -200,13 +205,4 @@ export class LargeEvents {
 
 function contentOf(content: Announced): Uint8Array {
   return Buffer.from(JSON.stringify(content))
-}
-
-function announcedIn(bytes: Uint8Array): Announced | undefined {
-  try {
-    return announced.safeParse(JSON.parse(Buffer.from(bytes).toString('utf8'))).data
-  } catch {
-    // No JSON: no event of Polycast's, whatever its name is.
-    return undefined
-  }
 }

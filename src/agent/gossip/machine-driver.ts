@@ -21,6 +21,8 @@ export class MachineDriver<Input, Output, Machine extends DrivenMachine<Input, O
   #isHandling = false
   #isStopped = false
   #timer: NodeJS.Timeout | undefined
+  /** The deadline that the timer is for: most of what comes changes none. */
+  #armedFor = Infinity
 
   constructor(machine: Machine, clock: Pick<GossipClock, 'now'>, carryOut: (output: Output) => void) {
     this.machine = machine
@@ -57,14 +59,17 @@ export class MachineDriver<Input, Output, Machine extends DrivenMachine<Input, O
 
   #settle(): void {
     for (const output of this.machine.drain()) this.#carryOut(output)
-    clearTimeout(this.#timer)
     if (this.#isStopped) return
-    this.#timer = setTimeout(
-      () => {
-        this.machine.handleTimeout(this.#clock.now())
-        this.#settle()
-      },
-      timerDelayMs(this.machine.nextDeadline() - this.#clock.now()),
-    )
+    const deadline = this.machine.nextDeadline()
+    const waitMs = deadline - this.#clock.now()
+    // One that is over is the clock's doing, which counts the sleep of the host, as timers do not.
+    if (this.#timer !== undefined && deadline === this.#armedFor && waitMs > 0) return
+    clearTimeout(this.#timer)
+    this.#armedFor = deadline
+    this.#timer = setTimeout(() => {
+      this.#timer = undefined
+      this.machine.handleTimeout(this.#clock.now())
+      this.#settle()
+    }, timerDelayMs(waitMs))
   }
 }

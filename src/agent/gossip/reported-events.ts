@@ -5,7 +5,6 @@
  * Serf and of earlier versions among them, and its name from the handlers of those that match and do not know it. What became of an event that
  * went to all is asked for afterwards. docs/specs/04-gossip.md §7.9.
  */
-import { z } from 'zod'
 import type { QueryFilter } from '../../core/gossip/serf-messages.ts'
 import { OWN_PREFIX } from '../../core/gossip/serf/internal-queries.ts'
 import { POLYCAST_TAG } from '../../core/gossip/polycast-tag.ts'
@@ -13,6 +12,7 @@ import type { Clock } from '../clock.ts'
 import { parseSelector } from '../deliveries/selector.ts'
 import type { Selector } from '../deliveries/selector.ts'
 import { asPolycastError, fail } from '../errors.ts'
+import { lazySchema, type LazySchema } from '../lazy-schema.ts'
 import { askMembers } from './ask-members.ts'
 import { EventOutcomes } from './event-outcomes.ts'
 import type { EventId } from './event-outcomes.ts'
@@ -35,13 +35,6 @@ const CARRIED_REPORT_MS = 30_000
 /** Payloads up to this length go with the query, bytes; longer ones as a content. */
 const MAX_INLINE_BYTES = 400
 
-const reference: z.ZodType<PayloadReference> = z.object({
-  contentId: z.string().regex(/^[0-9a-f]{64}$/),
-  bytes: z.int().min(0),
-  node: z.string().min(1).max(255),
-  trackers: z.array(z.string().min(1).max(300)).min(1).max(16),
-})
-
 interface AimedEvent {
   readonly name: string
   readonly payload?: string
@@ -51,15 +44,25 @@ interface AimedEvent {
 }
 
 /** The payload of an aimed query, as JSON; unknown keys are dropped, so that a later version may add some. */
-const aimedEvent: z.ZodType<AimedEvent> = z.object({
-  name: z.string().max(4096),
-  payload: z.exactOptional(z.string()).describe('in base64'),
-  content: z.exactOptional(reference),
-  canCoalesce: z.exactOptional(z.boolean()),
-  wantsReport: z.exactOptional(z.boolean()),
-})
+const aimedEvent: LazySchema<AimedEvent> = lazySchema((z) =>
+  z.object({
+    name: z.string().max(4096),
+    payload: z.exactOptional(z.string()).describe('in base64'),
+    content: z.exactOptional(
+      z.object({
+        contentId: z.string().regex(/^[0-9a-f]{64}$/),
+        bytes: z.int().min(0),
+        node: z.string().min(1).max(255),
+        trackers: z.array(z.string().min(1).max(300)).min(1).max(16),
+        pass: z.exactOptional(z.string().max(64)),
+      }),
+    ),
+    canCoalesce: z.exactOptional(z.boolean()),
+    wantsReport: z.exactOptional(z.boolean()),
+  }),
+)
 
-const eventId: z.ZodType<EventId> = z.object({ name: z.string().max(4096), time: z.number() })
+const eventId: LazySchema<EventId> = lazySchema((z) => z.object({ name: z.string().max(4096), time: z.number() }))
 
 export interface ReportedEventsOptions {
   readonly clock: Clock
@@ -155,7 +158,7 @@ export class ReportedEvents {
   take(query: IncomingQuery): boolean {
     if (query.name === AIMED_QUERY) void this.#explain(query, this.#receive(query))
     else if (query.name === OUTCOME_QUERY) {
-      const id = readJson(query.payload, eventId)
+      const id = eventId.acceptJson(query.payload)
       if (id !== undefined) void this.#explain(query, this.#outcomes.of(id))
     } else return false
     return true
@@ -167,7 +170,7 @@ export class ReportedEvents {
 
   async #receive({ payload: bytes, from, time }: IncomingQuery): Promise<HandlerOutcome> {
     const { deliver, log } = this.#options
-    const aimed = readJson(bytes, aimedEvent)
+    const aimed = aimedEvent.acceptJson(bytes)
     if (aimed === undefined) return { result: 'failed', reason: 'the event cannot be read here' }
     const { name, canCoalesce = false } = aimed
     let payload: Uint8Array
@@ -205,12 +208,3 @@ export class ReportedEvents {
 
 /** Outcomes of members that have not got it. */
 const NOT_HERE: ReadonlySet<string> = new Set(['lost', 'unable', 'no-answer', 'dead', 'unknown'])
-
-function readJson<T>(bytes: Uint8Array, schema: z.ZodType<T>): T | undefined {
-  try {
-    return schema.safeParse(JSON.parse(Buffer.from(bytes).toString('utf8'))).data
-  } catch {
-    // No JSON: who sent it speaks of something else.
-    return undefined
-  }
-}

@@ -36,6 +36,8 @@ export interface GossipWorkerOptions {
   readonly isCompressing: boolean
   /** Where the key ring is kept; undefined for plain gossip. */
   readonly keyFile: string | undefined
+  /** Whether the node is in a secured cluster: then it tells its name to nobody without the keys. */
+  readonly isSecured: boolean
   /** `understood`: nothing is encrypted yet, `sent`: what is not encrypted is taken still. */
   readonly encryption: 'required' | 'sent' | 'understood'
   /** Where it is noted who was there, for a start without any address to join; undefined for nowhere. */
@@ -89,11 +91,14 @@ export interface GossipMethods {
   }
   cancelQuery: { params: { queryId: number }; result: void }
   respond: { params: { id: number; payload: Uint8Array; isOutcome?: boolean }; result: void }
+  notice: { params: { bytes: Uint8Array }; result: void }
   state: { params: { node: string }; result: ReadonlyMap<string, Uint8Array> }
   setState: { params: { key: string; value: Uint8Array; ttlMs: number | undefined }; result: void }
   removeState: { params: { key: string }; result: void }
-  /** The keys of the ring, the primary one first; changing them goes through queries. */
+  /** The keys of the ring, the primary one first; changing them on all members goes through queries. */
   ringKeys: { params: null; result: readonly Uint8Array[] }
+  /** Other keys for this node alone, the primary one first. */
+  replaceKeys: { params: { keys: readonly Uint8Array[] }; result: void }
   coordinate: { params: { name: string | undefined }; result: Coordinate | undefined }
   /** Somebody will soon send to many members. */
   reachWanted: { params: null; result: void }
@@ -132,6 +137,7 @@ export type GossipWorkerEvent =
   | { readonly type: 'user-event'; readonly event: UserEventRecord }
   | { readonly type: 'query'; readonly query: IncomingQuery }
   | { readonly type: 'query-reply'; readonly queryId: number; readonly reply: QueryReply }
+  | { readonly type: 'notice'; readonly bytes: Uint8Array }
   | { readonly type: 'state'; readonly change: StateChange }
   /** Who is reached by multicast, all of it, after each change. */
   | { readonly type: 'reach'; readonly entries: readonly ReachEntry[] }

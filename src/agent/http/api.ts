@@ -23,7 +23,15 @@ export interface AgentInfo {
   isSeed: boolean
   tags: Record<string, string>
   /** `host:port` each. */
-  addresses: { gossip: string; swarm: string; http: string }
+  addresses: {
+    gossip: string
+    swarm: string
+    http: string
+    /** Of the mirror of images, where there is one. */
+    mirror?: string
+    /** For players and browsers, where there is one. */
+    play?: string
+  }
   dataDirectory: string
   /** Directories below which deliveries may be written here. */
   destRoots: string[]

@@ -5,7 +5,7 @@ import { request as httpRequest } from 'node:http'
 import test from 'node:test'
 import type { DeliveryInfo } from '../deliveries/delivery-info.ts'
 import { KIB } from '../deliveries/test-bed.ts'
-import { turns, until } from '../deliveries/test-time.ts'
+import { turns, until } from '../test-time.ts'
 import { fail } from '../errors.ts'
 import { TestApi } from './test-api.ts'
 

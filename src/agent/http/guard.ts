@@ -1,23 +1,35 @@
 /**
- * Who may talk to the API: this machine's own programs, and no web page.
+ * Who may talk to the API: programs, and no web page; without tokens those of this machine alone.
  *
  * A browser can be made to send requests here from a page of any site: with that site's Origin, or, after DNS rebinding,
  * with that site's name as the Host. So the Host must be a loopback address or `localhost`, and an Origin, where there is
- * one, must be the very host that was asked.
+ * one, must be the very host that was asked. Where tokens are asked for, any Host will do: no page has one.
  */
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
+import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import { isLoopback } from '../addresses.ts'
 import { fail } from '../errors.ts'
 
 /** Refuses what isn't for the API. Errors: request-refused. */
-export function checkCaller(request: IncomingMessage): void {
+export function checkCaller(request: IncomingMessage, hasTokens: boolean = false): void {
   const { host, origin } = request.headers
+  const isSealed = request.socket instanceof TLSSocket
+  if (hasTokens && !isSealed && !isFromHere(request.socket))
+    throw fail('request-refused', { reason: 'it comes from another machine in plain text: https:// instead of http:// seals it' })
   if (host === undefined) throw fail('request-refused', { reason: 'it has no Host header' })
-  if (!isLoopbackHost(host)) throw fail('request-refused', { reason: 'its Host header is not a loopback address of this machine' })
-  if (origin !== undefined && origin !== `http://${host}`)
+  if (!hasTokens && !isLoopbackHost(host))
+    throw fail('request-refused', { reason: 'its Host header is not a loopback address of this machine' })
+  if (origin !== undefined && origin !== `${isSealed ? 'https' : 'http'}://${host}`)
     throw fail('request-refused', { reason: 'it comes from a page of another origin' })
   const site = request.headers['sec-fetch-site']
   if (site === 'cross-site' || site === 'same-site') throw fail('request-refused', { reason: 'it comes from a page of another site' })
+}
+
+/** Whether a connection never leaves this machine. */
+export function isFromHere({ remoteAddress = '', localAddress }: Pick<Socket, 'remoteAddress' | 'localAddress'>): boolean {
+  return remoteAddress === localAddress || isLoopback(remoteAddress)
 }
 
 /** Whether a Host header, with or without a port, means this machine's loopback. */

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import test from 'node:test'
 import { z } from 'zod'
 import { KIB, URL_A } from '../deliveries/test-bed.ts'
-import { until } from '../deliveries/test-time.ts'
+import { until } from '../test-time.ts'
 import { fail } from '../errors.ts'
 import { openapiDocument, openapiReference } from './openapi.ts'
 import { ROUTES } from './routes.ts'
@@ -116,6 +116,26 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
       await api.ask('DELETE', `/v1/contents/${content}?force=maybe`),
     ]
   },
+  async pullImage(api) {
+    const digest = api.registry.push('team/app', 'v1', [Buffer.from('a layer')]).digest
+    const body = { image: `team/app@${digest}`, selector: 'name=n1' }
+    return [
+      await api.ask('POST', '/v1/image-pulls', { body: { ...body, image: 'team/app:v1', id: 'p-1' } }),
+      await api.ask('POST', '/v1/image-pulls?reply=end', { body }),
+      await api.ask('POST', '/v1/image-pulls?reply=start', { body }),
+      await api.ask('POST', '/v1/image-pulls?reply=end', { body: { ...body, platforms: ['linux/arm64'], selector: 'all' } }),
+      await api.ask('POST', '/v1/image-pulls', { body: { ...body, image: 'A' } }),
+      await api.ask('POST', '/v1/image-pulls', { body: { ...body, selector: 'x' } }),
+    ]
+  },
+  listImagePulls: async (api) => [await api.ask('GET', '/v1/image-pulls')],
+  showImagePull: async (api) => [await api.ask('GET', '/v1/image-pulls/p-1'), await api.ask('GET', '/v1/image-pulls/none')],
+  cancelImagePull: async (api) => [await api.ask('DELETE', '/v1/image-pulls/p-1'), await api.ask('DELETE', '/v1/image-pulls/none')],
+  listImages: async (api) => [await api.ask('GET', '/v1/images')],
+  showImage: async (api) => [
+    await api.ask('GET', `/v1/images/${encodeURIComponent(`${api.registry.host}/team/app:v1`)}`),
+    await api.ask('GET', '/v1/images/none'),
+  ],
   collectGarbage: async (api) => [await api.ask('POST', '/v1/gc')],
   listMembers: async (api) => [await api.ask('GET', '/v1/members')],
   async explainMember(api) {
@@ -216,7 +236,48 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
     assert.equal(answer.lines().length, 3)
     return [answer]
   },
+  async createToken(api) {
+    const made = await api.ask('POST', '/v1/tokens', { body: { name: 'n3', uses: 1, lifetimeMs: 60_000 } })
+    const { command } = made.json() as { command: string }
+    assert.match(command, /^polycast join \S+:2 --token pc1\.[\w-]{67}$/)
+    return [
+      made,
+      await api.ask('POST', '/v1/tokens', { body: { role: 'deliver', to: 'role=web', destinations: ['/srv/app'] } }),
+      await api.ask('POST', '/v1/tokens', { body: { role: 'read', uses: 1 } }),
+      await api.ask('POST', '/v1/tokens', { body: { role: 'deliver', to: 'role' } }),
+      await api.ask('POST', '/v1/tokens', { body: { name: 'a b' } }),
+    ]
+  },
+  listTokens: async (api) => [await api.ask('GET', '/v1/tokens')],
+  async removeToken(api) {
+    const { tokens } = (await api.ask('GET', '/v1/tokens')).json() as { tokens: { id: string }[] }
+    assert.equal(tokens.length, 2)
+    return Promise.all([...tokens.map(({ id }) => id), 'none'].map((id) => api.ask('DELETE', `/v1/tokens/${id}`)))
+  },
+  revoke: async (api) => [
+    await api.ask('POST', '/v1/revocations', { body: { name: 'n2' } }),
+    await api.ask('POST', '/v1/revocations', { body: { name: 'n1' } }),
+  ],
+  rotateAuthority: async (api) => [
+    await api.ask('POST', '/v1/authorities', { body: {} }),
+    await api.ask('POST', '/v1/authorities', { body: { forget: true } }),
+  ],
   showAgent: async (api) => [await api.ask('GET', '/v1/agent')],
+  publish: async (api) => [await api.ask('POST', '/v1/topics/a/b?report=true', { text: 'x' }), await api.ask('POST', '/v1/topics/*')],
+  subscribe: async (api) => {
+    const subscribing = api.ask('GET', '/v1/topics/a/*?from=0&as=n')
+    while (!(await api.ask('GET', '/v1/topics')).bytes.includes('"isConnected":true'));
+    // The first one ends when another one takes its name.
+    await api.askAndLeave('GET', '/v1/topics/a/*?as=n', undefined)
+    return [await subscribing, await api.ask('GET', '/v1/topics/a*')]
+  },
+  listTopics: async (api) => [await api.ask('GET', '/v1/topics')],
+  acknowledge: (api) => Promise.all(['n', 'none'].map((name) => api.ask('PUT', `/v1/subscriptions/${name}`, { body: { after: '' } }))),
+  forgetSubscription: (api) => Promise.all(['n', 'none'].map((name) => api.ask('DELETE', `/v1/subscriptions/${name}`))),
+  removeTopic: (api) => Promise.all(['a/b', 'none'].map((topic) => api.ask('DELETE', `/v1/topics/${topic}`))),
+  sendStream: async (api) => [await api.ask('PUT', '/v1/streams/s', { text: 'G'.repeat(1880) }), await api.ask('PUT', '/v1/streams/empty')],
+  listStreams: async (api) => [await api.ask('GET', '/v1/streams')],
+  playStream: async (api) => [await api.ask('GET', '/live/s.ts?from=1m'), await api.ask('GET', '/live/s~1.ts')],
   showRates: async (api) => [await api.ask('GET', '/v1/rates')],
   setRates: async (api) => [
     await api.ask('PUT', '/v1/rates', { body: { upload: '20mbit' } }),

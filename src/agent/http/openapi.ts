@@ -14,13 +14,19 @@ const TAGS: Readonly<Record<Route['tag'], string>> = {
   deliveries: 'Bringing a content to many members, with a receipt from each.',
   gets: 'Bringing a content to this node.',
   contents: 'What this node holds.',
+  images: 'Container images that this node gives to the engine of its machine.',
   cluster: 'Who is there, and what this node is among them.',
   messages: 'What members tell each other by gossip: events, queries, state.',
+  topics: 'Messages from one publisher to all who subscribe, in order.',
+  streams: 'Live video and sound.',
+  trust: 'Who is let into a secured cluster, who is shut out, and by what members know each other.',
   operation: 'For those who watch the agent.',
 }
 
 /** Codes that any route may answer with. */
 const COMMON_ERRORS: readonly ErrorCode[] = ['bad-request', 'request-refused', 'shutting-down', 'overloaded', 'internal']
+/** Codes of those that ask for a role. */
+const ROLE_ERRORS: readonly ErrorCode[] = ['token-needed', 'token-refused', 'role-too-small']
 
 /** The document. `version` is that of the package. */
 export function openapiDocument(version: string): Json {
@@ -33,12 +39,22 @@ export function openapiDocument(version: string): Json {
       version,
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
       description:
-        'The API of a Polycast agent, on loopback only. Errors are JSON with a stable code. Orders that go on answer with JSON lines (application/x-ndjson), each one of the events of the schema; while nothing happens, spaces come in front of the next line, so that the connection is not silent. HEAD is answered wherever GET is.',
+        'The API of a Polycast agent. Where the cluster is secured (polycast init), each call but the checks of health shows a token: the first one of its security is the role that it takes, and admin may do what deliver may, deliver what read may. Other machines are answered over TLS, and only there. Errors are JSON with a stable code. Orders that go on answer with JSON lines (application/x-ndjson), each one of the events of the schema; while nothing happens, spaces come in front of the next line, so that the connection is not silent. HEAD is answered wherever GET is.',
     },
     servers: [{ url: 'http://127.0.0.1:7948' }],
     tags: Object.entries(TAGS).map(([name, description]) => ({ name, description })),
     paths,
-    components: { schemas: schemas() },
+    components: {
+      schemas: schemas(),
+      securitySchemes: {
+        token: {
+          type: 'http',
+          scheme: 'bearer',
+          description:
+            'That of the file api-token in the data directory has the role admin; polycast token create makes others. Agents outside of secured clusters ask for none.',
+        },
+      },
+    },
   }
 }
 
@@ -53,10 +69,12 @@ function operation(route: Route): Json {
     tags: [route.tag],
     summary: route.summary,
     ...(route.description === undefined ? {} : { description: route.description }),
+    security: route.role === 'none' ? [] : [{ token: [route.role] }],
     ...parameters(route),
     ...(route.body === undefined
       ? {}
       : { requestBody: { required: true, content: { 'application/json': { schema: reference(route.body) } } } }),
+    ...(route.bodyTypes && { requestBody: { content: Object.fromEntries(route.bodyTypes.map((type) => [type, {}])) } }),
     responses: {
       ...Object.fromEntries(Object.entries(route.responses).map(([status, response]) => [status, answer(response)])),
       ...errorResponses(route),
@@ -104,7 +122,8 @@ function answer({ description, schema, contentType, json }: RouteResponse): Json
 /** Error codes by their status, each status once; one that the route declares itself keeps its own description. */
 function errorResponses(route: Route): Json {
   const codes = new Map<number, ErrorCode[]>()
-  for (const code of [...route.errors, ...COMMON_ERRORS]) codes.set(ERRORS[code].status, [...(codes.get(ERRORS[code].status) ?? []), code])
+  for (const code of [...route.errors, ...COMMON_ERRORS, ...(route.role === 'none' ? [] : ROLE_ERRORS)])
+    codes.set(ERRORS[code].status, [...(codes.get(ERRORS[code].status) ?? []), code])
   return Object.fromEntries(
     [...codes]
       .filter(([status]) => !(status in route.responses))

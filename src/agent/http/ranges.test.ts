@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { parseRange } from './ranges.ts'
+import { parseRange, parseRanges } from './ranges.ts'
 
 test('ranges of RFC 9110 §14.1.2', () => {
   const part = (first: number, last: number): object => ({ kind: 'part', first, last })
@@ -26,4 +26,29 @@ test('ranges of RFC 9110 §14.1.2', () => {
   ]
   for (const [header, totalBytes, expected] of cases)
     assert.deepEqual(parseRange(header, totalBytes), expected, `${header} of ${totalBytes}`)
+})
+
+test('several ranges, in their order', () => {
+  const cases: [header: string | undefined, expected: (readonly [number, number])[] | undefined][] = [
+    [undefined, undefined],
+    [
+      'bytes=5-6,0-1, -2',
+      [
+        [5, 6],
+        [0, 1],
+        [8, 9],
+      ],
+    ],
+    ['bytes=0-1,99-', [[0, 1]]],
+    ['bytes=, 0-1 ,', [[0, 1]]],
+    ['bytes=99-', []],
+    ['bytes=4-2', []],
+    ['bytes=0-1,x', undefined],
+    ['bytes=', undefined],
+    ['lines=0-1', undefined],
+  ]
+  for (const [header, expected] of cases) {
+    const ranges = parseRanges(header, 10)?.map(({ first, last }) => [first, last])
+    assert.deepEqual(ranges, expected, header)
+  }
 })

@@ -1,24 +1,50 @@
-/** The Range header of RFC 9110 §14, as far as a content has use for it: one range of bytes. */
+/** The Range header of RFC 9110 §14, as far as a content has use for it: ranges of bytes. */
+
+/** Both ends are part of it. */
+export interface ByteRange {
+  readonly first: number
+  readonly last: number
+}
 
 /** The bytes to send: the whole, a part, or nothing because no byte of it is there. */
-export type RangeAnswer =
-  | { readonly kind: 'whole' }
-  | { readonly kind: 'part'; readonly first: number; readonly last: number }
-  | { readonly kind: 'unsatisfiable' }
+export type RangeAnswer = { readonly kind: 'whole' } | ({ readonly kind: 'part' } & ByteRange) | { readonly kind: 'unsatisfiable' }
 
 /** Reads a Range header for `totalBytes`; a header that isn't understood, or asks for several ranges, gives the whole, as the RFC allows. */
 export function parseRange(header: string | undefined, totalBytes: number): RangeAnswer {
-  const match = header === undefined ? null : /^\s*bytes\s*=\s*(\d{0,15})\s*-\s*(\d{0,15})\s*$/i.exec(header)
-  if (match === null) return { kind: 'whole' }
-  const [, from = '', to = ''] = match
-  if (from === '' && to === '') return { kind: 'whole' }
+  const [text, ...others] = rangesIn(header) ?? []
+  const range = text === undefined || others.length > 0 ? undefined : readRange(text, totalBytes)
+  if (range === undefined || range === 'backwards') return { kind: 'whole' }
+  return range === 'nowhere' ? { kind: 'unsatisfiable' } : { kind: 'part', ...range }
+}
+
+/**
+ * Reads a Range header that may ask for several: the ranges in the order of the header, without those of which no byte is there; none where that
+ * is all. Undefined is the whole: without a header, or by one that isn't understood.
+ */
+export function parseRanges(header: string | undefined, totalBytes: number): ByteRange[] | undefined {
+  const ranges = rangesIn(header)?.map((text) => readRange(text, totalBytes))
+  if (ranges === undefined || ranges.includes(undefined)) return undefined
+  return ranges.filter((range) => typeof range === 'object')
+}
+
+function rangesIn(header: string | undefined): string[] | undefined {
+  const list = /^\s*bytes\s*=(?<list>.*)$/is.exec(header ?? '')?.groups?.['list']
+  // A list may have empty elements (RFC 9110 §5.6.1).
+  const ranges = list?.split(',').filter((text) => text.trim() !== '')
+  return ranges?.length === 0 ? undefined : ranges
+}
+
+/** Undefined for what is no range. */
+function readRange(text: string, totalBytes: number): ByteRange | 'nowhere' | 'backwards' | undefined {
+  const [, from = '', to = ''] = /^\s*(\d{0,15})\s*-\s*(\d{0,15})\s*$/.exec(text) ?? []
+  if (from === '' && to === '') return undefined
   if (from === '') {
     const suffix = Number(to)
-    if (suffix === 0 || totalBytes === 0) return { kind: 'unsatisfiable' }
-    return { kind: 'part', first: Math.max(0, totalBytes - suffix), last: totalBytes - 1 }
+    if (suffix === 0 || totalBytes === 0) return 'nowhere'
+    return { first: Math.max(0, totalBytes - suffix), last: totalBytes - 1 }
   }
   const first = Number(from)
-  if (to !== '' && Number(to) < first) return { kind: 'whole' }
-  if (first >= totalBytes) return { kind: 'unsatisfiable' }
-  return { kind: 'part', first, last: to === '' ? totalBytes - 1 : Math.min(Number(to), totalBytes - 1) }
+  if (to !== '' && Number(to) < first) return 'backwards'
+  if (first >= totalBytes) return 'nowhere'
+  return { first, last: to === '' ? totalBytes - 1 : Math.min(Number(to), totalBytes - 1) }
 }

@@ -1,4 +1,4 @@
-/** Reading a request's JSON body, within a bound. */
+/** Reading a request's body, within a bound. */
 import type { IncomingMessage } from 'node:http'
 import { fail } from '../errors.ts'
 
@@ -7,10 +7,10 @@ export const MAX_BODY_BYTES: number = 1024 * 1024
 /** The same of an order to send an event: the longest payload that the option event-payload-limit can allow, in base64, and some more. */
 export const MAX_EVENT_BODY_BYTES: number = 4 * Math.ceil((64 * 1024 * 1024) / 3) + MAX_BODY_BYTES
 
-/** The body as JSON; undefined if there is none. Errors: bad-request. */
-export async function readJson(request: IncomingMessage, maxBytes: number = MAX_BODY_BYTES): Promise<unknown> {
+/** The body; undefined where it is too long. Errors: bad-request. */
+export async function readBody(request: IncomingMessage, maxBytes: number): Promise<Buffer | undefined> {
   const announced = Number(request.headers['content-length'] ?? 0)
-  if (announced > maxBytes) throw tooLong(maxBytes)
+  if (announced > maxBytes) return undefined
   const pieces: Buffer[] = []
   let bytes = 0
   try {
@@ -22,18 +22,26 @@ export async function readJson(request: IncomingMessage, maxBytes: number = MAX_
   } catch (error) {
     throw fail('bad-request', { reason: 'its body ended early' }, error)
   }
-  if (bytes > maxBytes) throw tooLong(maxBytes)
-  if (bytes === 0) return undefined
+  return bytes > maxBytes ? undefined : Buffer.concat(pieces)
+}
+
+/** The media type of the body, without its parameters. */
+export function contentTypeOf(request: IncomingMessage): string | undefined {
+  return request.headers['content-type']?.split(';')[0]?.trim().toLowerCase()
+}
+
+/** The body as JSON; undefined if there is none. Errors: bad-request. */
+export async function readJson(request: IncomingMessage, maxBytes: number = MAX_BODY_BYTES): Promise<unknown> {
+  const body = await readBody(request, maxBytes)
+  if (body === undefined) throw fail('bad-request', { reason: `its body is longer than ${maxBytes} bytes` })
+  if (body.length === 0) return undefined
   // A page can send text/plain and forms anywhere without being asked; JSON it can't.
-  const type = request.headers['content-type']?.split(';')[0]?.trim().toLowerCase()
-  if (type !== 'application/json') throw fail('bad-request', { reason: `its body is ${type ?? 'of no type'}, not application/json` })
+  const type = contentTypeOf(request)
+  if (type === undefined || !/^application\/(?:[\w.-]+\+)?json$/.test(type))
+    throw fail('bad-request', { reason: `its body is ${type ?? 'of no type'}, not application/json` })
   try {
-    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(Buffer.concat(pieces)))
+    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(body))
   } catch (error) {
     throw fail('bad-request', { reason: 'its body is not JSON' }, error)
   }
-}
-
-function tooLong(maxBytes: number): Error {
-  return fail('bad-request', { reason: `its body is longer than ${maxBytes} bytes` })
 }

@@ -1,18 +1,29 @@
 /** What a route of the HTTP API is: one row of the table from which requests are checked and the OpenAPI document is made. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { z } from 'zod'
+import type { ApiCaller, ApiRole } from '../access/api-access.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import type { Deliveries } from '../deliveries/deliveries.ts'
 import type { FullReport } from '../doctor/report.ts'
 import type { ErrorCode } from '../errors.ts'
 import type { Gossip } from '../gossip/gossip.ts'
+import type { Images } from '../images/images.ts'
+import type { Live } from '../live-service.ts'
+import type { TrustOffice } from '../trust/trust-office.ts'
 import type { AgentInfo, Rates, Readiness } from './api.ts'
+import type { PlayRules } from './play-door.ts'
 
 /** The parts of the agent that the API shows. */
 export interface ApiParts {
   readonly dataPlane: DataPlane
   readonly gossip: Gossip
   readonly deliveries: Deliveries
+  /** Loaded when somebody asks. */
+  images(): Promise<Pick<Images, 'views' | 'preheats'>>
+  /** Topics and streams; loaded when somebody asks. */
+  live(): Promise<Live>
+  /** Of a node in a secured cluster; loaded when somebody asks. Errors: not-secured. */
+  trust(): Promise<TrustOffice>
   /** Makes the agent leave the cluster and stop; returns at once. */
   leave(): void
   agent(): AgentInfo
@@ -27,7 +38,7 @@ export interface ApiParts {
   /** The text for /metrics and its content type. */
   metrics(): Promise<{ text: string; contentType: string }>
   /** The OpenAPI document, as JSON. */
-  openapi(): string
+  openapi(): Promise<string>
 }
 
 /** One request, checked. */
@@ -36,6 +47,9 @@ export interface RouteRequest<Query = unknown, Body = unknown> {
   readonly query: Query
   readonly body: Body
   readonly parts: ApiParts
+  readonly caller: ApiCaller
+  /** Where the request has come to the address for players. */
+  readonly play: PlayRules | undefined
   readonly raw: IncomingMessage
   /** For routes that write the answer themselves. */
   readonly response: ServerResponse
@@ -61,12 +75,18 @@ export interface Route {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
   /** With `{name}` for a part of the path. */
   readonly path: string
+  /** The last `{name}` takes the rest of the path. */
+  readonly hasSlashes?: true
   readonly operationId: string
+  /** Whoever calls it in a secured cluster has to show a token with this role. */
+  readonly role: ApiRole
   /** Also answered at the address for monitoring, to whoever reaches it: it tells figures and changes nothing. */
   readonly isForMonitoring?: true
+  /** Also answered at the address for players, as far as the configuration opens it. */
+  readonly isForPlayers?: true
   /** It orders or asks something of other members: just after a start it waits until they are known. */
   readonly needsMembers?: true
-  readonly tag: 'contents' | 'gets' | 'deliveries' | 'cluster' | 'messages' | 'operation'
+  readonly tag: 'contents' | 'gets' | 'deliveries' | 'images' | 'cluster' | 'messages' | 'topics' | 'streams' | 'trust' | 'operation'
   readonly summary: string
   readonly description?: string
   /** What `{name}` in the path stands for. */
@@ -74,6 +94,10 @@ export interface Route {
   readonly query?: z.ZodObject
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: z.ZodType
+  /** Media types of a body that the handler reads itself. */
+  readonly bodyTypes?: readonly string[]
+  /** That body may go on for ever. */
+  readonly isEndless?: true
   /** Where a body may be longer than `MAX_BODY_BYTES`. */
   readonly maxBodyBytes?: number
   readonly responses: Readonly<Record<number, RouteResponse>>

@@ -29,7 +29,9 @@ export class Router {
   #at(pathname: string): Found[] {
     const given = pathname.split('/')
     return this.#routes.flatMap(({ route, parts }) => {
-      const path = parts.length === given.length ? match(parts, given) : undefined
+      const last = parts.length - 1
+      const taken = route.hasSlashes === true ? [...given.slice(0, last), given.slice(last).join('/')] : given
+      const path = parts.length === taken.length ? match(parts, taken) : undefined
       return path === undefined ? [] : [{ route, path }]
     })
   }

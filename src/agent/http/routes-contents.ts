@@ -1,15 +1,9 @@
 /** Routes of the contents that this node holds. */
-import { Readable } from 'node:stream'
-import { pipeline } from 'node:stream/promises'
 import { z } from 'zod'
-import type { ContentInfo } from '../data-plane/data-plane.ts'
-import { fail, serialiseError } from '../errors.ts'
-import { parseRange } from './ranges.ts'
+import { contentOf, readContent } from './read-content.ts'
 import { json, route } from './route.ts'
-import type { ApiParts, Route, RouteReply, RouteRequest } from './route.ts'
+import type { Route, RouteReply, RouteRequest } from './route.ts'
 import { contentInfo, contentList, done, gcResult, verifyResult } from './schemas.ts'
-
-const PIECE_BYTES = 1024 * 1024
 
 const ID_PARAM = { id: 'a content id, or at least 8 digits of one' }
 
@@ -23,6 +17,7 @@ export const CONTENT_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/contents',
     operationId: 'listContents',
+    role: 'read',
     tag: 'contents',
     summary: 'What this node holds',
     responses: { 200: json('Complete and partial contents.', contentList) },
@@ -33,6 +28,7 @@ export const CONTENT_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/contents/{id}',
     operationId: 'showContent',
+    role: 'read',
     tag: 'contents',
     summary: 'One content',
     pathParams: ID_PARAM,
@@ -44,6 +40,7 @@ export const CONTENT_ROUTES: readonly Route[] = [
     method: 'DELETE',
     path: '/v1/contents/{id}',
     operationId: 'removeContent',
+    role: 'admin',
     tag: 'contents',
     summary: 'Remove a content from this node',
     pathParams: ID_PARAM,
@@ -60,9 +57,12 @@ export const CONTENT_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/contents/{id}/data',
     operationId: 'readContent',
+    role: 'admin',
     tag: 'contents',
-    summary: "A complete content's bytes",
-    description: 'The bytes as they are in the store: those of a directory begin with its encoded tree. The ETag is the content id.',
+    summary: "A content's bytes, those that are still coming as they come",
+    description:
+      'The bytes as they are in the store: those of a directory begin with its encoded tree. The ETag is the id. While the content is on its way here, ' +
+      'what was read so far is verified, and the body goes on as more comes; it ends early where the transfer fails.',
     pathParams: ID_PARAM,
     headers: { Range: 'one range of bytes', 'If-Range': 'an ETag: the range counts only if it is still that' },
     responses: {
@@ -77,6 +77,7 @@ export const CONTENT_ROUTES: readonly Route[] = [
     method: 'PUT',
     path: '/v1/contents/{id}/pin',
     operationId: 'pinContent',
+    role: 'admin',
     tag: 'contents',
     summary: 'Keep a content from being evicted',
     pathParams: ID_PARAM,
@@ -92,6 +93,7 @@ export const CONTENT_ROUTES: readonly Route[] = [
     method: 'DELETE',
     path: '/v1/contents/{id}/pin',
     operationId: 'unpinContent',
+    role: 'admin',
     tag: 'contents',
     summary: 'Let a content be evicted again',
     pathParams: ID_PARAM,
@@ -107,6 +109,7 @@ export const CONTENT_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/v1/contents/{id}/verify',
     operationId: 'verifyContent',
+    role: 'admin',
     tag: 'contents',
     summary: "Read a content's bytes and check them against its manifest",
     description: 'Bad chunks are dropped, so that a get or a delivery fetches them again.',
@@ -122,6 +125,7 @@ export const CONTENT_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/v1/gc',
     operationId: 'collectGarbage',
+    role: 'admin',
     tag: 'contents',
     summary: 'Remove what is neither pinned nor in use',
     responses: { 200: json('What was removed.', gcResult) },
@@ -131,64 +135,3 @@ export const CONTENT_ROUTES: readonly Route[] = [
 ]
 
 const DONE: RouteReply = { status: 200, json: { isDone: true } }
-
-async function contentOf(parts: ApiParts, id = ''): Promise<ContentInfo> {
-  const info = /^[0-9a-f]{8,64}$/i.test(id) ? await parts.dataPlane.content(id.toLowerCase()) : undefined
-  if (info === undefined) throw fail('content-not-found', { id, where: 'here' })
-  return info
-}
-
-async function readContent({ parts, path, raw, response, closed }: RouteRequest<undefined, undefined>): Promise<RouteReply> {
-  const info = await contentOf(parts, path['id'])
-  const { id, state, haveBytes, mediaType } = info
-  const totalBytes = info.totalBytes ?? haveBytes
-  if (state !== 'complete') throw fail('content-incomplete', { id, have: haveBytes, total: info.totalBytes ?? 'unknown' })
-  const etag = `"${id}"`
-  const ifRange = raw.headers['if-range']
-  const range = parseRange(ifRange === undefined || ifRange === etag ? raw.headers.range : undefined, totalBytes)
-  if (range.kind === 'unsatisfiable') {
-    response.setHeader('content-range', `bytes */${totalBytes}`)
-    const error = serialiseError(fail('bad-request', { reason: `the content has ${totalBytes} bytes, and none in the range asked for` }))
-    return { status: 416, json: { error } }
-  }
-  const [first, last] = range.kind === 'part' ? [range.first, range.last] : [0, totalBytes - 1]
-  response.writeHead(range.kind === 'part' ? 206 : 200, {
-    'content-type': /^[\w.+-]+\/[\w.+-]+$/.test(mediaType) ? mediaType : 'application/octet-stream',
-    'content-length': last - first + 1,
-    'accept-ranges': 'bytes',
-    etag,
-    // Never shown as a page of the agent's own origin, whatever it holds.
-    'content-disposition': `attachment; filename*=UTF-8''${encodeURIComponent(info.name).replaceAll("'", '%27')}`,
-    'content-security-policy': 'sandbox',
-    ...(range.kind === 'part' ? { 'content-range': `bytes ${first}-${last}/${totalBytes}` } : {}),
-  })
-  if (totalBytes === 0) {
-    response.end()
-    return undefined
-  }
-  try {
-    await pipeline(Readable.from(pieces(parts, id, first, last + 1)), response, { signal: closed })
-  } catch (error) {
-    if (closed.aborted) return undefined
-    // The head is out: the client sees a body that ends early.
-    response.destroy()
-    throw error
-  }
-  return undefined
-}
-
-async function* pieces({ dataPlane }: ApiParts, id: string, from: number, to: number): AsyncGenerator<Uint8Array> {
-  const ask = (at: number): Promise<Uint8Array> => {
-    const piece = dataPlane.read(id, at, Math.min(PIECE_BYTES, to - at))
-    piece.catch(() => undefined) // heard when its turn comes, unless the client has gone by then
-    return piece
-  }
-  let next = ask(from)
-  for (let at = from; at < to;) {
-    const piece = await next
-    at += piece.length
-    // The next piece is read while this one is sent.
-    if (at < to) next = ask(at)
-    yield piece
-  }
-}

@@ -1,7 +1,7 @@
 /** What routes of gossip do beyond answering as the document says (openapi.test.ts). */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { until } from '../deliveries/test-time.ts'
+import { until } from '../test-time.ts'
 import type { MemberList } from './api.ts'
 import { TestApi } from './test-api.ts'
 

@@ -1,5 +1,5 @@
 /** Routes of the node itself: who it is, whether it is well, what the API is. */
-import { schemaOf } from '../config/kinds.ts'
+import { readValue, Refusal } from '../config/kinds.ts'
 import { optionRow, type OptionName } from '../config/options.ts'
 import { fail } from '../errors.ts'
 import { json, route } from './route.ts'
@@ -12,6 +12,7 @@ export const NODE_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/agent',
     operationId: 'showAgent',
+    role: 'read',
     tag: 'cluster',
     summary: 'The node that answers',
     responses: { 200: json('Its name, version, addresses and directories.', agentInfo) },
@@ -22,6 +23,7 @@ export const NODE_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/rates',
     operationId: 'showRates',
+    role: 'read',
     tag: 'cluster',
     summary: 'How much this node may send and take',
     responses: { 200: json('Its limits.', rates) },
@@ -32,6 +34,7 @@ export const NODE_ROUTES: readonly Route[] = [
     method: 'PUT',
     path: '/v1/rates',
     operationId: 'setRates',
+    role: 'admin',
     tag: 'cluster',
     summary: 'Limit what this node sends and takes, also of transfers under way',
     description: 'Until the next start of the agent, or until it reads its configuration anew: then that counts again.',
@@ -52,20 +55,23 @@ export const NODE_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/openapi.json',
     operationId: 'showApi',
+    role: 'read',
     tag: 'operation',
     summary: 'This document',
     responses: { 200: { description: 'OpenAPI 3.1.', contentType: 'application/json' } },
     errors: [],
     async handle({ parts, response }) {
+      const document = await parts.openapi()
       response.writeHead(200, { 'content-type': 'application/json' })
-      response.end(parts.openapi())
-      return Promise.resolve(undefined)
+      response.end(document)
+      return undefined
     },
   }),
   route({
     method: 'GET',
     path: '/metrics',
     operationId: 'showMetrics',
+    role: 'read',
     isForMonitoring: true,
     tag: 'operation',
     summary: 'Metrics for Prometheus',
@@ -84,6 +90,7 @@ export const NODE_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/healthz',
     operationId: 'checkHealth',
+    role: 'none',
     isForMonitoring: true,
     tag: 'operation',
     summary: 'Whether the process answers',
@@ -95,6 +102,7 @@ export const NODE_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/readyz',
     operationId: 'checkReadiness',
+    role: 'none',
     isForMonitoring: true,
     tag: 'operation',
     summary: 'Whether the node takes orders',
@@ -110,7 +118,7 @@ export const NODE_ROUTES: readonly Route[] = [
 /** A rate as the option takes it. */
 function rateOf(name: OptionName, text: string): number {
   const row = optionRow(name)
-  const checked = schemaOf(row, { baseDirectory: '', homeDirectory: '' }).safeParse(text)
-  if (checked.success) return checked.data as number
-  throw fail('bad-request', { reason: `the ${row.key} cannot be "${text}": ${checked.error.issues[0]?.message ?? ''}` })
+  const value = readValue(row, { baseDirectory: '', homeDirectory: '' }, text)
+  if (value instanceof Refusal) throw fail('bad-request', { reason: `the ${row.key} cannot be "${text}": ${value.reason}` })
+  return value as number
 }

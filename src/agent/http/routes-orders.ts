@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import { fail } from '../errors.ts'
 import type { Delivery, SendOrder } from '../deliveries/deliveries.ts'
 import type { Get, GetOrder } from '../deliveries/gets.ts'
+import { parseSendSource } from '../contents/source-name.ts'
 import { replyQuery, replyWith } from './order-reply.ts'
 import type { ReplyQuery } from './order-reply.ts'
 import { json, lines, route } from './route.ts'
@@ -24,6 +25,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/v1/deliveries',
     operationId: 'send',
+    role: 'deliver',
     needsMembers: true,
     tag: 'deliveries',
     summary: 'Deliver a content to the members of a selector',
@@ -47,10 +49,16 @@ export const ORDER_ROUTES: readonly Route[] = [
       'source-unsupported',
       'content-not-found',
       'delivery-partial',
+      'order-refused',
+      'path-holds-keys',
     ],
     async handle(request) {
+      const { role, isRemote = false } = request.caller
+      // Else whoever may deliver something could have any file of this machine that its agent can read.
+      if (role !== 'admin' && isRemote && parseSendSource(request.body.source).kind === 'path')
+        throw fail('request-refused', { reason: 'files of a machine are sent from there, except with the role admin' })
       const isDetached = request.query.reply === 'start'
-      const delivery = await request.parts.deliveries.send(request.body, isDetached, ageOf(request.raw))
+      const delivery = await request.parts.deliveries.send(request.body, isDetached, ageOf(request.raw), request.caller.giver)
       if (isDetached) await untilRead(request, delivery)
       else if (request.closed.aborted && request.body.id === undefined) delivery.cancel(LEFT)
       return replyWith(request, delivery, () => undefined)
@@ -60,6 +68,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/deliveries',
     operationId: 'listDeliveries',
+    role: 'read',
     tag: 'deliveries',
     summary: 'The deliveries ordered at this node, and all that is being transferred there',
     responses: {
@@ -75,6 +84,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/deliveries/{id}',
     operationId: 'showDelivery',
+    role: 'read',
     tag: 'deliveries',
     summary: 'One delivery with its receipts',
     pathParams: { id: 'the id of a delivery ordered at this node' },
@@ -86,6 +96,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/deliveries/{id}/events',
     operationId: 'followDelivery',
+    role: 'read',
     tag: 'deliveries',
     summary: 'Follow a delivery to its end',
     pathParams: { id: 'the id of a delivery ordered at this node' },
@@ -97,15 +108,20 @@ export const ORDER_ROUTES: readonly Route[] = [
     method: 'DELETE',
     path: '/v1/deliveries/{id}',
     operationId: 'cancelDelivery',
+    role: 'deliver',
     tag: 'deliveries',
     summary: 'Cancel a delivery',
     description:
-      'Members that have it keep it; the others are told to give up, and keep what arrived for a later delivery. One that has ended stays as it is. One whose source has not answered yet is forgotten.',
+      'Members that have it keep it; the others are told to give up, and keep what arrived for a later delivery. One that has ended stays as it is. One whose source has not answered yet is forgotten. With the role deliver, only deliveries that were ordered with the same token.',
     pathParams: { id: 'the id of a delivery ordered at this node' },
     responses: { 200: json('The delivery as it ended.', deliveryInfo) },
     errors: ['delivery-not-found'],
     async handle(request) {
-      const givenUp = request.parts.deliveries.giveUp(request.path['id'] ?? '')
+      const { giver } = request.caller
+      const id = request.path['id'] ?? ''
+      if (request.caller.role !== 'admin' && giver !== undefined && request.parts.deliveries.isOfAnother(id, giver))
+        throw fail('role-too-small', { name: giver.identity.name, role: giver.identity.role, needed: 'admin' })
+      const givenUp = request.parts.deliveries.giveUp(id)
       if (givenUp !== undefined) return { status: 200, json: givenUp }
       const delivery = deliveryOf(request)
       delivery.cancel(CANCELLED_HERE)
@@ -117,6 +133,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/v1/gets',
     operationId: 'get',
+    role: 'admin',
     needsMembers: true,
     tag: 'gets',
     summary: 'Bring a URL or a content id to this node',
@@ -157,6 +174,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/gets',
     operationId: 'listGets',
+    role: 'read',
     tag: 'gets',
     summary: 'The gets of this node',
     responses: { 200: json('All that run, and the last ones that ended.', getList) },
@@ -167,6 +185,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/gets/{id}',
     operationId: 'showGet',
+    role: 'read',
     tag: 'gets',
     summary: 'One get',
     pathParams: { id: 'the id of a get of this node' },
@@ -178,6 +197,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     method: 'DELETE',
     path: '/v1/gets/{id}',
     operationId: 'cancelGet',
+    role: 'admin',
     tag: 'gets',
     summary: 'Cancel a get',
     description: 'What arrived is kept. One that has ended stays as it is.',

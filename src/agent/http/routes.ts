@@ -2,9 +2,23 @@
 import type { Route } from './route.ts'
 import { CONTENT_ROUTES } from './routes-contents.ts'
 import { GOSSIP_ROUTES } from './routes-gossip.ts'
+import { IMAGE_ROUTES } from './routes-images.ts'
 import { MESSAGE_ROUTES } from './routes-messages.ts'
 import { NODE_ROUTES } from './routes-node.ts'
 import { ORDER_ROUTES } from './routes-orders.ts'
+import { STREAM_ROUTES } from './routes-streams.ts'
+import { TOPIC_ROUTES } from './routes-topics.ts'
+import { TRUST_ROUTES } from './routes-trust.ts'
 
 /** All routes, in the order of the document. */
-export const ROUTES: readonly Route[] = [...ORDER_ROUTES, ...CONTENT_ROUTES, ...GOSSIP_ROUTES, ...MESSAGE_ROUTES, ...NODE_ROUTES]
+export const ROUTES: readonly Route[] = [
+  ...ORDER_ROUTES,
+  ...CONTENT_ROUTES,
+  ...IMAGE_ROUTES,
+  ...GOSSIP_ROUTES,
+  ...MESSAGE_ROUTES,
+  ...TOPIC_ROUTES,
+  ...STREAM_ROUTES,
+  ...TRUST_ROUTES,
+  ...NODE_ROUTES,
+]

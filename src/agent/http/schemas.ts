@@ -85,7 +85,13 @@ export const agentInfo: z.ZodType<AgentInfo> = named<AgentInfo>()(
     startedAt: time,
     isSeed: z.boolean(),
     tags: z.record(text, text),
-    addresses: z.object({ gossip: text, swarm: text, http: text }),
+    addresses: z.object({
+      gossip: text,
+      swarm: text,
+      http: text,
+      mirror: optional(text.describe('of the mirror of images, where there is one')),
+      play: optional(text.describe('for players and browsers, where there is one')),
+    }),
     dataDirectory: text,
     destRoots: z.array(text).describe('directories below which deliveries may be written here'),
   }),
@@ -262,7 +268,7 @@ const rateBytesPerSec = z
   .max(Number.MAX_SAFE_INTEGER)
   .refine((rate) => rate === 0 || rate >= LEAST_RATE, `${LEAST_RATE} is the least, or 0 for no limit`)
   .describe('the most that any machine sends for it, bytes per second; 0 is no limit')
-const orderId = z
+export const orderId: z.ZodType<string> = z
   .string()
   .regex(/^[A-Za-z0-9._-]{1,128}$/)
   .describe('an id of your own: the same id again gives the same order')
@@ -295,7 +301,7 @@ export const getOrder: z.ZodType<GetOrder> = named<GetOrder>()(
     source: text.min(1).max(8192).describe('a URL, or a content id or at least 8 digits of one'),
     output: optional(text.min(1).max(4096).describe("absolute path on the agent's machine to write it to")),
     overwrite: optional(z.boolean().describe('replace what is there; by default files are replaced and directories are not')),
-    digest: optional(text.max(200).describe('sha256:… or blake3:… of the bytes')),
+    digest: optional(text.max(200).describe('sha256:…, sha512:… or blake3:… of the bytes')),
     headers: optional(headers),
     fresh: optional(fresh),
     staleIfError: optional(staleIfError),

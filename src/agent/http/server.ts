@@ -1,29 +1,41 @@
 /**
  * The HTTP server of the agent: checks who calls, finds the route, checks what it is given, and answers errors as JSON.
  *
- * Every request goes through the table of routes (routes.ts); there is no other way in.
+ * Every request goes through the table of routes (routes.ts); there is no other way in. The table comes with the first request: its schemas take 50 ms, and many agents
+ * are never asked.
  */
 import { createServer } from 'node:http'
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { AddressInfo, Server as Door } from 'node:net'
 import { finished } from 'node:stream/promises'
+import type { SecureContext } from 'node:tls'
 import type { z } from 'zod'
+import { OPERATOR } from '../access/api-access.ts'
+import type { ApiAccess } from '../access/api-access.ts'
 import { asPolycastError, fail, fromErrno, serialiseError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
 import type { ErrorReply } from './api.ts'
-import { checkCaller } from './guard.ts'
+import { checkCaller, isFromHere } from './guard.ts'
+import { admitOrigin, type PlayRules } from './play-door.ts'
 import { readJson } from './request-body.ts'
 import type { ApiParts, RouteReply } from './route.ts'
 import { Router } from './router.ts'
-import { ROUTES } from './routes.ts'
+import { sealedPort } from './sealed-port.ts'
+import { answerUpgrades, UpgradableRequest } from './upgrade.ts'
 
 /** What the server needs. */
 export interface HttpServerOptions {
-  /** A loopback address; for monitoring alone, any. */
+  /** A loopback address; for monitoring, for players, and with `context`, any. */
   readonly host: string
   readonly port: number
   /** Answers other machines, and nothing but metrics and checks. */
   readonly isForMonitoring?: boolean
+  /** Answers other machines, and nothing but the streams and topics that these rules open. */
+  readonly play?: PlayRules
+  /** Asks for tokens. Without it every caller is taken for the operator. */
+  readonly access?: ApiAccess
+  /** The certificate of this node, as it is now: by it other machines are answered over TLS. */
+  readonly context?: () => SecureContext
   readonly parts: ApiParts
   readonly log: { debug(fields: object, message: string): void; error(fields: object, message: string): void }
   /** Called for each request when it is answered; `route` is a path of the table. */
@@ -44,10 +56,13 @@ export interface HttpServer {
   close(): Promise<void>
 }
 
-const MAX_CONNECTIONS = 1024
+const MAX_CONNECTIONS = 4096
+const MAX_PLAY_CONNECTIONS = 16_384
 const HEADERS_TIMEOUT_MS = 10_000
 /** For the request as a whole, its body included; answers may go on for as long as they like. */
 const REQUEST_TIMEOUT_MS = 60_000
+/** The source of a stream that is refused has so long to read why. */
+const REFUSAL_MS = 2000
 /** For answers under way when the server closes. */
 const CLOSE_GRACE_MS = 500
 /** What stands for the path of a request without a route in the metrics. */
@@ -55,21 +70,27 @@ const NO_ROUTE = 'none'
 
 /** Starts the server. Errors: address-in-use, address-unusable. */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const router = new Router(options.isForMonitoring === true ? ROUTES.filter((route) => route.isForMonitoring) : ROUTES)
-  const server = createServer((request, response) => {
-    void answer(request, response, router, options)
-  })
-  server.maxConnections = MAX_CONNECTIONS
+  let loading: Promise<Router> | undefined
+  const router = (): Promise<Router> => (loading ??= loadRouter(options))
+  const take = (request: IncomingMessage, response: ServerResponse): void => void answer(request, response, router, options)
+  const server = createServer({ IncomingMessage: UpgradableRequest }, take)
+  answerUpgrades(server, take)
   server.headersTimeout = HEADERS_TIMEOUT_MS
-  server.requestTimeout = REQUEST_TIMEOUT_MS
-  await listen(server, options.host, options.port, options.isForMonitoring === true ? 'monitoring' : 'the HTTP API')
+  // Node's limit would end streams, too: each request gets its own.
+  server.requestTimeout = 0
+  const sealed = options.context === undefined ? undefined : sealedPort(server, options.context)
+  const door = sealed?.door ?? server
+  door.maxConnections = options.play === undefined ? MAX_CONNECTIONS : MAX_PLAY_CONNECTIONS
+  const purpose = options.play === undefined ? 'the HTTP API' : 'players'
+  await listen(door, options.host, options.port, options.isForMonitoring === true ? 'monitoring' : purpose)
   return {
-    port: (server.address() as AddressInfo).port,
+    port: (door.address() as AddressInfo).port,
     async close() {
-      const closed = new Promise((resolve) => server.close(resolve))
+      const closed = new Promise((resolve) => door.close(resolve))
       // Streams have been told the end by what they follow; who doesn't read it is cut off.
       const timer = setTimeout(() => {
         server.closeAllConnections()
+        sealed?.cut()
       }, CLOSE_GRACE_MS)
       server.closeIdleConnections()
       await closed
@@ -78,7 +99,14 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   }
 }
 
-function listen(server: Server, host: string, port: number, purpose: string): Promise<void> {
+async function loadRouter({ isForMonitoring = false, play }: HttpServerOptions): Promise<Router> {
+  const { ROUTES } = await import('./routes.ts')
+  if (play !== undefined) return new Router(ROUTES.filter((route) => route.isForPlayers))
+  return new Router(isForMonitoring ? ROUTES.filter((route) => route.isForMonitoring) : ROUTES)
+}
+
+/** Errors: address-in-use, address-unusable. */
+export function listen(server: Door, host: string, port: number, purpose: string): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', (error) => {
       reject(fromErrno(error, { doing: 'listen', address: `${host}:${port}`, purpose }))
@@ -87,7 +115,12 @@ function listen(server: Server, host: string, port: number, purpose: string): Pr
   })
 }
 
-async function answer(request: IncomingMessage, response: ServerResponse, router: Router, options: HttpServerOptions): Promise<void> {
+async function answer(
+  request: IncomingMessage,
+  response: ServerResponse,
+  loadedRouter: () => Promise<Router>,
+  options: HttpServerOptions,
+): Promise<void> {
   const startedAt = performance.now()
   const method = request.method ?? 'GET'
   let routePath = NO_ROUTE
@@ -98,9 +131,16 @@ async function answer(request: IncomingMessage, response: ServerResponse, router
   response.once('close', () => {
     if (!response.writableFinished) closed.abort()
   })
+  const { parts, play } = options
+  const liftLimit = limitBody(request, response, REQUEST_TIMEOUT_MS)
+  let isEndless = false
   try {
-    if (options.isForMonitoring !== true) checkCaller(request)
+    if (play !== undefined) {
+      admitOrigin(play, request, response)
+      if (method === 'OPTIONS') return void response.writeHead(204).end()
+    } else if (options.isForMonitoring !== true) checkCaller(request, options.access !== undefined)
     const url = new URL(request.url ?? '/', 'http://localhost')
+    const router = await loadedRouter()
     const found = router.find(method, url.pathname)
     if (found === undefined) {
       allowed = router.methods(url.pathname)
@@ -108,17 +148,36 @@ async function answer(request: IncomingMessage, response: ServerResponse, router
     }
     const { route, path } = found
     routePath = route.path
+    isEndless = route.isEndless === true
+    if (isEndless) liftLimit()
+    const shown = { authorization: request.headers.authorization, isFromHere: isFromHere(request.socket) }
+    const caller = options.access?.admit(shown, route.role) ?? OPERATOR
     const query = check(route.query, Object.fromEntries(url.searchParams), 'its query')
-    const body = check(route.body, await readJson(request, route.maxBodyBytes), 'its body')
+    const body = route.bodyTypes === undefined ? check(route.body, await readJson(request, route.maxBodyBytes), 'its body') : undefined
     if (route.needsMembers === true) await options.parts.acquainted()
-    send(response, await route.handle({ path, query, body, parts: options.parts, raw: request, response, closed: closed.signal }))
+    send(response, await route.handle({ path, query, body, parts, caller, play, raw: request, response, closed: closed.signal }))
   } catch (raw) {
     error = asPolycastError(raw)
     if (error.code === 'internal') options.log.error({ method, route: routePath, err: raw }, 'a request met a fault of Polycast')
-    await sendError(request, response, error, allowed)
+    if (isEndless) limitBody(request.resume(), response, REFUSAL_MS)
+    // A client that still sends when its connection closes never reads the answer. One that has gone needs none.
+    else if (!response.headersSent) await finished(request.resume()).catch(() => undefined)
+    sendError(response, error, allowed)
   }
   options.log.debug({ method, route: routePath, status: response.statusCode, code: error?.code }, 'request')
   options.onRequest?.({ method, route: routePath, status: response.statusCode, durationMs: performance.now() - startedAt, error })
+}
+
+/** Ends a request whose body has not come in time; the function returned lifts that. */
+function limitBody(request: IncomingMessage, response: ServerResponse, limitMs: number): () => void {
+  const timer = setTimeout(() => {
+    if (request.complete) return
+    if (!response.headersSent) response.writeHead(408, { connection: 'close' }).end()
+    request.destroy()
+  }, limitMs).unref()
+  const lift = (): void => clearTimeout(timer)
+  request.once('close', lift)
+  return lift
 }
 
 /** To HEAD the head is the whole answer: a route that goes on to write a body piece by piece is told that its client has gone. */
@@ -158,19 +217,13 @@ function send(response: ServerResponse, reply: RouteReply): void {
 }
 
 /** `allowed` are the methods of a path that was asked by another one. */
-async function sendError(
-  request: IncomingMessage,
-  response: ServerResponse,
-  error: PolycastError,
-  allowed: readonly string[],
-): Promise<void> {
+function sendError(response: ServerResponse, error: PolycastError, allowed: readonly string[]): void {
   if (response.headersSent) {
     response.destroy()
     return
   }
-  // A client that still sends when its connection closes never reads the answer. REQUEST_TIMEOUT_MS ends one that sends for ever.
-  await finished(request.resume()).catch(() => undefined) // it has gone, and needs none
   const body: ErrorReply = { error: serialiseError(error) }
   if (allowed.length > 0) response.setHeader('allow', allowed.join(', '))
+  if (error.status === 401) response.setHeader('www-authenticate', 'Bearer realm="polycast"')
   send(response, { status: allowed.length > 0 ? 405 : error.status, json: body })
 }

@@ -5,8 +5,14 @@ import { Bed } from '../deliveries/test-bed.ts'
 import { FakeGossip } from '../gossip/testing/fake-gossip.ts'
 import type { LinkSpeed } from '../doctor/report.ts'
 import { machineSpeeds } from '../doctor/slow-links.ts'
+import type { AgentAccess } from '../access/agent-access.ts'
+import { ImageNode } from '../images/testing/image-bed.ts'
+import { MockRegistry } from '../images/testing/mock-registry.ts'
+import { testOffice } from '../trust/testing/test-office.ts'
+import type { TrustOffice } from '../trust/trust-office.ts'
 import { openapiReference } from './openapi.ts'
 import type { Rates } from './api.ts'
+import { testLive } from '../chains/testing/test-live.ts'
 import { startHttpServer } from './server.ts'
 import type { HttpServer } from './server.ts'
 
@@ -40,26 +46,42 @@ export class TestApi {
   readonly gossip: FakeGossip
   /** What the doctor knows of links. */
   links: LinkSpeed[] = []
+  /** That of images which name none. */
+  readonly registry: MockRegistry
   #server: HttpServer | undefined
 
-  private constructor(bed: Bed, name: string) {
+  private constructor(bed: Bed, name: string, registry: MockRegistry) {
     this.bed = bed
+    this.registry = registry
     this.gossip = new FakeGossip(bed.node(name).membership)
   }
 
-  /** Serves the API of the first of these nodes. */
-  static async open(t: { after: (clean: () => Promise<void>) => void }, names: [string, ...string[]]): Promise<TestApi> {
+  /** Serves the API of the first of these nodes; with `access` to those who show a token. */
+  static async open(
+    t: { after: (clean: () => Promise<void>) => void },
+    names: [string, ...string[]],
+    access?: AgentAccess,
+  ): Promise<TestApi> {
     const [name] = names
-    const api = new TestApi(await Bed.open(t, names), name)
+    const api = new TestApi(await Bed.open(t, names), name, await MockRegistry.start(t))
     const node = api.bed.node(name)
+    const flags = { 'mirror-registry': api.registry.host }
+    const images = await ImageNode.start(node, { clock: api.bed.clock, keep: () => undefined, flags })
+    t.after(() => images.service.close(0))
     const { self } = node.membership
+    let office: Promise<TrustOffice> | undefined
+    const live = testLive(t, api.bed.of(name).calls, node.disk.directory)
     api.#server = await startHttpServer({
       host: '127.0.0.1',
       port: 0,
+      ...(access === undefined ? {} : { access: access.api, context: access.context }),
       parts: {
         dataPlane: node,
         gossip: api.gossip,
         deliveries: api.bed.of(name),
+        images: () => images.service.images(),
+        live,
+        trust: () => (office ??= testOffice(node.disk.directory, api.gossip)),
         leave: () => {
           api.leaves++
         },
@@ -81,7 +103,7 @@ export class TestApi {
         readiness: () => (api.isReady ? { status: 'ready' } : { status: 'not-ready', reason: 'the test says so' }),
         acquainted: () => api.acquainted,
         metrics: () => Promise.resolve({ text: '# metrics\n', contentType: 'text/plain; version=0.0.4' }),
-        openapi: openapiReference,
+        openapi: () => Promise.resolve(openapiReference()),
       },
       log: { debug: () => undefined, error: () => undefined },
       onRequest: ({ route, status }) => api.requests.push({ route, status }),

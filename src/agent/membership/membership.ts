@@ -17,6 +17,8 @@ export interface Membership {
   members(): Member[]
   /** How long ago a dead member failed, ms, where that was before it is told here; otherwise it has just failed. */
   goneForMs?(name: string): number
+  /** Which version of Polycast a member runs, where it says so and this node has heard of it. */
+  agentVersion?(name: string): string | undefined
   /** Calls back with the new record of each member that changes in any way; the function returned ends it. */
   onChange(listener: (member: Member) => void): () => void
   /** Calls back when a live agent elsewhere claims this node's name (`name-conflict`); the function returned ends it. */

@@ -1,9 +1,9 @@
 /** The commands of Serf's RPC, one row each: what its request has, what its response has, and what it does. */
-import { createHash, timingSafeEqual } from 'node:crypto'
 import type { Kind } from '../../core/gossip/msgpack-kinds.ts'
 import type { QueryFilter } from '../../core/gossip/serf-messages.ts'
 import { isWireError, type WireError } from '../../core/wire/wire-error.ts'
 import { asPolycastError } from '../errors.ts'
+import { isSameSecret } from '../same-secret.ts'
 import { parseEventFilter } from './event-filter.ts'
 import { keyCommand, listKeys } from './keys.ts'
 import { filterMembers } from './member-filter.ts'
@@ -248,10 +248,4 @@ function queryFilters({ FilterNodes, FilterTags }: messages.QueryRequest): Query
   const filters: QueryFilter[] = FilterNodes.length === 0 ? [] : [{ type: 'nodes', nodes: FilterNodes }]
   for (const [tag, expression] of FilterTags) filters.push({ type: 'tag', tag, expression })
   return filters
-}
-
-/** Takes the same time whatever is given. */
-function isSameSecret(given: string, secret: string): boolean {
-  const digest = (text: string): Buffer => createHash('sha256').update(text).digest()
-  return timingSafeEqual(digest(given), digest(secret))
 }

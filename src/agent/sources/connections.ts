@@ -1,5 +1,5 @@
 /**
- * The connections of one fetch: to sources directly or through a proxy, secured and checked. They are kept for the next request to the
+ * The connections of one fetch, or of several: to sources directly or through a proxy, secured and checked. They are kept for the next request to the
  * same place, as far as HTTP allows.
  *
  * Every step before the first byte of a request is here, and all of them together are limited in time: resolving the name, connecting,
@@ -30,7 +30,7 @@ export interface ConnectionOptions {
 /** The longest head of an answer, as curl takes it; Node's own limit of 16 KiB is less than what some gateways send. */
 const MAX_HEAD_BYTES = 300 * 1024
 
-/** The connections of one fetch; they live until it closes them. */
+/** Connections; they live until whoever made them closes them. */
 export class Connections {
   readonly #options: ConnectionOptions
   readonly #closed = new AbortController()
@@ -40,9 +40,16 @@ export class Connections {
     this.#options = options
   }
 
-  /** Sends a GET, on a new connection or on one that is free; `proxy` is its `readerOf`. Failures before it is sent are its `error` as well, already in words. */
-  get(url: URL, proxy: Proxy | undefined, headers: Readonly<Record<string, string>>, signal: AbortSignal): ClientRequest {
-    return http.get({
+  /** Sends a request without a body, on a new connection or on one that is free; `proxy` is its `readerOf`. Failures before it is sent are its `error` as well, already in words. */
+  send(
+    method: 'GET' | 'HEAD',
+    url: URL,
+    proxy: Proxy | undefined,
+    headers: Readonly<Record<string, string>>,
+    signal: AbortSignal,
+  ): ClientRequest {
+    const request = http.request({
+      method,
       agent: this.#agents[url.protocol]!,
       host: bareHost(url),
       port: portOf(url),
@@ -54,6 +61,8 @@ export class Connections {
       insecureHTTPParser: true,
       signal,
     })
+    request.end()
+    return request
   }
 
   /** The proxy that reads the request for a URL and answers it, if there is one: a tunnel leads to the source itself. Errors: source-failed, where the proxy's URL is none. */

@@ -1,5 +1,5 @@
 /**
- * One GET over http or https: redirects followed, credentials kept to the origin they were given for, every wait limited. What the
+ * One request over http or https: redirects followed, credentials kept to the origin they were given for, every wait limited. What the
  * answer means, and whether to try again, is http-source.ts's matter.
  */
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
@@ -127,11 +127,15 @@ export class HttpAnswer {
  * Asks for the client's URL, following redirects, and resolves with the first answer that is none. Throws TransientError, or a
  * PolycastError where trying again is useless.
  */
-export async function get(client: HttpClient, headers: Readonly<Record<string, string>>): Promise<HttpAnswer> {
+export async function get(
+  client: HttpClient,
+  headers: Readonly<Record<string, string>>,
+  method: 'GET' | 'HEAD' = 'GET',
+): Promise<HttpAnswer> {
   let url = client.url
   for (let redirects = 0; redirects <= client.maxRedirects; redirects++) {
     const isSameOrigin = url.origin === client.url.origin
-    const answer = await getOnce(client, url, { ...(isSameOrigin ? client.privateHeaders : {}), ...headers })
+    const answer = await getOnce(client, method, url, { ...(isSameOrigin ? client.privateHeaders : {}), ...headers })
     const target = answer.headers.location
     if (answer.status < 300 || answer.status > 399 || answer.status === 304 || target === undefined) return answer
     answer.discard()
@@ -155,7 +159,7 @@ function refused(client: HttpClient, reason: string): PolycastError {
   return fail('source-failed', { url: showUrl(client.url), reason })
 }
 
-async function getOnce(client: HttpClient, url: URL, own: Readonly<Record<string, string>>): Promise<HttpAnswer> {
+async function getOnce(client: HttpClient, method: 'GET' | 'HEAD', url: URL, own: Readonly<Record<string, string>>): Promise<HttpAnswer> {
   const { signal, idleTimeoutMs, connections } = client
   if (signal.aborted) throw cancelledBy(signal)
   const abort = new AbortController()
@@ -168,7 +172,7 @@ async function getOnce(client: HttpClient, url: URL, own: Readonly<Record<string
   try {
     return await new Promise<HttpAnswer>((resolve, reject) => {
       const headers = { 'user-agent': 'polycast', accept: '*/*', 'accept-encoding': 'identity', ...own }
-      const request = connections.get(url, proxy, headers, abort.signal)
+      const request = connections.send(method, url, proxy, headers, abort.signal)
       request.on('socket', () => {
         timer = setTimeout(() => {
           isLate = true

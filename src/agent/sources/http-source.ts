@@ -6,6 +6,7 @@
  * - The first answer says which version it is: ETag, Last-Modified, length.
  * - Where the version is certain (a strong ETag, or a Last-Modified older than the answer by a second: RFC 9110 §8.8.2.2), the rest
  *   is asked for by Range with If-Range (§13.1.5), and a server that ignores If-Range is found out by what its 206 says.
+ * - Where the caller knows the digest of the whole, no version needs a name: the rest is asked for by Range alone.
  * - Elsewhere, and where a mirror calls its version otherwise, the content is read again from its beginning, and what had been passed
  *   on before is compared by its hash. Only other bytes or another length are a change.
  *
@@ -36,7 +37,7 @@ import { mediaTypeFrom, nameFromDisposition, nameFromUrl, showUrl } from './loca
 import { TransientError } from './network-failure.ts'
 import { NO_PROXIES, type ProxySettings } from './proxy.ts'
 import { pause, retryAfter } from './retry-pause.ts'
-import type { OpenOptions, Source, SourceStream } from './source.ts'
+import type { OpenOptions, PartOptions, Source, SourceStream } from './source.ts'
 
 export interface HttpSourceOptions {
   /** Sent to the URL's own origin only. */
@@ -92,7 +93,7 @@ export function createHttpSource(url: URL, options: HttpSourceOptions = {}): Sou
   const settings: Settings = { ...DEFAULTS, ...options }
   const { authorities: given, caFile } = settings
   const trust = (): Promise<SecureContext> => trustedAuthorities({ given, caFile, environment: process.env })
-  const start = async (options: OpenOptions, held?: Identity): Promise<SourceStream | undefined> => {
+  const start = async (options: OpenOptions | ProvenPart, held?: Identity): Promise<SourceStream | undefined> => {
     const client = openClient(url, { ...settings, trust }, options.signal)
     try {
       const stream = await new HttpFetch(client, settings, options, held).start()
@@ -107,7 +108,13 @@ export function createHttpSource(url: URL, options: HttpSourceOptions = {}): Sou
     location: showUrl(url),
     open: async (options) => (await start(options))!,
     openIfChanged: (held, { signal }) => start({ signal }, parseValidator(held)),
+    openPart: async (options) => (await start({ ...options, isProven: true }))!,
   }
+}
+
+/** A part that the caller checks with the whole. */
+interface ProvenPart extends PartOptions {
+  readonly isProven: true
 }
 
 /** One answer that goes on where the fetch is, or before it. */
@@ -124,6 +131,10 @@ class HttpFetch {
   readonly #startOffset: number
   /** The caller wants this very version: no other one will do, whatever its bytes. */
   readonly #isVersionGiven: boolean
+  /** The caller knows the digest of the whole: any version will do. */
+  readonly #isProven: boolean
+  /** The byte before which the wanted part ends; undefined for the end of the content. */
+  readonly #end: number | undefined
   /** The next byte to pass on. */
   #position: number
   /** What the content is by the last answer, here or in the run that is gone on with. */
@@ -139,13 +150,17 @@ class HttpFetch {
   #failures = 0
   #positionAtFailure = -1
 
-  constructor(client: HttpClient, settings: Settings, { offset = 0, validator }: OpenOptions, held?: Identity) {
+  constructor(client: HttpClient, settings: Settings, options: OpenOptions | ProvenPart, held?: Identity) {
+    const { offset = 0 } = options
+    const validator = 'validator' in options ? options.validator : undefined
+    this.#isProven = 'isProven' in options
+    this.#end = 'end' in options ? options.end : undefined
     this.#client = client
     this.#held = held
     this.#settings = settings
     this.#startOffset = offset
     this.#position = offset
-    this.#passedOn = offset === 0 ? new Blake3Hasher() : undefined
+    this.#passedOn = offset === 0 && !this.#isProven ? new Blake3Hasher() : undefined
     this.#isVersionGiven = validator !== undefined
     if (validator === undefined) return
     this.#identity = parseValidator(validator)
@@ -154,7 +169,8 @@ class HttpFetch {
 
   /** The content from its first answer on; undefined where that is the version which is held. */
   async start(): Promise<SourceStream | undefined> {
-    if (this.#position > 0 && (this.#identity === undefined || !hasStrongValidator(this.#identity))) throw this.#rangeUnsupported()
+    const isNamed = this.#identity !== undefined && hasStrongValidator(this.#identity)
+    if (this.#position > 0 && !isNamed && !this.#isProven) throw this.#rangeUnsupported()
     const first = await this.#untilAnswered()
     const { headers } = first.answer
     // Servers that know no conditions send it all: what they call it tells as much, and the rest is not read.
@@ -201,11 +217,13 @@ class HttpFetch {
         if (toRepeat === 0 && repeatedHash !== undefined) this.#requireSame(repeatedHash)
       }
       if (old.length === chunk.length) continue
-      const fresh = chunk.subarray(old.length)
+      const fresh = chunk.subarray(old.length, this.#end === undefined ? chunk.length : old.length + this.#end - this.#position)
       this.#position += fresh.length
       if (this.#identity?.totalBytes !== undefined && this.#position > this.#identity.totalBytes) throw this.#overlong()
       this.#passedOn?.update(fresh)
       yield fresh
+      // A server that ignores ranges sends more than was asked for.
+      if (this.#position === this.#end) return
     }
     if (toRepeat > 0) throw this.#changed(`it ended before byte ${this.#position}, which it had sent before`)
   }
@@ -213,7 +231,7 @@ class HttpFetch {
   /** What follows an answer that ended in order: nothing where the content is whole, else the next answer. */
   async #after(answer: HttpAnswer, hasGrown: boolean): Promise<Part | undefined> {
     const total = this.#identity?.totalBytes
-    if (this.#position === total) return undefined
+    if (this.#position === total || this.#position === this.#end) return undefined
     // A range may end before it was asked to (RFC 9110 §15.3.7).
     if (answer.status === 206 && hasGrown) return total === undefined ? this.#askForMore(answer) : this.#untilAnswered()
     if (answer.status === 206 || total !== undefined)
@@ -253,12 +271,15 @@ class HttpFetch {
   /** One request, and what its answer means. */
   async #ask(): Promise<Part> {
     const ifRange = this.#identity === undefined ? undefined : ifRangeOf(this.#identity)
-    const isPartial = this.#position > 0 && ifRange !== undefined && !this.#refusesRange
+    const isPart = this.#position > 0 || this.#end !== undefined
+    const isPartial = isPart && (ifRange !== undefined || this.#isProven) && !this.#refusesRange
     // No range begins at the end: where all bytes are here already, the last one is asked for again, to learn whether it is still that version.
     const from = !isPartial ? 0 : this.#position === this.#identity?.totalBytes ? this.#position - 1 : this.#position
     const held = this.#identity === undefined ? this.#held : undefined
     const condition = held === undefined ? {} : conditionOf(held)
-    const answer = await get(this.#client, isPartial ? { range: `bytes=${from}-`, 'if-range': ifRange } : condition)
+    const range = { range: `bytes=${from}-${this.#end === undefined ? '' : this.#end - 1}` }
+    const partial = this.#isProven || ifRange === undefined ? range : { ...range, 'if-range': ifRange }
+    const answer = await get(this.#client, isPartial ? partial : condition)
     try {
       this.#requireSuccess(answer)
       if (held !== undefined && this.#isHeld(answer)) return { answer, repeated: 0 }
@@ -266,7 +287,8 @@ class HttpFetch {
       if (isElsewhere && !isPartial && condition['range'] === undefined) throw this.#error(`it answered with HTTP ${answer.status}`)
       if (isElsewhere || !this.#isOfVersion(answer)) return await this.#askForWhole(answer)
       // A whole answer to the question for a part: only its ETag can tell that it starts with the bytes before the offset.
-      if (answer.status !== 206 && this.#startOffset > 0 && !hasStrongEtag(this.#identity!)) throw this.#rangeUnsupported()
+      if (answer.status !== 206 && this.#startOffset > 0 && !this.#isProven && !hasStrongEtag(this.#identity!))
+        throw this.#rangeUnsupported()
       return { answer, repeated: answer.status === 206 ? this.#position - from : this.#position }
     } catch (error) {
       answer.discard()
@@ -313,6 +335,12 @@ class HttpFetch {
   #isOfVersion({ status, headers }: HttpAnswer): boolean {
     const found = identify(status, headers)
     const known = this.#identity ?? found
+    if (this.#isProven) {
+      const otherLength = whatLengthChanged(known, found)
+      if (otherLength !== undefined) throw this.#changed(otherLength)
+      this.#identity = { ...found, totalBytes: known.totalBytes ?? found.totalBytes }
+      return true
+    }
     const change = whatChanged(known, found, status === 206)
     const isComparable = this.#passedOn !== undefined && !this.#isVersionGiven && whatLengthChanged(known, found) === undefined
     if (change !== undefined && !isComparable) throw this.#changed(change)

@@ -22,6 +22,15 @@ export interface OpenOptions {
   readonly validator?: Validator
 }
 
+/** Which bytes are wanted of a content that the caller checks as a whole by its digest. */
+export interface PartOptions {
+  readonly signal: AbortSignal
+  /** The first byte wanted. */
+  readonly offset: number
+  /** The byte before which it ends; the end of the content when left out. */
+  readonly end?: number | undefined
+}
+
 /** A place to read one content from; it can be opened any number of times, also at the same time. */
 export interface Source {
   /** The location as it may be shown and logged: without credentials. */
@@ -33,6 +42,11 @@ export interface Source {
   open(options: OpenOptions): Promise<SourceStream>
   /** The same by one request, or undefined where the source still has the version that the caller holds whole. */
   openIfChanged(held: Validator, options: Pick<OpenOptions, 'signal'>): Promise<SourceStream | undefined>
+  /**
+   * Starts reading a part, of whatever version: the digest of the whole tells whether the parts fit. So a fetch goes on where it stopped at
+   * servers, too, that name no versions. Not every kind of source can.
+   */
+  openPart?(options: PartOptions): Promise<SourceStream>
 }
 
 export interface SourceStream {

@@ -8,7 +8,9 @@
  * places added last, so that a content that goes away leaves another one's copy known. What is removed stays in the table,
  * its ranges without owner, until the table fills up and is made anew; a table at its largest takes no more.
  */
+import { HASH_BYTES } from '../../core/content/index.ts'
 import { assert } from '../../core/lib/assert.ts'
+import type { Bitfield } from '../../core/lib/bitfield.ts'
 
 /** Where a chunk may be. */
 export interface Place<Owner> {
@@ -54,8 +56,10 @@ export class ChunkIndex<Owner extends object> {
     return this.#keys.byteLength + this.#places.byteLength
   }
 
-  /** Adds chunks `firstChunk` to `firstChunk + count − 1` of `owner`, those that `hashOf` gives a hash for. */
-  add(owner: Owner, firstChunk: number, count: number, hashOf: (chunk: number) => Uint8Array | undefined): void {
+  /** Adds chunks of `owner` from `firstChunk` on, whose hashes are given one after the other; with `have` only those that are in it. */
+  add(owner: Owner, firstChunk: number, hashes: Uint8Array, have?: Bitfield): void {
+    const count = hashes.length / HASH_BYTES
+    assert(Number.isInteger(count), 'whole hashes')
     if (count === 0) return
     if (this.#nextBase + count > MAX_PLACE) {
       this.#skipped += count
@@ -64,14 +68,16 @@ export class ChunkIndex<Owner extends object> {
     const base = this.#nextBase
     this.#nextBase += count
     this.#ranges.push({ base, count, firstChunk, owner })
-    for (let i = 0; i < count; i++) {
-      const hash = hashOf(firstChunk + i)
-      if (hash === undefined) continue
-      if (this.#used >= this.#keys.length * 0.75 && !this.#makeRoom()) {
+    const end = firstChunk + count
+    let left = have?.count ?? count
+    for (let chunk = have?.nextSet(firstChunk) ?? firstChunk; chunk < end; chunk = have?.nextSet(chunk + 1) ?? chunk + 1) {
+      const i = chunk - firstChunk
+      if (this.#used >= this.#keys.length * 0.75 && !this.#makeRoom(Math.min(left, count - i))) {
         this.#skipped += count - i
         return
       }
-      this.#insert(keyOf(hash), base + i)
+      left--
+      this.#insert(keyAt(hashes, i * HASH_BYTES), base + i)
     }
   }
 
@@ -82,7 +88,7 @@ export class ChunkIndex<Owner extends object> {
 
   /** At most two places of a chunk with that hash, the one added last first; empty when none is known. */
   find(hash: Uint8Array): Place<Owner>[] {
-    const key = keyOf(hash)
+    const key = keyAt(hash, 0)
     const mask = this.#keys.length - 1
     const found: number[] = []
     for (let slot = key & mask; this.#places[slot] !== 0; slot = (slot + 1) & mask) {
@@ -127,14 +133,14 @@ export class ChunkIndex<Owner extends object> {
     }
   }
 
-  /** Makes the table anew without what was removed, larger if that isn't enough; false when it is at its largest. */
-  #makeRoom(): boolean {
+  /** Makes the table anew without what was removed, larger if `coming` places more need that; false when it is at its largest. */
+  #makeRoom(coming: number): boolean {
     const keys = this.#keys
     const places = this.#places
     let live = 0
     for (const place of places) if (place !== 0 && this.#rangeOf(place - 1)?.owner !== undefined) live++
     let slots = keys.length
-    while (live > slots / 2 && slots * 0.75 < this.#maxChunks) slots *= 2
+    while ((live > slots / 2 || live + coming > slots * 0.75) && slots * 0.75 < this.#maxChunks) slots *= 2
     if (live >= slots * 0.6 && slots === keys.length) return false // hardly any room to win, and as much work as ever
     this.#keys = new Uint32Array(slots)
     this.#places = new Uint32Array(slots)
@@ -165,7 +171,8 @@ export class ChunkIndex<Owner extends object> {
   }
 }
 
-function keyOf(hash: Uint8Array): number {
-  assert(hash.length >= 4, 'a hash')
-  return (((hash[0] as number) << 24) | ((hash[1] as number) << 16) | ((hash[2] as number) << 8) | (hash[3] as number)) >>> 0
+/** The key of the hash that begins there. */
+function keyAt(hashes: Uint8Array, at: number): number {
+  const high = ((hashes[at] as number) << 24) | ((hashes[at + 1] as number) << 16)
+  return (high | ((hashes[at + 2] as number) << 8) | (hashes[at + 3] as number)) >>> 0
 }

@@ -31,7 +31,7 @@ export class ContentFiles {
     this.manifestFile = manifestFile
     this.haveFile = haveFile
     this.#have = have
-    for (const [first, count] of have.ranges()) this.#haveBytes += manifest.chunkOffset(first + count) - manifest.chunkOffset(first)
+    for (const [first, count] of have.ranges()) this.#haveBytes += manifest.rangeBytes(first, count)
   }
 
   /** For a content whose files are still to be made. */
@@ -82,6 +82,11 @@ export class ContentFiles {
   /** Adds chunks to `have`. */
   add(firstChunk: number, count: number): void {
     const { have } = this
+    if (have.nextSet(firstChunk) >= firstChunk + count) {
+      have.setRange(firstChunk, count)
+      this.#haveBytes += this.manifest.rangeBytes(firstChunk, count)
+      return
+    }
     for (let chunk = firstChunk; chunk < firstChunk + count; chunk++)
       if (have.set(chunk)) this.#haveBytes += this.manifest.chunkBytes(chunk)
   }

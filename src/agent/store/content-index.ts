@@ -39,7 +39,7 @@ export class ContentIndex {
     const { have, manifest } = content
     if (content.isRemoved || have.count === content.indexedChunks) return
     this.#index.remove(content)
-    this.#index.add(content, 0, have.length, (chunk) => (have.has(chunk) ? manifest.chunkHash(chunk) : undefined))
+    this.#index.add(content, 0, manifest.chunkHashes(0, have.length), have)
     content.indexedChunks = have.count
   }
 

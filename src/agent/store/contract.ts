@@ -36,6 +36,8 @@ export interface NewContent {
   readonly source?: PlacedSource | undefined
   /** Bytes of disk that it takes, where it has holes. */
   readonly diskBytes?: number | undefined
+  /** It is here for container images, and for no delivery. */
+  readonly isForImages?: boolean | undefined
 }
 
 /** Something that happened in a store by itself; for the log and the metrics. */
@@ -65,6 +67,8 @@ export interface Store {
   remove(id: string, options?: { force?: boolean }): Promise<void>
   pin(id: string): Promise<void>
   unpin(id: string): Promise<void>
+  /** Whether layers of images are made from this one, which is kept longer then. No matter for a content that is not here for images. */
+  setImageBase(id: string, isBase: boolean): Promise<void>
   /** Removes what is neither pinned, held nor among the ids `needed`, and what crashes left. */
   gc(needed?: readonly string[]): Promise<{ removed: number; bytes: number }>
   /** Reads all that is there of a content; bad chunks are dropped from `have`, so that they are fetched again. */
@@ -73,6 +77,8 @@ export interface Store {
   setLimits(limits: StoreLimits): Promise<void>
   /** Bytes of disk that contents take, or will need: these count against the quota. */
   usedBytes(): number
+  /** Of these, what contents of container images take. */
+  imageBytes(): number
   /** The quota, also where it is a share of the disk; Infinity for none. */
   quotaBytes(): number
   /** Resolves once everything found at the start is verified and indexed. */
@@ -101,12 +107,14 @@ export interface StoredContent {
   manifestGrew(mayWait?: boolean): Promise<void>
   /** Writes verified bytes of consecutive chunks; `parts` must stay unchanged until it resolves, with the chunks in `have`. */
   write(firstChunk: number, count: number, parts: readonly Uint8Array[]): Promise<void>
+  /** The same before it returns; false where the disk, or room on it, has to be waited for: then nothing came of it. Throws what `write` rejects with. */
+  writeNow(firstChunk: number, count: number, parts: readonly Uint8Array[]): boolean
   /** Notes verified consecutive chunks that were read from the content's source, and stay there. */
   refer(firstChunk: number, count: number, part: Uint8Array): Promise<void>
   /** The bytes of consecutive chunks, into `into` if it is given (of exactly that length); rejects with `content-incomplete`. */
   read(firstChunk: number, count: number, into?: Uint8Array): Promise<Uint8Array>
-  /** Any bytes of the content whose chunks are there. */
-  readBytes(offset: number, length: number): Promise<Uint8Array>
+  /** Any bytes of the content whose chunks are there, with `isChecked` verified wherever they lie; chunks that are bad are dropped, and it rejects with `content-incomplete`. */
+  readBytes(offset: number, length: number, isChecked?: boolean): Promise<Uint8Array>
   /** Takes chunks from `fromChunk` on that are missing from other contents on this disk, and from this one. */
   reuse(fromChunk: number): Promise<{ chunks: number; bytes: number }>
   /** Makes a complete content durable; until then a restart finds it partial. */

@@ -5,7 +5,17 @@ import { EvictionOrder, type Evictable } from './eviction-order.ts'
 type Sample = { -readonly [Key in keyof Evictable]: Evictable[Key] } & { readonly name: string }
 
 function content(name: string, usedAt: number, more: Partial<Evictable> = {}): Sample {
-  return { name, usedAt, reservedBytes: 10, mayGo: true, stamp: {}, placedAt: undefined, laterVersions: undefined, ...more }
+  return {
+    name,
+    usedAt,
+    reservedBytes: 10,
+    mayGo: true,
+    stamp: {},
+    placedAt: undefined,
+    laterVersions: undefined,
+    image: undefined,
+    ...more,
+  }
 }
 
 function orderOf(...contents: Sample[]): EvictionOrder<Sample> {

@@ -3,8 +3,8 @@
  *
  * First goes what nobody is likely to miss: partial contents that were not used for long, then complete ones, the least recently used first. Then
  * partial ones that may still be gone on with, for what they would save must not keep others out. What makes the next delivery cheap
- * stays longest: the last version at each path of the machine, and before it the one before that. A content whose bytes lie in files of
- * the machine frees next to nothing, and so comes late as well.
+ * stays longest: the last version at each path of the machine, before it the one before that, and before these the layers of images that the next
+ * build of the image is made from. A content whose bytes lie in files of the machine frees next to nothing, and so comes late as well.
  *
  * Pinned contents, those in use and those of deliveries under way stay whatever happens.
  */
@@ -22,13 +22,17 @@ export interface Evictable {
   readonly placedAt: string | undefined
   /** How many versions came after it at the path that it was written to or read from last; undefined for one that never was at any. */
   readonly laterVersions: number | undefined
+  /** For contents that are here for container images: `base` for one that others are made from by a difference. */
+  readonly image: ImageUse | undefined
 }
 
+export type ImageUse = 'layer' | 'base'
+
 /** The classes of contents in the order in which they go. */
-const CLASSES = ['used', 'partial', 'former version', 'placed', 'last version'] as const
+const CLASSES = ['used', 'partial', 'image base', 'former version', 'placed', 'last version'] as const
 type Class = (typeof CLASSES)[number]
 /** What is evicted for more than the room that is needed now: nothing that a delivery would miss, or that frees next to nothing. */
-const GENTLE: readonly Class[] = ['used', 'partial', 'former version']
+const GENTLE: readonly Class[] = ['used', 'partial', 'image base', 'former version']
 
 /** What room is made for. */
 export interface Need {
@@ -53,6 +57,7 @@ export class EvictionOrder<Content extends Evictable> {
   readonly #rows: Readonly<Record<Class, Place<Content>[]>> = {
     used: [],
     partial: [],
+    'image base': [],
     'former version': [],
     placed: [],
     'last version': [],
@@ -96,19 +101,28 @@ export class EvictionOrder<Content extends Evictable> {
     return this.#take(need, GENTLE).victims
   }
 
+  /** The same among some contents alone. */
+  chooseOf(isMeant: (content: Evictable) => boolean, need: Need): Content[] {
+    return this.#take(need, CLASSES, isMeant).victims
+  }
+
   /** Bytes that could be freed at most. */
   evictableBytes(without?: Evictable): number {
     return this.#take({ bytes: Infinity, expiredBefore: 0, for: without }, CLASSES).bytes
   }
 
-  #take(need: Need, classes: readonly Class[]): { victims: Content[]; bytes: number } {
+  #take(
+    need: Need,
+    classes: readonly Class[],
+    isMeant: (content: Evictable) => boolean = () => true,
+  ): { victims: Content[]; bytes: number } {
     const victims: Content[] = []
     let bytes = 0
     const { count = 0 } = need
     if (need.bytes <= 0 && count <= 0) return { victims, bytes }
     for (const content of this.#inOrder(classes, need.expiredBefore)) {
       if (bytes >= need.bytes && victims.length >= count) break
-      if (content === need.for || !content.mayGo || content.reservedBytes === 0) continue
+      if (content === need.for || !isMeant(content) || !content.mayGo || content.reservedBytes === 0) continue
       victims.push(content)
       bytes += content.reservedBytes
     }
@@ -126,11 +140,12 @@ export class EvictionOrder<Content extends Evictable> {
   }
 }
 
-function classOf({ stamp, placedAt, laterVersions }: Evictable): Class {
+function classOf({ stamp, placedAt, laterVersions, image }: Evictable): Class {
   if (stamp === undefined) return 'partial'
   if (laterVersions === 0) return 'last version'
   if (placedAt !== undefined) return 'placed'
-  return laterVersions === undefined ? 'used' : 'former version'
+  if (laterVersions !== undefined) return 'former version'
+  return image === 'base' ? 'image base' : 'used'
 }
 
 /** Where in a row the contents begin that were used after a time, by bisection. */

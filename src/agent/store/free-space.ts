@@ -10,6 +10,8 @@ import { errnoName } from './files.ts'
 export interface DiskSpace {
   readonly freeBytes: number
   readonly totalBytes: number
+  /** With what is kept back for root. */
+  readonly sizeBytes: number
 }
 
 /** The space where `path` is or will be. Rejects with errno errors. */
@@ -17,9 +19,10 @@ export async function diskSpace(path: string): Promise<DiskSpace> {
   try {
     // Blocks are counted in `frsize`, which Node tells from 24 on; it differs from `bsize` on few file systems.
     const disk: fs.StatsFs & { readonly frsize?: number } = await fs.promises.statfs(nativePath(path))
-    if (disk.blocks === 0) return { freeBytes: Infinity, totalBytes: Infinity }
+    if (disk.blocks === 0) return { freeBytes: Infinity, totalBytes: Infinity, sizeBytes: Infinity }
     const blockBytes = disk.frsize ?? disk.bsize
-    return { freeBytes: disk.bavail * blockBytes, totalBytes: (disk.blocks - (disk.bfree - disk.bavail)) * blockBytes }
+    const { blocks, bfree, bavail } = disk
+    return { freeBytes: bavail * blockBytes, totalBytes: (blocks - (bfree - bavail)) * blockBytes, sizeBytes: blocks * blockBytes }
   } catch (error) {
     const parent = dirname(path)
     if (errnoName(error) !== 'ENOENT' || parent === path) throw error

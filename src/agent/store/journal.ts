@@ -13,6 +13,7 @@
 import * as fs from 'node:fs'
 import { dirname } from 'node:path'
 import { fail, fromErrno } from '../errors.ts'
+import type { ImageUse } from './eviction-order.ts'
 import { closeFile, errnoName, openFile, randomName, syncDirectory, syncFile, writeFully } from './files.ts'
 import { decodeRecords, encodeRecord } from './records.ts'
 
@@ -42,6 +43,8 @@ export interface ContentRecord {
   readonly complete?: FileStamp | undefined
   /** Bytes of disk that a complete content takes in the store; earlier versions left it out. */
   readonly takenBytes?: number | undefined
+  /** There for contents of container images. */
+  readonly image?: ImageUse | undefined
 }
 
 /** One record of the journal. */
@@ -297,7 +300,7 @@ function parseRecord(body: Uint8Array): JournalRecord | undefined {
 }
 
 function parseContent(value: Record<string, unknown>): ContentRecord | undefined {
-  const { id, contentId, name, mediaType, totalBytes, chunkCount, createdAt, usedAt, isPinned, placedAt, takenBytes } = value
+  const { id, contentId, name, mediaType, totalBytes, chunkCount, createdAt, usedAt, isPinned, placedAt, takenBytes, image } = value
   if (typeof id !== 'string' || typeof name !== 'string' || typeof mediaType !== 'string' || !isCount(chunkCount)) return undefined
   if (!isCount(createdAt) || !isCount(usedAt) || typeof isPinned !== 'boolean') return undefined
   return {
@@ -313,6 +316,7 @@ function parseContent(value: Record<string, unknown>): ContentRecord | undefined
     placedAt: typeof placedAt === 'string' ? placedAt : undefined,
     complete: parseStamp(value['complete']),
     takenBytes: isCount(takenBytes) ? takenBytes : undefined,
+    image: image === 'layer' || image === 'base' ? image : undefined,
   }
 }
 

@@ -46,6 +46,8 @@ export interface LockTimes {
 /** A file that is there to be removed when the disk is full. */
 const RESERVE = 'reserve'
 const RESERVE_BYTES = 64 * 1024
+/** No opener writes a lock of as much. */
+const MOST_LOCK_BYTES = 1024
 
 const TIMES: LockTimes = { heartbeatMs: 2_000, foreignMs: 7_000 }
 /** An untouched lock is old after so many heartbeats. */
@@ -107,9 +109,10 @@ async function beat(path: string, self: Holder): Promise<boolean> {
   let file: fs.promises.FileHandle | undefined
   try {
     file = await fs.promises.open(path, 'r+')
-    const bytes = await file.readFile()
-    if (parseHolder(bytes)?.nonce !== self.nonce) return false
-    await file.write(bytes, 0, bytes.length, 0)
+    // `readFile` would ask for the length first: one more call to wait for, which wakes an idle agent.
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(MOST_LOCK_BYTES), 0, MOST_LOCK_BYTES, 0)
+    if (parseHolder(buffer.subarray(0, bytesRead))?.nonce !== self.nonce) return false
+    await file.write(buffer, 0, bytesRead, 0)
     return true
   } catch (error) {
     // Another error of the disk says nothing about the lock; the store's own writes will report it.

@@ -9,7 +9,6 @@
  * complete, its segments give way to the pages: fewer signatures to check.
  */
 import { Manifest } from '../../core/content/manifest.ts'
-import { decodeSegment } from '../../core/content/growing.ts'
 import { CHUNKS_PER_PAGE } from '../../core/content/limits.ts'
 import type { HashFunction, VerifySignature } from '../../core/content/primitives.ts'
 import { decodePage } from '../../core/content/root.ts'
@@ -127,11 +126,9 @@ export class ManifestFile {
     const manifest = this.#manifest
     const records: Uint8Array[] = []
     if (this.#savedChunks < manifest.knownChunks) {
-      for (const segmentBytes of manifest.segmentsFrom(this.#savedChunks)) {
-        const segment = decodeSegment(segmentBytes)
-        assert(!isWireError(segment), 'a segment that the manifest took')
-        this.#savedChunks = segment.firstChunk + segment.lengths.length
-        records.push(tagged(SEGMENT, segmentBytes))
+      for (const { bytes, end } of manifest.signedFrom(this.#savedChunks)) {
+        records.push(tagged(SEGMENT, bytes))
+        this.#savedChunks = end
       }
     }
     const seal = manifest.sealBytes()

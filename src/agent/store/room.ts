@@ -10,11 +10,13 @@ import type { EvictionOrder } from './eviction-order.ts'
 import { diskSpace, type DiskSpace } from './free-space.ts'
 import type { Content } from './stored-content.ts'
 
-/** How much contents may take. Both are bytes, or up to 1 a share of the disk; 0 is none. */
+/** How much contents may take. All are bytes, or up to 1 a share of the disk; 0 is none. */
 export interface StoreLimits {
   readonly quota: number
   /** So much of the disk stays free, as far as contents may go for it; a share is never more than `MOST_KEPT_FREE`. */
   readonly keepFree: number
+  /** Of the contents of container images alone (image-room.ts); none where it is left out. */
+  readonly images?: number
 }
 
 /** What room is made with. */
@@ -46,7 +48,7 @@ export class Room {
   readonly #options: RoomOptions
   #limits: StoreLimits
   #usedBytes = 0
-  #disk: DiskSpace = { freeBytes: Infinity, totalBytes: Infinity }
+  #disk: DiskSpace = { freeBytes: Infinity, totalBytes: Infinity, sizeBytes: Infinity }
   /** What contents have grown by since the disk was looked at. */
   #grownBytes = 0
 

@@ -471,9 +471,12 @@ test('many contents need few open files and keep few manifests in memory', async
   const { store } = await openSample(context, directory)
   const samples = Array.from({ length: 100 }, (_, i) => sampleOf(`many ${i}`, 2000))
   const contents = []
+  const openFiles = (): number => fs.readdirSync('/proc/self/fd').length
+  const before = openFiles()
   for (const sample of samples) contents.push(await put(store, sample))
-  const open = fs.readdirSync('/proc/self/fd').length
-  assert.ok(open < 64 + 40, `${open} open files`)
+  const open = openFiles() - before
+  // At most 64 of contents, and some that are being closed.
+  assert.ok(open < 64 + 16, `${open} open files`)
   for (const [i, sample] of samples.entries()) assert.ok(await readAll(contents[i] as (typeof contents)[0], sample))
 })
 

@@ -33,8 +33,10 @@ import { OpenFiles } from './data-file.ts'
 import { randomName } from './files.ts'
 import { findContents, type FoundContents } from './find-contents.ts'
 import { EvictionOrder } from './eviction-order.ts'
+import { diskSpace } from './free-space.ts'
 import { collectOrphans, removeUnfinished } from './garbage.ts'
 import type { Handover } from './handover.ts'
+import { ImageRoom } from './image-room.ts'
 import { Journal, readJournal, type ContentRecord, type FileStamp, type JournalRecord, type JournalState } from './journal.ts'
 import { LastVersions } from './last-versions.ts'
 import { lockDirectory, type DirectoryLock } from './lock.ts'
@@ -93,6 +95,7 @@ class StoreOnDisk implements Store, ContentHost {
   readonly #versions: LastVersions
   readonly #isNeeded: (ids: readonly string[]) => boolean
   readonly #room: Room
+  readonly #imageRoom: ImageRoom<Content>
   /** Contents that could not be looked at: left as they are, and remembered as the journal had them. */
   readonly #unreadable: Map<string, ContentRecord | undefined> = new Map()
   readonly #creating: Map<string, Promise<StoredContent>> = new Map()
@@ -127,6 +130,17 @@ class StoreOnDisk implements Store, ContentHost {
       expiredBefore: () => this.#expiredBefore(),
       evict: (content) => this.#evict(content),
     })
+    this.#imageRoom = new ImageRoom(
+      {
+        order: this.#order,
+        contents: () => this.#table.values(),
+        disk: () => diskSpace(this.#contentsDirectory),
+        expiredBefore: () => this.#expiredBefore(),
+        evict: (content) => this.#evict(content),
+        failed: (error) => this.#report({ type: 'failed', doing: 'make room among contents of images', error }),
+      },
+      options.limits?.images ?? 0,
+    )
     this.#delivered = new DeliveredRecords(join(directory, 'placed'))
     this.#asides = new Asides(found.asides, (record) => this.#journal.append(record, false))
   }
@@ -199,9 +213,20 @@ class StoreOnDisk implements Store, ContentHost {
     return this.#setPinned(id, false)
   }
 
+  async setImageBase(id: string, isBase: boolean): Promise<void> {
+    this.checkUsable()
+    const content = this.#get(id)
+    const image = isBase ? 'base' : 'layer'
+    if (content.image === undefined || content.image === image) return
+    content.image = image
+    this.changed(content)
+    await this.record(content, false)
+  }
+
   async setLimits(limits: StoreLimits): Promise<void> {
     this.checkUsable()
     await this.#room.setLimits(limits)
+    await this.#imageRoom.setQuota(limits.images ?? 0)
   }
 
   async gc(needed: readonly string[] = []): Promise<{ removed: number; bytes: number }> {
@@ -235,6 +260,10 @@ class StoreOnDisk implements Store, ContentHost {
 
   usedBytes(): number {
     return this.#room.usedBytes
+  }
+
+  imageBytes(): number {
+    return this.#imageRoom.usedBytes
   }
 
   quotaBytes(): number {
@@ -454,10 +483,11 @@ class StoreOnDisk implements Store, ContentHost {
     this.#inBackground(`remove ${content.id}`, this.#remove(content))
   }
 
-  async #create(id: string, manifest: Manifest, { name, source, diskBytes }: NewContent): Promise<StoredContent> {
+  async #create(id: string, manifest: Manifest, { name, source, diskBytes, isForImages }: NewContent): Promise<StoredContent> {
     await this.#removing.get(id)
     const content = Content.begin(join(this.#contentsDirectory, id), manifest, { name, createdAt: this.now() }, source, this)
     content.diskBytes = diskBytes ?? Infinity
+    if (isForImages === true) content.image = 'layer'
     try {
       await this.#room.reserve(content)
       await this.#room.checkDisk(content)
@@ -474,6 +504,7 @@ class StoreOnDisk implements Store, ContentHost {
       await fs.promises.rm(content.directory, { recursive: true, force: true })
       throw fromErrno(error, { doing: 'data-dir', path: content.directory })
     }
+    if (isForImages === true) void this.#imageRoom.look()
     return content
   }
 
@@ -572,6 +603,7 @@ class StoreOnDisk implements Store, ContentHost {
       // Counted as earlier versions did it: another one is no reason to remove anything.
       const dataBytes = [...this.#table.values()].reduce((sum, content) => sum + content.dataBytes, 0)
       await this.#attempt('keep to the quota', () => this.#room.shrink(dataBytes))
+      await this.#imageRoom.look()
     }
     this.#index.build(
       found.contents,
@@ -614,6 +646,7 @@ class StoreOnDisk implements Store, ContentHost {
   async #close(): Promise<void> {
     this.#isClosed = true
     await this.settled()
+    await this.#imageRoom.close()
     await Promise.allSettled([...this.#creating.values(), ...this.#removing.values()])
     const partial: Record<string, FileStamp> = {}
     for (const content of this.#table.values()) {

@@ -8,6 +8,7 @@
  */
 import * as fs from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
+import { LIVE_MEDIA_TYPE } from '../../core/content/limits.ts'
 import type { Manifest } from '../../core/content/manifest.ts'
 import { assert } from '../../core/lib/assert.ts'
 import type { Bitfield } from '../../core/lib/bitfield.ts'
@@ -22,10 +23,11 @@ import type { Place } from './chunk-index.ts'
 import { DataFile } from './data-file.ts'
 import { closeFile, hasOtherNames, openFile, shortenFile, syncDirectory } from './files.ts'
 import { BLOCK_BYTES, blocksOf, diskBytes, removeUnfinished } from './garbage.ts'
+import type { ImageUse } from './eviction-order.ts'
 import type { ContentRecord, FileStamp } from './journal.ts'
 import { Handover } from './handover.ts'
 import { Loans } from './loans.ts'
-import { withoutZeros } from '../../outputs/holes.ts'
+import { withoutZeros, type Stretch } from '../../outputs/holes.ts'
 import type { ContentLabel } from './manifest-file.ts'
 import type { OutputOptions, Written } from './output.ts'
 import type { PlacedSource, Placement } from './placement.ts'
@@ -54,6 +56,7 @@ export class Content implements StoredContent {
   createdAt: number
   usedAt: number
   isPinned = false
+  image: ImageUse | undefined
   /** Set once it has left the store's table. */
   isRemoved = false
   /** Bytes that the store's quota counts for it. */
@@ -126,6 +129,7 @@ export class Content implements StoredContent {
     content.chunkCount = record.chunkCount
     content.usedAt = record.usedAt
     content.isPinned = record.isPinned
+    content.image = record.image
     content.placedAt = record.placedAt
     content.stamp = record.complete
     content.#takenBytes = record.takenBytes
@@ -246,10 +250,10 @@ export class Content implements StoredContent {
 
   /** What the journal is to say of it. */
   toRecord(): ContentRecord {
-    const { id, contentId, name, mediaType, totalBytes, chunkCount, createdAt, usedAt, isPinned, placedAt } = this
+    const { id, contentId, name, mediaType, totalBytes, chunkCount, createdAt, usedAt, isPinned, placedAt, image } = this
     const complete = this.loans.isEmpty ? this.stamp : undefined
     const takenBytes = complete && this.#takenBytes
-    return { id, contentId, name, mediaType, totalBytes, chunkCount, createdAt, usedAt, isPinned, placedAt, complete, takenBytes }
+    return { id, contentId, name, mediaType, totalBytes, chunkCount, createdAt, usedAt, isPinned, placedAt, complete, takenBytes, image }
   }
 
   /** Makes the content's files in its directory, which is empty. */
@@ -297,30 +301,56 @@ export class Content implements StoredContent {
   }
 
   async write(firstChunk: number, count: number, parts: readonly Uint8Array[]): Promise<void> {
-    this.#checkUsable()
-    const files = this.load()
-    const { manifest, have } = files
-    assert(count > 0 && firstChunk + count <= manifest.knownChunks, 'chunks that the manifest knows')
-    if (have.hasRange(firstChunk, count)) return
+    if (this.writeNow(firstChunk, count, parts)) return
     if (this.placedAt !== undefined) await this.reclaim()
     if (this.#isShared) await this.#part()
+    if (this.wantedBytes() > this.reservedBytes) await this.#host.reserve(this)
+    try {
+      const stretches = this.#stretchesOf(firstChunk, count, parts)
+      await Promise.all(stretches.map((stretch) => this.#writes.write(stretch.position, stretch.bytes, stretch.parts)))
+    } catch (error) {
+      throw this.#writeError(error)
+    }
+    this.#wrote(firstChunk, count)
+  }
+
+  writeNow(firstChunk: number, count: number, parts: readonly Uint8Array[]): boolean {
+    this.#checkUsable()
+    if (this.load().have.hasRange(firstChunk, count)) return true
+    if (this.placedAt !== undefined || this.#isShared || this.wantedBytes() > this.reservedBytes) return false
+    const stretches = this.#stretchesOf(firstChunk, count, parts)
+    if (stretches.length > 1) return false
+    try {
+      for (const stretch of stretches) if (!this.#writes.writeNow(stretch.position, stretch.parts)) return false
+    } catch (error) {
+      throw this.#writeError(error)
+    }
+    this.#wrote(firstChunk, count)
+    return true
+  }
+
+  /** What is to be written of consecutive chunks: what was a hole at its source stays one, for images of disks are mostly holes. */
+  #stretchesOf(firstChunk: number, count: number, parts: readonly Uint8Array[]): readonly Stretch[] {
+    const { manifest } = this.load()
+    assert(count > 0 && firstChunk + count <= manifest.knownChunks, 'chunks that the manifest knows')
     const position = manifest.chunkOffset(firstChunk)
-    const bytes = manifest.chunkOffset(firstChunk + count) - position
+    const bytes = manifest.rangeBytes(firstChunk, count)
     let given = 0
     for (const part of parts) given += part.length
     assert(given === bytes, 'parts as long together as their chunks')
-    if (this.wantedBytes() > this.reservedBytes) await this.#host.reserve(this)
-    try {
-      // What was a hole at its source stays one: images of disks are mostly holes.
-      const mayHaveHoles = this.#hasHoles && position + bytes <= (this.totalBytes ?? 0)
-      const stretches = mayHaveHoles ? withoutZeros(parts, position) : [{ position, bytes, parts }]
-      await Promise.all(stretches.map((stretch) => this.#writes.write(stretch.position, stretch.bytes, stretch.parts)))
-    } catch (error) {
-      this.#checkUsable()
-      throw fromErrno(error, { doing: 'data-dir', path: this.path })
-    }
+    const mayHaveHoles = this.#hasHoles && position + bytes <= (this.totalBytes ?? 0)
+    return mayHaveHoles ? withoutZeros(parts, position) : [{ position, bytes, parts }]
+  }
+
+  #wrote(firstChunk: number, count: number): void {
+    const files = this.load()
     files.add(firstChunk, count)
-    files.haveFile.note(firstChunk, count, bytes)
+    files.haveFile.note(firstChunk, count, files.manifest.rangeBytes(firstChunk, count))
+  }
+
+  #writeError(error: unknown): Error {
+    this.#checkUsable()
+    return fromErrno(error, { doing: 'data-dir', path: this.path })
   }
 
   /** Notes verified consecutive chunks that stay in files which other contents were delivered to. */
@@ -337,11 +367,9 @@ export class Content implements StoredContent {
     try {
       if (ownBytes > 0) await this.#writes.write(position, Math.min(ownBytes, part.length), [part.subarray(0, ownBytes)])
     } catch (error) {
-      this.#checkUsable()
-      throw fromErrno(error, { doing: 'data-dir', path: this.path })
+      throw this.#writeError(error)
     }
-    files.add(firstChunk, count)
-    files.haveFile.note(firstChunk, count, part.length)
+    this.#wrote(firstChunk, count)
   }
 
   async read(firstChunk: number, count: number, into?: Uint8Array): Promise<Uint8Array> {
@@ -350,7 +378,11 @@ export class Content implements StoredContent {
     const position = manifest.chunkOffset(firstChunk)
     const bytes = manifest.chunkOffset(firstChunk + count) - position
     if (placements.length === 0 && !this.#isShared && !this.loans.has(firstChunk, count)) return this.#readAt(position, bytes, into)
-    const buffer = into ?? Buffer.allocUnsafe(bytes)
+    return this.#readChecked(firstChunk, count, into ?? Buffer.allocUnsafe(bytes))
+  }
+
+  async #readChecked(firstChunk: number, count: number, buffer: Uint8Array): Promise<Uint8Array> {
+    const { manifest } = this.load()
     const bad = await readVerified(manifest, this.whereabouts.sources(), firstChunk, count, buffer)
     if (bad.length === 0) return buffer
     // While an output renames its files, one may be found under neither name for a moment.
@@ -358,7 +390,7 @@ export class Content implements StoredContent {
     throw this.#incomplete()
   }
 
-  async readBytes(offset: number, length: number): Promise<Uint8Array> {
+  async readBytes(offset: number, length: number, isChecked = false): Promise<Uint8Array> {
     const { manifest, placements } = this.load()
     assert(offset >= 0 && length >= 0, 'a range of bytes')
     if (length === 0) return new Uint8Array(0)
@@ -366,7 +398,8 @@ export class Content implements StoredContent {
     const first = manifest.chunkAt(offset)
     const count = manifest.chunkAt(offset + length - 1) - first + 1
     if (!this.have.hasRange(first, count)) throw this.#incomplete()
-    const isOwn = !this.#isShared && !this.loans.has(first, count) && placements.every(({ start }) => offset + length <= start)
+    const isOwn =
+      !isChecked && !this.#isShared && !this.loans.has(first, count) && placements.every(({ start }) => offset + length <= start)
     if (isOwn) return this.#readAt(offset, length)
     const at = offset - manifest.chunkOffset(first)
     return (await this.#readNear(first, count)).subarray(at, at + length)
@@ -377,7 +410,8 @@ export class Content implements StoredContent {
     const key = `${firstChunk} ${count}`
     const known = this.#near.get(key)
     if (known !== undefined) return known
-    const reading = this.read(firstChunk, count)
+    const bytes = this.load().manifest.rangeBytes(firstChunk, count)
+    const reading = this.#readChecked(firstChunk, count, Buffer.allocUnsafe(bytes))
     if (!this.isHeld || count > 2) return reading
     this.#near.set(key, reading)
     reading.catch(() => this.#near.delete(key))
@@ -574,6 +608,9 @@ export class Content implements StoredContent {
     await removeUnfinished(this.directory, ['data', 'manifest', 'have'])
     const { claims } = files
     if (claims !== undefined) {
+      // Claims are written late. The last chunks of a live content cannot be fetched again, so all are looked for.
+      const isLive = this.mediaType === LIVE_MEDIA_TYPE
+      if (isLive) claims.setRange(0, claims.length)
       let good = 0
       const onChecked = (chunk: number, isGood: boolean): void => {
         if (!isGood) return
@@ -589,7 +626,7 @@ export class Content implements StoredContent {
       )
       if (!isDone) return
       // A claim that stayed would be believed after the next closing in order, though nobody has verified it.
-      if (good < claims.count || files.claimsMore) await files.haveFile.replace(files.have)
+      if (good < claims.count || files.claimsMore || isLive) await files.haveFile.replace(files.have)
       files.claims = undefined
       this.#host.recovered(this, good, claims.count - good)
     }

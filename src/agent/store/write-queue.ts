@@ -41,7 +41,7 @@ export class WriteQueue {
   /** Writes `parts`, `bytes` long together, to `position`; rejects with what `writeAt` rejected with. */
   write(position: number, bytes: number, parts: readonly Uint8Array[]): Promise<void> {
     try {
-      if (this.#pumping === undefined && this.#writeNow(parts, position)) return WRITTEN
+      if (this.writeNow(position, parts)) return WRITTEN
     } catch (error) {
       return Promise.reject(error)
     }
@@ -49,6 +49,11 @@ export class WriteQueue {
       this.#queue.push({ position, bytes, parts, resolve, reject })
       this.#pumping ??= this.#pump()
     })
+  }
+
+  /** Writes `parts` before it returns; false where that has to wait, and they are still to be written. Throws what it met. */
+  writeNow(position: number, parts: readonly Uint8Array[]): boolean {
+    return this.#pumping === undefined && this.#writeNow(parts, position)
   }
 
   /** Resolves once nothing is queued or being written. */

@@ -5,7 +5,9 @@ import { connect, type Socket } from 'node:net'
 import type { TestContext } from 'node:test'
 import { FRAME_TYPES, writeFrameHeader, type SwarmMessage } from '../../../core/swarm/frames.ts'
 import { Writer } from '../../../core/wire/writer.ts'
-import { PROTOCOL_VERSION, type Link } from '../link.ts'
+import { PROTOCOL_VERSION } from '../../../core/swarm/link-frames.ts'
+import type { TrustMaterial } from '../../trust/material.ts'
+import type { Link } from '../link.ts'
 import { Links } from '../links.ts'
 import { RateLimit } from '../rate-limit.ts'
 
@@ -23,7 +25,10 @@ export class LinksNode {
   last: Link | undefined
   onCall: (link: Link, frameType: number, body: Buffer) => void = () => undefined
 
-  private constructor(name: string, now: () => number, dialTimeoutMs: number, instance: string) {
+  readonly joiners: Socket[] = []
+  readonly refused: string[] = []
+
+  private constructor(name: string, now: () => number, dialTimeoutMs: number, instance: string, trust: TrustMaterial | undefined) {
     this.links = new Links({
       self: () => ({ name, address: this.address, instance: Buffer.alloc(16, instance) }),
       minWindowBytes: 64 * 1024,
@@ -31,6 +36,9 @@ export class LinksNode {
       dialTimeoutMs,
       downloadLimit: new RateLimit(0, () => 0),
       now,
+      trust,
+      onJoin: (socket) => this.joiners.push(socket),
+      onRefused: (_address, reason) => this.refused.push(reason),
       owner: {
         onHello: (link) => (this.last = link),
         onMessage: (_link, _swarmId, message) => {
@@ -50,8 +58,9 @@ export class LinksNode {
     now: () => number = () => performance.now(),
     dialTimeoutMs: number = 2000,
     instance: string = name,
+    trust?: TrustMaterial,
   ): Promise<LinksNode> {
-    const node = new LinksNode(name, now, dialTimeoutMs, instance)
+    const node = new LinksNode(name, now, dialTimeoutMs, instance, trust)
     node.address = `127.0.0.1:${await node.links.listen('127.0.0.1', 0)}`
     t.after(() => node.links.close())
     return node
@@ -74,13 +83,14 @@ export function frame(frameType: number, body: Uint8Array, channel: number = 0):
   return bytes
 }
 
-/** The first frame of a node of this name, as versions write it that mean nobody. */
-export function hello(name: string, version: number = PROTOCOL_VERSION): Buffer {
+/** The first frame of a node of this name; of versions that mean nobody where `meant` is not given. */
+export function hello(name: string, version: number = PROTOCOL_VERSION, meant?: string): Buffer {
   const body = new Writer(64)
   body.varint(version)
   body.text(name)
   body.text('127.0.0.1:1')
   body.bytes(Buffer.alloc(16, name))
+  if (meant !== undefined) body.text(meant)
   return frame(FRAME_TYPES.hello, body.finish())
 }
 

@@ -29,6 +29,17 @@ test('what is sealed is opened with the same key and what goes with it alone', (
   assert.notDeepEqual(key.seal(MESSAGE, KEY), sealed)
 })
 
+test('a word for a name stays the same, and is read with the key alone', () => {
+  const key = discoveryKey(new Keyring([KEY]))
+  const word = key.conceal('n1')
+  assert.equal(key.conceal('n1'), word)
+  assert.notEqual(key.conceal('n2').slice(0, 16), word.slice(0, 16))
+  assert.equal(key.reveal(word), 'n1')
+  assert.equal(discoveryKey(new Keyring([OTHER])).reveal(word), undefined)
+  for (const other of ['', 'n1', word.slice(1)]) assert.equal(key.reveal(other), undefined)
+  assert.ok(`node=${key.conceal('n'.repeat(128))}`.length <= 255, 'a text of DNS is no longer')
+})
+
 test('while keys are changed, all of the ring are accepted and the first one is used', () => {
   const ring = new Keyring([KEY])
   const key = discoveryKey(ring)

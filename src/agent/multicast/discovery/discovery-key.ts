@@ -3,8 +3,9 @@
  * said on the network tells of the keys themselves. The primary key makes, each of the ring is accepted. docs/specs/09-discovery.md §3.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import type { Keyring } from '../../../core/gossip/keyring.ts'
+import { NONCE_BYTES, type Keyring } from '../../../core/gossip/keyring.ts'
 import { PROOF_BYTES, type DiscoveryKey } from '../../../core/multicast/discovery/membership-proof.ts'
+import { aesGcm } from '../../gossip/cipher.ts'
 import { derivedKey, derivedOf, openWithAny, sealWith } from '../ring-cipher.ts'
 
 const KEY_BYTES = 32
@@ -12,7 +13,10 @@ const KEY_BYTES = 32
 interface Derived {
   readonly proof: Uint8Array
   readonly beacon: Uint8Array
+  readonly name: Uint8Array
 }
+
+const NO_BYTES = new Uint8Array(0)
 
 export function discoveryKey(keyring: Keyring): DiscoveryKey {
   const derived = derivedOf(keyring, derive)
@@ -26,12 +30,24 @@ export function discoveryKey(keyring: Keyring): DiscoveryKey {
         sealed,
         associated,
       ),
+    conceal: (name) => conceal(name, derived()[0]!),
+    reveal: (word) => {
+      const keys = derived().map((key) => key.name)
+      const name = openWithAny(keys, Buffer.from(word, 'base64url'), NO_BYTES)
+      return name === undefined ? undefined : Buffer.from(name).toString()
+    },
   }
+}
+
+/** The nonce is made of the name, so that the word stays the same: another name has another one, and the same one tells nothing new. */
+function conceal(name: string, key: Derived): string {
+  const nonce = createHmac('sha256', key.name).update(name).digest().subarray(0, NONCE_BYTES)
+  return Buffer.concat([nonce, aesGcm.seal(key.name, nonce, Buffer.from(name), NO_BYTES)]).toString('base64url')
 }
 
 function derive(key: Uint8Array): Derived {
   const of = (purpose: string): Uint8Array => derivedKey(key, `polycast multicast discovery ${purpose}`, KEY_BYTES)
-  return { proof: of('proof'), beacon: of('beacon') }
+  return { proof: of('proof'), beacon: of('beacon'), name: of('name') }
 }
 
 function prove(message: Uint8Array, key: Uint8Array): Uint8Array {

@@ -11,7 +11,7 @@ import { JoinCandidates } from '../../../core/multicast/discovery/join-candidate
 import type { CandidateInput, CandidateOutput, DiscoveredBy } from '../../../core/multicast/discovery/join-candidates.ts'
 import type { FoundService } from '../../../core/multicast/discovery/mdns-browser.ts'
 import type { Browse, MdnsLinkOutput } from '../../../core/multicast/discovery/mdns-link.ts'
-import { describeNode, POLYCAST_SERVICE, readNode } from '../../../core/multicast/discovery/membership-proof.ts'
+import { describeNode, POLYCAST_SERVICE, readNode, spokenName } from '../../../core/multicast/discovery/membership-proof.ts'
 import type { ClusterIdentity, Discovered, DiscoveredEndpoint, Stranger } from '../../../core/multicast/discovery/membership-proof.ts'
 import type { Offer, OfferedService } from '../../../core/multicast/discovery/service-records.ts'
 import { formatAddress, isUnspecified } from '../../addresses.ts'
@@ -19,7 +19,8 @@ import { explainError } from '../../errors.ts'
 import type { GossipClock } from '../../gossip/gossip-clock.ts'
 import { ipBytes, ipText } from '../../gossip/ip-bytes.ts'
 import { MachineDriver } from '../../gossip/machine-driver.ts'
-import { isInSubnet, keyOf, listInterfaces, watchInterfaces, type NetworkInterface } from '../sockets/interfaces.ts'
+import { followInterfaces } from '../interface-watch.ts'
+import { isInSubnet, keyOf, listInterfaces, type NetworkInterface } from '../sockets/interfaces.ts'
 import { EVERYBODY } from '../sockets/link-socket.ts'
 import { UdpSocket } from '../sockets/udp-socket.ts'
 import { NetworkLink, type BeaconMaker } from './network-link.ts'
@@ -48,7 +49,6 @@ export interface DiscoveryOptions {
   readonly log: (level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
 }
 
-const POLL_MS = 2000
 /** Strangers that are not logged again. */
 const MAX_KNOWN_STRANGERS = 256
 
@@ -75,7 +75,7 @@ export class Discovery {
   start(): void {
     this.#candidates.start()
     this.#reconcile(listInterfaces())
-    this.#unwatch = watchInterfaces({ pollMs: POLL_MS }, ({ all }) => this.#reconcile(all))
+    this.#unwatch = followInterfaces(({ all }) => this.#reconcile(all))
     if (this.#options.settings.isOn) void this.#hearEverybody()
   }
 
@@ -134,7 +134,7 @@ export class Discovery {
     return new NetworkLink({
       interface: via,
       offer,
-      browses: this.#browses(),
+      browses: this.#browses(via),
       beacon: settings.isOn ? beacon : undefined,
       clock,
       random: this.#random.fork(keyOf(via)),
@@ -154,20 +154,22 @@ export class Discovery {
   /** What this node says on a link where it has these addresses. */
   #offer(addresses: readonly Uint8Array[]): Offer {
     const { settings, identity, node, gossipPort: port } = this.#options
+    const name = spokenName(node, identity)
     const services: OfferedService[] = []
     if (settings.isOn) {
       const endpoints = addresses.map((address) => ({ address, port }))
-      services.push({ type: POLYCAST_SERVICE, instance: node, port, txt: describeNode(node, endpoints, identity) })
+      services.push({ type: POLYCAST_SERVICE, instance: name, port, txt: describeNode(node, endpoints, identity) })
     }
     if (settings.serfName !== undefined) {
       services.push({ type: serfType(settings.serfName), instance: node, port, txt: [`Serf '${settings.serfName}' cluster`] })
     }
-    return { host: hostLabel(node, this.#id), addresses, services }
+    return { host: hostLabel(name, this.#id), addresses, services }
   }
 
-  #browses(): Browse[] {
+  #browses(via: NetworkInterface): Browse[] {
     const { settings, isMember } = this.#options
-    const isNeeded = (node: string): boolean => !isMember({ node, endpoints: [] })
+    const isNeeded = (instance: string): boolean =>
+      !isMember({ node: this.#nodes.get(`${via.name} ${instance}`) ?? instance, endpoints: [] })
     const browses: Browse[] = []
     if (settings.isOn) browses.push({ type: POLYCAST_SERVICE, isLegacy: false, isNeeded })
     // Serf answers to the port that was asked from alone, and looks for others from such a port itself.

@@ -12,11 +12,11 @@ export interface GossipOfNode extends Pick<DiscoveryOptions, 'clock' | 'join' | 
 
 /** Begins to look for others of the cluster of this name; undefined where that is not wanted. */
 export function startDiscovery(
-  node: { readonly name: string; readonly bind: string; readonly discovery: DiscoverySettings | undefined },
+  node: { readonly name: string; readonly bind: string; readonly discovery: DiscoverySettings | undefined; readonly isSecured: boolean },
   cluster: string,
   { serf, keyring, ...rest }: GossipOfNode,
 ): Discovery | undefined {
-  const { name, bind, discovery: settings } = node
+  const { name, bind, discovery: settings, isSecured } = node
   if (settings === undefined) return undefined
   const isMember = ({ node, endpoints }: Discovered): boolean => serf.isAlive(node, endpoints)
   const discovery = new Discovery({
@@ -25,6 +25,7 @@ export function startDiscovery(
     identity: {
       cluster,
       key: keyring === undefined ? undefined : discoveryKey(keyring),
+      isNameless: isSecured,
     },
     node: name,
     bind,

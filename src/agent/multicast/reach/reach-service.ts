@@ -16,7 +16,8 @@ import { ReachMachine } from '../../../core/multicast/reach/reach-machine.ts'
 import type { ReachEntry, ReachOutput, ReachPath } from '../../../core/multicast/reach/reach-types.ts'
 import { timerDelayMs } from '../../clock.ts'
 import { asPolycastError, type PolycastError } from '../../errors.ts'
-import { listInterfaces, watchInterfaces, type NetworkInterface } from '../sockets/interfaces.ts'
+import { followInterfaces } from '../interface-watch.ts'
+import { listInterfaces, type NetworkInterface } from '../sockets/interfaces.ts'
 import { maxReceiveBufferBytes } from '../sockets/udp-socket.ts'
 import { beaconCipher } from './beacon-cipher.ts'
 import type { MulticastObservation } from './diagnosis.ts'
@@ -42,8 +43,6 @@ export interface ReachServiceOptions {
   readonly log: (level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
 }
 
-/** How soon a new interface, or one that is gone, is noticed. */
-const POLL_MS = 1000
 /** Between two attempts to open a link that cannot be. */
 const REOPEN_MS = 3000
 /** Changes of the table that come within this time are told together. */
@@ -61,6 +60,7 @@ export class ReachService {
   /** Links that could not be opened, and why. */
   readonly #problems: Map<string, { readonly chosen: ChosenLink; readonly error: PolycastError }> = new Map()
   #timer: NodeJS.Timeout | undefined
+  #armedFor = Infinity
   #tableTimer: NodeJS.Timeout | undefined
   #membersTimer: NodeJS.Timeout | undefined
   #reopenTimer: NodeJS.Timeout | undefined
@@ -80,7 +80,7 @@ export class ReachService {
 
   /** Opens what can be opened. Never rejects. */
   start(): Promise<void> {
-    this.#stopWatching = watchInterfaces({ pollMs: POLL_MS }, ({ all }) => void this.#follow(all))
+    this.#stopWatching = followInterfaces(({ all }) => void this.#follow(all))
     this.membersChanged()
     return this.#follow(listInterfaces())
   }
@@ -235,11 +235,16 @@ export class ReachService {
   #settle(): void {
     if (this.#isClosed) return
     for (const output of this.#machine.drain()) this.#output(output)
-    clearTimeout(this.#timer)
     const deadline = this.#machine.nextDeadline()
+    // Most of what comes changes none.
+    if (this.#timer !== undefined && deadline === this.#armedFor) return
+    clearTimeout(this.#timer)
+    this.#timer = undefined
     if (deadline === Infinity) return
+    this.#armedFor = deadline
     this.#timer = setTimeout(
       () => {
+        this.#timer = undefined
         this.#machine.handleTimeout(performance.now())
         this.#settle()
       },

@@ -27,6 +27,8 @@ const KEY_BYTES = 16
 const NONCE_BYTES = 12
 const GCM_TAG_BYTES = 16
 const CHECKSUM_BYTES = 8
+/** Room after a sealed block for what makes it whole symbols, so that it need not be copied for that. */
+const PADDING_BYTES = 256
 const ALGORITHM = 'aes-128-gcm'
 
 /** Names a gossip key without telling anything of it: four bytes, in the invitation. */
@@ -64,7 +66,8 @@ class GroupCipher implements SessionCipher {
   }
 
   sealBlock(block: number, payload: Uint8Array): Uint8Array {
-    const sealed = new Uint8Array(payload.length + GCM_TAG_BYTES)
+    const bytes = payload.length + GCM_TAG_BYTES
+    const sealed = new Uint8Array(new ArrayBuffer(bytes + PADDING_BYTES), 0, bytes)
     const cipher = createCipheriv(ALGORITHM, this.#blockKey, blockNonce(block))
     sealed.set(cipher.update(payload))
     cipher.final()

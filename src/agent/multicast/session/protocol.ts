@@ -52,6 +52,12 @@ export type ToSessionWorker =
   /** To a receiver. */
   | { readonly type: 'leave'; readonly id: number }
 
+/** A block that came; its buffer belongs to whoever gets the message. */
+export interface SessionBlock {
+  readonly block: number
+  readonly payload: Uint8Array
+}
+
 export type FromSessionWorker =
   /** A sender has its sockets: where it listens is for the invitations, `maxPayloadBytes` is what fits into a block. */
   | {
@@ -79,7 +85,7 @@ export type FromSessionWorker =
   /** Of a receiver. */
   | { readonly type: 'heard'; readonly id: number }
   | { readonly type: 'welcomed'; readonly id: number; readonly firstBlock: number }
-  | { readonly type: 'received'; readonly id: number; readonly block: number; readonly payload: Uint8Array }
+  | { readonly type: 'received'; readonly id: number; readonly blocks: readonly SessionBlock[] }
   | { readonly type: 'given-up'; readonly id: number; readonly block: number }
   /** All blocks were told of. */
   | { readonly type: 'complete'; readonly id: number }

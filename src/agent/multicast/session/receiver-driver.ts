@@ -3,7 +3,8 @@
  * socket has dropped is read from the system and told to the machine, for nobody else can know that it was not the network.
  *
  * While data comes, the driver does not wait for each datagram: it naps, and then reads all that has come meanwhile. Being woken costs a process
- * several times what a datagram does.
+ * several times what a datagram does. The machine is told when each one came, so that naps are neither in what it says of the queue on the path nor in
+ * round trips. Blocks are handed on several at a time, for the same reason.
  */
 import type { MulticastReceiver } from '../../../core/multicast/multicast-receiver.ts'
 import type { ReceiverOutput } from '../../../core/multicast/session-machine-types.ts'
@@ -12,19 +13,29 @@ import { openGroupSocket, type GroupSocket } from '../sockets/group-socket.ts'
 import type { NetworkInterface } from '../sockets/interfaces.ts'
 import { openLinkSocket, type LinkSocket } from '../sockets/link-socket.ts'
 import type { Paced, Pacer } from './pacer.ts'
-import type { FromSessionWorker, ReceiverSettings } from './protocol.ts'
+import type { FromSessionWorker, SessionBlock, ReceiverSettings } from './protocol.ts'
 
 /** A pause of 60 ms at a gigabit; the system gives what it has, mostly 208 KiB (twice of that as it tells it) unless its limit was raised. */
 const RECEIVE_BUFFER_BYTES = 8 * 1024 * 1024
 /** How often the system is asked for what it has dropped, ms. */
 const DROPS_MS = 200
-/** Between two reads, ms. Longer: fewer of them; round trips look longer by as much. */
+/**
+ * Between two reads, ms. With longer ones there are fewer, and repairs come later by as much: a nap is half a block at the most. Where nothing
+ * but repairs is awaited, naps are short.
+ */
 const LEAST_NAP_MS = 0.2
-const MOST_NAP_MS = 2
-/** What may come in a nap, by the socket's buffer: the system counts a datagram several times, and a process is woken late at times. */
-const NAP_SHARE = 1 / 16
+const MOST_NAP_MS = 60
+const MOST_LAST_NAP_MS = 2
+/** Naps from this length on are a timer's matter, ms. */
+const TIMER_MS = 2
+/** What may come in a nap: so much, and no more than this share of the socket's buffer. The system counts a datagram several times, and a process is woken late at times. */
+const NAP_BYTES = 128 * 1024
+const NAP_SHARE = 1 / 12
 /** When nothing came for so long, ms, the event loop waits for the next datagram. */
-const QUIET_MS = 20
+const QUIET_MS = 100
+/** Blocks are handed on when there are so many bytes of them, or after this time, ms. */
+const GATHERED_BYTES = 1024 * 1024
+const GATHER_MS = 100
 
 export class ReceiverDriver implements Paced {
   readonly #id: number
@@ -44,6 +55,13 @@ export class ReceiverDriver implements Paced {
   /** When a read found something last. */
   #foundAt = 0
   #napMs = LEAST_NAP_MS
+  #nap: NodeJS.Timeout | undefined
+  /** The machine's time, which does not go back: when the last datagram came, or later. */
+  #machineAt = 0
+  /** Blocks that were not handed on yet. */
+  #blocks: SessionBlock[] = []
+  #blockBytes = 0
+  #handedOnAt = -Infinity
   #dropsTimer: NodeJS.Timeout | undefined
   #drops = 0
   #isOver = false
@@ -70,6 +88,7 @@ export class ReceiverDriver implements Paced {
     const { group, port, ttl } = settings
     const link = await openLinkSocket({ interface: via, ttl, onPacket: (bytes) => this.#handle({ type: 'packet', bytes }) })
     try {
+      await link.connect(this.#controlPort, this.#sender)
       this.#group = await openGroupSocket({
         interface: via,
         group,
@@ -81,8 +100,12 @@ export class ReceiverDriver implements Paced {
           this.#handle({ type: 'packet', bytes })
           this.#beginReading()
         },
-        // The time of each: more may come while those before it are worked at, and none has come before it was sent.
-        bulk: { onDatagram: (bytes) => this.#machine!.handle({ type: 'packet', bytes }, performance.now()) },
+        bulk: {
+          onDatagram: (bytes, arrivedAt) => {
+            this.#machineAt = Math.max(this.#machineAt, arrivedAt)
+            this.#machine!.handle({ type: 'packet', bytes }, this.#machineAt)
+          },
+        },
       })
     } catch (error) {
       link.close()
@@ -105,19 +128,30 @@ export class ReceiverDriver implements Paced {
     const { socket } = this.#group!
     const { receivedBytes } = socket.counters
     if (socket.read() > 0) this.#foundAt = now
-    this.#lookAfter(now)
+    // Who is far behind is so in its time as well: what has come and was not read yet is no silence.
+    this.#lookAfter(socket.hasMore ? this.#machineAt : this.#now())
     if (this.#isOver) return Infinity
+    if (socket.hasMore) return now
     if (now - this.#foundAt > QUIET_MS) return this.#endReading()
-    const share = (socket.counters.receivedBytes - receivedBytes) / (NAP_SHARE * socket.receiveBufferBytes)
+    const wanted = Math.min(NAP_BYTES, NAP_SHARE * socket.receiveBufferBytes)
+    const share = (socket.counters.receivedBytes - receivedBytes) / wanted
     if (share > 1) this.#napMs = Math.max(this.#napMs / 2, LEAST_NAP_MS)
-    else if (share < 0.5) this.#napMs = Math.min(this.#napMs * 1.25, MOST_NAP_MS)
-    return performance.now() + this.#napMs
+    else if (share < 0.5) this.#napMs = Math.min(this.#napMs * 1.1, MOST_NAP_MS)
+    const napMs = this.#machine!.isEndKnown ? Math.min(this.#napMs, MOST_LAST_NAP_MS) : this.#napMs
+    if (napMs < TIMER_MS) return performance.now() + napMs
+    this.#nap = setTimeout(this.#wakeUp, Math.round(napMs))
+    return Infinity
+  }
+
+  readonly #wakeUp = (): void => {
+    if (this.turn(performance.now()) < Infinity) this.#pacer.add(this)
   }
 
   close(): void {
     this.#isOver = true
     this.#pacer.remove(this)
     clearTimeout(this.#timer)
+    clearTimeout(this.#nap)
     clearInterval(this.#dropsTimer)
     clearImmediate(this.#afterDatagrams)
     this.#group?.close()
@@ -133,9 +167,13 @@ export class ReceiverDriver implements Paced {
 
   #handle(input: Parameters<MulticastReceiver['handle']>[0]): void {
     if (this.#isOver || this.#machine === undefined) return
-    this.#machine.handle(input, performance.now())
+    this.#machine.handle(input, this.#now())
     this.#carryOut()
-    // Many datagrams come in one turn of the event loop: what is due is looked at once after them.
+    this.#armLater()
+  }
+
+  /** Many datagrams come in one turn of the event loop: what is due is looked at once after them. */
+  #armLater(): void {
     this.#afterDatagrams ??= setImmediate(() => {
       this.#afterDatagrams = undefined
       this.#arm()
@@ -157,6 +195,10 @@ export class ReceiverDriver implements Paced {
     return Infinity
   }
 
+  #now(): number {
+    return (this.#machineAt = performance.now())
+  }
+
   /** Carries out what came of datagrams, and does what is due. */
   #lookAfter(now: number): void {
     const machine = this.#machine!
@@ -167,50 +209,68 @@ export class ReceiverDriver implements Paced {
   #arm(): void {
     // While it reads, it looks at what is due often enough.
     if (this.#isOver || this.#isReading) return
-    const now = performance.now()
-    this.#lookAfter(now)
+    this.#lookAfter(this.#now())
     if (this.#isOver) return
     const deadline = this.#machine!.nextDeadline()
     // Most datagrams put the deadline off: a timer that goes off too early sets the next one, which is cheaper than a new one for each.
     if (deadline >= this.#timerAt) return
     this.#timerAt = deadline
     clearTimeout(this.#timer)
-    this.#timer = setTimeout(this.#timeout, Math.max(1, Math.round(deadline - now)))
+    this.#timer = setTimeout(this.#timeout, Math.max(1, Math.round(deadline - performance.now())))
   }
 
+  /** What has come meanwhile is heard first: the event loop sees to timers before sockets, and a busy machine is late with both. */
   readonly #timeout = (): void => {
     this.#timerAt = Infinity
-    this.#arm()
+    this.#armLater()
   }
 
   #readDrops(): void {
     const drops = this.#group?.socket.drops() ?? 0
     const packets = drops - this.#drops
-    this.#drops = drops
+    this.#drops = Math.max(drops, this.#drops)
     if (packets > 0) this.#handle({ type: 'overrun', packets })
   }
 
   #carryOut(): void {
     for (const output of this.#machine!.drain()) this.#do(output)
+    const isDue = !this.#isReading || this.#blockBytes >= GATHERED_BYTES || this.#machineAt - this.#handedOnAt >= GATHER_MS
+    if (isDue) this.#handOn()
+  }
+
+  #handOn(): void {
+    if (this.#blocks.length === 0) return
+    const blocks = this.#blocks
+    this.#blocks = []
+    this.#blockBytes = 0
+    this.#handedOnAt = this.#machineAt
+    const buffers = blocks.map(({ payload }) => payload.buffer as ArrayBuffer)
+    this.#post({ type: 'received', id: this.#id, blocks }, buffers)
   }
 
   #do(output: ReceiverOutput): void {
     const id = this.#id
     switch (output.type) {
       case 'send':
-        return this.#link?.send(output.bytes, this.#controlPort, this.#sender)
+        return this.#link?.socket.send(output.bytes)
       case 'heard':
+        return this.#post({ type: 'heard', id })
       case 'complete':
-        return this.#post({ type: output.type, id })
+        this.#handOn()
+        return this.#post({ type: 'complete', id })
       case 'welcomed':
         return this.#post({ type: 'welcomed', id, firstBlock: output.firstBlock })
       case 'block': {
         const payload = transferable(output.payload)
-        return this.#post({ type: 'received', id, block: output.block, payload }, [payload.buffer as ArrayBuffer])
+        this.#blocks.push({ block: output.block, payload })
+        this.#blockBytes += payload.length
+        return
       }
       case 'given-up':
+        this.#handOn()
         return this.#post({ type: 'given-up', id, block: output.block })
       case 'ended':
+        this.#handOn()
         this.#post({ type: 'ended', id, reason: output.reason, status: this.#machine!.status() })
         this.close()
         return this.#onEnd()

@@ -20,19 +20,26 @@ const LEAST_SEND_BUFFER_BYTES = 64 * 1024
 const MOST_SEND_BUFFER_BYTES = 2 * 1024 * 1024
 /** Who leaves the link to others leaves them this host's queue as well, and has the place of one message in it. */
 const SCAVENGER_SEND_BUFFER_BYTES = 16 * 1024
+/**
+ * It is for no more than so many times what the system took, where it had no place for more: a rate that has not found its link yet would make a buffer of
+ * seconds, in which welcomes wait behind data until who joined is taken for deaf. With twice instead of ten times, a sender that a busy machine wakes
+ * every 100 ms never filled its link again.
+ */
+const TAKEN_FACTOR = 10
 /** It is changed when it is off by this factor. */
 const SEND_BUFFER_SLACK = 1.5
 const FEEDBACK_BUFFER_BYTES = 1024 * 1024
 /** Datagrams sent in one turn, at the most, before feedback is read. */
 const BURST_DATAGRAMS = 64
 /** Datagrams for which a turn waits, unless that takes too long: they go to the system together. Of large ones fewer: the pacing lets 96 KiB go at once. */
-const GATHERED_DATAGRAMS = 16
-const MOST_GATHERED_BYTES = 32 * 1024
+const GATHERED_DATAGRAMS = 32
+const MOST_GATHERED_BYTES = 48 * 1024
 /** Between two turns that send, ms: shorter than timers could, and less than what the pacing lets one catch up. */
 const LEAST_STEP_MS = 0.15
 const MOST_STEP_MS = 1.9
-/** How long to wait where the system has no place for more, ms. */
-const FULL_MS = 0.3
+/** Where the system has no place for more, so much of its buffer is to be sent before it is asked again; never sooner than after this, ms. */
+const FULL_SHARE = 1 / 4
+const LEAST_FULL_MS = 0.3
 /** How often its figures are told, ms. */
 const STATUS_MS = 100
 
@@ -46,6 +53,10 @@ export class SenderDriver implements Paced {
   #data: GroupSocket | undefined
   #control: LinkSocket | undefined
   #statusAt = 0
+  /** Bytes that were sent until then, whether the system had no place for more since, and what it took when that was so, bytes per second. */
+  #statusBytes = 0
+  #hasBeenFull = false
+  #takenBytesPerSec = Infinity
   #datagramBytes = 0
   #sendBufferBytes = LEAST_SEND_BUFFER_BYTES
   #isScavenger = false
@@ -101,7 +112,7 @@ export class SenderDriver implements Paced {
   }
 
   block(payload: Uint8Array): void {
-    this.#handle({ type: 'block', payload })
+    this.#handle({ type: 'block', payload, isGiven: true })
   }
 
   end(): void {
@@ -127,21 +138,34 @@ export class SenderDriver implements Paced {
     this.#carryOut()
     if (!this.#isOver && !isFull) isFull = !socket.flush()
     if (this.#isOver) return Infinity
+    this.#hasBeenFull ||= isFull
     if (!this.#isScavenger) this.#fitSendBuffer()
-    if (now - this.#statusAt >= STATUS_MS) {
-      this.#statusAt = now
-      this.#post({ type: 'sent', id: this.#id, status: machine.status(), sentBytes: this.#data!.socket.counters.sentBytes })
-    }
-    if (isFull) return now + FULL_MS
+    if (now - this.#statusAt >= STATUS_MS) this.#tellStatus(now)
+    if (isFull) return now + this.#fullMs()
     return isMore ? now : Math.max(machine.nextDeadline(), now + this.#stepMs())
   }
 
+  #tellStatus(now: number): void {
+    const { sentBytes } = this.#data!.socket.counters
+    const bytesPerSec = (1000 * (sentBytes - this.#statusBytes)) / (now - this.#statusAt)
+    this.#takenBytesPerSec = this.#hasBeenFull ? TAKEN_FACTOR * bytesPerSec : Infinity
+    this.#hasBeenFull = false
+    this.#statusBytes = sentBytes
+    this.#statusAt = now
+    this.#post({ type: 'sent', id: this.#id, status: this.#machine!.status(), sentBytes })
+  }
+
   #fitSendBuffer(): void {
-    const wanted = (this.#machine!.rateBytesPerSec * SEND_BUFFER_MS) / 1000
+    const wanted = (Math.min(this.#machine!.rateBytesPerSec, this.#takenBytesPerSec) * SEND_BUFFER_MS) / 1000
     const bytes = Math.min(Math.max(wanted, LEAST_SEND_BUFFER_BYTES), MOST_SEND_BUFFER_BYTES)
     if (bytes < SEND_BUFFER_SLACK * this.#sendBufferBytes && this.#sendBufferBytes < SEND_BUFFER_SLACK * bytes) return
     this.#sendBufferBytes = bytes
     this.#data!.socket.setSendBuffer(bytes)
+  }
+
+  #fullMs(): number {
+    const bytes = this.#isScavenger ? SCAVENGER_SEND_BUFFER_BYTES : this.#sendBufferBytes
+    return Math.max(LEAST_FULL_MS, Math.min((1000 * FULL_SHARE * bytes) / this.#machine!.rateBytesPerSec, MOST_STEP_MS))
   }
 
   #stepMs(): number {

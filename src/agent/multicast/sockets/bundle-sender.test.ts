@@ -29,6 +29,7 @@ class FakeKernel {
       recvmmsg: () => assert.fail('nothing is read'),
       setOption: () => true,
       errno: () => this.#errno,
+      realTimeMs: () => assert.fail('nothing is read'),
       memory: (bytes) => {
         const buffer = new ArrayBuffer(bytes)
         return (this.#memory = { bytes: Buffer.from(buffer), view: new DataView(buffer), address: ADDRESS })

@@ -30,6 +30,8 @@ export interface LinkSocket {
   readonly socket: UdpSocket
   /** Sends to a group or a node; addresses of one link need no zone. */
   send(bytes: Uint8Array, port: number, address: string): void
+  /** From now on `socket.send` sends there, which is quicker, and nothing comes but from there. */
+  connect(port: number, address: string): Promise<void>
   /** Sends to everybody in the subnet; does nothing where there is no such address. */
   broadcast(bytes: Uint8Array, port: number): void
   close(): void
@@ -54,13 +56,14 @@ export async function openLinkSocket(options: LinkSocketOptions): Promise<LinkSo
     },
   })
   const needsZone = (address: string): boolean => /^fe[89ab]/i.test(address) || isLinkScoped(address)
+  const placeOf = (address: string): string =>
+    via.family === 6 && !address.includes('%') && needsZone(address) ? zoned(address, via) : address
   return {
     interface: via,
     port: socket.port,
     socket,
-    send: (bytes, to, address) => {
-      socket.send(bytes, to, via.family === 6 && !address.includes('%') && needsZone(address) ? zoned(address, via) : address)
-    },
+    send: (bytes, to, address) => socket.send(bytes, to, placeOf(address)),
+    connect: (to, address) => socket.connect(to, placeOf(address)),
     broadcast: (bytes, to) => {
       if (via.broadcast !== undefined) socket.send(bytes, to, via.broadcast)
     },

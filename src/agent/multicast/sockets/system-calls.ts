@@ -20,6 +20,8 @@ export interface SystemCalls {
   setOption(descriptor: number, level: number, option: number, value: number): boolean
   /** Of the last call; to be asked at once. */
   errno(): number
+  /** The clock by which the system notes when a datagram came, ms since 1970 with their fractions. */
+  realTimeMs(): number
   memory(bytes: number): NativeMemory
 }
 
@@ -42,6 +44,11 @@ export const CONTROL_HEADER_BYTES = 16
 
 /** UDP_SEGMENT and UDP_GRO, udp(7): one message is many datagrams of one size. */
 export const UDP = { level: 17, segment: 103, gather: 104 } as const
+/**
+ * SO_TIMESTAMPNS and SO_RXQ_OVFL, socket(7): with each message comes when it came, a `struct timespec`, and how many the socket has dropped before it, 32
+ * bits, once there were any.
+ */
+export const SOCKET = { level: 1, arrival: 35, drops: 40 } as const
 
 /** Messages laid out in memory, each of one piece and with room for control data, and room for what they are of. */
 export interface MessageArea extends NativeMemory {
@@ -79,6 +86,15 @@ export function setWord(view: DataView, at: number, value: number): void {
   view.setUint32(at + 4, Math.floor(value / 2 ** 32), true)
 }
 
+/** CLOCK_REALTIME of clock_gettime(2), and the size of what it fills in. */
+const REAL_TIME = 0
+const TIME_BYTES = 16
+
+/** A `struct timespec`: seconds and nanoseconds, 8 bytes each. */
+export function timeMs(view: DataView, at: number): number {
+  return (view.getUint32(at, true) + view.getUint32(at + 4, true) * 2 ** 32) * 1000 + view.getUint32(at + 8, true) / 1e6
+}
+
 /** Set to anything, a program does without: for tests of Node's own way. */
 const PLAIN_VARIABLE = 'POLYCAST_PLAIN_UDP'
 
@@ -112,7 +128,9 @@ function callsOf(koffi: typeof Koffi): SystemCalls {
     const buffer = new ArrayBuffer(bytes)
     return { bytes: Buffer.from(buffer), view: new DataView(buffer), address: Number(koffi.address(buffer)) }
   }
+  const clock = program.func('clock_gettime', 'int', ['int', address])
   const word = memory(8)
+  const time = memory(TIME_BYTES)
   return {
     sendmmsg: program.func('sendmmsg', 'int', ['int', address, 'uint', 'int']) as SystemCalls['sendmmsg'],
     recvmmsg: program.func('recvmmsg', 'int', ['int', address, 'uint', 'int', address]) as SystemCalls['recvmmsg'],
@@ -121,6 +139,10 @@ function callsOf(koffi: typeof Koffi): SystemCalls {
       return (setsockopt(descriptor, level, option, word.address, 4) as number) === 0
     },
     errno: () => koffi.errno(),
+    realTimeMs: () => {
+      clock(REAL_TIME, time.address)
+      return timeMs(time.view, 0)
+    },
     memory,
   }
 }
@@ -141,4 +163,9 @@ export function handleOf(socket: Socket): SocketHandle | undefined {
   const handle = state?.handle ?? undefined
   if (handle === undefined || typeof handle.recvStart !== 'function' || typeof handle.recvStop !== 'function') return undefined
   return handle.fd !== undefined && handle.fd >= 0 ? (handle as SocketHandle) : undefined
+}
+
+/** The file descriptor of a connection; -1 once it is closed. It is asked for each time, since its number may then belong to another file. */
+export function descriptorOf(socket: object): number {
+  return (socket as { readonly _handle?: { readonly fd?: number } | null })._handle?.fd ?? -1
 }

@@ -8,7 +8,7 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { formatAddress } from '../../addresses.ts'
 import { ipBytes } from '../../gossip/ip-bytes.ts'
 import { fromErrno, type PolycastError } from '../../errors.ts'
-import { BundleReader } from './bundle-reader.ts'
+import { BundleReader, type DatagramListener } from './bundle-reader.ts'
 import { BundleSender } from './bundle-sender.ts'
 import { ImpairedPath, impairmentFrom, type Impairment } from './impairment.ts'
 import { handleOf, systemCalls } from './system-calls.ts'
@@ -21,7 +21,7 @@ export type BulkOptions =
   /** Bytes of most that are sent; none is longer. */
   | { readonly sendBytes: number }
   /** One of several that were read at once; its bytes are used again when this returns. */
-  | { readonly onDatagram: (bytes: Buffer) => void }
+  | { readonly onDatagram: DatagramListener }
 
 /** Datagrams that wait for the system to take them, from which on none is to be added. */
 const MAX_QUEUED_DATAGRAMS = 8
@@ -180,6 +180,11 @@ export class UdpSocket {
     return this.#isClosed ? 0 : (this.#reader?.read() ?? 0)
   }
 
+  /** Whether more may wait than `read` took. */
+  get hasMore(): boolean {
+    return this.#reader?.hasMore === true
+  }
+
   /** Everything comes by itself again. */
   endReading(): void {
     if (!this.#isClosed) this.#reader?.end()
@@ -204,6 +209,7 @@ export class UdpSocket {
 
   /** Datagrams that this socket dropped since it was opened, since nobody read them in time; undefined where the system does not tell. */
   drops(): number | undefined {
+    if (this.#reader?.isReading === true) return this.#reader.drops
     if (this.#inode === undefined) return undefined
     const line = this.#lines().find(({ inode }) => inode === this.#inode)
     return line === undefined ? undefined : line.drops - this.#firstDrops
@@ -264,9 +270,9 @@ export class UdpSocket {
     const handle = handleOf(this.#socket)
     if (calls === undefined || handle === undefined) return
     if ('onDatagram' in bulk) {
-      this.#reader = new BundleReader(calls, handle, (bytes) => {
+      this.#reader = new BundleReader(calls, handle, (bytes, arrivedAt) => {
         this.#count(bytes)
-        bulk.onDatagram(bytes)
+        bulk.onDatagram(bytes, arrivedAt)
       })
       return
     }

@@ -122,13 +122,13 @@ async function send(request: IncomingMessage, response: ServerResponse, served: 
     response.writeHead(304, { etag }).end()
     return
   }
-  const first = firstWanted(request, served)
+  const { first, last = bytes.length - 1 } = rangeWanted(request, served)
   if (first !== undefined && first >= bytes.length) {
     response.writeHead(416, { 'content-range': `bytes */${bytes.length}` }).end()
     return
   }
-  response.writeHead(first === undefined ? 200 : 206, headersOf(served, first))
-  const end = Math.min(bytes.length, cutAt ?? bytes.length)
+  response.writeHead(first === undefined ? 200 : 206, headersOf(served, first, last))
+  const end = Math.min(last + 1, cutAt ?? bytes.length)
   for (let at = first ?? 0; at < end && !response.destroyed; at += writeBytes) {
     const part = bytes.subarray(at, Math.min(end, at + writeBytes))
     await new Promise<void>((resolve) => response.write(part, () => resolve()))
@@ -138,22 +138,28 @@ async function send(request: IncomingMessage, response: ServerResponse, served: 
   else if (ending === 'close') response.socket?.end()
 }
 
-function firstWanted(
+/** The first and the last byte of what is asked for; none where all of it is sent. */
+function rangeWanted(
   request: IncomingMessage,
-  { etag, lastModified, knowsRange = true, honoursIfRange = true }: Served,
-): number | undefined {
-  const wanted = /^bytes=(?<first>\d+)-$/.exec(request.headers.range ?? '')?.groups?.['first']
-  if (wanted === undefined || !knowsRange) return undefined
+  { bytes, etag, lastModified, knowsRange = true, honoursIfRange = true }: Served,
+): { first?: number; last?: number } {
+  const [, first, last] = /^bytes=(\d+)-(\d*)$/.exec(request.headers.range ?? '') ?? []
+  if (first === undefined || !knowsRange) return {}
   const condition = request.headers['if-range']
   const isSame = condition === undefined || condition === etag || condition === lastModified?.toUTCString()
-  return isSame || !honoursIfRange ? Number(wanted) : undefined
+  if (!isSame && honoursIfRange) return {}
+  return { first: Number(first), ...(last === '' ? {} : { last: Math.min(Number(last), bytes.length - 1) }) }
 }
 
-function headersOf({ bytes, etag, lastModified, announced, headers }: Served, first: number | undefined): Record<string, string> {
-  const length = announced ?? bytes.length - (first ?? 0)
+function headersOf(
+  { bytes, etag, lastModified, announced, headers }: Served,
+  first: number | undefined,
+  last: number,
+): Record<string, string> {
+  const length = announced ?? last + 1 - (first ?? 0)
   return {
     ...(length === 'none' ? {} : { 'content-length': String(length) }),
-    ...(first === undefined ? {} : { 'content-range': `bytes ${first}-${bytes.length - 1}/${bytes.length}` }),
+    ...(first === undefined ? {} : { 'content-range': `bytes ${first}-${last}/${bytes.length}` }),
     ...(etag === undefined ? {} : { etag }),
     ...(lastModified === undefined ? {} : { 'last-modified': lastModified.toUTCString() }),
     ...headers,

@@ -1,0 +1,34 @@
+/** A secured cluster for tests: certificates of members, and tokens with roles. */
+import { createPublicKey } from 'node:crypto'
+import { issue, makeAuthority, makeKey } from '../../trust/certificates.ts'
+import type { Authority } from '../../trust/certificates.ts'
+import type { Identity, TrustMaterial } from '../../trust/material.ts'
+import { writeAccessToken } from '../access-token.ts'
+
+export class TrustFixture {
+  readonly now: number
+  readonly authority: Authority
+  readonly revoked: string[] = []
+
+  constructor(now: number) {
+    this.now = now
+    this.authority = makeAuthority(now)
+  }
+
+  /** What a member has of its own. */
+  material(name: string, role: 'node' | 'seed' = 'node'): TrustMaterial {
+    return { authorities: [this.authority.certificate], ...this.#issued({ name, role }), revoked: this.revoked }
+  }
+
+  /** A token, good for a day. */
+  token(owner: Omit<Identity, 'serial'>): string {
+    const { certificate, key } = this.#issued(owner, 86_400_000)
+    return writeAccessToken(certificate, key, this.authority.certificate)
+  }
+
+  #issued(owner: Omit<Identity, 'serial'>, lifetimeMs?: number): { certificate: string; key: string } {
+    const key = makeKey()
+    const grant = { publicKey: createPublicKey(key), owner, now: this.now, ...(lifetimeMs === undefined ? {} : { lifetimeMs }) }
+    return { certificate: issue(this.authority, grant), key }
+  }
+}

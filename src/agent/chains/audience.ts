@@ -1,0 +1,163 @@
+/**
+ * The listeners of a chain that this node publishes, and how a quiet chain reaches them: a call to each where they are few, else a notice over
+ * the broadcast trees. Two more nodes keep a copy of a topic's last batch, for the day that the publisher is down (docs/specs/16-chains.md §5).
+ */
+import { concatBytes, fromHex } from '../../core/lib/bytes.ts'
+import { encodeBatch, type Batch } from '../../core/live/batch.ts'
+import { isUnknownCall } from '../contents/calls.ts'
+import { nothing } from '../contents/messages.ts'
+import { pause } from '../contents/pause.ts'
+import { asPolycastError } from '../errors.ts'
+import { Throttle } from '../throttle.ts'
+import type { Chain, ChainHost } from './chain.ts'
+import type { PushParams } from './chain-messages.ts'
+
+/** Of the other nodes that listen, how many have some messages, and which have not. */
+export interface Report {
+  readonly reached: number
+  readonly of: number
+  readonly missing: readonly string[]
+}
+
+export const KEEPERS = 2
+/** A listener has so long to confirm, ms. */
+export const CONFIRM_MS = 10_000
+
+/** The trees pass every node of the cluster; up to so many listeners calls are cheaper. */
+const MAX_CALLED = 8
+const MAX_NOTICE_BYTES = 8 * 1024
+/** Keepers are told, and a call that failed is repeated, so often at the most, ms. */
+const AGAIN_MS = 1000
+const KEEPER_TIMEOUT_MS = 3000
+const CONFIRMS_AT_ONCE = 256
+
+export class Audience {
+  readonly #host: ChainHost
+  readonly #chain: Chain
+  /** Other nodes that listen and are up. */
+  readonly #listeners: Set<string>
+  readonly #pushing: Set<string> = new Set()
+  readonly #keeping: Throttle
+  #keepers: readonly string[] = []
+  /** Members whose version has no chains. */
+  readonly #unable: Set<string> = new Set()
+  readonly #closing = new AbortController()
+
+  constructor(host: ChainHost, chain: Chain) {
+    this.#host = host
+    this.#chain = chain
+    this.#listeners = new Set(host.directory.listeners(chain.head).filter((node) => host.directory.isUp(node)))
+    this.#keeping = new Throttle(host.clock, AGAIN_MS, () => void this.keep())
+  }
+
+  get size(): number {
+    return this.#listeners.size
+  }
+
+  /** Each listener gets a call of its own, which is repeated until it is answered. Other ways may lose the last batches unnoticed. */
+  get isCalled(): boolean {
+    return this.size <= MAX_CALLED
+  }
+
+  /** Whether these batches can go without the swarm. */
+  canTell(batches: readonly Batch[]): boolean {
+    return this.isCalled || batches.every(({ body }) => body.length <= MAX_NOTICE_BYTES)
+  }
+
+  /** The chain has new batches. The swarm carries those of a busy one. */
+  tell(batches: readonly Batch[], isBusy: boolean): void {
+    this.#keeping.poke()
+    if (isBusy) return
+    if (this.isCalled) {
+      for (const node of this.#listeners) void this.#pushFrom(node, batches[0]!.number)
+      return
+    }
+    const epoch = fromHex(this.#chain.head.epoch)!
+    for (const batch of batches)
+      this.#chain.note(this.#host.gossip.notify(concatBytes([epoch, encodeBatch(batch)])), 'a batch was not broadcast')
+  }
+
+  /** A node has come or gone, or listens to something else. True where it is a new listener. */
+  changed(node: string): boolean {
+    const { directory, calls } = this.#host
+    if (node === calls.selfName) return false
+    if (this.#keepers.includes(node) || this.#keepers.length < KEEPERS) {
+      this.#keepers = []
+      this.#keeping.poke()
+    }
+    const wasListening = this.#listeners.delete(node)
+    if (!directory.isUp(node) || !directory.listens(node, this.#chain.head)) return false
+    this.#listeners.add(node)
+    // It may have asked where the chain is before this node heard that it listens.
+    if (!wasListening && this.isCalled) void this.#pushFrom(node, this.#chain.tip.number)
+    return !wasListening
+  }
+
+  /** Waits until the listeners have the batches from a number on. A listener that is down is missing, unless it has left in order. */
+  async report(from: number): Promise<Report> {
+    const { directory, calls } = this.#host
+    const nodes = directory.listeners(this.#chain.head).filter((node) => calls.member(node)?.status !== 'left')
+    const params = { head: this.#chain.head, tip: this.#chain.tip, batches: [], confirm: from }
+    const missing: string[] = []
+    const waiting = nodes.values()
+    const confirm = async (): Promise<void> => {
+      for (const node of waiting) if (!directory.isUp(node) || !(await this.#call(node, params, CONFIRM_MS))) missing.push(node)
+    }
+    await Promise.all([this.keep(), ...nodes.slice(0, CONFIRMS_AT_ONCE).map(confirm)])
+    return { reached: nodes.length - missing.length, of: nodes.length, missing: missing.toSorted() }
+  }
+
+  /** Gives the keepers the last batch of a topic. Never rejects. */
+  async keep(): Promise<void> {
+    const { head, tip, publisher } = this.#chain
+    if (head.kind !== 'topic' || tip.number === 0 || this.#closing.signal.aborted) return
+    if (this.#keepers.length < KEEPERS)
+      this.#keepers = this.#host.directory
+        .keepers(publisher, head)
+        .filter((node) => !this.#unable.has(node))
+        .slice(0, KEEPERS)
+    const told = await Promise.all(this.#keepers.map((node) => this.#push(node, tip.number - 1, KEEPER_TIMEOUT_MS)))
+    if (!told.includes(undefined)) return
+    this.#keepers = []
+    this.#keeping.poke()
+  }
+
+  close(): void {
+    this.#closing.abort()
+    this.#keeping.close()
+  }
+
+  /** One call at a time goes to a node, with all that has come since the last one. */
+  async #pushFrom(node: string, first: number): Promise<void> {
+    if (this.#pushing.has(node)) return
+    this.#pushing.add(node)
+    const { signal } = this.#closing
+    for (let from = first; this.#listeners.has(node) && !signal.aborted;) {
+      const told = await this.#push(node, from, CONFIRM_MS)
+      if (told === undefined) await pause(this.#host.clock, AGAIN_MS, signal)
+      else if (told >= this.#chain.tip.number || this.#chain.head.parts.length > 0 || !this.isCalled) break
+      // A node that knows the tip asks for the rest itself.
+      from = told ?? this.#chain.tip.number
+    }
+    this.#pushing.delete(node)
+  }
+
+  /** Gives the number of the tip that the node was told; undefined where it was not. */
+  async #push(node: string, number: number, timeoutMs: number): Promise<number | undefined> {
+    const chain = this.#chain
+    // Where the disk fails, the node hears of that when it asks.
+    const { tip, batches } = await chain.serve({ number, count: Infinity }).catch(() => ({ tip: chain.tip, batches: [] }))
+    return (await this.#call(node, { head: chain.head, tip, batches }, timeoutMs)) ? tip.number : undefined
+  }
+
+  async #call(name: string, params: Omit<PushParams, 'now'>, timeoutMs: number): Promise<boolean> {
+    try {
+      await this.#host.calls.call({ name }, 'chain.push', { ...params, now: this.#chain.now() }, nothing, { timeoutMs })
+      return true
+    } catch (error) {
+      if (isUnknownCall(error, 'chain.push')) this.#unable.add(name)
+      this.#host.log.debug({ member: name, reason: asPolycastError(error).message }, 'a member was not told of new messages')
+      return false
+    }
+  }
+}

@@ -1,0 +1,26 @@
+/** Topics and streams of a node that is alone, on a real data plane, for tests of the HTTP API. */
+import { systemClock } from '../../clock.ts'
+import type { Calls } from '../../contents/calls.ts'
+import { realPlane } from '../../data-plane/testing/real-plane.ts'
+import { ChainGossip } from '../../gossip/chain-gossip.ts'
+import { LiveService, type Live } from '../../live-service.ts'
+
+/** They begin when they are first asked for, and end with the test. */
+export function testLive(t: { after: (clean: () => Promise<void>) => void }, calls: Calls, dataDirectory: string): () => Promise<Live> {
+  let opening: Promise<Live> | undefined
+  const open = async (): Promise<Live> => {
+    t.after(() => service.close())
+    const plane = await realPlane(t, calls.selfName)
+    const gossip: ChainGossip = new ChainGossip({
+      set: async (key, value) => void gossip.take({ node: calls.selfName, key, value }),
+      notify: () => Promise.resolve(),
+    })
+    const quiet = (): void => undefined
+    const log = { debug: quiet, info: quiet, warn: quiet, error: quiet }
+    const node = { live: plane.live, gossip, calls, log, clock: systemClock, time: systemClock, boot: 'test' }
+    const service = new LiveService(plane, { ...node, dataDirectory, topicKeepMs: 60_000, keepBytes: 2 ** 30 })
+    await service.start()
+    return service.open()
+  }
+  return () => (opening ??= open())
+}

@@ -1,0 +1,62 @@
+/** Options of topics and live streams. */
+
+/** Rows of the group Topics and streams. */
+export const LIVE_OPTIONS = {
+  topicKeepMs: {
+    group: 'Topics and streams',
+    key: 'topic-keep',
+    kind: 'duration',
+    default: 86_400_000,
+    min: 1000,
+    max: 31_536_000_000,
+    summary: 'how long the messages that this node publishes are kept',
+    doc: 'How far subscribers can go back, and so how long one may be away without missing anything. The last message of a topic stays until the topic is removed. A longer time takes more disk, up to live-quota for each topic.',
+  },
+  liveQuotaBytes: {
+    group: 'Topics and streams',
+    key: 'live-quota',
+    kind: 'bytes',
+    default: 1_073_741_824,
+    min: 1_048_576,
+    max: 274_877_906_944,
+    summary: 'how much disk one topic of one publisher, or one stream, takes on this node',
+    doc: 'Beyond this the oldest messages or pictures go, however young they are. Raise it for a busy topic whose subscribers may be away for long, or to replay more of a stream. All of it counts against quota.',
+  },
+  playBind: {
+    group: 'Topics and streams',
+    key: 'play-bind',
+    kind: 'address',
+    default: '',
+    emptyIsNone: true,
+    placeholder: 'HOST:PORT',
+    summary: 'address at which players and browsers of other machines get streams and open topics',
+    doc: 'A read-only address in plain HTTP and without tokens, such as 0.0.0.0:7950. Everybody who reaches it can play the streams of play-streams and subscribe to the topics of play-topics. Without it there is no such port, and players of this machine use the address of the HTTP API.',
+  },
+  playStreams: {
+    group: 'Topics and streams',
+    key: 'play-streams',
+    kind: 'pattern-list',
+    default: ['*'],
+    placeholder: 'NAME',
+    summary: 'stream that is open at play-bind; may be repeated',
+    doc: 'The names of the streams that play-bind serves; * is all of them.',
+  },
+  playTopics: {
+    group: 'Topics and streams',
+    key: 'play-topics',
+    kind: 'pattern-list',
+    default: [],
+    placeholder: 'PATTERN',
+    summary: 'topics that are open at play-bind, such as news/**; may be repeated',
+    doc: 'The topics that can be subscribed to at play-bind, with their history. A subscription that reaches beyond them is refused.',
+  },
+  playOrigins: {
+    group: 'Topics and streams',
+    key: 'play-origins',
+    kind: 'origin-list',
+    default: [],
+    placeholder: 'ORIGIN',
+    summary: 'origin of pages whose scripts may use play-bind, such as https://example.com; may be repeated',
+    doc: 'Scripts of all other pages are refused; * allows every page. Players, and a bare video element, name no origin and need none.',
+  },
+} as const

@@ -1,0 +1,286 @@
+/**
+ * Bringing a content into this node's store: what is here already is taken without a call; what isn't is opened at its
+ * owner or at a member that has it, and fetched; when whoever gave it dies on the way, the next one is asked.
+ */
+import type { ContentInfo, DataPlane, Ticket, TransferProgress } from '../data-plane/data-plane.ts'
+import { asPolycastError, fail, isPolycastError } from '../errors.ts'
+import type { ServiceLog } from './calls.ts'
+import type { Clock } from '../clock.ts'
+import type { Opened, Openings } from './openings.ts'
+import type { Publication, Publications, Sealed } from './publications.ts'
+import type { SourceName, UrlSource } from './source-name.ts'
+import { loggable } from './source-name.ts'
+import type { SteadyTime } from './steady-time.ts'
+import type { TransferHold, TransferResult, Transfers } from './transfers.ts'
+import { isRefusal } from './url-readings.ts'
+import type { UrlReadings } from './url-readings.ts'
+
+/** A content that is complete here now. */
+export interface Acquired {
+  readonly info: ContentInfo
+  readonly receivedBytes: number
+  readonly reusedBytes: number
+  readonly from: 'store' | 'source' | 'cluster'
+}
+
+/** How an acquisition is to go. */
+export interface AcquireOptions {
+  /** Read a URL's source whole, even where it says that nothing has changed. */
+  readonly isFresh: boolean
+  /** Where a URL's source can't be reached, the last content that it gave will do. */
+  readonly mayBeStale?: boolean
+  /** When it was ordered, by this node's steady time; now, where it is left out. */
+  readonly since?: number
+  readonly signal: AbortSignal
+  readonly onProgress: (progress: TransferProgress) => void
+}
+
+/** Owners or holders that may fail before the acquisition does. */
+const MAX_ATTEMPTS = 8
+/** Readings of a URL that its source may refuse to go on with. */
+const MAX_BROKEN = 3
+/** A publication of this node has no progress of its own: the store is looked at this often. */
+const OWN_PROGRESS_MS = 250
+
+/** The acquisitions of a node. */
+export class Acquisitions {
+  readonly #dataPlane: DataPlane
+  readonly #clock: Clock
+  readonly #time: SteadyTime
+  readonly #log: ServiceLog
+  readonly #publications: Publications
+  readonly #readings: UrlReadings
+  readonly #openings: Openings
+  readonly #transfers: Transfers
+
+  constructor(parts: {
+    dataPlane: DataPlane
+    clock: Clock
+    time: SteadyTime
+    log: ServiceLog
+    publications: Publications
+    readings: UrlReadings
+    openings: Openings
+    transfers: Transfers
+  }) {
+    this.#dataPlane = parts.dataPlane
+    this.#clock = parts.clock
+    this.#time = parts.time
+    this.#log = parts.log
+    this.#publications = parts.publications
+    this.#readings = parts.readings
+    this.#openings = parts.openings
+    this.#transfers = parts.transfers
+  }
+
+  /** Brings what the source names. Errors: source-…, path-…, content-not-found, transfer-stalled, no-space, quota-exceeded, cancelled. */
+  async acquire(source: SourceName, options: AcquireOptions): Promise<Acquired> {
+    if (options.signal.aborted) throw cancelled()
+    switch (source.kind) {
+      case 'path':
+        return this.#ownPublication(await this.#publications.path(source.path), options)
+      case 'url':
+        return this.#url(source, options)
+      case 'id':
+        return this.#id(source.id, options)
+    }
+  }
+
+  /** Brings what somebody said to have, from that one or, where that fails, from whoever has it. Errors as `acquire`. */
+  async opened(opened: Opened & { readonly known: Sealed }, options: AcquireOptions): Promise<Acquired> {
+    if (options.signal.aborted) throw cancelled()
+    const { contentId } = opened.known
+    try {
+      return await this.#fetch(opened, options)
+    } catch (error) {
+      if (options.signal.aborted || !(error instanceof GiverFailed)) throw error
+      this.#log.debug(
+        { member: error.giver, content: contentId, reason: asPolycastError(error.reason).message },
+        'a content did not come from the member that named it; asking others',
+      )
+      return this.#id(contentId, options)
+    }
+  }
+
+  async #url(source: UrlSource, options: AcquireOptions): Promise<Acquired> {
+    const avoid = new Set<string>()
+    const { isFresh, mayBeStale = false, since = this.#time.now(), signal } = options
+    let broken = 0
+    const read = async (): Promise<Acquired> => {
+      const opened = await this.#openings.url(source, { isFresh, mayBeStale, since, avoid, signal })
+      try {
+        return await (opened.publication === undefined ? this.#fetch(opened, options) : this.#ownPublication(opened.publication, options))
+      } catch (error) {
+        // It was read by the URL of another order, whose signature has ended on the way: this one's may still hold.
+        if (!isRefusal(error) || ++broken === MAX_BROKEN) throw error
+        return read()
+      }
+    }
+    return this.#attempts(loggable(source.url), avoid, options, async () => {
+      const acquired = await read()
+      await this.#readings.name(source, acquired.info.id)
+      return acquired
+    })
+  }
+
+  async #id(id: string, options: AcquireOptions): Promise<Acquired> {
+    const here = await this.#dataPlane.content(id)
+    if (here?.state === 'complete') return { info: here, receivedBytes: 0, reusedBytes: 0, from: 'store' }
+    const wanted = here?.id ?? id
+    const running = this.#publications.running(wanted)
+    if (running !== undefined) return this.#ownPublication(running, options)
+    const avoid = new Set<string>()
+    return this.#attempts(wanted, avoid, options, async () => {
+      const opened = await this.#openings.id(wanted, { avoid, signal: options.signal })
+      if (opened === undefined) {
+        if (here === undefined) throw fail('content-not-found', { id, where: 'on any live member' })
+        throw fail('transfer-stalled', {
+          id: here.id,
+          missing: here.totalBytes === undefined ? 'unknown' : here.totalBytes - here.haveBytes,
+        })
+      }
+      return this.#fetch(opened, options)
+    })
+  }
+
+  /** Tries again as long as the failure is that of who gave the content, each giver at most once. */
+  async #attempts(what: string, avoid: Set<string>, options: AcquireOptions, attempt: () => Promise<Acquired>): Promise<Acquired> {
+    for (let count = 1; ; count++) {
+      try {
+        return await attempt()
+      } catch (error) {
+        if (options.signal.aborted) throw cancelled(error)
+        const giver = error instanceof GiverFailed ? error.giver : undefined
+        const reason = error instanceof GiverFailed ? error.reason : error
+        if (giver === undefined || count === MAX_ATTEMPTS) throw asPolycastError(reason)
+        avoid.add(giver)
+        this.#log.warn(
+          { member: giver, source: what, reason: asPolycastError(reason).message },
+          'a transfer stopped because the member that gave it is gone; asking another',
+        )
+      }
+    }
+  }
+
+  /** Fetches through the swarm; ends early when the owner says that the source failed. */
+  async #fetch(opened: Opened, options: AcquireOptions): Promise<Acquired> {
+    const here = opened.known === undefined ? undefined : await this.#publications.complete(opened.known.contentId)
+    if (here !== undefined) return { info: here, receivedBytes: 0, reusedBytes: 0, from: 'store' }
+    if (opened.isPrivate === true) await this.#readings.keepPrivate(opened.ticket.swarmId)
+    const ended = new AbortController()
+    const signal = AbortSignal.any([ended.signal, options.signal])
+    const hold = this.#transfers.join(opened.ticket, options.onProgress)
+    try {
+      const result = await firstOf(hold, this.#openings.sealed(opened, signal), options.signal)
+      if (opened.known !== undefined && result.contentId !== opened.known.contentId) {
+        throw fail('content-damaged', { id: opened.known.contentId, reason: `the member that has it gave ${result.contentId} instead` })
+      }
+      if (opened.isPrivate === true) await this.#readings.keepPrivate(result.contentId)
+      const info = await this.#mustHave(result.contentId)
+      return { info, receivedBytes: result.receivedBytes, reusedBytes: result.reusedBytes, from: 'cluster' }
+    } catch (error) {
+      if (opened.owner !== undefined && isGiversFault(error)) throw new GiverFailed(opened.owner.name, error)
+      throw error
+    } finally {
+      hold.release()
+      ended.abort()
+    }
+  }
+
+  /** Waits for what this node itself reads from a source. Giving up doesn't stop it as long as others fetch it. */
+  async #ownPublication(publication: Publication, options: AcquireOptions): Promise<Acquired> {
+    if (publication.known !== undefined) {
+      return { info: await this.#mustHave(publication.known.contentId), receivedBytes: 0, reusedBytes: 0, from: 'store' }
+    }
+    const stop = this.#watchOwn(publication.ticket, options)
+    const release = this.#publications.want(publication.ticket.swarmId)
+    try {
+      const sealed = await orCancelled(publication.sealed, options.signal)
+      return { info: await this.#mustHave(sealed.contentId), receivedBytes: sealed.totalBytes, reusedBytes: 0, from: 'source' }
+    } finally {
+      stop()
+      release()
+    }
+  }
+
+  #watchOwn(ticket: Ticket, options: AcquireOptions): () => void {
+    let isStopped = false
+    let cancelTimer = (): void => undefined
+    const look = (): void => {
+      this.#dataPlane.content(ticket.swarmId).then(
+        (info) => {
+          if (isStopped) return
+          if (info !== undefined)
+            options.onProgress({
+              haveBytes: info.haveBytes,
+              totalBytes: info.totalBytes,
+              receivedBytes: info.haveBytes,
+              multicastBytes: 0,
+              reusedBytes: 0,
+              peers: 0,
+            })
+          cancelTimer = this.#clock.schedule(OWN_PROGRESS_MS, look)
+        },
+        (error: unknown) => {
+          this.#log.debug({ reason: asPolycastError(error).message }, 'the progress of a publication is not known')
+        },
+      )
+    }
+    cancelTimer = this.#clock.schedule(OWN_PROGRESS_MS, look)
+    return () => {
+      isStopped = true
+      cancelTimer()
+    }
+  }
+
+  async #mustHave(contentId: string): Promise<ContentInfo> {
+    const info = await this.#dataPlane.content(contentId)
+    if (info === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })
+    return info
+  }
+}
+
+/** The failure of a transfer together with the member whose fault it is. */
+class GiverFailed extends Error {
+  readonly giver: string
+  readonly reason: unknown
+
+  constructor(giver: string, reason: unknown) {
+    super(`${giver} failed`, { cause: reason })
+    this.giver = giver
+    this.reason = reason
+  }
+}
+
+/** Whether another member may give what this one couldn't. */
+function isGiversFault(error: unknown): boolean {
+  return (
+    isPolycastError(error, 'transfer-stalled') || isPolycastError(error, 'member-unreachable') || isPolycastError(error, 'content-damaged')
+  )
+}
+
+/** The transfer's result, unless the publication fails or the signal aborts first. */
+function firstOf(hold: TransferHold, sealed: Promise<unknown>, signal: AbortSignal): Promise<TransferResult> {
+  const failed = new Promise<never>((_resolve, reject) => {
+    sealed.catch(reject)
+  })
+  return orCancelled(Promise.race([hold.done, failed]), signal)
+}
+
+/** What the promise gives, unless the signal aborts first. */
+export function orCancelled<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const stop = (): void => {
+      reject(cancelled())
+    }
+    if (signal.aborted) stop()
+    signal.addEventListener('abort', stop, { once: true })
+    promise.then(resolve, reject).finally(() => {
+      signal.removeEventListener('abort', stop)
+    })
+  })
+}
+
+function cancelled(cause?: unknown): Error {
+  return isPolycastError(cause, 'cancelled') ? cause : fail('cancelled', { reason: 'the one who asked for it gave it up' }, cause)
+}

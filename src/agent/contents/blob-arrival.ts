@@ -1,0 +1,483 @@
+/**
+ * One blob on its way to this node, for all that need it here.
+ *
+ * It comes by one content after the other where their givers fail: the bytes of a digest are the same, whichever content they come by. So whoever
+ * reads goes on in the next one where the last one stopped, and what is on this disk already is taken from there.
+ */
+import { setMaxListeners } from 'node:events'
+import type { Clock } from '../clock.ts'
+import type { DataPlane, TransferProgress } from '../data-plane/data-plane.ts'
+import { asPolycastError, deserialiseError, fail, isPolycastError, serialiseError } from '../errors.ts'
+import type { PolycastError } from '../errors.ts'
+import { orCancelled } from './acquisitions.ts'
+import type { Bells } from './bells.ts'
+import { discard, keepAsBase, keepWhole, removeParts } from './blob-ends.ts'
+import type { BlobCalls } from './blob-calls.ts'
+import { STANDING_WAIT_MS } from './blob-messages.ts'
+import type { AskParams, AskResult, Standing } from './blob-messages.ts'
+import { KnownElsewhere } from './blob-readings.ts'
+import type { BlobReading, BlobReadings } from './blob-readings.ts'
+import type { BlobRegister } from './blob-register.ts'
+import type { ArrivingBlob, BlobOrder } from './blob-supply.ts'
+import type { ServiceLog } from './calls.ts'
+import type { KnownContents } from './known-contents.ts'
+import type { BlobBytes } from './opened-blob.ts'
+import { pause } from './pause.ts'
+import type { Publications, Sealed } from './publications.ts'
+import { Rebuilding, type RebuildingParts, type WantedBlob } from './rebuilding.ts'
+import type { TransferResult, Transfers } from './transfers.ts'
+
+export interface ArrivalParts {
+  readonly dataPlane: DataPlane
+  readonly clock: Clock
+  readonly log: ServiceLog
+  readonly bells: Bells
+  readonly blobCalls: BlobCalls
+  readonly register: BlobRegister
+  readonly known: KnownContents
+  readonly publications: Publications
+  readonly readings: BlobReadings
+  readonly transfers: Transfers
+  readonly acquainted: Promise<void>
+  /** How blobs are put together from older ones; undefined where they are not. */
+  readonly rebuilding: RebuildingParts | undefined
+  /** This node reads a blob for all, and has older builds of it, perhaps. */
+  readonly reads: (digest: string, older: readonly string[]) => void
+}
+
+/** The content that a blob comes by at the moment. */
+export interface Carrier {
+  readonly id: string
+  readonly from: ArrivingBlob['from']
+  /** Aborts when the blob comes by another one. */
+  readonly replaced: AbortController
+}
+
+type Source = NonNullable<BlobOrder['source']>
+type Report = Pick<AskParams, 'lost' | 'failed' | 'instead'>
+
+/** One who needs the blob. */
+class ArrivalUse implements BlobBytes {
+  readonly #arrival: BlobArrival
+  readonly #leave: () => void
+  #isReleased = false
+
+  constructor(arrival: BlobArrival, leave: () => void) {
+    this.#arrival = arrival
+    this.#leave = leave
+  }
+
+  get contentId(): string {
+    return this.#arrival.now?.id ?? ''
+  }
+
+  get from(): ArrivingBlob['from'] {
+    return this.#arrival.isRebuilt ? 'difference' : (this.#arrival.now?.from ?? 'peers')
+  }
+
+  get totalBytes(): number | undefined {
+    return this.#arrival.totalBytes
+  }
+
+  get isWhole(): boolean {
+    return this.#arrival.isWhole
+  }
+
+  get whole(): Promise<Sealed> {
+    return this.#arrival.whole
+  }
+
+  async begun(signal: AbortSignal): Promise<void> {
+    await this.#arrival.carrier(signal)
+  }
+
+  piece(offset: number, length: number, signal: AbortSignal): Promise<Uint8Array> {
+    return this.#arrival.piece(offset, length, signal)
+  }
+
+  release(): void {
+    if (this.#isReleased) return
+    this.#isReleased = true
+    this.#leave()
+  }
+}
+
+/** Ways that may fail one after the other without a byte from any of them. */
+const MAX_IN_VAIN = 12
+const PAUSE_FIRST_MS = 100
+const PAUSE_MOST_MS = 5_000
+/** How long nothing may come before the giver is asked whether more will, ms. */
+const STILL_MS = 1_000
+/** How long nothing may come from one that has all of it, ms. */
+const STUCK_MS = 5_000
+/** So often this node tries to reach a giver that the keepers do reach; then it reads the registry by itself. */
+const MAX_LOST = 3
+
+/** The node that gave the blob gives it no more. */
+class GiverLost extends Error {
+  readonly lost: NonNullable<AskParams['lost']>
+
+  constructor(lost: NonNullable<AskParams['lost']>, cause?: unknown) {
+    super(`${lost.giver} gives it no more`, { cause })
+    this.lost = lost
+  }
+}
+
+export class BlobArrival {
+  readonly digest: string
+  /** Settles with the arrival. */
+  readonly whole: Promise<Sealed>
+  totalBytes: number | undefined
+  readonly #parts: ArrivalParts
+  readonly #ended = new AbortController()
+  readonly #sources = new Set<Source>()
+  /** The transfers and readings that bring it: let go of when the blob comes by other nodes again, and at the end. */
+  readonly #holds: (() => void)[] = []
+  /** Keeps the content in the store as long as somebody reads it. */
+  #letGo: () => void = () => undefined
+  #carrier: Carrier | undefined
+  #isWhole = false
+  readonly #older = new Set<string>()
+  #rebuilding: Rebuilding | undefined
+  /** Grows with what comes. */
+  #progress = 0
+  #users = 0
+  #handedBytes = 0
+  /** Why this node could not read it. */
+  #sourceError: PolycastError | undefined
+  /** The swarm that was lost last, and how often one after the other. */
+  #lost = { swarmId: '', times: 0 }
+  /** Ends a question that was asked before there was a registry to read from. */
+  #asking = new AbortController()
+  #settle: (sealed: Sealed) => void = () => undefined
+
+  /** Aborting `closing` ends it. */
+  constructor(parts: ArrivalParts, digest: string, closing: AbortSignal) {
+    this.#parts = parts
+    this.digest = digest
+    setMaxListeners(0, this.#ended.signal)
+    const stop = (): void => {
+      this.#ended.abort()
+    }
+    closing.addEventListener('abort', stop, { once: true })
+    const settled = new Promise<Sealed>((resolve) => {
+      this.#settle = resolve
+    })
+    // A transfer that was given up may still end well: its peers have the rest.
+    this.whole = Promise.race([settled, this.#bring()]).finally(() => {
+      closing.removeEventListener('abort', stop)
+      this.#close()
+    })
+    this.whole.then(
+      () => removeParts(parts, digest),
+      // All that need it are told by what they ask for.
+      (error: unknown) => (isPolycastError(error, 'digest-mismatch') ? discard(parts, digest, this.#carrier?.id) : undefined),
+    )
+  }
+
+  /** One more needs it, until that is released. */
+  use({ source, size, older = [] }: BlobOrder): BlobBytes {
+    this.#users++
+    for (const digest of older) this.#older.add(digest)
+    this.totalBytes ??= size
+    if (source !== undefined) {
+      if (this.#sources.size === 0) this.#asking.abort()
+      this.#sources.add(source)
+    }
+    return new ArrivalUse(this, () => {
+      if (source !== undefined) this.#sources.delete(source)
+      // A client may have all and leave while the disk still syncs. The blob must be noted all the same: its next build is made of it.
+      const isAboutToEnd = !this.isOver && this.#handedBytes >= (this.totalBytes ?? Infinity)
+      if (--this.#users === 0 && !isAboutToEnd) this.#close()
+    })
+  }
+
+  get isWhole(): boolean {
+    return this.#isWhole
+  }
+
+  /** It is being put together from an older build. */
+  get isRebuilt(): boolean {
+    return this.#rebuilding?.isRunning === true
+  }
+
+  /** The content that it comes by, or came by. */
+  get now(): Carrier | undefined {
+    return this.#carrier
+  }
+
+  /** Nothing more comes of it: it is whole, has failed, or nobody needs it. */
+  get isOver(): boolean {
+    return this.#ended.signal.aborted
+  }
+
+  /** Bytes from an offset on, from whatever they come by; fewer at the end. Errors: why they don't come, cancelled. */
+  async piece(offset: number, length: number, signal: AbortSignal): Promise<Uint8Array> {
+    let carrier: Carrier | undefined
+    for (;;) {
+      carrier = await this.carrier(signal, carrier)
+      try {
+        const bytes = await this.#parts.dataPlane.read(carrier.id, offset, length, AbortSignal.any([signal, carrier.replaced.signal]))
+        this.#handedBytes += bytes.length
+        return bytes
+      } catch (error) {
+        if (signal.aborted) throw cancelled()
+        this.#parts.log.debug(
+          { digest: this.digest, content: carrier.id, offset, reason: asPolycastError(error).message },
+          'reading on in another content',
+        )
+      }
+    }
+  }
+
+  /** The content that it comes by now; waits for the first one, or for one after `last`. Errors: why it does not come, cancelled. */
+  async carrier(signal: AbortSignal, last?: Carrier): Promise<Carrier> {
+    const { bells } = this.#parts
+    for (;;) {
+      if (signal.aborted) throw cancelled()
+      if (this.#carrier !== undefined && this.#carrier !== last) return this.#carrier
+      if (this.#ended.signal.aborted) {
+        await this.whole
+        throw fail('content-incomplete', { id: this.digest, have: 'some', total: 'its bytes' })
+      }
+      const bell = bells.listen(this.#key, STANDING_WAIT_MS)
+      signal.addEventListener('abort', bell.end, { once: true })
+      await bell.heard
+      signal.removeEventListener('abort', bell.end)
+    }
+  }
+
+  get #key(): string {
+    return `arrival ${this.digest}`
+  }
+
+  async #bring(): Promise<Sealed> {
+    const { readings, clock, log, acquainted } = this.#parts
+    const { signal } = this.#ended
+    // The one who has begun it adds itself meanwhile.
+    await orCancelled(acquainted, signal)
+    let report: Report = {}
+    for (let inVain = 0; ;) {
+      const source = [...this.#sources].at(-1)
+      const running = readings.find(this.digest)
+      const isAlone = this.#lost.times >= MAX_LOST && source !== undefined
+      const way: AskResult = running !== undefined || isAlone ? { state: 'read' } : await this.#ask(source !== undefined, report)
+      // The rest has been told.
+      report = report.lost === undefined ? {} : { lost: report.lost }
+      if (way.state === 'wait') continue
+      if (way.state === 'none') throw this.#sourceError ?? this.#notFound(way)
+      const before = this.#progress
+      try {
+        if (way.state === 'come') return await this.#fetch(way)
+        const { gone } = way
+        return await this.#follow(running ?? readings.begin({ digest: this.digest, size: this.totalBytes, source: source!, gone, isAlone }))
+      } catch (error) {
+        if (signal.aborted) throw cancelled()
+        report = this.#reportOf(error, way.state === 'read' && running === undefined ? source : undefined)
+        inVain = this.#progress > before ? 0 : inVain + 1
+        if (inVain > MAX_IN_VAIN) throw asPolycastError(error instanceof GiverLost ? (error.cause ?? this.#notFound({})) : error)
+        log.debug({ digest: this.digest, reason: String(error) }, 'a blob has to come by another way')
+        // At once where the first one fails: somebody may be reading it to a client.
+        if (inVain > 1) await pause(clock, Math.min(PAUSE_MOST_MS, PAUSE_FIRST_MS * 2 ** (inVain - 2)), signal)
+      }
+    }
+  }
+
+  async #ask(mayRead: boolean, report: Report): Promise<AskResult> {
+    const { signal } = this.#ended
+    this.#asking = new AbortController()
+    // From now on it is the keeper's matter, who may choose this node again.
+    this.#parts.readings.forgetFailure(this.digest)
+    const asking = mayRead ? signal : AbortSignal.any([signal, this.#asking.signal])
+    try {
+      const answer = await this.#parts.blobCalls.ask({ digest: this.digest, mayRead, ...report }, asking)
+      // The answer may have been on its way when a reader with a registry came.
+      return answer.state === 'none' && !mayRead && this.#sources.size > 0 ? { state: 'wait' } : answer
+    } catch (error) {
+      if (signal.aborted || !asking.aborted) throw error
+      return { state: 'wait' }
+    }
+  }
+
+  /** Gets it from other nodes. */
+  async #fetch({ ticket, giver, contentId, totalBytes }: Extract<AskResult, { state: 'come' }>): Promise<Sealed> {
+    const { transfers, register } = this.#parts
+    this.totalBytes ??= totalBytes
+    const followed = new AbortController()
+    const signal = AbortSignal.any([followed.signal, this.#ended.signal])
+    const isWhole = contentId !== undefined
+    const begunAt = this.#parts.clock.now()
+    const rebuilding = this.#rebuild({ giver, isWhole }, signal)
+    await rebuilding?.begun
+    // What was here before is no progress.
+    let have = Infinity
+    const noteProgress = ({ haveBytes }: TransferProgress): void => {
+      if (haveBytes > have) this.#progress++
+      have = haveBytes
+    }
+    const hold = transfers.join(ticket, noteProgress, { isForImages: true })
+    const former = this.#holds.splice(0)
+    this.#holds.push(() => {
+      hold.release()
+    })
+    register.notePart(this.digest, ticket.swarmId)
+    this.#comeBy(ticket.swarmId, 'peers')
+    for (const release of former) release()
+    void rebuilding?.run(ticket.swarmId)
+    const done = hold.done.then((result) => {
+      // A registry's pace says nothing of the way between nodes.
+      if (isWhole) this.#notePace(result, this.#parts.clock.now() - begunAt)
+      return this.#sealed({ contentId: result.contentId, totalBytes: result.totalBytes })
+    })
+    done.then(
+      (sealed) => {
+        this.#settle(sealed)
+      },
+      () => undefined, // whoever waits for it here is told, too
+    )
+    const lost = { swarmId: ticket.swarmId, giver }
+    try {
+      const gone = this.#untilGone(lost, isWhole, signal)
+      return await orCancelled(Promise.race([done, gone]), this.#ended.signal)
+    } catch (error) {
+      // A registry may be slow, and its reader there all the same: then it is gone on with.
+      if (error instanceof GiverLost || isFinal(error) || (isPolycastError(error, 'transfer-stalled') && !isWhole)) throw error
+      throw new GiverLost(lost, error)
+    } finally {
+      followed.abort()
+    }
+  }
+
+  /** What is alike in an older build need not come again, unless that takes longer. */
+  #rebuild(from: Pick<WantedBlob, 'giver' | 'isWhole'>, signal: AbortSignal): Rebuilding | undefined {
+    const { rebuilding } = this.#parts
+    const older = [...this.#older]
+    this.#rebuilding = undefined
+    if (rebuilding === undefined || older.length === 0) return undefined
+    const { digest, totalBytes } = this
+    if (from.isWhole && !rebuilding.paces.isRebuildingQuicker(digest, older)) return undefined
+    return (this.#rebuilding = new Rebuilding(rebuilding, { digest, totalBytes, older, ...from }, signal))
+  }
+
+  #notePace({ totalBytes, receivedBytes, reusedBytes }: TransferResult, ms: number): void {
+    const paces = this.#parts.rebuilding?.paces
+    if (this.#rebuilding?.hasBegun !== true) paces?.notePlain(receivedBytes, ms)
+    else if (reusedBytes > receivedBytes) paces?.noteRebuilt(this.digest, totalBytes, ms)
+  }
+
+  /** Whether nothing comes for some seconds from now on. */
+  async #isStuck(signal: AbortSignal): Promise<boolean> {
+    const before = this.#progress
+    await pause(this.#parts.clock, STUCK_MS, signal)
+    return this.#progress === before && !signal.aborted
+  }
+
+  /** Resolves when nothing has come for a moment: as long as something does, nobody need be asked whether he is there. */
+  async #untilStill(signal: AbortSignal): Promise<void> {
+    for (let before = -1; before !== this.#progress && !signal.aborted;) {
+      before = this.#progress
+      await pause(this.#parts.clock, STILL_MS, signal)
+    }
+  }
+
+  /** Rejects once a member no longer gives what it gave: a transfer would wait for long for its return. */
+  async #untilGone(lost: NonNullable<AskParams['lost']>, isWhole: boolean, signal: AbortSignal): Promise<never> {
+    const { blobCalls } = this.#parts
+    const { digest } = this
+    const known: Standing['state'] = isWhole ? 'whole' : 'reading'
+    for (;;) {
+      await this.#untilStill(signal)
+      const standing = await blobCalls.standing(lost.giver, { digest, known, waitMs: STANDING_WAIT_MS }, signal)
+      // Of an earlier version, or not needed any more: then the transfer alone tells.
+      if (signal.aborted || blobCalls.isUnknowing(lost.giver)) return new Promise(() => undefined)
+      // One that has it may not know it by this digest.
+      const isGiving = standing !== undefined && (isWhole || standing.state === 'reading' || standing.state === 'whole')
+      if (!isGiving) throw new GiverLost(lost, standing?.state === 'failed' ? deserialiseError(standing.error) : undefined)
+      // All of it is there, and none of it comes: another way is looked for long before the transfer is given up.
+      if (!isWhole && standing.state === 'whole' && (await this.#isStuck(signal))) throw new GiverLost(lost)
+    }
+  }
+
+  /** Gets it from its registry, for all. */
+  async #follow(reading: BlobReading): Promise<Sealed> {
+    const { publications } = this.#parts
+    const { signal } = this.#ended
+    const { ticket } = await orCancelled(reading.begun, signal)
+    // Other nodes still give parts of the content before: these are taken, too, until all is here.
+    this.#holds.push(publications.want(ticket.swarmId))
+    this.totalBytes ??= reading.totalBytes
+    this.#comeBy(ticket.swarmId, 'registry')
+    if (this.#older.size > 0) this.#parts.reads(this.digest, [...this.#older])
+    return this.#sealed(await orCancelled(reading.sealed, signal))
+  }
+
+  #comeBy(id: string, from: Carrier['from']): void {
+    const { dataPlane, bells } = this.#parts
+    const before = this.#carrier
+    this.#carrier = { id, from, replaced: new AbortController() }
+    const letGo = this.#letGo
+    this.#letGo = dataPlane.beginDelivery(id, 0)
+    letGo()
+    before?.replaced.abort()
+    bells.ring(this.#key)
+  }
+
+  async #sealed({ contentId, totalBytes }: Sealed): Promise<Sealed> {
+    await keepWhole(this.#parts, this.digest, contentId)
+    if (this.#older.size > 0) void keepAsBase(this.#parts, contentId, this.#older)
+    this.#isWhole = true
+    this.totalBytes = totalBytes
+    return { contentId, totalBytes }
+  }
+
+  /** The report of a failure for the keeper; throws where no other way helps. */
+  #reportOf(error: unknown, source: Source | undefined): Report {
+    if (error instanceof KnownElsewhere) return { instead: error.whereabouts }
+    if (error instanceof GiverLost) {
+      const { swarmId } = error.lost
+      this.#lost = { swarmId, times: this.#lost.swarmId === swarmId ? this.#lost.times + 1 : 1 }
+      return { lost: error.lost }
+    }
+    const failed = asPolycastError(error)
+    if (isFinal(failed)) throw failed
+    if (source === undefined) return {}
+    if (failed.code.startsWith('source-')) {
+      // It was tried often enough from here. Another node may come through, or be let in; so may another one who needs it here.
+      this.#sources.delete(source)
+      this.#sourceError = failed
+    }
+    return { failed: serialiseError(failed) }
+  }
+
+  #notFound({ error }: Pick<Extract<AskResult, { state: 'none' }>, 'error'>): PolycastError {
+    return error === undefined ? fail('content-not-found', { id: this.digest, where: 'on any live member' }) : deserialiseError(error)
+  }
+
+  /** Lets go of all that brings it; of the content itself when nobody reads it any more. */
+  #close(): void {
+    this.#ended.abort()
+    this.#parts.bells.ring(this.#key)
+    for (const release of this.#holds.splice(0)) release()
+    if (this.#users > 0) return
+    this.#letGo()
+    this.#letGo = () => undefined
+  }
+}
+
+/** Whether no other way helps: the bytes are wrong, or this machine can't take them. */
+function isFinal(error: unknown): boolean {
+  return isPolycastError(error) && FINAL.has(error.code)
+}
+
+const FINAL: ReadonlySet<string> = new Set([
+  'digest-mismatch',
+  'no-space',
+  'quota-exceeded',
+  'data-dir-unusable',
+  'data-dir-lost',
+  'too-many-open-files',
+])
+
+function cancelled(): PolycastError {
+  return fail('cancelled', { reason: 'nobody here needs the blob any more' })
+}

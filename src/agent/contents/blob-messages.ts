@@ -1,0 +1,129 @@
+/**
+ * The calls between nodes about blobs, which are named by the digest of their bytes (docs/specs/03-deliveries.md §10). Checked as all others are
+ * (messages.ts). No credential is in any of them: who reads a registry does it with what it was given itself.
+ */
+import { z } from 'zod'
+import type { Ticket } from '../data-plane/data-plane.ts'
+import type { ErrorBody } from '../errors.ts'
+import { bytes, errorBody, hex, nodeName, ticket } from './messages.ts'
+
+const digest = z.string().regex(/^(?:(?:sha256|blake3):[0-9a-f]{64}|sha512:[0-9a-f]{128})$/)
+
+/** Older builds of a blob that are named in one question. */
+export const MAX_OLDER = 4
+
+/** A keeper answers `blob.ask` after this time at the latest, ms. */
+export const ASK_WAIT_MS = 5_000
+/** A node answers `blob.standing` after this time at the latest, ms. */
+export const STANDING_WAIT_MS = 30_000
+
+/** The place of a blob, as one node tells another: the node that has it whole, or the one that reads it from its registry. */
+export type BlobWhereabouts =
+  | { readonly at: 'whole'; readonly contentId: string; readonly totalBytes: number; readonly holder: string }
+  | { readonly at: 'reader'; readonly reader: string }
+const whereabouts: z.ZodType<BlobWhereabouts> = z.discriminatedUnion('at', [
+  z.object({ at: z.literal('whole'), contentId: hex, totalBytes: bytes, holder: nodeName }),
+  z.object({ at: z.literal('reader'), reader: nodeName }),
+])
+
+/** `blob.ask`: where the caller gets a blob; asked of a keeper, which makes one of those who ask the reader. */
+export interface AskParams {
+  readonly digest: string
+  /** The caller has a registry to read it from. */
+  readonly mayRead: boolean
+  /** The last answer to the caller, which can't get the blob from there any more. */
+  readonly lost?: { readonly swarmId: string; readonly giver: string }
+  /** The caller was the reader, and failed. */
+  readonly failed?: ErrorBody
+  /** The caller was to be the reader, and learned that it is not needed. */
+  readonly instead?: BlobWhereabouts
+}
+export const askParams: z.ZodType<AskParams> = z.object({
+  digest,
+  mayRead: z.boolean(),
+  lost: z.exactOptional(z.object({ swarmId: hex, giver: nodeName })),
+  failed: z.exactOptional(errorBody),
+  instead: z.exactOptional(whereabouts),
+})
+
+/** `come`: it can be fetched by the ticket, which `giver` serves. `read`: the caller is the reader. `wait`: ask again. `none`: nobody has it. */
+export type AskResult =
+  | { readonly state: 'come'; readonly ticket: Ticket; readonly giver: string; readonly contentId?: string; readonly totalBytes?: number }
+  | { readonly state: 'read'; readonly gone?: string }
+  | { readonly state: 'wait' }
+  | { readonly state: 'none'; readonly error?: ErrorBody }
+export const askResult: z.ZodType<AskResult> = z.discriminatedUnion('state', [
+  z.object({
+    state: z.literal('come'),
+    ticket,
+    giver: nodeName,
+    contentId: z.exactOptional(hex),
+    totalBytes: z.exactOptional(bytes),
+  }),
+  z.object({ state: z.literal('read'), gone: z.exactOptional(hex) }),
+  z.object({ state: z.literal('wait') }),
+  z.object({ state: z.literal('none'), error: z.exactOptional(errorBody) }),
+])
+
+/** `blob.begin`: the caller is about to read a blob from its registry; told to the other keepers, which may know better. */
+export interface BeginParams {
+  readonly digest: string
+  /** A content that had these bytes, and that nobody has any more. */
+  readonly gone?: string
+}
+export const beginParams: z.ZodType<BeginParams> = z.object({ digest, gone: z.exactOptional(hex) })
+export interface BeginResult {
+  readonly instead?: BlobWhereabouts
+}
+export const beginResult: z.ZodType<BeginResult> = z.object({ instead: z.exactOptional(whereabouts) })
+
+/** `blob.standing`: how the called node stands with a blob; it answers when that is no longer `known`, or after `waitMs`. */
+export interface StandingParams {
+  readonly digest: string
+  readonly known: Standing['state']
+  readonly waitMs: number
+}
+export const standingParams: z.ZodType<StandingParams> = z.object({
+  digest,
+  known: z.enum(['none', 'wanted', 'chosen', 'opening', 'reading', 'whole', 'failed']),
+  waitMs: z.number().min(0).max(60_000),
+})
+
+/**
+ * `wanted`: somebody there waits for it. `chosen`: it is to read it, and asks the keepers whether they know better. `opening`: its registry is being asked. `reading`: what has come can be fetched. `failed`: the reading
+ * failed a short while ago.
+ */
+export type Standing =
+  | { readonly state: 'none' | 'wanted' | 'chosen' | 'opening' }
+  | { readonly state: 'reading'; readonly ticket: Ticket; readonly totalBytes?: number }
+  | { readonly state: 'whole'; readonly contentId: string; readonly totalBytes: number }
+  | { readonly state: 'failed'; readonly error: ErrorBody }
+export const standingResult: z.ZodType<Standing> = z.discriminatedUnion('state', [
+  z.object({ state: z.enum(['none', 'wanted', 'chosen', 'opening']) }),
+  z.object({ state: z.literal('reading'), ticket, totalBytes: z.exactOptional(bytes) }),
+  z.object({ state: z.literal('whole'), contentId: hex, totalBytes: bytes }),
+  z.object({ state: z.literal('failed'), error: errorBody }),
+])
+
+/** `blob.difference`: what the called node can tell of a blob to one that has older builds of it. */
+export interface DifferenceParams {
+  readonly digest: string
+  /** The likeliest first. */
+  readonly older: readonly string[]
+  /** Answers only when the difference has begun, or there is none. */
+  readonly mayWait?: boolean
+}
+export const differenceParams: z.ZodType<DifferenceParams> = z.object({
+  digest,
+  older: z.array(digest).max(MAX_OLDER),
+  mayWait: z.exactOptional(z.boolean()),
+})
+
+/** `making`: it has not begun yet. */
+export type DifferenceResult =
+  | { readonly state: 'come'; readonly older: string; readonly ticket: Ticket }
+  | { readonly state: 'making' | 'none' }
+export const differenceResult: z.ZodType<DifferenceResult> = z.discriminatedUnion('state', [
+  z.object({ state: z.literal('come'), older: digest, ticket }),
+  z.object({ state: z.enum(['making', 'none']) }),
+])

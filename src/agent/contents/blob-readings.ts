@@ -1,0 +1,156 @@
+/**
+ * Blobs that this node reads from their registries, for itself and for all that fetch them meanwhile. One goes on after whoever ordered it here has
+ * left, as long as somebody else fetches it.
+ *
+ * Only what was read to its end with the right digest becomes a content, and is remembered by its digest. Other bytes are thrown away.
+ */
+import type { DataPlane, Ticket } from '../data-plane/data-plane.ts'
+import { asPolycastError, isPolycastError } from '../errors.ts'
+import type { PolycastError } from '../errors.ts'
+import { discard, keepWhole } from './blob-ends.ts'
+import type { Bells } from './bells.ts'
+import type { BlobCalls } from './blob-calls.ts'
+import type { BlobHere } from './blob-differences.ts'
+import type { BlobWhereabouts } from './blob-messages.ts'
+import type { BlobRegister } from './blob-register.ts'
+import type { BlobOrder } from './blob-supply.ts'
+import type { ServiceLog } from './calls.ts'
+import type { KnownContents } from './known-contents.ts'
+import type { Publication, Publications, Sealed } from './publications.ts'
+import { remember } from './remember.ts'
+import { loggable } from './source-name.ts'
+
+/** A blob that is to be read. */
+export interface ReadOrder {
+  readonly digest: string
+  readonly size?: number | undefined
+  readonly source: NonNullable<BlobOrder['source']>
+  /** A content that had these bytes, and that nobody has any more. */
+  readonly gone?: string | undefined
+  /** The keepers can't help this node: they are not told. */
+  readonly isAlone: boolean
+}
+
+/** A blob that is being read. */
+export interface BlobReading extends Readonly<Progress> {
+  /** Resolves once the registry has answered; rejects with `KnownElsewhere` where it need not be asked. */
+  readonly begun: Promise<Publication>
+  readonly sealed: Promise<Sealed>
+}
+
+/** How far a reading is. */
+interface Progress {
+  /** No keeper knows better: the registry is being asked. */
+  isOpening: boolean
+  /** Once it has answered. */
+  ticket?: Ticket
+  totalBytes?: number | undefined
+}
+
+interface Parts {
+  readonly dataPlane: DataPlane
+  readonly publications: Publications
+  readonly known: KnownContents
+  readonly register: BlobRegister
+  readonly blobCalls: BlobCalls
+  readonly bells: Bells
+  readonly log: ServiceLog
+  readonly closing: AbortSignal
+}
+
+/** Failures that keepers may still ask for. */
+const MAX_FAILED = 1_024
+
+/** A registry need not be read: another node has the blob, or reads it. */
+export class KnownElsewhere extends Error {
+  readonly whereabouts: BlobWhereabouts
+
+  constructor(whereabouts: BlobWhereabouts) {
+    super('another node has the blob')
+    this.whereabouts = whereabouts
+  }
+}
+
+/** The readings of a node. */
+export class BlobReadings {
+  readonly #parts: Parts
+  readonly #running = new Map<string, BlobReading>()
+  readonly #failed = new Map<string, PolycastError>()
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** The reading of a blob that runs. */
+  find(digest: string): BlobReading | undefined {
+    return this.#running.get(digest)
+  }
+
+  /** What has come of a blob that is being read. */
+  here(digest: string): BlobHere | undefined {
+    const reading = this.#running.get(digest)
+    return reading?.ticket === undefined ? undefined : { contentId: reading.ticket.swarmId, totalBytes: reading.totalBytes }
+  }
+
+  /** Why the last reading of a blob failed, where that was lately. */
+  failureOf(digest: string): PolycastError | undefined {
+    return this.#failed.get(digest)
+  }
+
+  forgetFailure(digest: string): void {
+    this.#failed.delete(digest)
+  }
+
+  /** Reads a blob. One at a time for each digest. */
+  begin(order: ReadOrder): BlobReading {
+    const { digest } = order
+    const progress: Progress = { isOpening: false }
+    const begun = this.#begin(order, progress)
+    const sealed = begun.then((publication) => this.#toItsEnd(order, publication))
+    const reading: BlobReading = Object.assign(progress, { begun, sealed })
+    this.#running.set(digest, reading)
+    this.#failed.delete(digest)
+    this.#parts.bells.ring(digest)
+    const end = (): void => {
+      this.#running.delete(digest)
+      this.#parts.bells.ring(digest)
+    }
+    sealed.then(end, (error: unknown) => {
+      if (!(error instanceof KnownElsewhere)) remember(this.#failed, digest, asPolycastError(error), MAX_FAILED)
+      end()
+    })
+    return reading
+  }
+
+  async #begin({ digest, size, source, gone, isAlone }: ReadOrder, progress: Progress): Promise<Publication> {
+    const { blobCalls, publications, register, bells, log, dataPlane, closing } = this.#parts
+    const elsewhere = isAlone ? undefined : await blobCalls.begin({ digest, ...(gone === undefined ? {} : { gone }) }, closing)
+    if (elsewhere !== undefined && !(elsewhere.at === 'whole' && elsewhere.contentId === gone)) throw new KnownElsewhere(elsewhere)
+    progress.isOpening = true
+    bells.ring(digest)
+    const { url, headers } = source
+    const parts = register.parts(digest)
+    log.info({ source: loggable(url), digest, parts: parts.length }, 'reading a blob from its registry')
+    const publication = await publications.blob({ url, headers, digest, ...(size === undefined ? {} : { bytes: size }), parts })
+    const { swarmId } = publication.ticket
+    register.notePart(digest, swarmId)
+    progress.totalBytes = size ?? (await dataPlane.content(swarmId))?.totalBytes
+    progress.ticket = publication.ticket
+    bells.ring(digest)
+    return publication
+  }
+
+  async #toItsEnd({ digest, source }: ReadOrder, { ticket, sealed }: Publication): Promise<Sealed> {
+    const { log } = this.#parts
+    try {
+      const end = await sealed
+      await keepWhole(this.#parts, digest, end.contentId)
+      return end
+    } catch (error) {
+      const { code, message } = asPolycastError(error)
+      log.warn({ source: loggable(source.url), digest, code, reason: message }, 'a blob was not read to its end')
+      if (isPolycastError(error, 'digest-mismatch')) await discard(this.#parts, digest, ticket.swarmId)
+      throw error
+    }
+  }
+}

@@ -1,0 +1,209 @@
+/**
+ * Blobs by digest: the front door, and what joins its parts (docs/specs/03-deliveries.md §10).
+ *
+ * Of the whole cluster one node reads a registry (blob-readings.ts), chosen by the keeper of the digest (blob-keeper.ts); all others that need the blob
+ * fetch it from there while it comes (blob-arrival.ts).
+ */
+import type { Clock } from '../clock.ts'
+import type { ContentInfo, DataPlane } from '../data-plane/data-plane.ts'
+import { fail, serialiseError } from '../errors.ts'
+import { Bells } from './bells.ts'
+import { BlobArrival } from './blob-arrival.ts'
+import type { ArrivalParts } from './blob-arrival.ts'
+import { BlobCalls } from './blob-calls.ts'
+import { BlobKeeper } from './blob-keeper.ts'
+import { BlobDifferences, type BlobHere } from './blob-differences.ts'
+import { differenceParams, standingParams } from './blob-messages.ts'
+import type { Standing, StandingParams } from './blob-messages.ts'
+import { BlobPaces } from './blob-paces.ts'
+import { BlobReadings } from './blob-readings.ts'
+import type { BlobRegister } from './blob-register.ts'
+import type { ArrivingBlob, BlobOrder, BlobSupply } from './blob-supply.ts'
+import type { Calls, ServiceLog } from './calls.ts'
+import { parseDigest } from './digest.ts'
+import { HeldBlob } from './held-blob.ts'
+import type { LayerDifferences } from '../layers/layer-differences.ts'
+import type { KnownContents } from './known-contents.ts'
+import { LeftoverParts } from './leftover-parts.ts'
+import { OpenedBlob } from './opened-blob.ts'
+import type { BlobBytes } from './opened-blob.ts'
+import type { Openings } from './openings.ts'
+import type { Publications } from './publications.ts'
+import type { Transfers } from './transfers.ts'
+import { WholeBlobs } from './whole-blobs.ts'
+
+export interface BlobsParts {
+  readonly dataPlane: DataPlane
+  readonly calls: Calls
+  readonly clock: Clock
+  readonly log: ServiceLog
+  readonly known: KnownContents
+  readonly register: BlobRegister
+  readonly publications: Publications
+  readonly openings: Openings
+  readonly transfers: Transfers
+  /** Resolves when the other members are known: whoever knows none would read the registry by itself. */
+  readonly acquainted: Promise<void>
+  /** Takes layers apart and puts them together; where there is none, all blobs come as they are. */
+  readonly layers?: LayerDifferences | undefined
+  /** Aborts when the node ends. */
+  readonly closing: AbortSignal
+}
+
+/** Blobs on their way here at the same time. */
+const MAX_ARRIVALS = 1_024
+
+/** The blobs of a node. */
+export class Blobs implements BlobSupply {
+  readonly #dataPlane: DataPlane
+  readonly #clock: Clock
+  readonly #known: KnownContents
+  readonly #closing: AbortSignal
+  readonly #register: BlobRegister
+  readonly #bells: Bells
+  readonly #calls: BlobCalls
+  readonly #readings: BlobReadings
+  readonly #arrivalParts: ArrivalParts
+  readonly #arrivals = new Map<string, BlobArrival>()
+  readonly #leftovers: LeftoverParts
+
+  /** Declares the calls. */
+  constructor(parts: BlobsParts) {
+    const { dataPlane, calls, clock, log, known, register, publications, openings, transfers, acquainted, layers, closing } = parts
+    const bells = new Bells(clock, closing)
+    const blobCalls = new BlobCalls({ calls, clock, log })
+    const readings = new BlobReadings({ dataPlane, publications, known, register, blobCalls, bells, log, closing })
+    const whole = new WholeBlobs({ calls, blobCalls, register, publications, openings, clock, closing })
+    const isWanted = (digest: string): boolean => this.#arrivals.has(digest) || readings.find(digest) !== undefined
+    this.#leftovers = new LeftoverParts({ dataPlane, register, log, clock, isWanted })
+    this.#dataPlane = dataPlane
+    this.#clock = clock
+    this.#known = known
+    this.#closing = closing
+    this.#register = register
+    this.#bells = bells
+    this.#calls = blobCalls
+    this.#readings = readings
+    const held = async (digest: string): Promise<BlobHere | undefined> => hereOf(await this.#held(digest))
+    const rebuilding =
+      layers === undefined ? undefined : { dataPlane, clock, log, transfers, layers, blobCalls, held, paces: new BlobPaces() }
+    const reading = (digest: string): BlobHere | undefined => readings.here(digest)
+    const differences =
+      layers === undefined ? undefined : new BlobDifferences({ dataPlane, publications, log, layers, held, reading, closing })
+    if (differences !== undefined) calls.handle('blob.difference', differenceParams, (params) => differences.serve(params))
+    const reads = (digest: string, older: readonly string[]): void => {
+      if (calls.live().length > 0) differences?.prepare({ digest, older })
+    }
+    this.#arrivalParts = {
+      dataPlane,
+      clock,
+      log,
+      bells,
+      blobCalls,
+      register,
+      known,
+      publications,
+      readings,
+      transfers,
+      acquainted,
+      rebuilding,
+      reads,
+    }
+    calls.handle('blob.standing', standingParams, (params) => this.#serveStanding(params))
+    new BlobKeeper({ calls, blobCalls, register, bells, clock, log, whole, closing }).serve()
+  }
+
+  /** Errors: usage, content-not-found, source-…, digest-mismatch, no-space, quota-exceeded, overloaded, cancelled, shutting-down. */
+  async open(order: BlobOrder, signal: AbortSignal): Promise<ArrivingBlob> {
+    const named = { ...order, digest: parseDigest(order.digest).text }
+    const blob = new OpenedBlob(await this.#bytesOf(named), (damaged) => this.#again(named, damaged))
+    try {
+      await blob.begun(signal)
+      return blob
+    } catch (error) {
+      blob.release()
+      throw error
+    }
+  }
+
+  async held(digest: string): Promise<string | undefined> {
+    return (await this.#held(parseDigest(digest).text))?.id
+  }
+
+  /** After `closing`. */
+  async close(): Promise<void> {
+    this.#leftovers.close()
+    this.#calls.close()
+    await this.#register.close()
+  }
+
+  async #held(digest: string): Promise<ContentInfo | undefined> {
+    const id = this.#known.contentOfDigest(digest)
+    const info = id === undefined ? undefined : await this.#dataPlane.content(id)
+    return info?.state === 'complete' ? info : undefined
+  }
+
+  /** The place that gives the bytes of a blob, with one use of it. */
+  async #bytesOf(order: BlobOrder): Promise<BlobBytes> {
+    const { digest } = order
+    const held = await this.#held(digest)
+    if (held !== undefined) return new HeldBlob(this.#dataPlane, held)
+    if (this.#closing.aborted) throw fail('shutting-down', {})
+    const running = this.#arrivals.get(digest)
+    if (running?.isOver === false) return running.use(order)
+    if (this.#arrivals.size >= MAX_ARRIVALS)
+      throw fail('overloaded', { reason: `${this.#arrivals.size} blobs are on their way here already` })
+    const arrival = new BlobArrival(this.#arrivalParts, digest, this.#closing)
+    this.#arrivals.set(digest, arrival)
+    this.#leftovers.touch(digest)
+    const end = (): void => {
+      if (this.#arrivals.get(digest) === arrival) this.#arrivals.delete(digest)
+      this.#leftovers.look()
+      this.#bells.ring(digest)
+    }
+    arrival.whole.then(end, end)
+    return arrival.use(order)
+  }
+
+  /** The bytes of a blob once more, of which this disk has lost some: these are fetched again, or read from the registry. */
+  async #again(order: BlobOrder, damagedId: string): Promise<BlobBytes> {
+    // One whose file was cut short does not know yet what is missing; one that is gone has nothing left to be looked at.
+    await this.#dataPlane.verify(damagedId).catch(() => undefined)
+    this.#register.notePart(order.digest, damagedId)
+    return this.#bytesOf(order)
+  }
+
+  async #serveStanding({ digest, known, waitMs }: StandingParams): Promise<Standing> {
+    const until = this.#clock.now() + waitMs
+    for (;;) {
+      if (this.#closing.aborted) throw fail('shutting-down', {})
+      const leftMs = until - this.#clock.now()
+      const bell = this.#bells.listen(digest, leftMs)
+      try {
+        const standing = await this.#standingOf(digest)
+        if (standing.state !== known || leftMs <= 0) return standing
+        await bell.heard
+      } finally {
+        bell.end()
+      }
+    }
+  }
+
+  async #standingOf(digest: string): Promise<Standing> {
+    const reading = this.#readings.find(digest)
+    if (reading?.ticket !== undefined) {
+      const { ticket, totalBytes } = reading
+      return { state: 'reading', ticket, ...(totalBytes === undefined ? {} : { totalBytes }) }
+    }
+    if (reading !== undefined) return { state: reading.isOpening ? 'opening' : 'chosen' }
+    const held = await this.#held(digest)
+    if (held !== undefined) return { state: 'whole', contentId: held.id, totalBytes: held.totalBytes ?? held.haveBytes }
+    const failure = this.#readings.failureOf(digest)
+    if (failure !== undefined) return { state: 'failed', error: serialiseError(failure) }
+    return { state: this.#arrivals.has(digest) ? 'wanted' : 'none' }
+  }
+}
+
+function hereOf(info: ContentInfo | undefined): BlobHere | undefined {
+  return info === undefined ? undefined : { contentId: info.id, totalBytes: info.totalBytes ?? info.haveBytes }
+}

@@ -1,0 +1,106 @@
+/**
+ * The calls between nodes about contents: their names, what they take and what they give (docs/specs/03-deliveries.md §2).
+ *
+ * Everything here came from another node: bounded, and checked before use. Both sides check: params on arrival, results on
+ * return. Unknown keys are dropped, so that a later version may add some.
+ */
+import { z } from 'zod'
+import type { Ticket } from '../data-plane/data-plane.ts'
+import { fail } from '../errors.ts'
+import type { ErrorBody } from '../errors.ts'
+
+export const bytes: z.ZodType<number> = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER)
+export const time: z.ZodType<number> = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
+/** The id of a content, or a growing id. */
+export const hex: z.ZodType<string> = z.string().regex(/^[0-9a-f]{64}$/)
+export const nodeName: z.ZodType<string> = z.string().min(1).max(255)
+const idText = z.string().regex(/^[0-9a-f]{8,64}$/)
+export const nodeAddress: z.ZodType<string> = z.string().min(1).max(300)
+
+export const errorBody: z.ZodType<ErrorBody> = z.object({
+  code: z.string().max(64),
+  message: z.string().max(8192),
+  advice: z.string().max(8192),
+  isRetryable: z.boolean(),
+  exitCode: z.exactOptional(z.number().int()),
+  params: z.record(z.string().max(64), z.union([z.string().max(8192), z.number()])),
+})
+
+/** No ticket keeps a receiver waiting for longer, ms. */
+const MAX_MULTICAST_WAIT_MS = 1_000
+
+export const ticket: z.ZodType<Ticket> = z.object({
+  swarmId: hex,
+  trackers: z.array(nodeAddress).min(1).max(16),
+  name: z.string().max(4096),
+  header: z.exactOptional(z.string().max(1024 * 1024)),
+  diskBytes: z.exactOptional(bytes),
+  multicastWaitMs: z.exactOptional(z.number().min(0).max(MAX_MULTICAST_WAIT_MS)),
+  pass: z.exactOptional(z.string().max(64)),
+})
+
+/** `content.open`: lets the caller fetch a content. An owner that doesn't have the URL's content begins to fetch it; an id that isn't here gives null. */
+export interface OpenParams {
+  url?: string
+  headers?: Record<string, string>
+  /** Read the source whole, even where it says that nothing has changed. */
+  fresh?: boolean
+  /** What the URL stands for, where its own text does not tell. */
+  key?: string
+  /** Where the source can't be reached, the last content that it gave will do. */
+  staleIfError?: boolean
+  /** How long ago the order was given, ms: what the source answered since then serves it. */
+  ageMs?: number
+  id?: string
+}
+export const openParams: z.ZodType<OpenParams> = z.object({
+  url: z.exactOptional(z.string().max(8192)),
+  headers: z.exactOptional(z.record(z.string().max(256), z.string().max(16 * 1024))),
+  fresh: z.exactOptional(z.boolean()),
+  key: z.exactOptional(z.string().max(8192)),
+  staleIfError: z.exactOptional(z.boolean()),
+  ageMs: z.exactOptional(time),
+  id: z.exactOptional(idText),
+})
+export interface OpenResult {
+  ticket: Ticket
+  /** Known once the source was read to its end. */
+  contentId?: string
+  totalBytes?: number
+  /** The source of the URL was asked; version 0.1 gives what it knows. */
+  isCurrent?: boolean
+  /** It is not for every member: the caller is not to give it to others by its id. */
+  isPrivate?: boolean
+}
+export const openResult: z.ZodType<OpenResult | null> = z.nullable(
+  z.object({
+    ticket,
+    contentId: z.exactOptional(hex),
+    totalBytes: z.exactOptional(bytes),
+    isCurrent: z.exactOptional(z.boolean()),
+    isPrivate: z.exactOptional(z.boolean()),
+  }),
+)
+
+/** `content.sealed`: waits a while for a publication's end; raises the error that it ended with. */
+export interface SealedParams {
+  swarmId: string
+}
+export const sealedParams: z.ZodType<SealedParams> = z.object({ swarmId: hex })
+export type SealedResult = { state: 'running' } | { state: 'unknown' } | { state: 'sealed'; contentId: string; totalBytes: number }
+export const sealedResult: z.ZodType<SealedResult> = z.discriminatedUnion('state', [
+  z.object({ state: z.literal('running') }),
+  z.object({ state: z.literal('unknown') }),
+  z.object({ state: z.literal('sealed'), contentId: hex, totalBytes: bytes }),
+])
+
+/** The answer of calls that give nothing. */
+export const nothing: z.ZodType<unknown> = z.unknown()
+
+/** What was received, checked. Errors: bad-request, which names the first thing that is wrong. */
+export function checked<T>(schema: z.ZodType<T>, value: unknown): T {
+  const result = schema.safeParse(value)
+  if (result.success) return result.data
+  const issue = result.error.issues[0]
+  throw fail('bad-request', { reason: `${issue?.path.join('.') || 'the message'}: ${issue?.message ?? 'not understood'}` })
+}

@@ -1,0 +1,281 @@
+/**
+ * How a node finds from whom to fetch a content: `content.open` and `content.sealed`, both sides.
+ *
+ * A URL has one owner among the live seeds, chosen by rendezvous hashing: it alone reads the source, for everybody. An owner
+ * that can't be reached is passed over for the next in order; where there is no seed the node reads the source itself. A
+ * content id is asked for among all members, seeds first, in parallel, and the first that has it is taken.
+ */
+import type { Ticket } from '../data-plane/data-plane.ts'
+import { asPolycastError, fail, isPolycastError } from '../errors.ts'
+import type { PolycastError } from '../errors.ts'
+import type { Callee, Calls, ServiceLog } from './calls.ts'
+import type { Clock } from '../clock.ts'
+import { pause } from './pause.ts'
+import { openParams, openResult, sealedParams, sealedResult } from './messages.ts'
+import type { OpenParams, OpenResult, SealedResult } from './messages.ts'
+import type { Publication, Publications, Sealed } from './publications.ts'
+import { rendezvousOrder } from './rendezvous.ts'
+import { keyOf, loggable } from './source-name.ts'
+import type { UrlSource } from './source-name.ts'
+import type { SteadyTime } from './steady-time.ts'
+import type { Transfers } from './transfers.ts'
+import type { Freshness, UrlReadings } from './url-readings.ts'
+
+/** From whom a content may be fetched. */
+export interface Opened {
+  readonly ticket: Ticket
+  readonly known: Sealed | undefined
+  /** Undefined where this node itself publishes it. */
+  readonly owner: Callee | undefined
+  /** This node's publication, where it is the owner. */
+  readonly publication: Publication | undefined
+  /** It is not for every member. */
+  readonly isPrivate?: boolean
+}
+
+/**
+ * An owner answers once the source has sent its headers. It tries one that fails several times, and waits as long as the source asks it
+ * to, which may be 10 min each time. One that dies meanwhile is noticed by the membership, not by this.
+ */
+const OPEN_URL_TIMEOUT_MS = 3_600_000
+const OPEN_ID_TIMEOUT_MS = 5_000
+/** Members asked for an id at the same time. */
+const MAX_ASKED_AT_ONCE = 64
+/** `content.sealed` answers after this time at the latest. */
+const SEALED_WAIT_MS = 12_000
+const SEALED_TIMEOUT_MS = 40_000
+
+/** Whether a member may have a content that was found for an id, or for the beginning of one: not at all, as one of some, or as any member may. */
+export type MayHave = (found: OpenResult, asked: string, member: string) => 'no' | 'private' | 'open'
+
+/** Both sides of opening. */
+export class Openings {
+  readonly #calls: Calls
+  readonly #clock: Clock
+  readonly #time: SteadyTime
+  readonly #log: ServiceLog
+  readonly #publications: Publications
+  readonly #readings: UrlReadings
+  readonly #transfers: Transfers
+  readonly #closing: AbortSignal
+  readonly #mayHave: MayHave | undefined
+
+  constructor(parts: {
+    calls: Calls
+    clock: Clock
+    time: SteadyTime
+    log: ServiceLog
+    publications: Publications
+    readings: UrlReadings
+    transfers: Transfers
+    closing: AbortSignal
+    mayHave?: MayHave | undefined
+  }) {
+    this.#calls = parts.calls
+    this.#clock = parts.clock
+    this.#time = parts.time
+    this.#log = parts.log
+    this.#publications = parts.publications
+    this.#readings = parts.readings
+    this.#transfers = parts.transfers
+    this.#closing = parts.closing
+    this.#mayHave = parts.mayHave
+    this.#calls.handle('content.open', openParams, (params, from) => this.#serveOpen(params, from.name))
+    this.#calls.handle('content.sealed', sealedParams, ({ swarmId }) => this.#serveSealed(swarmId))
+  }
+
+  /**
+   * Opens a URL at its owner, which asks the source. Owners that fail are added to `avoid` and not asked again.
+   * Errors: source-… as the owner met them, cancelled.
+   */
+  async url(source: UrlSource, options: Freshness & { avoid: Set<string>; signal: AbortSignal }): Promise<Opened> {
+    const { avoid } = options
+    for (const owner of rendezvousOrder(this.#calls.seeds(), keyOf(source))) {
+      if (avoid.has(owner.name)) continue
+      if (owner.name === this.#calls.selfName) break
+      try {
+        const answer = await this.#askOwner(owner, source, options)
+        if (answer !== null) return openedAt(owner, answer)
+      } catch (error) {
+        if (!isOwnersFault(error)) return await this.#lastOf(source, options, error)
+        this.#log.warn(
+          { member: owner.name, source: loggable(source.url), reason: asPolycastError(error).message },
+          'the owner of the source does not answer; asking the next',
+        )
+      }
+      avoid.add(owner.name)
+    }
+    const publication = await this.#readings.publish(source, options)
+    return { ticket: publication.ticket, known: publication.known, owner: undefined, publication }
+  }
+
+  /** Asks the members who has a content, or with `isWhole` who has all of it; undefined if none of those that answer does. Errors: cancelled, content-ambiguous. */
+  async id(id: string, options: { avoid: ReadonlySet<string>; isWhole?: boolean; signal: AbortSignal }): Promise<Opened | undefined> {
+    const members = this.#calls.live().filter((member) => !options.avoid.has(member.name))
+    const asked = [...members.filter((member) => member.isSeed), ...members.filter((member) => !member.isSeed)].values()
+    const abort = new AbortController()
+    const stop = (): void => {
+      abort.abort()
+    }
+    options.signal.addEventListener('abort', stop, { once: true })
+    let ambiguous: unknown
+    let take: (opened: Opened) => void = () => undefined
+    const taken = new Promise<Opened>((resolve) => {
+      take = resolve
+    })
+    const ask = async (): Promise<void> => {
+      for (const member of asked) {
+        if (abort.signal.aborted) return
+        try {
+          const answer = await this.#calls.call(member, 'content.open', { id }, openResult, {
+            timeoutMs: OPEN_ID_TIMEOUT_MS,
+            signal: abort.signal,
+          })
+          if (answer === null || !(answer.ticket.swarmId.startsWith(id) || answer.contentId?.startsWith(id) === true)) continue
+          if (options.isWhole === true && answer.contentId === undefined) continue
+          take(openedAt(member, answer))
+          stop()
+        } catch (error) {
+          if (isPolycastError(error, 'content-ambiguous')) ambiguous = error
+          else if (!abort.signal.aborted)
+            this.#log.debug(
+              { member: member.name, reason: asPolycastError(error).message },
+              'a member did not say whether it has a content',
+            )
+        }
+      }
+    }
+    const all = Promise.all(Array.from({ length: Math.min(MAX_ASKED_AT_ONCE, members.length) }, ask)).then(() => undefined)
+    const found = await Promise.race([taken, all])
+    options.signal.removeEventListener('abort', stop)
+    if (found !== undefined) return found
+    if (options.signal.aborted) throw fail('cancelled', { reason: 'while the members were asked for it' })
+    if (ambiguous !== undefined) throw ambiguous
+    return undefined
+  }
+
+  /**
+   * How the publication of an opened content ends, as its owner tells; rejects with the error that it ended with. Undefined
+   * where the owner doesn't know any more or can't be reached: then only the transfer tells.
+   */
+  async sealed(opened: Opened, signal: AbortSignal): Promise<Sealed | undefined> {
+    if (opened.known !== undefined) return opened.known
+    if (opened.publication !== undefined) return opened.publication.sealed
+    const { owner } = opened
+    if (owner === undefined) return undefined
+    while (!signal.aborted) {
+      let answer: SealedResult
+      try {
+        answer = await this.#calls.call(owner, 'content.sealed', { swarmId: opened.ticket.swarmId }, sealedResult, {
+          timeoutMs: SEALED_TIMEOUT_MS,
+          signal,
+        })
+      } catch (error) {
+        if (signal.aborted || isOwnersFault(error)) return undefined
+        throw error
+      }
+      if (answer.state === 'sealed') return { contentId: answer.contentId, totalBytes: answer.totalBytes }
+      if (answer.state === 'unknown') return undefined
+    }
+    return undefined
+  }
+
+  async #askOwner(owner: Callee, source: UrlSource, options: Freshness & { signal: AbortSignal }): Promise<OpenResult | null> {
+    const { url, headers, key } = source
+    const params: OpenParams = {
+      url,
+      ...(Object.keys(headers).length > 0 ? { headers } : {}),
+      ...(key === undefined ? {} : { key }),
+      ...(options.isFresh ? { fresh: true } : {}),
+      ...(options.mayBeStale ? { staleIfError: true } : {}),
+      ageMs: Math.max(0, this.#time.now() - options.since),
+    }
+    const ask = (asked: OpenParams): Promise<OpenResult | null> =>
+      this.#calls.call(owner, 'content.open', asked, openResult, { timeoutMs: OPEN_URL_TIMEOUT_MS, signal: options.signal })
+    const answer = await ask(params)
+    // An owner of version 0.1 gives what it knows without asking the source.
+    const isUnasked = answer?.contentId !== undefined && answer.isCurrent !== true && !options.isFresh
+    return isUnasked ? ask({ ...params, fresh: true }) : answer
+  }
+
+  /** The last content of a source that the owner can't reach, where that will do and is known here or there. */
+  async #lastOf(source: UrlSource, options: Freshness & { signal: AbortSignal }, error: unknown): Promise<Opened> {
+    if (!options.mayBeStale || !isPolycastError(error, 'source-failed')) throw error
+    const publication = await this.#readings.last(source)
+    if (publication !== undefined) return { ticket: publication.ticket, known: publication.known, owner: undefined, publication }
+    const id = this.#readings.lastId(source)
+    const opened = id === undefined ? undefined : await this.id(id, { avoid: new Set(), signal: options.signal })
+    if (opened === undefined) throw error
+    return opened
+  }
+
+  async #serveOpen(params: OpenParams, caller: string): Promise<OpenResult | null> {
+    if (params.url !== undefined) {
+      // Another node has no business with this machine's files.
+      if (!/^https?:\/\//i.test(params.url))
+        throw fail('source-unsupported', { url: loggable(params.url), reason: 'a seed fetches http: and https: for others, nothing else' })
+      const { url, headers = {}, key, fresh: isFresh = false, staleIfError: mayBeStale = false, ageMs = 0 } = params
+      const source: UrlSource = { kind: 'url', url, headers, ...(key === undefined ? {} : { key }) }
+      const publication = await this.#readings.publish(source, { isFresh, mayBeStale, since: this.#time.now() - ageMs })
+      const isPrivate = this.#readings.proved(source, publication, caller)
+      return { ...answerOf(publication), isCurrent: true, ...(isPrivate ? { isPrivate } : {}) }
+    }
+    if (params.id === undefined) throw fail('bad-request', { reason: 'content.open needs a url or an id' })
+    const found = await this.#held(params.id)
+    const access = found && this.#mayHave?.(found, params.id, caller)
+    // A member that may not have it gets the answer for a content that is not here.
+    if (found === null || access === 'no') return null
+    return access === 'private' ? { ...found, isPrivate: true } : found
+  }
+
+  async #held(id: string): Promise<OpenResult | null> {
+    const info = await this.#publications.complete(id)
+    if (info !== undefined) return answerOf(this.#publications.ofContent(info))
+    const running = this.#publications.running(id)
+    if (running !== undefined) return answerOf(running)
+    const ticket = this.#transfers.ticketOf(id)
+    return ticket === undefined ? null : { ticket }
+  }
+
+  async #serveSealed(swarmId: string): Promise<SealedResult> {
+    const publication = this.#publications.running(swarmId)
+    if (publication !== undefined) {
+      const waited = new AbortController()
+      const release = this.#publications.want(swarmId)
+      const late = pause(this.#clock, SEALED_WAIT_MS, AbortSignal.any([waited.signal, this.#closing])).then(() => undefined)
+      try {
+        const sealed = await Promise.race([publication.sealed, late])
+        if (sealed === undefined && this.#closing.aborted) throw fail('shutting-down', {})
+        if (sealed === undefined) return { state: 'running' }
+        return { state: 'sealed', contentId: sealed.contentId, totalBytes: sealed.totalBytes }
+      } finally {
+        waited.abort()
+        release()
+      }
+    }
+    const end = this.#publications.endOf(swarmId)
+    if (end === undefined) return { state: 'unknown' }
+    if ('contentId' in end) return { state: 'sealed', contentId: end.contentId, totalBytes: end.totalBytes }
+    throw end
+  }
+}
+
+/** Whether the next owner may do better: the fault is the owner's, not the source's. */
+export function isOwnersFault(error: unknown): error is PolycastError {
+  return (
+    isPolycastError(error, 'member-unreachable') ||
+    isPolycastError(error, 'shutting-down') ||
+    isPolycastError(error, 'overloaded') ||
+    isPolycastError(error, 'bad-request')
+  )
+}
+
+function openedAt(owner: Callee, answer: OpenResult): Opened {
+  const { ticket, contentId, totalBytes } = answer
+  const known = contentId === undefined || totalBytes === undefined ? undefined : { contentId, totalBytes }
+  return { ticket, known, owner, publication: undefined, isPrivate: answer.isPrivate === true }
+}
+
+function answerOf({ ticket, known }: Publication): OpenResult {
+  return known === undefined ? { ticket } : { ticket, contentId: known.contentId, totalBytes: known.totalBytes }
+}

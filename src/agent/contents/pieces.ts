@@ -1,0 +1,26 @@
+/** A content's bytes in order, piece by piece. */
+
+const PIECE_BYTES = 1024 * 1024
+
+/** Reads so many bytes from an offset on; fewer mean that the content ends there. */
+export type ReadPiece = (offset: number, length: number) => Promise<Uint8Array>
+
+/** The bytes from one offset up to another, or to the end of the content; the next piece is read while the last one is used. */
+export async function* piecesOf(read: ReadPiece, from: number, to: number): AsyncGenerator<Uint8Array, undefined> {
+  const lengthAt = (at: number): number => Math.min(PIECE_BYTES, to - at)
+  const ask = (at: number): Promise<Uint8Array> => {
+    const piece = read(at, lengthAt(at))
+    piece.catch(() => undefined) // heard when its turn comes, unless the reader has gone by then
+    return piece
+  }
+  if (from >= to) return
+  let next = ask(from)
+  for (let at = from; ;) {
+    const piece = await next
+    const isLast = piece.length < lengthAt(at) || at + piece.length >= to
+    at += piece.length
+    if (!isLast) next = ask(at)
+    if (piece.length > 0) yield piece
+    if (isLast) return
+  }
+}

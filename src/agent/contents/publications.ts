@@ -1,0 +1,175 @@
+/** What this node publishes: contents that it reads from a source while others fetch them already. When a URL is read is the matter of url-readings.ts. */
+import { basename } from 'node:path'
+import type { ContentInfo, DataPlane, PublishInput, PublishOptions, PublishedContent, Ticket, UrlInput } from '../data-plane/data-plane.ts'
+import type { Placing } from '../data-plane/placing.ts'
+import { asPolycastError } from '../errors.ts'
+import type { PolycastError } from '../errors.ts'
+import type { Calls, ServiceLog } from './calls.ts'
+import type { KnownContents } from './known-contents.ts'
+import { remember } from './remember.ts'
+import { isReliable, stampOf } from './path-stamp.ts'
+
+/** How a publication ends. */
+export interface Sealed {
+  contentId: string
+  totalBytes: number
+  /** That of the source, where it names one. */
+  version?: string
+}
+
+/** A content that others may fetch from here. */
+export interface Publication {
+  readonly ticket: Ticket
+  /** What of the source was left out, and why: a sentence each. */
+  readonly warnings?: readonly string[] | undefined
+  /** There from the beginning if the content was complete here already. */
+  readonly known?: Sealed
+  /** The version that a URL's source has begun to give. */
+  readonly version?: string
+  readonly sealed: Promise<Sealed>
+}
+
+/** Readings of a source that changes each time. */
+const MAX_READINGS = 3
+/** Ends of publications that are remembered for those who ask a little later. */
+const MAX_ENDS = 1024
+
+/** The publications of a node. */
+export class Publications {
+  readonly #dataPlane: DataPlane
+  readonly #calls: Calls
+  readonly #known: KnownContents
+  readonly #log: ServiceLog
+  readonly #bySwarm = new Map<string, Publication>()
+  readonly #ends = new Map<string, Sealed | PolycastError>()
+
+  constructor(dataPlane: DataPlane, calls: Calls, known: KnownContents, log: ServiceLog) {
+    this.#dataPlane = dataPlane
+    this.#calls = calls
+    this.#known = known
+    this.#log = log
+  }
+
+  /** Publishes what a URL gives now; undefined where that is the version which is held. Errors: source-…. */
+  async url(url: string, headers: Record<string, string>, held?: string): Promise<Publication | undefined> {
+    const input = Object.keys(headers).length > 0 ? { url, headers } : { url }
+    const options = this.#options()
+    const published =
+      held === undefined ? await this.#dataPlane.publish(input, options) : await this.#dataPlane.publishIfChanged(input, held, options)
+    return published === undefined ? undefined : this.#begun(published)
+  }
+
+  /** Publishes what a URL gives, which has to have a digest. Errors: source-…, digest-mismatch. */
+  blob(input: UrlInput & { readonly digest: string }): Promise<Publication> {
+    return this.#publish(input, { isForImages: true })
+  }
+
+  /** Publishes what this node makes, while it makes it. */
+  made(pieces: AsyncIterable<Uint8Array>, options: PublishOptions): Promise<PublishedContent> {
+    return this.#dataPlane.publishMade(pieces, { ...this.#options(), ...options })
+  }
+
+  /**
+   * Publishes a file or directory of this machine; one that is known to be unchanged is not read again, unless it is to be kept: what is
+   * known of it may lie in the file itself. Errors: path-….
+   */
+  async path(
+    path: string,
+    options: { name?: string | undefined; placing?: Placing | undefined; isKept?: boolean | undefined } = {},
+  ): Promise<Publication> {
+    const { name = basename(path), placing, isKept = false } = options
+    const before = await stampOf(path)
+    const knownId = before === undefined || isKept ? undefined : this.#known.contentOfPath(path, before.text)
+    const known = knownId === undefined ? undefined : await this.complete(knownId)
+    if (known !== undefined) return this.ofContent({ ...known, name })
+    const directory = before === undefined && !isKept ? this.#known.knownPath(path) : undefined
+    const last = directory === undefined ? undefined : await this.complete(directory.contentId)
+    const held = last === undefined ? undefined : directory?.stamp
+    const publication = await this.#publishSteady({ path, hasTimes: placing?.times === true, ...(isKept ? { isKept } : {}) }, name, held)
+    if (publication === undefined) return this.ofContent({ ...last!, name })
+    publication.sealed
+      .then(async ({ contentId, version }) => {
+        const after = before === undefined ? undefined : await stampOf(path)
+        const isSame = before !== undefined && after !== undefined && isReliable(before, after, Date.now())
+        const stamp = isSame ? after.text : before === undefined ? version : undefined
+        if (stamp !== undefined) await this.#known.record({ t: 'path', path, stamp, contentId })
+      })
+      .catch((error: unknown) => {
+        this.#log.debug({ path, reason: asPolycastError(error).message }, 'what was published is not remembered')
+      })
+    return publication
+  }
+
+  /** Publishes a file that will be gone: nothing of it is remembered but the content. Errors: path-…. */
+  passing(path: string, name: string): Promise<Publication> {
+    return this.#publish({ path, isKept: true }, { name })
+  }
+
+  /** Somebody waits for a publication, until the function returned is called: what nobody waits for is not read any further. */
+  want(swarmId: string): () => void {
+    return this.#dataPlane.watchSwarm(swarmId, () => undefined)
+  }
+
+  /** A complete content of this node as a publication. */
+  ofContent(info: ContentInfo): Publication {
+    const known: Sealed = { contentId: info.id, totalBytes: info.totalBytes ?? info.haveBytes }
+    return { ticket: this.ticket({ swarmId: info.id, name: info.name }), known, sealed: Promise.resolve(known) }
+  }
+
+  /** The ticket by which others fetch a swarm from this node. */
+  ticket(swarm: Omit<Ticket, 'trackers'>): Ticket {
+    return this.#dataPlane.withPass({ ...swarm, trackers: [this.#calls.selfAddress] })
+  }
+
+  /** A content that is complete here. */
+  async complete(id: string): Promise<ContentInfo | undefined> {
+    const info = await this.#dataPlane.content(id)
+    return info?.state === 'complete' ? info : undefined
+  }
+
+  /** The running publication whose swarm id begins so. */
+  running(idPrefix: string): Publication | undefined {
+    for (const [swarmId, publication] of this.#bySwarm) if (swarmId.startsWith(idPrefix)) return publication
+    return undefined
+  }
+
+  /** How a publication of this node ended: undefined while it runs, or if it is none of this node's life. */
+  endOf(swarmId: string): Sealed | PolycastError | undefined {
+    return this.#ends.get(swarmId)
+  }
+
+  async #publish(input: PublishInput, options: PublishOptions): Promise<Publication> {
+    return this.#begun(await this.#dataPlane.publish(input, { ...this.#options(), ...options }))
+  }
+
+  /** Whoever is there may want it. */
+  #options(name?: string): PublishOptions {
+    return { ...(name === undefined ? {} : { name }), receivers: this.#calls.live().length }
+  }
+
+  /** A short source is read before anybody hears of it: one that is written to meanwhile is read again. */
+  async #publishSteady(input: PublishInput, name: string, held: string | undefined): Promise<Publication | undefined> {
+    for (let reading = 1; ; reading++) {
+      try {
+        if (held === undefined) return await this.#publish(input, { name })
+        const changed = await this.#dataPlane.publishIfChanged(input, held, this.#options(name))
+        return changed === undefined ? undefined : this.#begun(changed)
+      } catch (error) {
+        if (reading === MAX_READINGS || asPolycastError(error).code !== 'path-changed') throw error
+      }
+    }
+  }
+
+  #begun(publication: PublishedContent): Publication {
+    const { swarmId } = publication.ticket
+    this.#bySwarm.set(swarmId, publication)
+    const end = (how: Sealed | PolycastError): void => {
+      this.#bySwarm.delete(swarmId)
+      remember(this.#ends, swarmId, how, MAX_ENDS)
+    }
+    publication.sealed.then(end, (error: unknown) => {
+      end(asPolycastError(error))
+    })
+    return publication
+  }
+}

@@ -1,0 +1,138 @@
+/** Finds who has all of a blob: among those that are known to, and where nobody is, among all members. One search serves all that ask meanwhile. */
+import type { Clock } from '../clock.ts'
+import type { Ticket } from '../data-plane/data-plane.ts'
+import type { BlobCalls } from './blob-calls.ts'
+import type { BlobWhereabouts } from './blob-messages.ts'
+import type { BlobRegister, WholeBlob } from './blob-register.ts'
+import { isLive } from './calls.ts'
+import type { Calls } from './calls.ts'
+import { openResult } from './messages.ts'
+import type { Openings } from './openings.ts'
+import type { Publications } from './publications.ts'
+
+/** Where all of a blob can be fetched. */
+export interface FoundBlob {
+  readonly ticket: Ticket
+  readonly giver: string
+  readonly contentId: string
+  readonly totalBytes: number
+}
+
+interface Parts {
+  readonly calls: Calls
+  readonly blobCalls: BlobCalls
+  readonly register: BlobRegister
+  readonly publications: Publications
+  readonly openings: Openings
+  readonly clock: Clock
+  readonly closing: AbortSignal
+}
+
+interface Search<T> {
+  readonly found: Promise<T | undefined>
+  /** When it ended. */
+  endedAt: number
+}
+
+/** A node that was found is given to all that ask within this time, ms. */
+const FOUND_MS = 5_000
+/** One whom somebody has lost is looked for again after this time, ms. */
+const DOUBTED_MS = 500
+/** How long a member may take to say whether it has a content, or a blob, ms. */
+const OPEN_MS = 2_000
+/** Members asked at the same time. */
+const MAX_ASKED_AT_ONCE = 64
+/** Blobs whose last search is remembered. */
+const MAX_SEARCHES = 4_096
+
+export class WholeBlobs {
+  readonly #parts: Parts
+  readonly #finds = new Map<string, Search<FoundBlob>>()
+  readonly #searches = new Map<string, Search<BlobWhereabouts>>()
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** Somebody who has what is known to have been the blob; undefined where nobody has it any more, which is noted. */
+  find(digest: string, known: WholeBlob): Promise<FoundBlob | undefined> {
+    return this.#once(this.#finds, digest, async () => {
+      const found = await this.#find(known)
+      const { register } = this.#parts
+      if (found === undefined) {
+        register.noteGone(digest)
+        // A node that gets it from now on is found.
+        this.#finds.delete(digest)
+      } else if (!known.holders.includes(found.giver)) register.replaceHolders(digest, known, found.giver)
+      return found
+    })
+  }
+
+  /** Somebody can't get the blob from one who was found: the next to ask has it looked for again. */
+  async doubt(digest: string, giver: string): Promise<void> {
+    const last = this.#finds.get(digest)
+    if (last === undefined || this.#parts.clock.now() - last.endedAt < DOUBTED_MS) return
+    if ((await last.found)?.giver === giver && this.#finds.get(digest) === last) this.#finds.delete(digest)
+  }
+
+  /** Asks all members for a blob of which nothing is known. */
+  search(digest: string): Promise<BlobWhereabouts | undefined> {
+    return this.#once(this.#searches, digest, () => this.#search(digest))
+  }
+
+  #once<T>(searches: Map<string, Search<T>>, digest: string, begin: () => Promise<T | undefined>): Promise<T | undefined> {
+    const { clock } = this.#parts
+    const last = searches.get(digest)
+    if (last !== undefined && clock.now() - last.endedAt < FOUND_MS) return last.found
+    const search: Search<T> = { found: begin(), endedAt: Infinity }
+    const end = (): void => {
+      search.endedAt = clock.now()
+    }
+    search.found.then(end, end)
+    searches.delete(digest)
+    searches.set(digest, search)
+    for (const oldest of searches.keys()) {
+      if (searches.size <= MAX_SEARCHES) break
+      searches.delete(oldest)
+    }
+    return search.found
+  }
+
+  async #find({ contentId, totalBytes, holders }: WholeBlob): Promise<FoundBlob | undefined> {
+    const { calls, publications, openings, closing } = this.#parts
+    const own = await publications.complete(contentId)
+    if (own !== undefined) return { ticket: publications.ofContent(own).ticket, giver: calls.selfName, contentId, totalBytes }
+    for (const name of holders) {
+      const member = calls.member(name)
+      if (member === undefined || !isLive(member) || name === calls.selfName) continue
+      const answer = await calls
+        .call(member, 'content.open', { id: contentId }, openResult, { timeoutMs: OPEN_MS, signal: closing })
+        .catch(() => null) // the next one may have it
+      if (answer?.contentId === contentId) return { ticket: answer.ticket, giver: name, contentId, totalBytes }
+    }
+    const opened = await openings.id(contentId, { avoid: new Set(), isWhole: true, signal: closing }).catch(() => undefined) // this node ends
+    if (opened?.owner === undefined) return undefined
+    return { ticket: opened.ticket, giver: opened.owner.name, contentId, totalBytes }
+  }
+
+  async #search(digest: string): Promise<BlobWhereabouts | undefined> {
+    const { blobCalls, closing } = this.#parts
+    const members = blobCalls.members().values()
+    const ended = new AbortController()
+    const signal = AbortSignal.any([closing, ended.signal])
+    let reader: BlobWhereabouts | undefined
+    let whole: BlobWhereabouts | undefined
+    const ask = async (): Promise<void> => {
+      for (const { name } of members) {
+        if (signal.aborted) return
+        const standing = await blobCalls.standing(name, { digest, known: 'none', waitMs: 0 }, signal, 1)
+        if (standing?.state === 'reading') reader ??= { at: 'reader', reader: name }
+        if (standing?.state !== 'whole') continue
+        whole ??= { at: 'whole', contentId: standing.contentId, totalBytes: standing.totalBytes, holder: name }
+        ended.abort()
+      }
+    }
+    await Promise.all(Array.from({ length: MAX_ASKED_AT_ONCE }, ask))
+    return whole ?? reader
+  }
+}

@@ -1,0 +1,64 @@
+/** Contents that the main thread makes and publishes piece by piece: their sources, on the worker's side. */
+import { deserialiseError } from '../errors.ts'
+import type { WorkerMethods } from './worker-protocol.ts'
+
+interface Feed {
+  /** What was given last and is not used yet, and who waits for that. */
+  piece: Uint8Array | undefined
+  taken: (isWanted: boolean) => void
+  end: { readonly error?: unknown } | undefined
+  /** Called when there is something to read. */
+  wake: () => void
+}
+
+export class Feeds {
+  readonly #running: Map<number, Feed> = new Map()
+
+  /** The pieces in their order; whoever stops reading, or aborts, ends the feed. */
+  open(feedId: number, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    const feed: Feed = { piece: undefined, taken: () => undefined, end: undefined, wake: () => undefined }
+    this.#running.set(feedId, feed)
+    signal.addEventListener('abort', () => this.#end(feedId, { error: signal.reason }), { once: true })
+    return this.#read(feedId, feed)
+  }
+
+  /** Resolves when the piece was used; with false where nobody wants more. */
+  add({ feedId, bytes }: WorkerMethods['feed']['params']): Promise<boolean> {
+    const feed = this.#running.get(feedId)
+    if (feed === undefined) return Promise.resolve(false)
+    return new Promise((resolve) => {
+      feed.taken = resolve
+      feed.piece = bytes
+      feed.wake()
+    })
+  }
+
+  end({ feedId, error }: WorkerMethods['endFeed']['params']): void {
+    this.#end(feedId, error === undefined ? {} : { error: deserialiseError(error) })
+  }
+
+  #end(feedId: number, end: { readonly error?: unknown }): void {
+    const feed = this.#running.get(feedId)
+    if (feed === undefined) return
+    this.#running.delete(feedId)
+    feed.end = end
+    feed.wake()
+    feed.taken(false)
+  }
+
+  async *#read(feedId: number, feed: Feed): AsyncGenerator<Uint8Array, void> {
+    try {
+      for (;;) {
+        while (feed.piece === undefined && feed.end === undefined) await new Promise<void>((resolve) => (feed.wake = resolve))
+        const { piece, end } = feed
+        if (end?.error !== undefined) throw end.error
+        if (piece === undefined) return
+        feed.piece = undefined
+        yield piece
+        feed.taken(true)
+      }
+    } finally {
+      this.#end(feedId, {})
+    }
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * Bytes of a content that something on this node makes, in order, such as an image's layer that is put together from its last build. While they come
+ * nothing is asked of other nodes; a chunk that is wrong or left out comes from these at once.
+ *
+ * Nothing is believed here: the peer machine verifies each chunk as it does those of a neighbour.
+ */
+import type { Manifest } from '../../core/content/index.ts'
+
+/** What it needs of the session of its content. */
+export interface SuppliedHost {
+  readonly manifest: Pick<Manifest, 'knownBytes' | 'chunkAt' | 'chunkOffset' | 'chunkBytes'>
+  isMissing(chunk: number): boolean
+  /** Missing chunks from this one on are not to be asked for; Infinity: all are. */
+  hold(fromChunk: number): void
+  /** Takes consecutive chunks, unverified; of the bytes, which come in parts, a copy. */
+  bring(firstChunk: number, count: number, parts: readonly Uint8Array[]): void
+}
+
+/** Bytes of chunks that are brought at once: what a buffer that is used again has room for. */
+const MOST_BROUGHT_BYTES = 2 * 1024 * 1024
+/** Bytes that may wait for their entries in the manifest before no more are taken. */
+const MOST_WAITING_BYTES = 8 * 1024 * 1024
+
+export class SuppliedBytes {
+  readonly #host: SuppliedHost
+  /** Bytes that follow each other, and where the first of them belongs. */
+  #parts: Uint8Array[] = []
+  #from = 0
+  #length = 0
+  readonly #waiting: (() => void)[] = []
+  /** No more comes; what is here waits for its entries in the manifest. */
+  #isOver = false
+  isEnded = false
+
+  constructor(host: SuppliedHost) {
+    this.#host = host
+    host.hold(0)
+  }
+
+  /** Takes the next bytes; resolves when more can be taken. Bytes may be left out. */
+  async add(offset: number, bytes: Uint8Array): Promise<void> {
+    if (this.isEnded || this.#isOver) return
+    if (offset !== this.#from + this.#length) this.#leaveOut(offset)
+    this.#parts.push(bytes)
+    this.#length += bytes.length
+    this.#take()
+    while (this.#length > MOST_WAITING_BYTES && !this.isEnded) await new Promise<void>((resolve) => this.#waiting.push(resolve))
+  }
+
+  /** The manifest knows more. */
+  grew(): void {
+    this.#take()
+    for (const goOn of this.#waiting.splice(0)) goOn()
+    if (this.#isOver) this.finish()
+  }
+
+  /** No more comes: the rest is asked of other nodes. Nobody can be asked for what the manifest does not know yet, so that what is here of it is kept until then. */
+  finish(): void {
+    this.#isOver = true
+    if (this.#length === 0 || this.#from < this.#host.manifest.knownBytes) this.end()
+  }
+
+  /** Nothing more is taken. */
+  end(): void {
+    if (this.isEnded) return
+    this.isEnded = true
+    this.#parts = []
+    for (const goOn of this.#waiting.splice(0)) goOn()
+    this.#host.hold(Infinity)
+  }
+
+  #leaveOut(offset: number): void {
+    const { manifest } = this.#host
+    this.#parts = []
+    this.#length = 0
+    this.#from = offset
+    if (offset < manifest.knownBytes) this.#host.hold(manifest.chunkAt(offset))
+  }
+
+  #take(): void {
+    const { manifest } = this.#host
+    while (this.#length > 0 && this.#from < manifest.knownBytes) {
+      const first = manifest.chunkAt(this.#from)
+      const start = manifest.chunkOffset(first)
+      // The beginning of this chunk was left out.
+      if (start < this.#from) {
+        const rest = start + manifest.chunkBytes(first) - this.#from
+        if (rest > this.#length) return
+        this.#cut(rest)
+        continue
+      }
+      const lengths = this.#wholeChunks(first)
+      if (lengths.length === 0) return
+      this.#bring(first, lengths, this.#cut(lengths.reduce((sum, length) => sum + length, 0)))
+    }
+  }
+
+  /** Lengths of the chunks from one on that are here as a whole. */
+  #wholeChunks(first: number): number[] {
+    const { manifest } = this.#host
+    const lengths: number[] = []
+    for (let end = 0; this.#from + end < manifest.knownBytes;) {
+      const length = manifest.chunkBytes(first + lengths.length)
+      end += length
+      if (end > this.#length || (end > MOST_BROUGHT_BYTES && lengths.length > 0)) break
+      lengths.push(length)
+    }
+    return lengths
+  }
+
+  #bring(first: number, lengths: readonly number[], bytes: Uint8Array): void {
+    const host = this.#host
+    host.bring(first, lengths.length, [bytes])
+    const end = first + lengths.length
+    // One chunk that is wrong spoils all that is brought with it.
+    let at = 0
+    let lastWrong = -1
+    for (let chunk = first; chunk < end; chunk++) {
+      const length = lengths[chunk - first]!
+      if (host.isMissing(chunk) && lengths.length > 1) host.bring(chunk, 1, [bytes.subarray(at, at + length)])
+      if (host.isMissing(chunk)) lastWrong = chunk
+      at += length
+    }
+    if (lastWrong >= 0) host.hold(lastWrong + 1)
+  }
+
+  /** Takes so many bytes away from the front, in one piece. */
+  #cut(count: number): Uint8Array {
+    const [first] = this.#parts as [Uint8Array]
+    this.#from += count
+    this.#length -= count
+    if (first.length > count) {
+      this.#parts[0] = first.subarray(count)
+      return first.subarray(0, count)
+    }
+    const joined = this.#parts.length === 1 ? first : new Uint8Array(Buffer.concat(this.#parts))
+    this.#parts = joined.length > count ? [joined.subarray(count)] : []
+    return joined.subarray(0, count)
+  }
+}

@@ -1,0 +1,32 @@
+/** What the main thread makes of contents that are on their way here, handed to their sessions (supplied-bytes.ts). */
+import type { Session } from './session.ts'
+import type { SuppliedBytes } from './supplied-bytes.ts'
+import type { WorkerMethods } from './worker-protocol.ts'
+
+export class Supplying {
+  readonly #sessionOf: (swarmId: string) => Promise<Session | undefined>
+  readonly #running: Map<number, Promise<SuppliedBytes | undefined>> = new Map()
+
+  /** `sessionOf` waits for the session of a transfer that was just ordered. */
+  constructor(sessionOf: (swarmId: string) => Promise<Session | undefined>) {
+    this.#sessionOf = sessionOf
+  }
+
+  async begin({ supplyId, swarmId }: WorkerMethods['beginSupply']['params']): Promise<void> {
+    const supplied = this.#sessionOf(swarmId).then((session) => session?.supply())
+    this.#running.set(supplyId, supplied)
+    await supplied
+  }
+
+  async add({ supplyId, offset, bytes }: WorkerMethods['supply']['params']): Promise<boolean> {
+    const supplied = await this.#running.get(supplyId)
+    await supplied?.add(offset, bytes)
+    return supplied !== undefined && !supplied.isEnded
+  }
+
+  async end({ supplyId }: WorkerMethods['endSupply']['params']): Promise<void> {
+    const supplied = this.#running.get(supplyId)
+    this.#running.delete(supplyId)
+    ;(await supplied)?.finish()
+  }
+}

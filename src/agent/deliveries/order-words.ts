@@ -1,0 +1,16 @@
+/** What of a delivery is signed, from any of the forms that it has here. */
+import type { OrderTerms, OrderWords } from '../access/signed-order.ts'
+import type { OrderRecord } from './catalog.ts'
+
+/** The same at the origin and at each receiver. */
+export function wordsOf(
+  { id, name, dest, createDirectories, placing }: Pick<OrderRecord, 'id' | 'name' | 'dest' | 'createDirectories' | 'placing'>,
+  origin: string,
+): OrderWords {
+  return { kind: 'delivery', id, origin, name, dest, createDirectories, placing }
+}
+
+/** At the origin. */
+export function termsOf({ selector, here, namedContent }: OrderRecord): OrderTerms {
+  return { selector, ...(here === true ? { here } : {}), ...(namedContent === undefined ? {} : { content: namedContent }) }
+}

@@ -1,0 +1,59 @@
+/** A content's bytes as the body of an answer: the whole or a range, of one that is complete or still on its way here. */
+import { Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { piecesOf } from '../contents/pieces.ts'
+import type { ContentInfo } from '../data-plane/data-plane.ts'
+import { fail, serialiseError } from '../errors.ts'
+import { parseRange } from './ranges.ts'
+import type { ApiParts, RouteReply, RouteRequest } from './route.ts'
+
+/** What this node holds of the content that an id, or the beginning of one, names. Errors: content-not-found, content-ambiguous. */
+export async function contentOf(parts: ApiParts, id = ''): Promise<ContentInfo> {
+  const info = /^[0-9a-f]{8,64}$/i.test(id) ? await parts.dataPlane.content(id.toLowerCase()) : undefined
+  if (info === undefined) throw fail('content-not-found', { id, where: 'here' })
+  return info
+}
+
+/** Answers with bytes. What of them is still to come is waited for; nothing is said before the first are here. Errors: as `contentOf`, content-incomplete. */
+export async function readContent({ parts, path, raw, response, closed }: RouteRequest<undefined, undefined>): Promise<RouteReply> {
+  const { id, state, mediaType, name, totalBytes } = await contentOf(parts, path['id'])
+  const etag = `"${id}"`
+  const ifRange = raw.headers['if-range']
+  const wanted = ifRange === undefined || ifRange === etag ? raw.headers.range : undefined
+  // Of a content without a known end only the whole can be told.
+  const range = totalBytes === undefined ? ({ kind: 'whole' } as const) : parseRange(wanted, totalBytes)
+  if (range.kind === 'unsatisfiable') {
+    response.setHeader('content-range', `bytes */${totalBytes}`)
+    const error = serialiseError(fail('bad-request', { reason: `the content has ${totalBytes} bytes, and none in the range asked for` }))
+    return { status: 416, json: { error } }
+  }
+  const [first, end] = range.kind === 'part' ? [range.first, range.last + 1] : [0, totalBytes ?? Infinity]
+  // Of one that is complete, nothing more comes.
+  const arriving = state === 'complete' ? undefined : closed
+  const pieces = piecesOf((offset, length) => parts.dataPlane.read(id, offset, length, arriving), first, end)
+  try {
+    const begun = await pieces.next()
+    response.writeHead(range.kind === 'part' ? 206 : 200, {
+      'content-type': /^[\w.+-]+\/[\w.+-]+$/.test(mediaType) ? mediaType : 'application/octet-stream',
+      ...(totalBytes === undefined ? {} : { 'content-length': end - first, 'accept-ranges': 'bytes' }),
+      etag,
+      // Never shown as a page of the agent's own origin, whatever it holds.
+      'content-disposition': `attachment; filename*=UTF-8''${encodeURIComponent(name).replaceAll("'", '%27')}`,
+      'content-security-policy': 'sandbox',
+      ...(range.kind === 'part' ? { 'content-range': `bytes ${first}-${end - 1}/${totalBytes}` } : {}),
+    })
+    if (begun.done === true) response.end()
+    else await pipeline(Readable.from(following(begun.value, pieces)), response, { signal: closed })
+  } catch (error) {
+    if (closed.aborted) return undefined
+    // Where the head is out, the client sees a body that ends early.
+    if (response.headersSent) response.destroy()
+    throw error
+  }
+  return undefined
+}
+
+async function* following<T>(first: T, rest: AsyncGenerator<T>): AsyncGenerator<T> {
+  yield first
+  yield* rest
+}

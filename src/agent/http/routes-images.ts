@@ -1,0 +1,121 @@
+/** Routes of container images: those that are here, and orders to bring them to members. */
+import { fail } from '../errors.ts'
+import type { PullOrder } from '../images/preheat/preheat-info.ts'
+import type { Preheat } from '../images/preheat/preheat.ts'
+import { replyQuery, replyWith } from './order-reply.ts'
+import type { ReplyQuery } from './order-reply.ts'
+import { json, lines, route } from './route.ts'
+import type { Route, RouteRequest } from './route.ts'
+import { imageDetail, imageList, pullList, pullOrder } from './schemas-images.ts'
+import { deliveryEvent, deliveryInfo } from './schemas.ts'
+
+const PULL_ID = { id: 'the id of an order that was given to this node' }
+
+/** The rows for `/v1/images` and `/v1/image-pulls`. */
+export const IMAGE_ROUTES: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: '/v1/images',
+    operationId: 'listImages',
+    role: 'read',
+    tag: 'images',
+    summary: 'The images that were pulled through this node, or brought to it',
+    responses: { 200: json('The last one first.', imageList) },
+    errors: [],
+    handle: async ({ parts }) => ({ status: 200, json: { images: await (await parts.images()).views.list() } }),
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/images/{ref}',
+    operationId: 'showImage',
+    role: 'read',
+    tag: 'images',
+    summary: 'One image with its blobs, and where their bytes came from',
+    pathParams: {
+      ref: 'an image as docker takes it, a digest of it or of one of its blobs, or at least 8 digits of one; with %2F for each /',
+    },
+    responses: { 200: json('The image.', imageDetail) },
+    errors: ['image-name-invalid', 'image-not-found'],
+    handle: async ({ parts, path }) => ({ status: 200, json: await (await parts.images()).views.show(path['ref'] ?? '') }),
+  }),
+  route<ReplyQuery, PullOrder>({
+    method: 'POST',
+    path: '/v1/image-pulls',
+    operationId: 'pullImage',
+    role: 'admin',
+    needsMembers: true,
+    tag: 'images',
+    summary: 'Bring an image to the stores of the members of a selector',
+    description:
+      'Their container engines then pull it from the own disk. Answers as a delivery does, with a receipt from each member; see the query `reply`. The order goes on when the connection is closed: only DELETE ends it. It ends with the agent; given again, it costs nothing for what has come. The same `id` again joins the order.',
+    query: replyQuery,
+    body: pullOrder,
+    responses: {
+      200: lines('What happens, to the end; with reply=end the order.', deliveryEvent, deliveryInfo),
+      202: json('With reply=start: the order as it began.', deliveryInfo),
+    },
+    errors: [
+      'image-name-invalid',
+      'image-not-found',
+      'image-forbidden',
+      'registry-failed',
+      'selector-invalid',
+      'selector-empty',
+      'delivery-partial',
+    ],
+    async handle(request) {
+      const { login, ...order } = request.body
+      const { preheats } = await request.parts.images()
+      const { giver } = request.caller
+      const pull = await preheats.order(login === undefined ? { ...order, giver } : { ...order, giver, credential: login })
+      return replyWith(request, pull, () => undefined)
+    },
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/image-pulls',
+    operationId: 'listImagePulls',
+    role: 'read',
+    tag: 'images',
+    summary: 'The orders to bring images to members that were given to this node',
+    responses: { 200: json('Since the agent was started, the first one first.', pullList) },
+    errors: [],
+    handle: async ({ parts }) => ({ status: 200, json: { pulls: (await parts.images()).preheats.list().map((pull) => pull.info()) } }),
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/image-pulls/{id}',
+    operationId: 'showImagePull',
+    role: 'read',
+    tag: 'images',
+    summary: 'One order to bring an image to members, with its receipts',
+    pathParams: PULL_ID,
+    responses: { 200: json('The order as it is now.', deliveryInfo) },
+    errors: ['delivery-not-found'],
+    handle: async (request) => ({ status: 200, json: (await pullOf(request)).info() }),
+  }),
+  route({
+    method: 'DELETE',
+    path: '/v1/image-pulls/{id}',
+    operationId: 'cancelImagePull',
+    role: 'admin',
+    tag: 'images',
+    summary: 'End an order to bring an image to members',
+    description: 'Members keep what has come. One that has ended stays as it is.',
+    pathParams: PULL_ID,
+    responses: { 200: json('The order as it ended.', deliveryInfo) },
+    errors: ['delivery-not-found'],
+    async handle(request) {
+      const pull = await pullOf(request)
+      pull.cancel('it was cancelled through the API')
+      return { status: 200, json: pull.info() }
+    },
+  }),
+]
+
+async function pullOf({ parts, path }: RouteRequest): Promise<Preheat> {
+  const id = path['id'] ?? ''
+  const pull = await (await parts.images()).preheats.find(id)
+  if (pull === undefined) throw fail('delivery-not-found', { id })
+  return pull
+}

@@ -1,0 +1,138 @@
+/** Routes of live streams: sources put them, players get them. */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { TLSSocket } from 'node:tls'
+import { z } from 'zod'
+import { afterGap } from '../../core/live/ts-packets.ts'
+import { formatAddress } from '../addresses.ts'
+import { fail } from '../errors.ts'
+import type { Screen } from '../streams/viewer.ts'
+import { beginEndless } from './endless-answer.ts'
+import { isOpen, requireOpen } from './play-door.ts'
+import { json, route } from './route.ts'
+import type { Route, RouteRequest } from './route.ts'
+import { agoOf, durationOf, sentStream, streamList } from './schemas-live.ts'
+
+const TRANSPORT_STREAM = 'video/mp2t'
+const MIN_KEEP_MS = 30_000
+/** A source whose machine has lost power is noticed after about so long, and its name is free again, ms. */
+const KEEP_ALIVE_MS = 5000
+const optional = z.exactOptional
+
+/** The rows for `/v1/streams` and `/live`. */
+export const STREAM_ROUTES: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: '/v1/streams',
+    operationId: 'listStreams',
+    role: 'read',
+    tag: 'streams',
+    summary: 'The streams of the cluster, with their sources and viewers',
+    responses: { 200: json('By name.', streamList) },
+    errors: [],
+    handle: async ({ parts }) => ({ status: 200, json: await (await parts.live()).streams.list() }),
+  }),
+  route<{ keep?: string; paced?: string }>({
+    method: 'PUT',
+    path: '/v1/streams/{name}',
+    operationId: 'sendStream',
+    role: 'admin',
+    tag: 'streams',
+    summary: 'Send a live stream',
+    description: 'The body is an MPEG transport stream of any length, as `ffmpeg -f mpegts -method PUT` sends it.',
+    pathParams: { name: 'up to 48 letters, digits, dots, hyphens and underscores' },
+    query: z.strictObject({
+      keep: optional(z.string().describe('how far players can go back: 10m by default, 30s at the least')),
+      paced: optional(z.enum(['true', 'false']).describe('read it only as fast as it plays, as a file has to be')),
+    }),
+    bodyTypes: [TRANSPORT_STREAM],
+    isEndless: true,
+    responses: { 200: json('The source has ended.', sentStream) },
+    errors: ['stream-invalid', 'stream-taken', 'stream-unreadable', 'too-many-topics', 'no-space', 'quota-exceeded'],
+    handle: async ({ parts, path, query, raw }) => {
+      const options = { keepMs: Math.max(MIN_KEEP_MS, durationOf('keep', query.keep ?? '10m')), isPaced: query.paced === 'true' }
+      raw.socket.setKeepAlive(true, KEEP_ALIVE_MS)
+      return { status: 200, json: await (await parts.live()).streams.send(path['name']!, bodyOf(raw), options) }
+    },
+  }),
+  route<{ from?: string }>({
+    method: 'GET',
+    path: '/live/{file}',
+    operationId: 'playStream',
+    role: 'read',
+    isForPlayers: true,
+    tag: 'streams',
+    summary: 'Play a stream',
+    pathParams: { file: 'NAME.ts: the stream, from a key frame on. NAME.m3u8: the same as HLS. channels.m3u: a list of all that are live' },
+    // Players add parameters of their own.
+    query: z.object({ from: optional(z.string().describe('of NAME.ts: begin so long ago, such as 2m, or at a time as in RFC 3339')) }),
+    responses: { 200: { description: 'The stream, or a list.', contentType: TRANSPORT_STREAM } },
+    errors: ['stream-invalid', 'stream-not-found', 'not-open'],
+    handle: (request) => play(request).then(() => undefined),
+  }),
+]
+
+async function play({ parts, path, query, raw, response, play: rules }: RouteRequest<{ from?: string }>): Promise<void> {
+  const { streams } = await parts.live()
+  if (path['file'] === 'channels.m3u') {
+    const names = streams.channels().filter((name) => isOpen(rules, 'streams', name))
+    return sendWhole(response, 'audio/x-mpegurl; charset=utf-8', [Buffer.from(channelList(names, raw))])
+  }
+  const [, name, segment, kind] = /^([^~]+)(?:~(\d{1,15}))?\.(ts|m3u8)$/.exec(path['file']!) ?? []
+  if (name === undefined) throw fail('bad-request', { reason: 'it asks for none of NAME.ts, NAME.m3u8 and channels.m3u' })
+  requireOpen(rules, 'streams', name)
+  if (kind === 'm3u8') return sendWhole(response, 'application/vnd.apple.mpegurl', [Buffer.from(await streams.playlist(name))])
+  if (segment !== undefined) return sendWhole(response, TRANSPORT_STREAM, streams.segment(name, Number(segment)))
+  const backMs = query.from === undefined ? undefined : agoOf('from', query.from)
+  const listed = await streams.find(name, backMs !== undefined)
+  beginEndless(response, TRANSPORT_STREAM)
+  if (raw.method === 'HEAD' || raw.socket.destroyed) return void response.end()
+  response.flushHeaders()
+  const viewer = streams.view(listed, { screen: screenOf(response), backMs, staysLive: backMs === undefined })
+  response.on('drain', () => viewer.resume()).on('close', () => viewer.end())
+}
+
+function screenOf(response: ServerResponse): Screen {
+  return {
+    get isFull() {
+      return response.writableNeedDrain
+    },
+    show({ tables, packets }, _batch, entry) {
+      if (entry !== undefined && tables.length > 0) response.write(tables)
+      response.write(entry === 'gap' ? afterGap(packets) : packets)
+    },
+    // An answer that is cut off tells the player that this was not the stream's end.
+    end: (error) => void (error === undefined ? response.end() : response.destroy()),
+  }
+}
+
+/** Set-top boxes take whole addresses only. They reach this node by the name that they have asked it by. */
+function channelList(names: readonly string[], { headers: { host = '' }, socket }: IncomingMessage): string {
+  const authority = /^[\w.:[\]-]{1,260}$/.test(host) ? host : formatAddress(socket.localAddress ?? '', socket.localPort ?? 0)
+  const base = `${socket instanceof TLSSocket ? 'https' : 'http'}://${authority}/live`
+  const entries = names.map(
+    (name) =>
+      `#EXTINF:-1 tvg-id="${name}" tvg-name="${name}",${name}\n#KODIPROP:mimetype=${TRANSPORT_STREAM}\n${base}/${encodeURIComponent(name)}.ts\n`,
+  )
+  return `#EXTM3U\n${entries.join('')}`
+}
+
+function sendWhole(response: ServerResponse, contentType: string, parts: readonly Uint8Array[]): void {
+  const length = parts.reduce((sum, part) => sum + part.length, 0)
+  response.writeHead(200, {
+    'content-type': contentType,
+    'content-length': length,
+    'cache-control': 'no-store',
+    'x-content-type-options': 'nosniff',
+  })
+  for (const part of parts) response.write(part)
+  response.end()
+}
+
+/** The connection stays when the reading stops, so that the source can be told why. */
+async function* bodyOf(request: IncomingMessage): AsyncGenerator<Uint8Array> {
+  try {
+    yield* request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>
+  } catch (error) {
+    throw fail('bad-request', { reason: 'its body ended early' }, error)
+  }
+}

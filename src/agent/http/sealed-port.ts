@@ -1,0 +1,50 @@
+/**
+ * A port that other machines reach over TLS, and programs of this machine in plain text, too, as they are used to. The first byte of a
+ * connection tells which it is: a handshake begins with 22, which no HTTP request does.
+ */
+import type { Server as HttpServer } from 'node:http'
+import { createServer } from 'node:net'
+import type { Server, Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import type { SecureContext } from 'node:tls'
+
+const HANDSHAKE = 22
+/** Until the first byte, and between those of the handshake. */
+const SILENCE_MS = 10_000
+
+export interface SealedPort {
+  /** In front of the HTTP server, which gets its connections. It does not listen yet. */
+  readonly door: Server
+  /** Cuts all connections, also those that the HTTP server has not heard of. */
+  cut(): void
+}
+
+export function sealedPort(http: HttpServer, context: () => SecureContext): SealedPort {
+  const sockets = new Set<Socket>()
+  const door = createServer({ noDelay: true }, (socket) => {
+    sockets.add(socket)
+    socket.once('close', () => sockets.delete(socket))
+    const drop = (): void => void socket.destroy()
+    const hand = (connection: Socket): void => {
+      socket.setTimeout(0)
+      socket.off('timeout', drop)
+      connection.off('error', drop)
+      http.emit('connection', connection)
+    }
+    socket.once('error', drop)
+    socket.setTimeout(SILENCE_MS, drop)
+    socket.once('readable', () => {
+      const first = socket.read() as Buffer | null
+      if (first === null) return drop()
+      socket.unshift(first)
+      if (first[0] !== HANDSHAKE) return hand(socket)
+      const sealed = new TLSSocket(socket, { isServer: true, secureContext: context() })
+      // Whoever does not come as far as a request gets no answer.
+      sealed.once('error', drop)
+      sealed.once('secure', () => hand(sealed))
+    })
+  })
+  // Node looks after time limits and idle connections from this event on, and this server never listens itself.
+  http.emit('listening')
+  return { door, cut: () => sockets.forEach((socket) => socket.destroy()) }
+}

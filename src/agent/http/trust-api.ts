@@ -1,0 +1,14 @@
+/** Types of the HTTP API for the trust of a cluster that belong to nothing else. Plain data. */
+import type { ListedToken } from '../trust/token-log.ts'
+
+export interface TokenList {
+  tokens: ListedToken[]
+}
+
+export interface RevokeOrder {
+  name: string
+}
+
+export interface RotateOrder {
+  forget?: boolean
+}

@@ -1,0 +1,263 @@
+/**
+ * What tags stand for, and who may have what: both are for a registry to say, and it is asked as little as that takes.
+ *
+ * A client that shows nothing gets what the registry gives to everybody: one node asks for all (keepers.ts). One that shows a credential has it tried at the
+ * registry, once for each repository; that it was right holds for some minutes. Whoever may read a repository may have the manifests and blobs that are
+ * known to be in it, wherever they come from; of anything else the registry is asked.
+ *
+ * A registry that is silent, busy or broken is replaced by what it said last, for a limited time: tags as well as rights.
+ */
+import type { Clock } from '../clock.ts'
+import { remember } from '../contents/remember.ts'
+import type { ImageBook } from './image-book.ts'
+import type { KnownManifest, Target } from './image-knowledge.ts'
+import { MAX_TOLD_CHARACTERS, type KeeperMemory, type Keepers, type Word } from './keepers.ts'
+import { hasDigest } from './oci-manifest.ts'
+import { formatImage, isDigest, type Repository } from './reference.ts'
+import { identityOf, type Credential } from './registry-client.ts'
+import { isPassing, type RegistryWords } from './registry-words.ts'
+import { Rights } from './rights.ts'
+
+/** The words with which a registry sends somebody away. */
+export interface Refusal {
+  readonly refusal: Word
+}
+
+/** What a reference stands for. */
+export interface Resolved extends Target {
+  /** Where the registry does not tell: how old its last word is, ms, and why it is silent. */
+  readonly stale?: { readonly ageMs: number; readonly reason: string }
+}
+
+export interface ImageAccessOptions {
+  readonly words: RegistryWords
+  readonly book: ImageBook
+  readonly clock: Clock
+  /** How long the last words of a registry count while it is silent, ms. */
+  readonly staleMs: number
+  /** Whether manifests and blobs of a registry go to whoever knows their digest. */
+  readonly isOpen: (host: string) => boolean
+}
+
+/** With something to fall back on, a registry is not waited for any longer, ms. */
+const IMPATIENT_MS = 8_000
+/** That a repository is open to all is written down again after so long, ms. */
+const PUBLIC_AGAIN_MS = 60_000
+/** Blobs that were proven one by one. */
+const MAX_PROVEN_BLOBS = 4096
+
+/** Longer manifests are fetched by each node for itself. */
+const MAX_TOLD_BYTES = (MAX_TOLD_CHARACTERS / 4) * 3
+
+const HEAD = 'head '
+const MANIFEST = 'manifest '
+
+export class ImageAccess {
+  readonly #options: ImageAccessOptions
+  readonly #keepers: Keepers
+  readonly #rights: Rights
+  /** Questions in somebody's name that are under way: a client often asks for many blobs at once. */
+  readonly #asking: Map<string, Promise<Word>> = new Map()
+  /** Sizes of blobs that registries gave to somebody though no known manifest lists them, by repository, blob and credential. */
+  readonly #provenBlobs: Map<string, number | undefined> = new Map()
+
+  constructor(options: ImageAccessOptions, keepers: (memory: KeeperMemory) => Keepers) {
+    this.#options = options
+    this.#keepers = keepers({ recall: (key) => this.#recall(key), remember: (key, word) => this.#remember(key, word) })
+    this.#rights = new Rights(options.clock)
+    for (const [repository, at] of options.book.known.publicRepositories)
+      this.#rights.prove(repository, undefined, options.clock.now() - at)
+  }
+
+  /** For calls of other nodes. */
+  get keepers(): Keepers {
+    return this.#keepers
+  }
+
+  /** What a tag stands for now, to somebody with this credential. */
+  async tag(repository: Repository, tag: string, credential: Credential): Promise<Resolved | Refusal> {
+    const word = await this.#head(repository, tag, credential)
+    const target = targetOf(word)
+    if (target !== undefined) return target
+    return (isPassing(word) ? this.#lastOf(repository, tag, credential, word) : undefined) ?? { refusal: word }
+  }
+
+  /** Why somebody may not have a manifest; undefined where he may. */
+  async manifest(repository: Repository, digest: string, credential: Credential): Promise<Refusal | undefined> {
+    const name = formatImage(repository)
+    if (this.#options.isOpen(repository.host)) return undefined
+    const { known } = this.#options.book
+    const isKnown = known.has(name, digest) || known.isNamed(name, digest)
+    if (isKnown && this.#rights.may(name, credential)) return undefined
+    const word = await this.#head(repository, digest, credential)
+    if (word.status === 200) return undefined
+    if (isPassing(word) && isKnown && this.#rights.may(name, credential, this.#options.staleMs)) return undefined
+    return isPassing(word) && this.#lastOf(repository, digest, credential, word) !== undefined ? undefined : { refusal: word }
+  }
+
+  /** The size of a blob, where it is known, for somebody who may have it. */
+  async blob(repository: Repository, digest: string, credential: Credential): Promise<{ readonly size: number | undefined } | Refusal> {
+    const listed = this.#options.book.known.blobIn(formatImage(repository), digest)
+    if (this.#options.isOpen(repository.host)) return { size: listed?.size }
+    if (listed !== undefined) return (await this.manifest(repository, listed.manifest, credential)) ?? { size: listed.size }
+    const key = this.#rights.key(`${formatImage(repository)} ${digest}`, credential)
+    if (this.#provenBlobs.has(key) && this.#rights.may(formatImage(repository), credential)) return { size: this.#provenBlobs.get(key) }
+    const word = await this.registryOnBlob(repository, digest, credential)
+    if (word.status !== 200) return { refusal: word }
+    remember(this.#provenBlobs, key, word.size, MAX_PROVEN_BLOBS)
+    return { size: word.size }
+  }
+
+  /** What the registry itself says to somebody who wants a blob. */
+  async registryOnBlob(repository: Repository, digest: string, credential: Credential): Promise<Word> {
+    const { words } = this.#options
+    const ask = (): Promise<Word> => words.blob(repository, digest, identityOf(credential))
+    const word =
+      credential === undefined
+        ? await this.#keepers.ask(`blob ${formatImage(repository)} ${digest}`, ask)
+        : await this.#once(`blob ${digest}`, repository, credential, ask)
+    this.#judge(repository, credential, word)
+    return word
+  }
+
+  /** A manifest for somebody who may have it: from here, from its keeper, or from the registry. */
+  async fetch(repository: Repository, digest: string, credential: Credential, size: number = 0): Promise<KnownManifest | Refusal> {
+    const { book, words } = this.#options
+    if (book.known.manifest(digest) === undefined) {
+      const askRegistry = (): Promise<Word> => words.manifest(repository, digest, identityOf(credential))
+      const isShared = ({ status, manifest }: Word): boolean =>
+        status === 200 ? manifest !== undefined && manifest.length <= MAX_TOLD_CHARACTERS : credential === undefined
+      let word = size > MAX_TOLD_BYTES ? await askRegistry() : await this.#keepers.ask(`${MANIFEST}${digest}`, askRegistry, isShared)
+      // That others were refused says nothing of this credential.
+      if (word.status !== 200 && credential !== undefined) word = await askRegistry()
+      if (!this.#keep(digest, word)) return { refusal: word }
+    }
+    return this.known(repository, digest)!
+  }
+
+  /** A manifest that is here, and known to be of the repository from now on. */
+  known(repository: Repository, digest: string): KnownManifest | undefined {
+    const { book } = this.#options
+    const found = book.known.manifest(digest)
+    const name = formatImage(repository)
+    if (found !== undefined && !book.known.isGiven(name, digest)) book.note({ t: 'in', repository: name, digest })
+    return found
+  }
+
+  /** Takes over a manifest that another node gives. */
+  learnManifest({ digest, mediaType, base64 }: { readonly digest: string; readonly mediaType: string; readonly base64: string }): void {
+    this.#keep(digest, { status: 200, mediaType, manifest: base64 })
+  }
+
+  /** Takes over what another node was told by a registry, so long ago. */
+  learnReference(
+    repository: Repository,
+    reference: string,
+    target: Target,
+    word: { readonly isPublic: boolean; readonly ageMs: number },
+  ): void {
+    const { book, clock } = this.#options
+    const name = formatImage(repository)
+    const at = clock.now() - word.ageMs
+    if ((book.known.reference(name, reference)?.at ?? -Infinity) > at) return
+    book.note({ t: 'reference', repository: name, reference, at, ...target, ...(word.isPublic ? { isPublic: true } : {}) })
+    if (!word.isPublic) return
+    this.#rights.prove(name, undefined, word.ageMs)
+    book.note({ t: 'public', repository: name, at })
+  }
+
+  async #head(repository: Repository, reference: string, credential: Credential): Promise<Word> {
+    const { words, book, clock } = this.#options
+    const name = formatImage(repository)
+    if (credential !== undefined && this.#rights.may(name, undefined)) {
+      const word = await this.#head(repository, reference, undefined)
+      if (word.status === 200 || isPassing(word)) return word
+    }
+    const limitMs = book.known.reference(name, reference) === undefined ? undefined : IMPATIENT_MS
+    const ask = (): Promise<Word> => words.head(repository, reference, identityOf(credential), limitMs)
+    const word =
+      credential === undefined
+        ? await this.#keepers.ask(`${HEAD}${name} ${reference}`, ask)
+        : isDigest(reference)
+          ? await this.#once(reference, repository, credential, ask)
+          : await ask()
+    this.#judge(repository, credential, word)
+    const target = targetOf(word)
+    if (target !== undefined) {
+      this.#keep(target.digest, word)
+      const who = credential === undefined ? { isPublic: true as const } : {}
+      book.note({ t: 'reference', repository: name, reference, at: clock.now(), ...target, ...who })
+    }
+    return word
+  }
+
+  /** What a reference stood for when the registry last told, here or to its keeper. */
+  #lastOf(repository: Repository, reference: string, credential: Credential, { last, reason, status }: Word): Resolved | undefined {
+    const { book, clock, staleMs } = this.#options
+    const name = formatImage(repository)
+    // Keepers remember what everybody may know.
+    if (last !== undefined) this.#rights.prove(name, undefined, last.ageMs)
+    const own = book.known.reference(name, reference)
+    const known = [
+      ...(last === undefined ? [] : [last]),
+      ...(own === undefined ? [] : [{ ...own, ageMs: Math.max(0, clock.now() - own.at) }]),
+    ]
+    const [newest] = known.toSorted((a, b) => a.ageMs - b.ageMs)
+    if (newest === undefined || newest.ageMs > staleMs || !this.#rights.may(name, credential, staleMs)) return undefined
+    const { digest, mediaType, size, ageMs } = newest
+    return { digest, mediaType, size, stale: { ageMs, reason: reason ?? `HTTP ${status}` } }
+  }
+
+  /** Remembers whether a repository is somebody's to read. */
+  #judge(repository: Repository, credential: Credential, { status }: Word): void {
+    const { book, clock } = this.#options
+    const name = formatImage(repository)
+    if (status === 401 || status === 403) this.#rights.revoke(name, credential)
+    if (status !== 200) return
+    this.#rights.prove(name, credential)
+    if (credential === undefined && clock.now() - (book.known.publicAt(name) ?? -Infinity) > PUBLIC_AGAIN_MS) {
+      book.note({ t: 'public', repository: name, at: clock.now() })
+    }
+  }
+
+  #once(what: string, repository: Repository, credential: Credential, ask: () => Promise<Word>): Promise<Word> {
+    const key = this.#rights.key(`${what} ${formatImage(repository)}`, credential)
+    const running = this.#asking.get(key) ?? ask().finally(() => this.#asking.delete(key))
+    this.#asking.set(key, running)
+    return running
+  }
+
+  // ---- as a keeper ----
+
+  #recall(key: string): Word | undefined {
+    const manifest = key.startsWith(MANIFEST) ? this.#options.book.known.manifest(key.slice(MANIFEST.length)) : undefined
+    if (manifest === undefined || manifest.size > MAX_TOLD_BYTES) return undefined
+    const { digest, mediaType, size, bytes } = manifest
+    return { status: 200, digest, mediaType, size, manifest: bytes.toString('base64') }
+  }
+
+  #remember(key: string, word: Word): Word {
+    const { book, clock } = this.#options
+    if (key.startsWith(MANIFEST)) this.#keep(key.slice(MANIFEST.length), word)
+    if (!key.startsWith(HEAD)) return word
+    const [repository = '', reference = ''] = key.slice(HEAD.length).split(' ')
+    const target = targetOf(word)
+    if (target !== undefined) book.note({ t: 'reference', repository, reference, at: clock.now(), isPublic: true, ...target })
+    const last = isPassing(word) ? book.known.reference(repository, reference) : undefined
+    if (last?.isPublic !== true) return word
+    const { digest, mediaType, size, at } = last
+    return { ...word, last: { digest, mediaType, size, ageMs: Math.max(0, clock.now() - at) } }
+  }
+
+  /** Takes over a manifest whose bytes are told, if they are those that its digest names. */
+  #keep(digest: string, { status, mediaType = '', manifest: base64 }: Word): boolean {
+    const { book } = this.#options
+    if (status !== 200 || base64 === undefined || !hasDigest(Buffer.from(base64, 'base64'), digest)) return false
+    if (book.known.manifest(digest) === undefined) book.note({ t: 'manifest', digest, mediaType, base64 })
+    return true
+  }
+}
+
+function targetOf({ status, digest, mediaType, size }: Word): Target | undefined {
+  return status === 200 && digest !== undefined && mediaType !== undefined && size !== undefined ? { digest, mediaType, size } : undefined
+}

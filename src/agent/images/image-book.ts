@@ -1,0 +1,55 @@
+/** What a node knows of images, over its restarts: each change goes to a log in its data directory. A disk that is full costs the memory of it, and no pull. */
+import { mkdir } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import type { ServiceLog } from '../contents/calls.ts'
+import { RecordLog } from '../contents/record-log.ts'
+import { asPolycastError } from '../errors.ts'
+import { ImageKnowledge, type ImageRecord } from './image-knowledge.ts'
+
+export class ImageBook {
+  readonly known: ImageKnowledge = new ImageKnowledge()
+  readonly #log: ServiceLog
+  #records: RecordLog | undefined
+  /** The last record could not be written, and that was said. */
+  #isFailing = false
+
+  private constructor(log: ServiceLog) {
+    this.#log = log
+  }
+
+  /** Never rejects. */
+  static async open(file: string, log: ServiceLog): Promise<ImageBook> {
+    const book = new ImageBook(log)
+    try {
+      await mkdir(dirname(file), { recursive: true })
+      book.#records = await RecordLog.open(file, (record) => book.known.apply(record as ImageRecord))
+      book.#records.keepShort(() => book.known.records())
+    } catch (error) {
+      book.#failed(error)
+    }
+    return book
+  }
+
+  note(record: ImageRecord): void {
+    this.known.apply(record)
+    this.#records?.append(record).then(
+      () => {
+        this.#isFailing = false
+      },
+      (error: unknown) => this.#failed(error),
+    )
+  }
+
+  async close(): Promise<void> {
+    const records = this.#records
+    // A member may still be told something: that is not written down.
+    this.#records = undefined
+    await records?.close()
+  }
+
+  #failed(error: unknown): void {
+    if (!this.#isFailing)
+      this.#log.warn({ reason: asPolycastError(error).message }, 'what is known of images will be forgotten at the next start')
+    this.#isFailing = true
+  }
+}

@@ -1,0 +1,14 @@
+/** Names of the calls between nodes about images (docs/specs/12-images.md). */
+
+/** Asks the keeper of a question. */
+export const ASK_CALL = 'images.ask'
+/** Tells it what a registry said. */
+export const TELL_CALL = 'images.tell'
+/** Orders a node to bring an image to its store, or asks how it stands with that. */
+export const BRING_CALL = 'images.bring'
+/** Tells the origin of such an order how its sender stands. */
+export const STANDING_CALL = 'images.standing'
+/** Tells a node that such an order is over. */
+export const LEAVE_CALL = 'images.leave'
+
+export const IMAGE_CALLS: readonly string[] = [ASK_CALL, TELL_CALL, BRING_CALL, STANDING_CALL, LEAVE_CALL]

@@ -1,0 +1,137 @@
+/** All that an agent does with images, put together when the first engine, member or person asks for one. */
+import { join } from 'node:path'
+import { performance } from 'node:perf_hooks'
+import type { OrderGuard } from '../access/order-guard.ts'
+import type { BlobSupply } from '../contents/blob-supply.ts'
+import type { Clock } from '../clock.ts'
+import type { AgentConfig } from '../config/options.ts'
+import type { DataPlane } from '../data-plane/data-plane.ts'
+import { Calls, type ServiceLog } from '../contents/calls.ts'
+import type { Membership } from '../membership/membership.ts'
+import { allowAllButMetadata } from '../sources/address-filter.ts'
+import { trustedAuthorities } from '../sources/authorities.ts'
+import { sourceSettings } from '../worker-settings.ts'
+import { ImageAccess } from './image-access.ts'
+import { ImageBook } from './image-book.ts'
+import { ImageViews } from './image-views.ts'
+import { Keepers } from './keepers.ts'
+import { ASK_CALL, TELL_CALL } from './image-calls.ts'
+import { Mirror, type MirrorObserver } from './mirror.ts'
+import { Preheats } from './preheat/preheats.ts'
+import { PullNotes } from './pull-notes.ts'
+import { registryHost } from './reference.ts'
+import { isNamed, RegistryClient } from './registry-client.ts'
+import { RegistryWords } from './registry-words.ts'
+
+/** What the metrics are told. */
+export interface ImagesObserver extends MirrorObserver {
+  /** A registry answered with this status, or `none`. */
+  askedRegistry(code: string): void
+}
+
+export interface ImagesOptions {
+  /** Who may order what, in a secured cluster. */
+  readonly guard?: OrderGuard | undefined
+  readonly config: AgentConfig
+  readonly dataPlane: DataPlane
+  /** Brings blobs to this node. */
+  readonly supply: BlobSupply
+  readonly membership: Membership
+  readonly clock: Clock
+  readonly log: ServiceLog
+  readonly observer: ImagesObserver
+  /** Where the mirror listens. */
+  readonly ownHosts: readonly string[]
+  readonly isLoopback: boolean
+}
+
+export class Images {
+  readonly mirror: Mirror
+  readonly views: ImageViews
+  readonly preheats: Preheats
+  readonly #keepers: Keepers
+  readonly #book: ImageBook
+  readonly #registry: RegistryClient
+  readonly #calls: Calls
+
+  private constructor(options: ImagesOptions, book: ImageBook) {
+    const { config, dataPlane, membership, clock, log, observer } = options
+    const supply: BlobSupply = {
+      open: (order, signal) => options.supply.open({ older: book.known.olderBuilds(order.digest), ...order }, signal),
+      held: (digest) => options.supply.held(digest),
+    }
+    const source = sourceSettings(config)
+    this.#book = book
+    this.#registry = new RegistryClient({
+      ...source,
+      allowAddress: allowAllButMetadata,
+      trust: () => trustedAuthorities({ given: [], caFile: config.caFile, environment: process.env }),
+      insecure: config.mirrorInsecure,
+      clock,
+      onAnswer: (code) => observer.askedRegistry(code),
+    })
+    this.#calls = new Calls(dataPlane, membership, () => performance.now())
+    const access = new ImageAccess(
+      {
+        words: new RegistryWords(this.#registry),
+        book,
+        clock,
+        staleMs: config.staleTagsMs,
+        isOpen: (host) => isNamed(host, config.mirrorOpen),
+      },
+      (memory) => new Keepers({ calls: this.#calls, memory, clock }),
+    )
+    this.#keepers = access.keepers
+    // The table of options has checked it.
+    const defaultHost = registryHost(config.mirrorRegistry)!
+    const pulls = new PullNotes(book, clock)
+    const registry = this.#registry
+    const calls = this.#calls
+    const { guard } = options
+    this.preheats = new Preheats({
+      access,
+      pulls,
+      registry,
+      supply,
+      dataPlane,
+      clock,
+      log,
+      calls,
+      guard,
+      name: calls.selfName,
+      defaultHost,
+    })
+    this.views = new ImageViews({ book, supply, dataPlane })
+    const { ownHosts, isLoopback } = options
+    this.mirror = new Mirror({
+      access,
+      registry,
+      supply,
+      pulls,
+      clock,
+      log,
+      observer,
+      defaultHost,
+      ownHosts,
+      isLoopback,
+      source,
+    })
+  }
+
+  static async open(options: ImagesOptions): Promise<Images> {
+    return new Images(options, await ImageBook.open(join(options.config.dataDirectory, 'images', 'known'), options.log))
+  }
+
+  /** Answers a call of another node. */
+  serve(method: string, params: unknown, from: string): Promise<unknown> {
+    const isQuestion = method === ASK_CALL || method === TELL_CALL
+    return isQuestion ? this.#keepers.serve(method, params) : this.preheats.serve(method, params, from)
+  }
+
+  async close(): Promise<void> {
+    this.preheats.close()
+    this.#registry.close()
+    this.#calls.close()
+    await this.#book.close()
+  }
+}

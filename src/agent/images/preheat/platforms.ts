@@ -1,0 +1,29 @@
+/** Which manifests of an index are meant, by their platforms. */
+import { fail } from '../../errors.ts'
+import type { Descriptor, OciManifest } from '../oci-manifest.ts'
+
+/** Every platform, with what else an index lists: attestations, for one. */
+export const ALL_PLATFORMS = 'all'
+
+/** As images name the architectures for which Node has names of its own. */
+const ARCHITECTURES: Readonly<Partial<Record<NodeJS.Architecture, string>>> = { x64: 'amd64', ia32: '386', ppc64: 'ppc64le' }
+
+/** That of this machine: `linux/amd64`. */
+export function ownPlatform(): string {
+  return `linux/${ARCHITECTURES[process.arch] ?? process.arch}`
+}
+
+/** The manifests of an index for these platforms, in its order; a platform without a variant means all variants. Errors: image-not-found. */
+export function manifestsFor({ manifests }: OciManifest, platforms: readonly string[], name: string): Descriptor[] {
+  if (platforms.includes(ALL_PLATFORMS)) return [...manifests]
+  const found = new Set<Descriptor>()
+  for (const wanted of platforms) {
+    const fitting = manifests.filter(({ platform }) => platform === wanted || platform?.startsWith(`${wanted}/`) === true)
+    if (fitting.length === 0) {
+      const known = [...new Set(manifests.flatMap(({ platform }) => platform ?? []))].join(', ')
+      throw fail('image-not-found', { name, where: `for ${wanted}: it is there for ${known === '' ? 'no platform that it names' : known}` })
+    }
+    for (const one of fitting) found.add(one)
+  }
+  return manifests.filter((one) => found.has(one))
+}

@@ -1,0 +1,322 @@
+/**
+ * One order to bring an image to the stores of members, as its origin sees it. Each member is told, and told again now and then, until there is its
+ * receipt: a member that was restarted begins again with what it has, and an answer that was lost is heard with the next one.
+ */
+import { Limiter } from '../../deliveries/limiter.ts'
+import type { DeliveryEvent, DeliveryInfo, Receipt } from '../../deliveries/delivery-info.ts'
+import {
+  memberOf,
+  newReceiver,
+  partialError,
+  receiptFor,
+  stateOf,
+  tellSoFar,
+  type ReceivedOrder,
+  type Receiver,
+} from '../../deliveries/receivers.ts'
+import type { Clock } from '../../clock.ts'
+import { isUnknownCall, type Calls, type ServiceLog } from '../../contents/calls.ts'
+import { nothing } from '../../contents/messages.ts'
+import { pause } from '../../contents/pause.ts'
+import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../errors.ts'
+import { Throttle } from '../../throttle.ts'
+import { BRING_CALL, LEAVE_CALL } from '../image-calls.ts'
+import type { ImageGiver } from './image-giver.ts'
+import { standing, type BringParams, type Standing } from './messages.ts'
+
+export interface PreheatParts {
+  readonly calls: Calls
+  readonly clock: Clock
+  readonly log: ServiceLog
+  /** Answers an order to this node itself. */
+  readonly bringHere: (params: BringParams) => Promise<Standing>
+  /** Gives it up here. */
+  readonly leaveHere: (id: string) => void
+}
+
+export interface PreheatOrder extends Omit<BringParams, 'manifests' | 'progressMs'> {
+  /** For people: `docker.io/library/nginx:1.27`. */
+  readonly name: string
+  readonly selector: string
+  /** 0 is no limit. */
+  readonly timeoutMs: number
+  readonly warnings: readonly string[]
+  readonly members: readonly string[]
+}
+
+/** A member that can't be reached for so long is given up where the order has no time of its own, ms. */
+const GRACE_MS = 30_000
+const CALL_TIMEOUT_MS = 20_000
+const RETRY_FIRST_MS = 200
+const RETRY_MOST_MS = 5_000
+/** How often a member is told again while it works, ms; more members are told more rarely, and tell their progress so. */
+const AGAIN_MS = 30_000
+const AGAIN_MS_PER_MEMBER = 20
+const PROGRESS_MS = 1_000
+const PROGRESS_MS_PER_MEMBER = 10
+const PROGRESS_EVENT_MS = 200
+const LIMITS = { first: 32, least: 16, most: 256, quickMs: 1000 }
+
+export class Preheat {
+  /** Resolves when it has ended, in whatever state. */
+  readonly ended: Promise<void>
+  readonly #parts: PreheatParts
+  readonly #order: PreheatOrder
+  readonly #giver: ImageGiver
+  readonly #record: ReceivedOrder
+  readonly #receivers: Map<string, Receiver> = new Map()
+  readonly #listeners: Set<(event: DeliveryEvent) => void> = new Set()
+  readonly #abort = new AbortController()
+  readonly #limiter: Limiter
+  readonly #throttle: Throttle
+  #last: DeliveryEvent | undefined
+  #cancelTime: () => void = () => undefined
+  #settle: () => void = () => undefined
+
+  /** `giver` gives members what they can't have from the registry, and ends with this. */
+  constructor(parts: PreheatParts, order: PreheatOrder, giver: ImageGiver) {
+    this.#parts = parts
+    this.#order = order
+    this.#giver = giver
+    const { clock } = parts
+    this.#record = { members: Object.fromEntries(order.members.map((name) => [name, null])), createdAt: clock.now() }
+    this.#limiter = new Limiter(LIMITS, clock)
+    this.#throttle = new Throttle(clock, PROGRESS_EVENT_MS, () => this.#tellProgress())
+    this.ended = new Promise((resolve) => {
+      this.#settle = resolve
+    })
+    for (const name of order.members) this.#receivers.set(name, newReceiver(name))
+  }
+
+  get id(): string {
+    return this.#order.id
+  }
+
+  start(): void {
+    const { timeoutMs } = this.#order
+    if (timeoutMs > 0) this.#cancelTime = this.#parts.clock.schedule(timeoutMs, () => this.#timeOut())
+    this.#giver.failed
+      .then((error) => this.#end((receiver) => this.#receiptFor(receiver, 'failed', error), false, error))
+      .catch(() => undefined) // it never rejects
+    for (const receiver of this.#receivers.values()) void this.#attend(receiver)
+  }
+
+  get isRunning(): boolean {
+    return this.#record.ended === undefined
+  }
+
+  info(): DeliveryInfo {
+    const { id, name, digest, repository, selector, timeoutMs, warnings } = this.#order
+    const { ended, totalBytes, createdAt } = this.#record
+    const state = stateOf(this.#record)
+    return {
+      id,
+      state,
+      source: `${repository.host}/${repository.name}@${digest}`,
+      name,
+      ...(totalBytes === undefined ? {} : { totalBytes }),
+      selector,
+      dest: '',
+      sentBytes: 0,
+      createdAt,
+      ...(ended === undefined ? {} : { endedAt: ended.at }),
+      timeoutMs,
+      ...(warnings.length === 0 ? {} : { warnings }),
+      ...(state === 'running' || state === 'done' || ended?.error === undefined ? {} : { error: ended.error }),
+      members: Object.entries(this.#record.members).map(([member, receipt]) =>
+        memberOf(member, this.#receivers.get(member), receipt ?? undefined),
+      ),
+    }
+  }
+
+  /** As `Delivery.follow`. */
+  follow(listener: (event: DeliveryEvent) => void): () => void {
+    tellSoFar(this.info(), listener)
+    if (this.#last !== undefined) listener(this.#last)
+    else this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /** Ends it: members keep what has come, and bring no more. */
+  cancel(reason: string): void {
+    const error = fail('cancelled', { reason })
+    this.#end((receiver) => this.#receiptFor(receiver, 'failed', error), true, error)
+  }
+
+  /** The agent stops: who follows it gives the order again, and members go on for a while. */
+  interrupt(): void {
+    if (this.#last !== undefined) return
+    const last: DeliveryEvent = { event: 'error', error: serialiseError(fail('shutting-down', {})), delivery: this.info() }
+    this.#tell(last)
+    this.#last = last
+    this.#stop()
+  }
+
+  /** A member tells how it stands. */
+  heard(member: string, told: Standing): void {
+    const receiver = this.#receivers.get(member)
+    if (receiver === undefined || receiver.receipt !== undefined || this.#last !== undefined) return
+    receiver.isChanged ||= receiver.state === 'waiting' || receiver.haveBytes !== told.haveBytes
+    receiver.state = 'receiving'
+    receiver.haveBytes = told.haveBytes
+    if (told.totalBytes > 0) this.#record.totalBytes = Math.max(this.#record.totalBytes ?? 0, told.totalBytes)
+    // Whose receipt it is says the connection, not the message.
+    if (told.receipt !== undefined) return this.#take(receiver, { ...told.receipt, member })
+    if (receiver.isChanged) this.#throttle.poke()
+    if (told.lacks.length === 0) return
+    void this.#giver.give(told.lacks).then((isNew) => {
+      // It asks again by itself for what the cluster has now; manifests come with the next call.
+      if (isNew) receiver.wake.abort()
+    })
+  }
+
+  /** Until there is its receipt. */
+  async #attend(receiver: Receiver): Promise<void> {
+    const { calls, clock, log } = this.#parts
+    const { size } = this.#receivers
+    const member = calls.member(receiver.name)
+    let awayMs = member === undefined || member.status === 'dead' ? calls.goneForMs(receiver.name) : 0
+    let awaySince = awayMs > 0 ? clock.now() - Math.min(awayMs, GRACE_MS) : undefined
+    for (let delayMs = RETRY_FIRST_MS; this.#isWanting(receiver);) {
+      receiver.wake = new AbortController()
+      try {
+        const told = await this.#limiter.run(() => this.#call(receiver.name))
+        awaySince = undefined
+        receiver.mayRun = true
+        this.heard(receiver.name, told)
+        delayMs = RETRY_FIRST_MS
+        const againMs = Math.max(AGAIN_MS, size * AGAIN_MS_PER_MEMBER)
+        if (this.#isWanting(receiver)) await pause(clock, againMs, AbortSignal.any([receiver.wake.signal, this.#abort.signal]))
+        continue
+      } catch (raw) {
+        if (!this.#isWanting(receiver)) return
+        const error = asPolycastError(raw)
+        if (isUnknownCall(error, BRING_CALL))
+          return this.#take(receiver, this.#receiptFor(receiver, 'failed', fail('member-without-images', { name: receiver.name })))
+        const isPassing = ['member-unreachable', 'shutting-down', 'overloaded'].includes(error.code)
+        if (!isPassing) return this.#take(receiver, this.#receiptFor(receiver, 'failed', error))
+        awaySince ??= clock.now()
+        awayMs = clock.now() - awaySince
+        if (this.#order.timeoutMs === 0 && awayMs >= GRACE_MS)
+          return this.#take(receiver, this.#receiptFor(receiver, this.#absence(receiver), error))
+        log.debug({ order: this.id, member: receiver.name, reason: error.message }, 'a member was not told of an image; trying again')
+      }
+      await pause(clock, delayMs, this.#abort.signal)
+      delayMs = Math.min(delayMs * 2, RETRY_MOST_MS)
+    }
+  }
+
+  #call(name: string): Promise<Standing> {
+    const { calls } = this.#parts
+    const { name: _name, selector: _selector, timeoutMs: _timeoutMs, warnings: _warnings, members: _members, ...order } = this.#order
+    const progressMs = Math.max(PROGRESS_MS, this.#receivers.size * PROGRESS_MS_PER_MEMBER)
+    const params: BringParams = { ...order, progressMs, manifests: this.#giver.manifests }
+    if (name === calls.selfName) return this.#parts.bringHere(params)
+    const member = calls.member(name)
+    if (member === undefined) throw fail('member-unreachable', { address: name, reason: 'no member has that name' })
+    if (member.status === 'dead')
+      throw fail('member-unreachable', { address: `${name} (${calls.addressOf(member)})`, reason: 'it is dead' })
+    if (member.status === 'left') throw fail('member-left', { name })
+    return calls.call({ name }, BRING_CALL, params, standing, { timeoutMs: CALL_TIMEOUT_MS, signal: this.#abort.signal })
+  }
+
+  #absence({ name }: Receiver): 'left' | 'unreachable' {
+    return this.#parts.calls.member(name)?.status === 'left' ? 'left' : 'unreachable'
+  }
+
+  #isWanting(receiver: Receiver): boolean {
+    return this.#last === undefined && receiver.receipt === undefined
+  }
+
+  #take(receiver: Receiver, receipt: Receipt): void {
+    if (!this.#isWanting(receiver)) return
+    this.#note(receiver, receipt)
+    if ([...this.#receivers.values()].every((one) => one.receipt !== undefined)) this.#close(false, partialError(this.#record))
+  }
+
+  #note(receiver: Receiver, receipt: Receipt): void {
+    receiver.receipt = receipt
+    receiver.state = 'ended'
+    receiver.wake.abort()
+    this.#record.members[receiver.name] = receipt
+    this.#tell({ event: 'receipt', id: this.id, receipt })
+  }
+
+  #timeOut(): void {
+    const { timeoutMs } = this.#order
+    const total = this.#record.totalBytes ?? 'unknown'
+    const receipt = (receiver: Receiver): Receipt =>
+      receiver.state === 'waiting'
+        ? this.#receiptFor(
+            receiver,
+            this.#absence(receiver),
+            fail('member-unreachable', { address: receiver.name, reason: `it did not answer in ${timeoutMs} ms` }),
+          )
+        : this.#receiptFor(receiver, 'failed', fail('delivery-timeout', { timeoutMs, have: receiver.haveBytes, total }))
+    this.#end(receipt, false)
+  }
+
+  /** Ends it with a receipt for each that has none. */
+  #end(receiptOf: (receiver: Receiver) => Receipt, isCancelled: boolean, error?: PolycastError): void {
+    if (this.#last !== undefined) return
+    const open = [...this.#receivers.values()].filter(({ receipt }) => receipt === undefined)
+    for (const receiver of open) this.#note(receiver, receiptOf(receiver))
+    for (const { name, mayRun } of open) if (mayRun) this.#leave(name)
+    this.#close(isCancelled, error ?? partialError(this.#record))
+  }
+
+  #leave(name: string): void {
+    const { calls, leaveHere } = this.#parts
+    if (name === calls.selfName) return leaveHere(this.id)
+    // One that does not hear of it gives up by itself when nobody asks for it any more.
+    calls.call({ name }, LEAVE_CALL, { id: this.id }, nothing, { timeoutMs: CALL_TIMEOUT_MS }).catch(() => undefined)
+  }
+
+  #close(isCancelled: boolean, error: PolycastError | undefined): void {
+    const { clock, log } = this.#parts
+    this.#record.ended = { at: clock.now(), isCancelled, sentBytes: 0, ...(error === undefined ? {} : { error: serialiseError(error) }) }
+    const delivery = this.info()
+    const last: DeliveryEvent =
+      error === undefined ? { event: 'done', delivery } : { event: 'error', error: serialiseError(error), delivery }
+    log.info(
+      { order: this.id, image: this.#order.name, state: delivery.state, members: delivery.members.length },
+      'an image was brought to members',
+    )
+    this.#tell(last)
+    this.#last = last
+    this.#stop()
+  }
+
+  #stop(): void {
+    this.#cancelTime()
+    this.#throttle.close()
+    this.#abort.abort()
+    this.#giver.close()
+    this.#settle()
+  }
+
+  #receiptFor(receiver: Receiver, status: 'failed' | 'left' | 'unreachable', error: PolycastError): Receipt {
+    const { clock } = this.#parts
+    return receiptFor(receiver, isPolycastError(error, 'member-left') ? 'left' : status, error, this.#record, {
+      now: () => clock.now(),
+      clockAt: (at) => at,
+    })
+  }
+
+  #tellProgress(): void {
+    const changed = [...this.#receivers.values()].filter((receiver) => receiver.isChanged)
+    for (const receiver of changed) receiver.isChanged = false
+    const { totalBytes } = this.#record
+    this.#tell({
+      event: 'progress',
+      id: this.id,
+      sentBytes: 0,
+      ...(totalBytes === undefined ? {} : { totalBytes }),
+      members: changed.map(({ name, state, haveBytes }) => ({ name, state, haveBytes })),
+    })
+  }
+
+  #tell(event: DeliveryEvent): void {
+    for (const listener of [...this.#listeners]) listener(event)
+  }
+}

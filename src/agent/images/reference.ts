@@ -1,0 +1,84 @@
+/**
+ * Names of images, as the distribution specification and docker's grammar of references have them: `ghcr.io/team/app:1.2@sha256:…`.
+ *
+ * A registry is known by its host, with its port where one is named. Docker Hub has several hosts and is `docker.io` here.
+ */
+
+/** What a registry keeps the images of one name in. */
+export interface Repository {
+  readonly host: string
+  /** Without the host: `team/app`. */
+  readonly name: string
+}
+
+/** An image, or several of one name, where neither tag nor digest is given. */
+export interface ImageName extends Repository {
+  readonly tag?: string
+  readonly digest?: string
+}
+
+export const DOCKER_HUB = 'docker.io'
+const HUB_ALIASES = new Set([DOCKER_HUB, 'index.docker.io', 'registry-1.docker.io'])
+
+const MAX_HOST = 260
+const MAX_NAME = 255
+const LABEL = '[a-z0-9](?:[a-z0-9-]*[a-z0-9])?'
+const HOST = new RegExp(`^(?:\\[[0-9a-f:.]+\\]|${LABEL}(?:\\.${LABEL})*)(?::\\d{1,5})?$`)
+const COMPONENT = '[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*'
+const NAME = new RegExp(`^${COMPONENT}(?:/${COMPONENT})*$`)
+const TAG = /^\w[\w.-]{0,127}$/
+const DIGEST = /^(?:sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$/
+
+/** The host of a registry as it is known here; undefined for what is none. */
+export function registryHost(text: string): string | undefined {
+  const host = text.toLowerCase()
+  if (host.length > MAX_HOST || !HOST.test(host)) return undefined
+  return HUB_ALIASES.has(host) ? DOCKER_HUB : host
+}
+
+export function isRepositoryName(text: string): boolean {
+  return text.length <= MAX_NAME && NAME.test(text)
+}
+
+export function isTag(text: string): boolean {
+  return TAG.test(text)
+}
+
+/** Whether a text is a digest of a kind that can be checked here. */
+export function isDigest(text: string): boolean {
+  return DIGEST.test(text)
+}
+
+/**
+ * Parts a path that may begin with the host of its registry. Podman takes no colon in the middle of a name, so that `HOST_PORT` is `HOST:PORT` there.
+ * Undefined where it begins with none.
+ */
+export function splitHost(path: string): Repository | undefined {
+  const slash = path.indexOf('/')
+  if (slash < 0) return undefined
+  const first = path.slice(0, slash).replace(/^(?<name>[a-z0-9.-]+)_(?<port>\d{2,5})$/i, '$<name>:$<port>')
+  const host = /[.:]/.test(first) || first.toLowerCase() === 'localhost' ? registryHost(first) : undefined
+  return host === undefined ? undefined : repositoryAt(host, path.slice(slash + 1))
+}
+
+/** A repository of a registry; images of Docker Hub without a name before theirs are in `library`. */
+export function repositoryAt(host: string, name: string): Repository {
+  return { host, name: host === DOCKER_HUB && !name.includes('/') ? `library/${name}` : name }
+}
+
+/** Understands what people write after `docker pull`; a text says what is wrong. */
+export function parseImage(text: string, defaultHost: string = DOCKER_HUB): ImageName | string {
+  const [, path = '', tag, digest] = /^(.*?)(?::([^/:@]+))?(?:@(.*))?$/s.exec(text.trim()) ?? []
+  const repository = splitHost(path) ?? repositoryAt(defaultHost, path)
+  if (!isRepositoryName(repository.name)) {
+    return /[A-Z]/.test(repository.name) ? 'names are in lower case' : 'a name is made of lower-case letters, digits and . _ - /'
+  }
+  if (tag !== undefined && !isTag(tag)) return 'a tag has up to 128 letters, digits and . _ -'
+  if (digest !== undefined && !isDigest(digest)) return 'a digest is sha256: with 64 hexadecimal digits, or sha512: with 128'
+  return { ...repository, ...(tag === undefined ? {} : { tag }), ...(digest === undefined ? {} : { digest }) }
+}
+
+/** `docker.io/library/nginx:1.27`. */
+export function formatImage({ host, name, tag, digest }: ImageName): string {
+  return `${host}/${name}${tag === undefined ? '' : `:${tag}`}${digest === undefined ? '' : `@${digest}`}`
+}

@@ -1,0 +1,138 @@
+/**
+ * What runs of the images from an agent's start on: the socket of the mirror, and the names of the calls of other nodes. All else (images.ts) is loaded
+ * with the first request, since many agents are never asked for an image.
+ */
+import { createServer, type Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { formatAddress, isLoopback, parseListenAddress } from '../addresses.ts'
+import type { DataPlane } from '../data-plane/data-plane.ts'
+import { parseSelector } from '../deliveries/selector.ts'
+import { asPolycastError, explainError } from '../errors.ts'
+import { IMAGE_CALLS } from './image-calls.ts'
+import type { Images, ImagesOptions } from './images.ts'
+import type { PreheatPort } from './preheat/preheat-port.ts'
+
+export interface StartImagesOptions extends Omit<ImagesOptions, 'ownHosts' | 'isLoopback'> {
+  /** Where the mirror listens; empty for none. */
+  readonly address: string
+}
+
+export interface ImageService {
+  /** Where the mirror listens, `host:port`; undefined where it does not. */
+  readonly address: string | undefined
+  /** Loads what there is to load. */
+  images(): Promise<Images>
+  /** Takes no more requests; lets pulls go on for so long, ms. */
+  close(graceMs: number): Promise<void>
+}
+
+const MAX_CONNECTIONS = 1024
+/** Ranges of podman by the hundred, and tokens of some registries, are longer than the 16 KiB that Node takes. */
+const MAX_HEAD_BYTES = 128 * 1024
+const HEADERS_TIMEOUT_MS = 10_000
+/** Engines keep their connections and take it badly when one is closed under a request. */
+const KEEP_ALIVE_MS = 65_000
+/** How often connections that have become idle are closed at the end, ms. */
+const SWEEP_MS = 50
+
+/** An agent whose port for the mirror is taken does all else. Errors, of the port for registries, which somebody has asked for: address-in-use, address-unusable, config-invalid, selector-invalid. */
+export async function startImages(options: StartImagesOptions): Promise<ImageService> {
+  const { address, dataPlane, log } = options
+  const wanted = parseListenAddress(address)
+  let loading: Promise<Images> | undefined
+  let listening: AddressInfo | undefined
+  const images = (): Promise<Images> => {
+    loading ??= import('./images.ts').then(({ Images }) => Images.open({ ...options, ...whereabouts(wanted?.host, listening) }))
+    return loading
+  }
+  answerCalls(dataPlane, images)
+  const preheatPort = await openPreheatPort(options, images)
+  const server = wanted === undefined ? undefined : mirrorServer(images, log)
+  try {
+    if (server !== undefined) listening = await listen(server, wanted!)
+  } catch (error) {
+    log.warn(
+      { address, reason: explainError(error) },
+      'no mirror of images here: its address cannot be had; the option mirror names another one, or off',
+    )
+  }
+  return {
+    address: listening === undefined ? undefined : formatAddress(wanted!.host, listening.port),
+    images,
+    async close(graceMs) {
+      await preheatPort?.close()
+      if (server !== undefined && listening !== undefined) await end(server, graceMs)
+      await (await loading?.catch(() => undefined))?.close()
+    },
+  }
+}
+
+async function openPreheatPort(
+  { config, membership, clock, log }: StartImagesOptions,
+  images: () => Promise<Images>,
+): Promise<PreheatPort | undefined> {
+  const { preheatBind, preheatKeyFile, preheatTo: selector } = config
+  const address = parseListenAddress(preheatBind)
+  if (address === undefined) return undefined
+  parseSelector(selector)
+  const [{ readAuthKey }, { startPreheatPort }] = await Promise.all([import('../auth-key.ts'), import('./preheat/preheat-port.ts')])
+  const key = preheatKeyFile === '' ? undefined : await readAuthKey(preheatKeyFile, 'preheat-key-file')
+  const seeds = (): string[] => membership.members().flatMap(({ isSeed, status, name }) => (isSeed && status === 'alive' ? [name] : []))
+  const preheats = async (): Promise<Images['preheats']> => (await images()).preheats
+  const opened = await startPreheatPort({ ...address, key, selector, seeds, preheats, clock, log })
+  log.info({ address: formatAddress(address.host, opened.port) }, 'listening for what registries say was pushed')
+  return opened
+}
+
+function whereabouts(host: string | undefined, listening: AddressInfo | undefined): Pick<ImagesOptions, 'ownHosts' | 'isLoopback'> {
+  if (host === undefined || listening === undefined) return { ownHosts: [], isLoopback: true }
+  const names = [host, ...(isLoopback(host) ? ['localhost', '127.0.0.1'] : [])]
+  return { ownHosts: names.map((name) => formatAddress(name, listening.port)), isLoopback: isLoopback(host) }
+}
+
+function answerCalls(dataPlane: DataPlane, images: () => Promise<Images>): void {
+  for (const method of IMAGE_CALLS) dataPlane.onCall(method, async (params, from) => (await images()).serve(method, params, from.name))
+}
+
+function mirrorServer(images: () => Promise<Images>, log: ImagesOptions['log']): Server {
+  const server = createServer({ maxHeaderSize: MAX_HEAD_BYTES, keepAliveTimeout: KEEP_ALIVE_MS }, (request, response) => {
+    images().then(
+      ({ mirror }) => mirror.handle(request, response),
+      (error: unknown) => {
+        log.error({ reason: asPolycastError(error).message }, 'the mirror of images cannot be started')
+        response.writeHead(500).end()
+      },
+    )
+  })
+  server.maxConnections = MAX_CONNECTIONS
+  server.headersTimeout = HEADERS_TIMEOUT_MS
+  server.on('connect', (_request: unknown, socket: Duplex) => refuseTunnel(socket))
+  return server
+}
+
+/** A client that takes the mirror for its proxy tries a tunnel first, and then asks the mirror itself for what is to be had over plain HTTP. */
+function refuseTunnel(socket: Duplex): void {
+  const body = '{"errors":[{"code":"UNSUPPORTED","message":"this is a mirror of images and no proxy: it opens no tunnel","detail":null}]}'
+  socket.on('error', () => undefined) // whoever has gone needs no answer
+  socket.end(
+    `HTTP/1.1 405 Method Not Allowed\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\nconnection: close\r\n\r\n${body}`,
+  )
+}
+
+function listen(server: Server, { host, port }: { host: string; port: number }): Promise<AddressInfo> {
+  return new Promise((resolve, reject) => {
+    server.once('error', reject)
+    server.listen(port, host, () => resolve(server.address() as AddressInfo))
+  })
+}
+
+async function end(server: Server, graceMs: number): Promise<void> {
+  const closed = new Promise((resolve) => server.close(resolve))
+  // Engines keep their connections after the last answer.
+  const sweep = setInterval(() => server.closeIdleConnections(), SWEEP_MS)
+  const timer = setTimeout(() => server.closeAllConnections(), graceMs)
+  await closed
+  clearInterval(sweep)
+  clearTimeout(timer)
+}

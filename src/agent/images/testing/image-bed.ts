@@ -1,0 +1,144 @@
+/** Mirrors of several nodes for tests: real servers and a mock of a registry, on the fake cluster of the deliveries and a clock that is moved by hand. */
+import { mkdtemp, rm } from 'node:fs/promises'
+import { Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { Clock } from '../../clock.ts'
+import { resolveConfig } from '../../config/resolve.ts'
+import { FakeCluster } from '../../contents/fake-cluster.ts'
+import type { FakeNode } from '../../contents/fake-node.ts'
+import { ManualClock } from '../../manual-clock.ts'
+import type { BlobOrigin } from '../image-knowledge.ts'
+import { startImages, type ImageService } from '../start-images.ts'
+import { FakeSupply } from './fake-supply.ts'
+import { MockRegistry } from './mock-registry.ts'
+
+type Cleaning = { after: (clean: () => Promise<void>) => void }
+
+export interface MirrorAnswer {
+  readonly status: number
+  readonly headers: IncomingHttpHeaders
+  readonly body: Buffer
+  /** The code of the specification, of an answer that is an error. */
+  readonly code: string | undefined
+}
+
+export interface Ask {
+  readonly method?: string
+  readonly headers?: Record<string, string>
+  /** By default one that uses each connection once. */
+  readonly agent?: Agent
+}
+
+/** What a node's mirror told its metrics. */
+export interface Figures {
+  readonly answers: string[]
+  readonly bytes: Partial<Record<BlobOrigin, number>>
+  readonly registry: string[]
+  stale: number
+  refused: number
+}
+
+type Flags = Record<string, string | string[]>
+
+/** One node with its mirror. */
+export class ImageNode {
+  readonly node: FakeNode
+  readonly service: ImageService
+  readonly supply: FakeSupply
+  readonly figures: Figures
+
+  private constructor(node: FakeNode, service: ImageService, supply: FakeSupply, figures: Figures) {
+    this.node = node
+    this.service = service
+    this.supply = supply
+    this.figures = figures
+  }
+
+  /** Starts the images of a node, with options of the agent by their flags; `keep` takes what is logged. */
+  static async start(
+    node: FakeNode,
+    { clock, keep, flags }: { clock: Clock; keep: (fields: object, message: string) => void; flags: Flags },
+  ): Promise<ImageNode> {
+    const supply = new FakeSupply()
+    const figures: Figures = { answers: [], bytes: {}, registry: [], stale: 0, refused: 0 }
+    const { name } = node
+    const host = { hostName: name, isRoot: false, homeDirectory: '/', stateDirectory: '/', currentDirectory: '/', interfaceAddresses: [] }
+    const { config } = resolveConfig({ environment: {}, host, flags: { data: node.disk.directory, mirror: '127.0.0.1:0', ...flags } })
+    const service = await startImages({
+      address: config.mirror,
+      config,
+      dataPlane: node,
+      supply,
+      membership: node.membership,
+      clock,
+      log: { debug: keep, info: keep, warn: keep, error: keep },
+      observer: {
+        answered: (kind, status) => figures.answers.push(`${kind} ${status}`),
+        gave: (from, bytes) => (figures.bytes[from] = (figures.bytes[from] ?? 0) + bytes),
+        gaveBlob: () => undefined,
+        wasStale: () => figures.stale++,
+        refused: () => figures.refused++,
+        askedRegistry: (code) => figures.registry.push(code),
+      },
+    })
+    return new ImageNode(node, service, supply, figures)
+  }
+
+  /** Sends a request to the mirror; `target` is sent as it is written. */
+  ask(target: string, { method = 'GET', headers = {}, agent = NO_REUSE }: Ask = {}): Promise<MirrorAnswer> {
+    const [host = '', port = ''] = (this.service.address ?? '').split(':')
+    return new Promise((resolve, reject) => {
+      const request = httpRequest({ host, port, method, path: target, headers, agent }, (response) => {
+        const pieces: Buffer[] = []
+        response.on('data', (piece: Buffer) => pieces.push(piece))
+        response.on('error', reject)
+        response.on('end', () => {
+          const body = Buffer.concat(pieces)
+          const isError = (response.statusCode ?? 0) >= 400 && body.length > 0
+          const code = isError ? (JSON.parse(body.toString()) as { errors: { code: string }[] }).errors[0]?.code : undefined
+          resolve({ status: response.statusCode ?? 0, headers: response.headers, body, code })
+        })
+      })
+      request.on('error', reject)
+      request.end()
+    })
+  }
+}
+
+export class ImageBed {
+  readonly clock: ManualClock = new ManualClock(1_700_000_000_000)
+  readonly registry: MockRegistry
+  readonly cluster: FakeCluster
+  /** Lines of all nodes. */
+  readonly logged: string[] = []
+  readonly #services: ImageService[] = []
+
+  private constructor(registry: MockRegistry, directory: string) {
+    this.registry = registry
+    this.cluster = new FakeCluster(directory)
+  }
+
+  static async open(t: Cleaning): Promise<ImageBed> {
+    const directory = await mkdtemp(join(tmpdir(), 'polycast-images-'))
+    const bed = new ImageBed(await MockRegistry.start(t), directory)
+    t.after(async () => {
+      bed.cluster.end()
+      await Promise.all(bed.#services.map((service) => service.close(0)))
+      await rm(directory, { recursive: true, force: true })
+    })
+    return bed
+  }
+
+  /** Starts a node, or starts it again, with options of the agent by their flags; requests that name no registry are for the mock. */
+  async start(name: string, flags: Flags = {}): Promise<ImageNode> {
+    const node = await this.cluster.start(name)
+    const keep = (fields: object, message: string): void => void this.logged.push(`${name}: ${message} ${JSON.stringify(fields)}`)
+    const images = await ImageNode.start(node, { clock: this.clock, keep, flags: { 'mirror-registry': this.registry.host, ...flags } })
+    this.#services.push(images.service)
+    this.cluster.announce(node)
+    return images
+  }
+}
+
+const NO_REUSE = new Agent({ keepAlive: false })

@@ -1,0 +1,80 @@
+/** Puts a newer layer together from an older one and their difference, while both come (docs/specs/13-layers.md §5). */
+import { brotliDecompressSync } from 'node:zlib'
+import { decodeGroupHeader, GROUP_HEADER_BYTES, MAGIC } from '../../core/layers/difference-format.ts'
+import { DifferenceReader } from '../../core/layers/difference-reader.ts'
+import { LayerKernel } from '../../core/layers/layer-kernel.ts'
+import { equalBytes } from '../../core/lib/bytes.ts'
+import { fail, type PolycastError } from '../errors.ts'
+import { ByteReader } from './byte-reader.ts'
+import { OlderLayer, type Scratch } from './older-layer.ts'
+
+/** Bytes of the newer layer's blob. They are right where both layers and the difference are: compare them with what is known. */
+export interface LayerPiece {
+  readonly offset: number
+  readonly bytes: Uint8Array
+}
+
+/**
+ * Gives the pieces of the newer layer in order; a piece is left out where the older layer's bytes did not fit, and the next one has its
+ * place. Throws `difference-damaged` for what cannot be the difference between these layers.
+ *
+ * @param blobBytes how long the newer layer's blob is
+ */
+export async function* applyDifference(
+  older: AsyncIterable<Uint8Array>,
+  difference: AsyncIterable<Uint8Array>,
+  { blobBytes, scratch }: { readonly blobBytes: number; readonly scratch: Scratch },
+): AsyncGenerator<LayerPiece, void, undefined> {
+  const old = new OlderLayer(older, scratch, new LayerKernel())
+  const bytes = new ByteReader(difference)
+  try {
+    if (!equalBytes(await take(bytes, MAGIC.length), MAGIC)) throw damaged('it does not begin as one')
+    const reader = new DifferenceReader(old, blobBytes, new LayerKernel())
+    while (!reader.isOver) {
+      reader.begin(await takeGroup(bytes))
+      let needs = reader.next()
+      if (needs === 'over') throw damaged('a group of it is empty')
+      for (; needs !== 'over'; needs = reader.next()) {
+        if (needs === 'damaged') throw damaged('a section of it cannot be')
+        await old.reach(needs)
+        const section = reader.join()
+        if (section === 'damaged') throw damaged('a section of it cannot be')
+        if (section.bytes !== undefined) yield { offset: section.offset, bytes: new Uint8Array(section.bytes) }
+      }
+    }
+  } finally {
+    await old.close()
+    await bytes.close()
+  }
+}
+
+async function takeGroup(bytes: ByteReader): Promise<Uint8Array[]> {
+  const sizes = decodeGroupHeader(await take(bytes, GROUP_HEADER_BYTES))
+  if (sizes === undefined) throw damaged('a group of it is past its limits')
+  const parts: Uint8Array[] = []
+  for (const { plainBytes, packedBytes } of sizes) {
+    const part = await take(bytes, packedBytes)
+    parts.push(plainBytes === packedBytes ? part : unpacked(part, plainBytes))
+  }
+  return parts
+}
+
+function unpacked(part: Uint8Array, plainBytes: number): Uint8Array {
+  try {
+    const plain = brotliDecompressSync(part, { maxOutputLength: plainBytes })
+    if (plain.length === plainBytes) return plain
+  } catch (error) {
+    throw damaged('a part of it cannot be unpacked', error)
+  }
+  throw damaged('a part of it is shorter than it says')
+}
+
+async function take(bytes: ByteReader, count: number): Promise<Uint8Array> {
+  const taken = await bytes.take(count)
+  if (taken === undefined) throw damaged('it is cut off')
+  return taken
+}
+
+function damaged(reason: string, cause?: unknown): PolycastError {
+  return fail('difference-damaged', { reason }, cause)
+}

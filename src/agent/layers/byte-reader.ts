@@ -1,0 +1,31 @@
+/** Takes so many bytes at a time from bytes that come in pieces of any length. */
+export class ByteReader {
+  readonly #pieces: AsyncIterator<Uint8Array>
+  #rest: Uint8Array = new Uint8Array(0)
+
+  constructor(pieces: AsyncIterable<Uint8Array>) {
+    this.#pieces = pieces[Symbol.asyncIterator]()
+  }
+
+  /** The next `count` bytes; undefined where there are not so many. */
+  async take(count: number): Promise<Uint8Array | undefined> {
+    const taken = new Uint8Array(count)
+    for (let at = 0; at < count;) {
+      if (this.#rest.length === 0) {
+        const { value, done } = await this.#pieces.next()
+        if (done === true) return undefined
+        this.#rest = value
+      }
+      const part = this.#rest.subarray(0, count - at)
+      taken.set(part, at)
+      at += part.length
+      this.#rest = this.#rest.subarray(part.length)
+    }
+    return taken
+  }
+
+  /** Tells where the bytes come from that no more are needed. */
+  async close(): Promise<void> {
+    await this.#pieces.return?.()
+  }
+}

@@ -1,0 +1,64 @@
+/** Makes the difference between two layers, in groups that can be sent as they come (docs/specs/13-layers.md §5). */
+import { brotliCompressSync, constants } from 'node:zlib'
+import { DifferenceMaker } from '../../core/layers/difference-maker.ts'
+import { encodeGroupHeader, MAGIC } from '../../core/layers/difference-format.ts'
+import { LayerKernel } from '../../core/layers/layer-kernel.ts'
+import { formatBytes } from '../../core/lib/quantities.ts'
+import { fail } from '../errors.ts'
+import { layerSections } from './layer-sections.ts'
+import { OlderLayer, type Scratch } from './older-layer.ts'
+
+/** A group is over when it has so many bytes, or tells of so many sections: whoever applies it waits for all of it. */
+const GROUP_BYTES = 0x40000
+const GROUP_SECTIONS = 16
+
+/** 6 packs 0.1 % better than 5 in the same time, 9 no better in 20 times as much (68 MB of a Node application). */
+const QUALITY = 6
+
+/**
+ * Reads the beginning of the newer layer, then all of the older one, then the newer one as it comes. Throws `difference-impossible` where one of them cannot be taken apart, or
+ * where the difference gets longer than `maxBytes`.
+ */
+export async function* makeDifference(
+  older: AsyncIterable<Uint8Array>,
+  newer: AsyncIterable<Uint8Array>,
+  { maxBytes, scratch }: { readonly maxBytes: number; readonly scratch: Scratch },
+): AsyncGenerator<Uint8Array, void, undefined> {
+  const kernel = new LayerKernel()
+  const old = new OlderLayer(older, scratch, kernel)
+  const sections = layerSections(newer, 'newer', new LayerKernel(), true)
+  try {
+    // First the beginning of the newer one: if it is no gzip, the older one is not read for nothing.
+    let next = await sections.next()
+    await old.takeAll()
+    const maker = new DifferenceMaker(old, kernel)
+    let count = 0
+    let bytes = MAGIC.length
+    yield new Uint8Array(MAGIC)
+    for (; next.done !== true; next = await sections.next()) {
+      maker.add(next.value)
+      count++
+      if (maker.bytes < GROUP_BYTES && count < GROUP_SECTIONS && !next.value.isLast) continue
+      const group = packed(maker.take())
+      count = 0
+      bytes += group.length
+      if (bytes > maxBytes) throw fail('difference-impossible', { reason: `it takes more than ${formatBytes(maxBytes)}` })
+      yield group
+    }
+  } finally {
+    await old.close()
+    await sections.return()
+  }
+}
+
+function packed(parts: readonly Uint8Array[]): Uint8Array {
+  const packedParts = parts.map((part) => {
+    if (part.length === 0) return part
+    const bytes = brotliCompressSync(part, {
+      params: { [constants.BROTLI_PARAM_QUALITY]: QUALITY, [constants.BROTLI_PARAM_SIZE_HINT]: part.length },
+    })
+    return bytes.length < part.length ? bytes : part
+  })
+  const sizes = parts.map(({ length }, i) => ({ plainBytes: length, packedBytes: (packedParts[i] as Uint8Array).length }))
+  return new Uint8Array(Buffer.concat([encodeGroupHeader(sizes), ...packedParts]))
+}

@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { LazyMetrics } from './lazy-metrics.ts'
+
+test('what was counted before anybody asked is served, and what comes after it', async () => {
+  const metrics = new LazyMetrics({ version: '1' })
+  const fail = (): void => metrics.count(({ errors }) => errors.inc({ code: 'no-space' }))
+  fail()
+  fail()
+  const made = await metrics.made()
+  assert.match(await made.render(), /^polycast_errors_total\{code="no-space"\} 2$/m)
+  fail()
+  assert.equal(await metrics.made(), made)
+  assert.match(await made.render(), /^polycast_errors_total\{code="no-space"\} 3$/m)
+})
+
+test('however much is counted, each once', async () => {
+  const metrics = new LazyMetrics({ version: '1' })
+  for (let i = 0; i < 5000; i++) metrics.count(({ lostEvents }) => lostEvents.inc())
+  assert.match(await (await metrics.made()).render(), /^polycast_lost_events_total 5000$/m)
+})

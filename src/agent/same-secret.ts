@@ -1,0 +1,7 @@
+/** Compares a secret with what was shown for it, in the same time whatever that is. */
+import { createHash, timingSafeEqual } from 'node:crypto'
+
+export function isSameSecret(shown: string, secret: string): boolean {
+  const digest = (text: string): Buffer => createHash('sha256').update(text).digest()
+  return timingSafeEqual(digest(shown), digest(secret))
+}

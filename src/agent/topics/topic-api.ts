@@ -1,0 +1,60 @@
+/** The shapes that publishers and subscribers see. Types alone: the command line and the library use them, too. */
+import type { Report } from '../chains/audience.ts'
+import type { ChainInfo } from '../chains/overview.ts'
+import type { ErrorBody } from '../errors.ts'
+
+/** A slow subscriber reads on at its own pace, skips to the newest message, or gets the newest of each key. */
+export type SlowPolicy = 'wait' | 'newest' | 'keys'
+
+/** One publisher's log on one topic. */
+export interface Source {
+  topic: string
+  publisher: string
+  epoch: string
+}
+
+/** Messages that were written. */
+export interface Published extends Source {
+  firstSeq: number
+  count: number
+  report?: Report
+}
+
+/** The first line of a subscription: nothing that is published from now on is missed without a word. */
+export interface Ready {
+  type: 'ready'
+  position: string
+}
+
+/** Messages that the subscriber does not get. After a `reset` nobody knows how many there were, and `to` is left out. */
+export interface Missed extends Source {
+  type: 'missed'
+  from: number
+  to?: number
+  reason: 'slow' | 'expired' | 'gone' | 'reset'
+}
+
+export interface MessageLine extends Source {
+  type: 'message'
+  seq: number
+  /** By the publisher's clock, ms since 1970. */
+  at: number
+  key?: string
+  /** One of both: the text where the payload is UTF-8. */
+  payload?: string
+  payloadBase64?: string
+}
+
+/** A line of a subscription that is no message. */
+export type Notice = Ready | Missed | { type: 'error'; error: ErrorBody }
+
+/** The head of a frame in the binary form; records follow it where it says so. */
+export type FrameHead = Notice | { type: 'alive' } | (Source & { type: 'records'; firstSeq: number; count: number; at: number })
+
+export interface TopicList {
+  topics: ChainInfo[]
+  /** The nodes that listen, also to topics that nobody publishes. */
+  listeners: { node: string; patterns: readonly string[] }[]
+  /** The named subscriptions of this node. */
+  subscriptions: { name: string; position: string; isConnected: boolean }[]
+}

@@ -1,0 +1,211 @@
+/**
+ * Issues certificates: to machines that come with a token, and again to members whose certificate gets old. A seed does, which has the
+ * authority's key; it decides names and roles itself.
+ */
+import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto'
+import { fail } from '../errors.ts'
+import { CLOCK_TOLERANCE_MS, issue } from './certificates.ts'
+import type { Authority, Grant } from './certificates.ts'
+import { readState, signState } from './cluster-state.ts'
+import type { ClusterState, SignedState } from './cluster-state.ts'
+import type { Identity, TrustMaterial } from './material.ts'
+import { identityOf, PeerCheck } from './peer-check.ts'
+import { pemsOf, readMaterial } from './read-material.ts'
+import { isOfUse, readRevocations } from './revocations.ts'
+import { readSeedPlaces } from './seed-places.ts'
+import type { SeedPlace } from './seed-places.ts'
+import { TokenLog } from './token-log.ts'
+import { TrustFiles } from './trust-files.ts'
+
+const DAY_MS = 86_400_000
+/** Certificates are renewed after a third of their life: seeds may be away for weeks. */
+export const RENEW_AFTER_MS: number = 10 * DAY_MS
+/** Machines that were off may renew for so long after their certificate has expired. */
+const LATE_MS = 365 * DAY_MS
+const NAME = /^[A-Za-z0-9._-]{1,128}$/
+
+/** All that makes a node a member. */
+export interface Enrolment {
+  /** PEM, with what leads from it to earlier authorities; left out where the present one is new enough. */
+  readonly certificate?: string
+  readonly state: SignedState
+  readonly seeds: readonly SeedPlace[]
+  /** For seeds alone, PEM. */
+  readonly authorityKey?: string
+}
+
+export class Issuer {
+  readonly files: TrustFiles
+  readonly tokens: TokenLog
+  readonly #now: () => number
+  /** One after the other, so that no token lets in more than it may. */
+  #turn: Promise<unknown> = Promise.resolve()
+
+  constructor(dataDirectory: string, now: () => number = Date.now) {
+    this.files = new TrustFiles(dataDirectory)
+    this.tokens = new TokenLog(this.files)
+    this.#now = now
+  }
+
+  /** Whether this node has an authority's key. */
+  async isSeed(): Promise<boolean> {
+    return (await this.files.read('authority.key')) !== ''
+  }
+
+  /** The authority by which this node issues. Errors: not-a-seed. */
+  async authority(): Promise<Authority> {
+    const key = await this.files.read('authority.key')
+    if (key === '') throw fail('not-a-seed', { name: await this.#ownName() })
+    const privateKey = createPrivateKey(key)
+    const certificate = (await this.authorities()).find((pem) => new X509Certificate(pem).checkPrivateKey(privateKey))
+    if (certificate === undefined)
+      throw fail('data-dir-unusable', {
+        path: this.files.path('authority.key'),
+        reason: 'it is of none of the authorities of this cluster',
+      })
+    return { certificate, key }
+  }
+
+  /** PEM, the newest first. */
+  async authorities(): Promise<string[]> {
+    return pemsOf(await this.files.read('authorities.pem'))
+  }
+
+  /**
+   * Lets a machine in. `shown` is the certificate by which it has proved to have its key: one that it made itself, or an earlier one of this cluster.
+   * Errors: join-token-refused, name-taken, bad-request, not-a-seed.
+   */
+  join(secret: string, wish: string, shown: X509Certificate, address: string): Promise<Enrolment> {
+    return this.inTurn(async () => {
+      const authority = await this.authority()
+      const token = await this.tokens.find(secret, this.#now())
+      const name = token.name ?? wish
+      checkName(name)
+      // Whoever made a token for a name has decided that its machine may be another one now.
+      if (token.name === undefined && (await this.#isOfAnother(name, shown))) throw fail('name-taken', { name })
+      await this.tokens.use(token, name)
+      await this.noteNames([name])
+      return this.#enrolment(authority, { publicKey: shown.publicKey, owner: { name, role: token.role }, addresses: [address] })
+    })
+  }
+
+  /** For a member that shows its certificate, though that may have expired. Errors: those of `PeerCheck`, certificate-lapsed, not-a-seed. */
+  async renew(shown: X509Certificate, address: string): Promise<Enrolment> {
+    const authority = await this.authority()
+    const now = this.#now()
+    const until = Date.parse(shown.validTo)
+    const identity = new PeerCheck(await this.#material()).examine(shown, Math.min(now, until))
+    if (identity instanceof Error) throw identity
+    const { serial: _serial, ...owner } = identity
+    if (owner.role !== 'node' && owner.role !== 'seed') throw fail('certificate-foreign', { name: owner.name })
+    if (now > until + LATE_MS) throw fail('certificate-lapsed', { name: owner.name, until: new Date(until).toISOString() })
+    const grant = { publicKey: shown.publicKey, owner, addresses: [address] }
+    return this.#enrolment(authority, grant, isDue(shown, authority.certificate, now))
+  }
+
+  /** A certificate for whoever may give orders, or look. */
+  async issueForOrders(grant: Omit<Grant, 'now'>): Promise<string> {
+    return issue(await this.authority(), { ...grant, now: await this.#timeFor(grant.owner.name) })
+  }
+
+  /** This node's own certificate, anew where it is time for it. */
+  async renewOwn(address?: string): Promise<boolean> {
+    const authority = await this.authority()
+    const [own = '', ...bridges] = pemsOf(await this.files.read('node.pem'))
+    const certificate = new X509Certificate(own)
+    if (!isDue(certificate, authority.certificate, this.#now())) return false
+    const { name, role } = identityOf(certificate) as Identity
+    const before = [...(certificate.subjectAltName ?? '').matchAll(/IP Address:([^,]+)/g)].map(([, one = '']) => one)
+    const addresses = [...new Set([...before, ...(address === undefined ? [] : [address])])]
+    const renewed = issue(authority, { publicKey: certificate.publicKey, owner: { name, role }, now: await this.#timeFor(name), addresses })
+    await this.files.write('node.pem', [renewed, ...bridges].join(''))
+    return true
+  }
+
+  /** The state of the cluster as this node knows it, signed. */
+  async signedState(change: (state: ClusterState) => ClusterState = (state) => state): Promise<SignedState> {
+    const state = change(await readState(this.files))
+    const revocations = state.revocations.filter((line) => isOfUse(line, this.#now()))
+    return signState({ ...state, revocations }, (await this.authority()).key)
+  }
+
+  /** Whether the last certificates of a name were revoked, and nobody has come back by it. */
+  async isRevoked(name: string): Promise<boolean> {
+    const { revokedNames } = readRevocations(await this.files.read('revoked'))
+    return revokedNames.has(name) && !(await this.hasName(name))
+  }
+
+  /** Whether a name was given, and not revoked since. */
+  async hasName(name: string): Promise<boolean> {
+    return (await this.#names()).has(name)
+  }
+
+  /** Names that machines have, so that no other one gets them. */
+  async noteNames(names: readonly string[]): Promise<void> {
+    const since = await this.#names()
+    const time = new Date(this.#now()).toISOString()
+    await this.files.add(
+      'names',
+      names.filter((name) => !since.has(name)).map((name) => `${name} ${time}`),
+    )
+  }
+
+  async #enrolment(authority: Authority, grant: Omit<Grant, 'now'>, isNew: boolean = true): Promise<Enrolment> {
+    const { bridges } = await readState(this.files)
+    const certificate = isNew ? issue(authority, { ...grant, now: await this.#timeFor(grant.owner.name) }) : undefined
+    return {
+      ...(certificate === undefined ? {} : { certificate: [certificate, ...bridges].join('') }),
+      state: await this.signedState(),
+      seeds: await readSeedPlaces(this.files),
+      ...(grant.owner.role === 'seed' ? { authorityKey: authority.key } : {}),
+    }
+  }
+
+  /** A machine that comes back after its name was revoked gets a certificate that is later than that. */
+  async #timeFor(name: string): Promise<number> {
+    const { revokedNames } = readRevocations(await this.files.read('revoked'))
+    return Math.max(this.#now(), (revokedNames.get(name) ?? 0) + 1000)
+  }
+
+  async #isOfAnother(name: string, shown: X509Certificate): Promise<boolean> {
+    if (!(await this.hasName(name))) return false
+    const authorities = (await this.authorities()).map((pem) => new X509Certificate(pem))
+    return !(identityOf(shown)?.name === name && authorities.some(({ publicKey }) => shown.verify(publicKey)))
+  }
+
+  /** Those that were given and not revoked since. */
+  async #names(): Promise<ReadonlySet<string>> {
+    const { revokedNames } = readRevocations(await this.files.read('revoked'))
+    const lines = (await this.files.read('names')).split('\n').map((line) => line.split(' '))
+    return new Set(lines.filter(([name = '', time = '']) => Date.parse(time) > (revokedNames.get(name) ?? 0)).map(([name]) => name!))
+  }
+
+  async #material(): Promise<TrustMaterial> {
+    const material = await readMaterial(this.files.dataDirectory)
+    if (material === undefined) throw fail('not-secured', {})
+    return material
+  }
+
+  async #ownName(): Promise<string> {
+    const [own] = pemsOf(await this.files.read('node.pem'))
+    return (own === undefined ? undefined : identityOf(new X509Certificate(own))?.name) ?? 'this node'
+  }
+
+  /** Runs one thing after the other, where several would write the same files. */
+  inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.#turn.then(work)
+    this.#turn = result.catch(() => undefined)
+    return result
+  }
+}
+
+/** Errors: bad-request. */
+export function checkName(name: string): void {
+  if (!NAME.test(name)) throw fail('bad-request', { reason: 'a name has 1 to 128 letters, digits, dots, hyphens and underscores' })
+}
+
+/** Whether a certificate gets old, or another authority than the newest has issued it. */
+export function isDue(certificate: X509Certificate, authority: string, now: number): boolean {
+  const issuedAt = Date.parse(certificate.validFrom) + CLOCK_TOLERANCE_MS
+  return now > issuedAt + RENEW_AFTER_MS || !certificate.verify(createPublicKey(authority))
+}

@@ -1,0 +1,47 @@
+/** A seed's side of the conversation in which machines get their certificates (join-protocol.ts). */
+import type { TLSSocket } from 'node:tls'
+import { fail, serialiseError } from '../errors.ts'
+import type { Enrolment, Issuer } from './issuer.ts'
+import { CONVERSATION_MS } from './join-protocol.ts'
+import type { EnrolmentAnswer, Greeting } from './join-protocol.ts'
+import { jsonLine, jsonLines } from './json-lines.ts'
+
+const MAX_REQUEST_CHARACTERS = 4096
+
+/**
+ * Serves a connection that was accepted, encrypted, for `JOIN_PROTOCOL`, until it ends. The certificate of the other end was asked for, and neither
+ * read nor judged. Never rejects: whoever asks is told what is wrong.
+ */
+export async function serveJoin(socket: TLSSocket, issuer: Issuer, now: () => number = Date.now): Promise<void> {
+  // Whoever goes has nothing to be told.
+  socket.on('error', () => undefined)
+  const timer = setTimeout(() => socket.destroy(), CONVERSATION_MS)
+  socket.once('close', () => clearTimeout(timer))
+  let answer: EnrolmentAnswer
+  try {
+    const greeting: Greeting = { now: now(), authorities: await issuer.authorities() }
+    socket.write(jsonLine(greeting))
+    answer = { enrolment: await enrol(socket, issuer) }
+  } catch (error) {
+    answer = { error: serialiseError(error) }
+  }
+  socket.end(jsonLine(answer))
+}
+
+async function enrol(socket: TLSSocket, issuer: Issuer): Promise<Enrolment> {
+  const certificate = socket.getPeerX509Certificate()
+  const address = (socket.remoteAddress ?? '').replace(/^::ffff:/, '')
+  const request = await jsonLines(socket, MAX_REQUEST_CHARACTERS)
+    .next()
+    .then(
+      ({ value }) => value as Partial<Record<string, unknown>> | null | undefined,
+      () => undefined,
+    )
+  if (certificate === undefined || certificate.publicKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1')
+    throw fail('bad-request', { reason: 'whoever asks for a certificate shows one with a key on P-256' })
+  if (request?.['type'] === 'renew') return issuer.renew(certificate, address)
+  const { type, secret, name } = request ?? {}
+  if (type !== 'join' || typeof secret !== 'string' || typeof name !== 'string')
+    throw fail('bad-request', { reason: 'it asks neither to join nor to renew a certificate' })
+  return issuer.join(secret, name, certificate, address)
+}

@@ -1,0 +1,134 @@
+/**
+ * Says who is at the other end of a connection, from its certificate and this node's trust material.
+ *
+ * Node's own verdict is not enough: it is about the handshake, and a resumed session has none; it calls a forged certificate that has
+ * expired an expired one; and with `rejectUnauthorized` neither side learns the reason. So connections are made with `rejectUnauthorized:
+ * false`, and each of them, resumed ones too, is examined here before anything is said or believed.
+ */
+import { X509Certificate } from 'node:crypto'
+import { createSecureContext } from 'node:tls'
+import type { SecureContext } from 'node:tls'
+import { fail } from '../errors.ts'
+import type { PolycastError } from '../errors.ts'
+import { CLOCK_TOLERANCE_MS, LIMITS_URI } from './certificates.ts'
+import { ROLES } from './material.ts'
+import type { Identity, TrustMaterial } from './material.ts'
+
+/** The cheapest first. */
+const CIPHERS = 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256'
+/** How many authorities may have followed each other between the one that is known here and the one that issued a certificate. */
+const MAX_SUCCESSIONS = 8
+
+export class PeerCheck {
+  readonly #material: TrustMaterial
+  readonly #authorities: X509Certificate[]
+  readonly #revoked: ReadonlySet<string>
+  #context: SecureContext | undefined
+
+  constructor(material: TrustMaterial) {
+    this.#material = material
+    this.#authorities = material.authorities.map((pem) => new X509Certificate(pem))
+    this.#revoked = new Set(material.revoked)
+  }
+
+  /** For both sides of connections of this node: TLS 1.3 alone, with its certificate. */
+  context(): SecureContext {
+    const { authorities, certificate, key } = this.#material
+    this.#context ??= createSecureContext({
+      ca: [...authorities],
+      cert: certificate,
+      key,
+      minVersion: 'TLSv1.3',
+      ciphers: CIPHERS,
+      // Without one, servers that ask for certificates refuse each session that is to be resumed.
+      sessionIdContext: 'polycast',
+    })
+    return this.#context
+  }
+
+  /**
+   * The owner of a certificate that the other end has shown, or why it is not taken.
+   *
+   * @param certificate as `getPeerX509Certificate` gives it. Node gives it once for each connection, and not at all to the side that
+   * has dialled with a resumed session: that side keeps the one of the first handshake beside the session.
+   * @param bridges by which earlier authorities vouch for later ones, where they have not come in a handshake.
+   */
+  examine(certificate: X509Certificate | undefined, now: number, bridges: readonly X509Certificate[] = []): Identity | PolycastError {
+    if (certificate === undefined) return fail('certificate-missing', {})
+    const name = shownName(certificate)
+    if (certificate.ca || !this.#isIssuedHere(certificate, now, bridges)) return fail('certificate-foreign', { name })
+    const identity = identityOf(certificate)
+    if (identity === undefined) return fail('certificate-foreign', { name })
+    const [from, until] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)]
+    const revokedUntil = this.#material.revokedNames?.get(name) ?? 0
+    if (this.#revoked.has(identity.serial) || from + CLOCK_TOLERANCE_MS <= revokedUntil) return fail('certificate-revoked', { name })
+    if (now < from) return fail('certificate-early', { name, from: isoTime(from), now: isoTime(now) })
+    if (now > until) return fail('certificate-expired', { name, until: isoTime(until), now: isoTime(now) })
+    return identity
+  }
+
+  #isIssuedHere(certificate: X509Certificate, now: number, bridges: readonly X509Certificate[]): boolean {
+    const isKnown = (): boolean => this.#authorities.some((authority) => isIssuedBy(certificate, authority))
+    if (isKnown()) return true
+    const shown: X509Certificate[] = []
+    for (let next = certificate.issuerCertificate; next !== undefined && shown.length < MAX_SUCCESSIONS; next = next.issuerCertificate) {
+      shown.push(next)
+    }
+    const valid = [...shown, ...bridges].filter(({ validTo }) => now <= Date.parse(validTo))
+    // From now on these are known as well: a resumed session shows the certificate alone, without what leads to it.
+    for (const vouched of vouchedFor(valid, this.#authorities))
+      if (!this.#authorities.some(({ publicKey }) => publicKey.equals(vouched.publicKey))) this.#authorities.push(vouched)
+    return isKnown()
+  }
+}
+
+/** Of these certificates those of authorities that known ones vouch for, directly or by one of the others. */
+export function vouchedFor(certificates: readonly X509Certificate[], known: readonly X509Certificate[]): X509Certificate[] {
+  const found: X509Certificate[] = []
+  let left = certificates.filter(({ ca }) => ca).slice(0, MAX_SUCCESSIONS)
+  for (;;) {
+    const next = left.filter((one) => [...known, ...found].some((issuer) => isIssuedBy(one, issuer)))
+    if (next.length === 0) return found
+    found.push(...next)
+    left = left.filter((one) => !next.includes(one))
+  }
+}
+
+function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+  return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
+}
+
+/** What a certificate says, whoever issued it; undefined where it is none of a member or of somebody who gives orders. */
+export function identityOf(certificate: X509Certificate): Identity | undefined {
+  // In Node 20 this breaks `node:tls` where that was not loaded before; here it was.
+  const subject: Partial<Record<string, string | string[]>> = { ...certificate.toLegacyObject().subject }
+  const { CN: name, OU: unit } = subject
+  const role = ROLES.find((one) => one === unit)
+  if (typeof name !== 'string' || role === undefined) return undefined
+  const identity = { name, role, serial: certificate.serialNumber.toLowerCase() }
+  return role === 'deliver' ? withLimits(identity, certificate.subjectAltName ?? '') : identity
+}
+
+/** Without its limits a certificate of this role is good for nothing, rather than for everything. */
+function withLimits(identity: Identity, names: string): Identity | undefined {
+  const uri = names.split(', ').find((one) => one.startsWith(`URI:${LIMITS_URI}`))
+  if (uri === undefined) return undefined
+  const limits = new URLSearchParams(uri.slice(`URI:${LIMITS_URI}`.length))
+  const to = limits.get('to')
+  const destinations = limits.get('destinations')
+  return {
+    ...identity,
+    ...(to === null ? {} : { to }),
+    ...(destinations === null ? {} : { destinations: JSON.parse(destinations) as string[] }),
+  }
+}
+
+/** The name in a certificate that nobody has vouched for yet, fit for a message. */
+function shownName(certificate: X509Certificate): string {
+  const name: unknown = certificate.toLegacyObject().subject?.CN
+  return typeof name === 'string' && name !== '' ? name.replace(/\p{Cc}/gu, ' ').slice(0, 128) : '(without a name)'
+}
+
+function isoTime(ms: number): string {
+  return `${new Date(ms).toISOString().slice(0, 16)}Z`
+}

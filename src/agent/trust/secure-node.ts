@@ -1,0 +1,171 @@
+/**
+ * Makes the node of a data directory a member of a secured cluster: the first one of a new cluster, or one more by a token. All that the node
+ * needs is written beside the place where it belongs and put there at once, so that a node has either all of it or nothing.
+ */
+import { createPrivateKey, createPublicKey, randomBytes, X509Certificate } from 'node:crypto'
+import { mkdir } from 'node:fs/promises'
+import { formatAddress } from '../addresses.ts'
+import { fail, fromErrno, isPolycastError } from '../errors.ts'
+import { DEFAULT_GOSSIP_PORT } from '../gossip/joins.ts'
+import { issue, makeAuthority, makeKey } from './certificates.ts'
+import { adoptState, openState } from './cluster-state.ts'
+import { checkName } from './issuer.ts'
+import type { Enrolment, Issuer } from './issuer.ts'
+import { requestJoin, requestRenewal } from './join-client.ts'
+import type { SwarmPlace } from './join-client.ts'
+import { authorityHash, makeJoinToken, readJoinToken } from './join-token.ts'
+import type { TrustMaterial } from './material.ts'
+import { identityOf } from './peer-check.ts'
+import { readMaterial } from './read-material.ts'
+import { keepSeedPlaces } from './seed-places.ts'
+import type { SeedPlace } from './seed-places.ts'
+import { TrustFiles } from './trust-files.ts'
+
+/** The first tokens, and others by default, are good for so long, ms. */
+export const TOKEN_LIFETIME_MS = 86_400_000
+const GOSSIP_KEY_BYTES = 32
+
+/** A new key of gossip, base64. */
+export function newGossipKey(): string {
+  return randomBytes(GOSSIP_KEY_BYTES).toString('base64')
+}
+
+/** Begins a cluster. `place` is where its first seed is found. Errors: bad-request, already-secured, data-dir-unusable, no-space. */
+export async function beginCluster(dataDirectory: string, name: string, place: SeedPlace): Promise<void> {
+  checkName(name)
+  const former = await readMaterial(dataDirectory)
+  if (former !== undefined) throw fail('already-secured', { path: new TrustFiles(dataDirectory).directory, name: nameOf(former) })
+  const files = await newFolder(dataDirectory)
+  const now = Date.now()
+  const authority = makeAuthority(now)
+  const key = makeKey()
+  const owner = { name, role: 'seed' } as const
+  await files.write('authorities.pem', authority.certificate)
+  await files.write('authority.key', authority.key)
+  await files.write('node.key', key)
+  await files.write('node.pem', issue(authority, { publicKey: createPublicKey(key), owner, now, addresses: [place.host] }))
+  await files.write('gossip-keys', `${JSON.stringify([newGossipKey()])}\n`)
+  await files.write('changed', String(now))
+  await files.write('names', `${name} ${new Date(now).toISOString()}\n`)
+  await keepSeedPlaces(files, [place])
+  await files.takePlace()
+}
+
+/** How a machine may join: all that a seed's operator decides. */
+export interface Invitation {
+  readonly role: 'node' | 'seed'
+  readonly name?: string
+  readonly uses?: number
+  readonly lifetimeMs?: number
+}
+
+/** Makes a token by which machines join. Errors: not-a-seed, data-dir-unusable. */
+export async function invite(issuer: Issuer, invitation: Invitation): Promise<{ id: string; token: string; expiresAt: number }> {
+  await issuer.authority()
+  if (invitation.name !== undefined) checkName(invitation.name)
+  const { lifetimeMs = TOKEN_LIFETIME_MS, ...terms } = invitation
+  const createdAt = Date.now()
+  const expiresAt = createdAt + lifetimeMs
+  const [newest = ''] = await issuer.authorities()
+  const token = makeJoinToken(newest)
+  const id = randomBytes(4).toString('hex')
+  await issuer.tokens.add({ id, ...terms, createdAt, expiresAt }, readJoinToken(token).secret)
+  return { id, token, expiresAt }
+}
+
+/** What a machine would like to be called: as somebody has said, or as it is called anyway. */
+export interface NameWish {
+  readonly wish: string | undefined
+  readonly name: string
+}
+
+/** What came of joining. */
+export interface Joined {
+  /** The seed has decided it. */
+  readonly name: string
+  /** False where the node was a member already. */
+  readonly isNew: boolean
+  /** The folder in which the secrets of an earlier cluster are kept. */
+  readonly former?: string
+}
+
+/** Joins the cluster of a seed. The secrets of another cluster, or of one that has revoked this node, are put aside. Errors: those of `requestJoin`, and join-token-damaged. */
+export async function joinCluster(
+  dataDirectory: string,
+  { wish, name: hostName }: NameWish,
+  place: SwarmPlace,
+  text: string,
+): Promise<Joined> {
+  const token = readJoinToken(text)
+  const material = await readMaterial(dataDirectory)
+  const isOfCluster = material?.authorities.some((pem) => authorityHash(pem) === token.authority) === true
+  if (material !== undefined && isOfCluster && (wish === undefined || wish === nameOf(material))) {
+    const renewed = await requestRenewal(place, material).catch((error: unknown) => {
+      // It was a member, and the token makes it one again.
+      if (isPolycastError(error, 'certificate-revoked') || isPolycastError(error, 'certificate-lapsed')) return undefined
+      throw error
+    })
+    if (renewed !== undefined) {
+      await keepEnrolment(new TrustFiles(dataDirectory), renewed, material.authorities)
+      return { name: nameOf(material), isNew: false }
+    }
+  }
+  const known = isOfCluster ? { key: material.key, certificate: material.certificate } : { key: makeKey() }
+  const name = wish ?? hostName
+  const { enrolment, authority } = await requestJoin(place, token, { name, ...known })
+  const files = await newFolder(dataDirectory)
+  await files.write('node.key', known.key)
+  const [first, ...others] = enrolment.seeds
+  // As this machine has found it: behind address translation the seed does not know that itself.
+  const answering = { gossipPort: DEFAULT_GOSSIP_PORT, ...first, host: place.host, swarmPort: place.port }
+  await keepEnrolment(files, { ...enrolment, seeds: [answering, ...others] }, [authority])
+  const former = await files.takePlace()
+  return {
+    name: identityOf(new X509Certificate(enrolment.certificate!))!.name,
+    isNew: true,
+    ...(former === undefined ? {} : { former }),
+  }
+}
+
+/** Writes what a seed has given, after a look at who has signed it; says whether anything is new. Errors: certificate-foreign, data-dir-unusable. */
+export async function keepEnrolment(files: TrustFiles, enrolment: Enrolment, authorities: readonly string[]): Promise<boolean> {
+  const { certificate, authorityKey, seeds } = enrolment
+  const state = openState(enrolment.state, authorities)
+  await keepSeedPlaces(files, seeds)
+  const isChanged = await adoptState(files, state)
+  if (authorityKey !== undefined && !(await hasNewestKey(files))) await files.write('authority.key', authorityKey)
+  if (certificate === undefined || (await isStepBack(files, certificate))) return isChanged
+  await files.write('node.pem', certificate)
+  return true
+}
+
+/** Any other key is that of an earlier authority: a seed that was off may give it. */
+async function hasNewestKey(files: TrustFiles): Promise<boolean> {
+  const [key, authorities] = [await files.read('authority.key'), await files.read('authorities.pem')]
+  return key !== '' && new X509Certificate(authorities).checkPrivateKey(createPrivateKey(key))
+}
+
+/** A seed that does not know the newest authority yet issues by an earlier one. */
+async function isStepBack(files: TrustFiles, certificate: string): Promise<boolean> {
+  const [present, authorities] = [await files.read('node.pem'), await files.read('authorities.pem')]
+  const newest = new X509Certificate(authorities).publicKey
+  return present !== '' && new X509Certificate(present).verify(newest) && !new X509Certificate(certificate).verify(newest)
+}
+
+/** The line that makes another machine a member. */
+export function joinLine({ host, port }: SwarmPlace, token: string): string {
+  return `polycast join ${formatAddress(host, port)} --token ${token}`
+}
+
+function nameOf({ certificate }: TrustMaterial): string {
+  return identityOf(new X509Certificate(certificate))?.name ?? ''
+}
+
+async function newFolder(dataDirectory: string): Promise<TrustFiles> {
+  try {
+    await mkdir(dataDirectory, { recursive: true })
+  } catch (error) {
+    throw fromErrno(error, { doing: 'data-dir', path: dataDirectory })
+  }
+  return new TrustFiles(dataDirectory, `trust-${randomBytes(4).toString('hex')}`)
+}

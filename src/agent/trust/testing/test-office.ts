@@ -1,0 +1,36 @@
+/** A seed whose other members are fakes, for tests of what is ordered there and of what it learns. */
+import { join } from 'node:path'
+import { ManualClock } from '../../manual-clock.ts'
+import type { Gossip } from '../../gossip/gossip.ts'
+import { beginCluster } from '../secure-node.ts'
+import { TrustKeeper } from '../trust-keeper.ts'
+import { TrustOffice } from '../trust-office.ts'
+
+export async function testOffice(directory: string, gossip: Gossip): Promise<TrustOffice> {
+  const dataDirectory = join(directory, 'secured')
+  await beginCluster(dataDirectory, gossip.self.name, { host: '127.0.0.1', gossipPort: 1, swarmPort: 2 })
+  return new TrustOffice(testKeeper(dataDirectory, gossip), gossip, 2)
+}
+
+/** Calls to members fail: whom a change does not reach is part of the answers. */
+export function testKeeper(dataDirectory: string, gossip: Pick<Gossip, 'self' | 'members'>): TrustKeeper {
+  return new TrustKeeper({
+    dataDirectory,
+    gossip: {
+      self: gossip.self,
+      members: () => gossip.members(),
+      replaceKeys: async () => undefined,
+      forget: async () => undefined,
+      onMemberEvent: () => () => undefined,
+    },
+    dataPlane: {
+      swarmPort: 2,
+      call: () => Promise.reject(new Error('nobody is there')),
+      onCall: () => undefined,
+      setTrust: async () => undefined,
+    },
+    clock: new ManualClock(Date.now()),
+    log: { debug: () => undefined, info: () => undefined, warn: () => undefined },
+    onMaterial: () => undefined,
+  })
+}

@@ -1,0 +1,269 @@
+/**
+ * Keeps a running node of a secured cluster in it: renews its certificate, takes what seeds change, and passes that on.
+ *
+ * A change goes from member to member: each tells a few, and gives each of them a part of the others to tell. It is signed, so that none of
+ * them can change it. Whoever is not reached, as it was off, asks a seed at its next start, and now and then.
+ */
+import { createPublicKey, X509Certificate } from 'node:crypto'
+import { formatAddress } from '../addresses.ts'
+import type { Clock } from '../clock.ts'
+import type { AgentDataPlane } from '../data-plane/client.ts'
+import { asPolycastError, fail, isPolycastError } from '../errors.ts'
+import type { GossipClient } from '../gossip/client.ts'
+import { adoptState, openState, readState } from './cluster-state.ts'
+import type { SignedState } from './cluster-state.ts'
+import { Issuer } from './issuer.ts'
+import { requestRenewal } from './join-client.ts'
+import type { TrustMaterial } from './material.ts'
+import { readMaterial } from './read-material.ts'
+import { keepEnrolment } from './secure-node.ts'
+import { keepSeedPlaces, readSeedPlaces } from './seed-places.ts'
+import type { SeedPlace } from './seed-places.ts'
+
+export interface TrustKeeperOptions {
+  readonly dataDirectory: string
+  readonly gossip: Pick<GossipClient, 'self' | 'members' | 'forget' | 'replaceKeys' | 'onMemberEvent'>
+  readonly dataPlane: Pick<AgentDataPlane, 'call' | 'onCall' | 'setTrust' | 'swarmPort'>
+  readonly clock: Clock
+  readonly log: Record<'debug' | 'info' | 'warn', (fields: object, message: string) => void>
+  /** Told of each change, for those who judge callers and orders. */
+  readonly onMaterial: (material: TrustMaterial) => void
+}
+
+/** What became of a change on its way to the members. */
+export interface Spread {
+  /** Names of those who have not got it. */
+  readonly missing: readonly string[]
+  /** Names of those whose certificate is not of the newest authority. */
+  readonly behind: readonly string[]
+}
+
+/** The call by which a change goes on: the signed state, and the names of those who are to be told. */
+const TELL = 'trust.tell'
+/** Members that one tells itself. */
+const FAN_OUT = 8
+const TELL_TIMEOUT_MS = 5000
+/** Between two looks at whether something is to be renewed, ms; when nobody else is there, this node may have missed a change. */
+const UPKEEP_MS = 15 * 60_000
+const LONELY_UPKEEP_MS = 30_000
+/** The half of the first pause after an attempt that failed, ms; each further one is twice as long. */
+const RETRY_MS = 500
+/** After a new authority each member has its certificate renewed some time within so long for each of them, ms: seeds issue some hundred a second. */
+const RENEWAL_SPREAD_MS = 20
+const SEEDS_ASKED = 4
+/** Names of new members are written down together after so long, ms. */
+const NOTE_MS = 1000
+
+export class TrustKeeper {
+  readonly issuer: Issuer
+  readonly #options: TrustKeeperOptions
+  #cancelUpkeep: () => void = () => undefined
+  #isClosed = false
+  readonly #newNames: Set<string> = new Set()
+  /** Attempts that have failed since the last one that did not. */
+  #failures = 0
+
+  constructor(options: TrustKeeperOptions) {
+    this.#options = options
+    this.issuer = new Issuer(options.dataDirectory, () => options.clock.now())
+  }
+
+  /** Members may tell this one of changes from now on. */
+  serve(): void {
+    const { dataPlane, gossip } = this.#options
+    dataPlane.onCall(TELL, async (params) => {
+      const { state, names } = params as { state: SignedState; names: readonly string[] }
+      await this.adopt(state)
+      const { missing, behind } = await this.tell(state, names)
+      return { missing, behind: (await this.#isBehind()) ? [gossip.self.name, ...behind] : behind }
+    })
+  }
+
+  /** Renews what gets old, now and then. Gossip runs by now. */
+  start(): void {
+    this.#options.gossip.onMemberEvent(({ change, member }) => {
+      if (change === 'joined') this.#noteSoon(member.name)
+      if (change === 'failed') void this.#forgetRevoked(member.name)
+    })
+    void this.#upkeep()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#cancelUpkeep()
+  }
+
+  /** Takes a change of the cluster, and has this node go by it at once. Errors: certificate-foreign. */
+  async adopt(signed: SignedState): Promise<void> {
+    const { files } = this.issuer
+    const before = await this.issuer.authorities()
+    await this.issuer.inTurn(async () => {
+      if (await adoptState(files, openState(signed, before))) await this.apply()
+    })
+    const [newest] = await this.issuer.authorities()
+    if (newest === before[0]) return
+    const isSeed = await this.issuer.isSeed()
+    this.#scheduleUpkeep(isSeed ? 0 : Math.random() * RENEWAL_SPREAD_MS * this.#options.gossip.members().length)
+  }
+
+  /** Tells members by way of each other; whoever is passed over is told directly. */
+  async tell(state: SignedState, names: readonly string[]): Promise<Spread> {
+    const members = this.#options.gossip.members()
+    const wanted = new Set(names)
+    const places = new Map(
+      members.filter(({ name }) => wanted.has(name)).map((one) => [one.name, formatAddress(one.address, one.swarmPort)]),
+    )
+    const known = [...places.keys()]
+    const groups = Array.from({ length: Math.min(FAN_OUT, known.length) }, (_, index) => known.filter((_one, at) => at % FAN_OUT === index))
+    const told = await Promise.all(
+      groups.map(async ([first = '', ...others]): Promise<Spread> => {
+        try {
+          const params = { state, names: others }
+          return (await this.#options.dataPlane.call(places.get(first)!, TELL, params, {
+            timeoutMs: TELL_TIMEOUT_MS,
+            member: first,
+          })) as Spread
+        } catch (error) {
+          this.#options.log.debug(
+            { member: first, reason: asPolycastError(error).message },
+            'a member was not told of a change of the cluster',
+          )
+          const { missing, behind } = await this.tell(state, others)
+          return { missing: [first, ...missing], behind }
+        }
+      }),
+    )
+    return {
+      missing: [...[...wanted].filter((name) => !places.has(name)), ...told.flatMap(({ missing }) => missing)],
+      behind: told.flatMap(({ behind }) => behind),
+    }
+  }
+
+  /** Has all parts of this node go by what its files have now. */
+  async apply(): Promise<void> {
+    const { dataDirectory, dataPlane, gossip } = this.#options
+    const material = await readMaterial(dataDirectory)
+    if (material === undefined) throw fail('not-secured', {})
+    this.#options.onMaterial(material)
+    await dataPlane.setTrust(material)
+    const { gossipKeys } = await readState(this.issuer.files)
+    await gossip.replaceKeys(gossipKeys.map((key) => Buffer.from(key, 'base64')))
+  }
+
+  /** Renews what is due; never rejects. */
+  async #upkeep(): Promise<void> {
+    const { gossip, log } = this.#options
+    try {
+      if (await this.#renew()) {
+        await this.apply()
+        log.info({}, 'this node has a new certificate, or knows of changes of the cluster')
+      }
+      await this.#noteSeeds()
+      this.#failures = 0
+    } catch (raw) {
+      this.#failures++
+      const { code, message, advice } = asPolycastError(raw)
+      log.warn({ code, reason: message, advice }, 'no seed has renewed what this node knows of its cluster; trying on')
+    }
+    const isAlone = !gossip.members().some(({ name, status }) => status === 'alive' && name !== gossip.self.name)
+    const pauseMs = isAlone ? LONELY_UPKEEP_MS : UPKEEP_MS
+    const retryMs = this.#failures === 0 ? Infinity : RETRY_MS * 2 ** Math.min(this.#failures, 20)
+    this.#scheduleUpkeep(Math.min(pauseMs, retryMs) * (0.8 + 0.4 * Math.random()))
+  }
+
+  #scheduleUpkeep(delayMs: number): void {
+    this.#cancelUpkeep()
+    if (this.#isClosed) return
+    this.#cancelUpkeep = this.#options.clock.schedule(delayMs, () => void this.#upkeep())
+  }
+
+  /** A seed with the newest authority's key issues its own certificate. Like all others it asks seeds, until one answers, what has changed while it was off. */
+  async #renew(): Promise<boolean> {
+    const { dataDirectory, gossip } = this.#options
+    const [newest] = await this.issuer.authorities()
+    const own = await this.issuer.authority().catch(() => undefined)
+    const isIssuing = own !== undefined && own.certificate === newest
+    let isChanged = isIssuing && (await this.issuer.renewOwn(gossip.self.address))
+    const material = await readMaterial(dataDirectory)
+    if (material === undefined) throw fail('not-secured', {})
+    let last: unknown
+    for (const { host, swarmPort } of (await this.#seeds()).slice(0, SEEDS_ASKED)) {
+      try {
+        const enrolment = await requestRenewal({ host, port: swarmPort }, material)
+        isChanged = (await this.issuer.inTurn(() => keepEnrolment(this.issuer.files, enrolment, material.authorities))) || isChanged
+        last = undefined
+        // Another seed may know the newest authority.
+        if (!(await this.#isBehind())) break
+      } catch (error) {
+        last = error
+      }
+    }
+    if (last === undefined || isChanged || (isIssuing && isPolycastError(last, 'seed-unreachable'))) return isChanged
+    throw last
+  }
+
+  /** In any order, so that they share the work. */
+  async #seeds(): Promise<SeedPlace[]> {
+    const places = new Map(
+      [...(await readSeedPlaces(this.issuer.files)), ...this.#liveSeeds()].map((place) => [
+        formatAddress(place.host, place.swarmPort),
+        place,
+      ]),
+    )
+    const { self } = this.#options.gossip
+    places.delete(formatAddress(self.address, self.swarmPort))
+    return [...places.values()].toSorted(() => Math.random() - 0.5)
+  }
+
+  #liveSeeds(): SeedPlace[] {
+    const { gossip } = this.#options
+    return gossip
+      .members()
+      .filter(({ isSeed, status, name }) => isSeed && status === 'alive' && name !== gossip.self.name)
+      .map(({ address: host, gossipPort, swarmPort }) => ({ host, gossipPort, swarmPort }))
+  }
+
+  /** Seeds tell joiners where they are themselves, first of all. */
+  async #noteSeeds(): Promise<void> {
+    const { gossip, dataPlane } = this.#options
+    const isSeed = await this.issuer.isSeed()
+    const { address: host, gossipPort } = gossip.self
+    const own = isSeed ? [{ host, gossipPort, swarmPort: dataPlane.swarmPort }] : []
+    await keepSeedPlaces(this.issuer.files, [...own, ...this.#liveSeeds()])
+    if (isSeed) this.#note(gossip.members().map(({ name }) => name))
+  }
+
+  /** Thousands may come at once. */
+  #noteSoon(name: string): void {
+    if (this.#newNames.size === 0) {
+      this.#options.clock.schedule(NOTE_MS, () => {
+        this.#note([...this.#newNames])
+        this.#newNames.clear()
+      })
+    }
+    this.#newNames.add(name)
+  }
+
+  /** Names that other seeds have given are taken here, too. */
+  #note(names: readonly string[]): void {
+    this.issuer
+      .isSeed()
+      .then((isSeed) => (isSeed ? this.issuer.noteNames(names) : undefined))
+      .catch((error: unknown) => this.#options.log.debug({ reason: asPolycastError(error).message }, 'names of members are not noted'))
+  }
+
+  /** Whoever was shut out is not waited for. */
+  async #forgetRevoked(name: string): Promise<void> {
+    try {
+      if (!(await this.issuer.isSeed()) || !(await this.issuer.isRevoked(name))) return
+      await this.#options.gossip.forget(name, { isPrune: true })
+    } catch (error) {
+      this.#options.log.debug({ member: name, reason: asPolycastError(error).message }, 'a member that was shut out stays in the list')
+    }
+  }
+
+  async #isBehind(): Promise<boolean> {
+    const [newest = ''] = await this.issuer.authorities()
+    return !new X509Certificate(await this.issuer.files.read('node.pem')).verify(createPublicKey(newest))
+  }
+}

@@ -1,0 +1,26 @@
+/** Failures of the room for engines, in the words of the table of errors. */
+import type { Refusal } from '../engines/failure.ts'
+import { Failure } from './failure.ts'
+
+/** Does `work`; what fails gets the words of the table. */
+export async function wordedForEngines<T>(work: () => Promise<T>): Promise<T> {
+  try {
+    return await work()
+  } catch (error) {
+    if (error instanceof Failure) throw error
+    const [{ EngineFailure }, { explainErrno, fail, serialiseError }, { wordedFailure }] = await Promise.all([
+      import('../engines/failure.ts'),
+      import('../agent/errors.ts'),
+      import('../agent/output-failure.ts'),
+    ])
+    if (!(error instanceof EngineFailure)) {
+      const path = error instanceof Error && 'path' in error ? String(error.path) : 'a file of an engine'
+      throw new Failure(
+        serialiseError(fail('engine-not-written', { reason: wordedFailure(error, path).message.replace(/\.$/, '') }, error)),
+      )
+    }
+    const { code, params }: Refusal = error.refusal
+    const worded = 'reason' in params ? { ...params, reason: explainErrno(params.reason) } : params
+    throw new Failure(serialiseError(fail(code, worded as never, error)))
+  }
+}

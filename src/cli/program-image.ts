@@ -1,0 +1,96 @@
+/** The commands about container images: names, flags, help. */
+import type { Command } from 'commander'
+import { collect, common, SELECTOR_HELP, verbose } from './command.ts'
+import type { Exit } from './command.ts'
+
+const ENGINES = 'which engine: auto (all that are here), containerd, docker, podman, crio, k3s (RKE2 too)'
+
+/** `polycast image …`. */
+export function addImages(program: Command, exit: Exit): void {
+  const image = program.command('image').description('container images, which engines pull through the cluster')
+  addSetup(image, exit)
+  addPulls(image, exit)
+}
+
+/** `setup`, `check`. */
+function addSetup(image: Command, exit: Exit): void {
+  engineOptions(
+    image.command('setup').description("have the container engines of this machine ask the agent's mirror first, then the registry itself"),
+  )
+    .option(
+      '--registry <host>',
+      'only for images of this registry, such as ghcr.io; may be repeated, and comes on top of those of before',
+      collect,
+    )
+    .option('--dry-run', 'show what would change, and change nothing')
+    .option('--undo', 'take out all that setup has put into files of the engines')
+    .option('--json', 'JSON: one document')
+    .addHelpText(
+      'after',
+      '\nWrites as root to the files that each engine really reads, shows each change, and says which engine has to be restarted; it restarts none.' +
+        '\nA second run changes nothing. While the agent is stopped, engines pull from the registries as before.',
+    )
+    .action(async (options: object) => {
+      const { imageSetup } = await import('./image-setup.ts')
+      exit(await imageSetup(options))
+    })
+  engineOptions(
+    common(image.command('check [image]').description('tell whether each engine asks the mirror, and if not, why and what mends it')),
+  )
+    .addHelpText(
+      'after',
+      '\nWith an image, each engine here pulls it, and it is said whether the mirror was asked; the image stays on the machine.' +
+        '\nExit code: 0 the mirror is asked, 3 it is not, or does not answer.',
+    )
+    .action(async (reference: string | undefined, options: object) => {
+      const { imageCheck } = await import('./image-check.ts')
+      exit(await imageCheck(reference, options))
+    })
+}
+
+/** `pull`, `ls`, `show`, `why`. */
+function addPulls(image: Command, exit: Exit): void {
+  verbose(
+    common(
+      image
+        .command('pull <image>')
+        .description('bring an image to the stores of members before their engines pull it, with a receipt from each'),
+    ),
+  )
+    .requiredOption('--to <selector>', `who gets it: all, ${SELECTOR_HELP}`)
+    .option('--platform <platform>', "linux/arm64, or all; may be repeated; by default each machine's own", collect)
+    .option('--timeout <time>', 'give up after 90s, 5m, 1h')
+    .option('--authfile <file>', 'where the login for a private image is saved; by default where docker login and podman login save it')
+    .addHelpText(
+      'after',
+      '\nThis machine is meant as the others are. Exit code: 0 all have it, 3 some or none, 1 its registry does not give it. Ctrl-C ends the order.',
+    )
+    .action(async (reference: string, options: { to: string }) => {
+      const { pullImage } = await import('./image-pull.ts')
+      exit(await pullImage(reference, options))
+    })
+  common(image.command('ls').description('list the images that were pulled through this node')).action(async (options: object) => {
+    const { listImages } = await import('./image-ls.ts')
+    exit(await listImages(options))
+  })
+  common(image.command('show <image>').description('show one image: its name as docker takes it, or a digest')).action(
+    async (reference: string, options: object) => {
+      const { showImage } = await import('./image-ls.ts')
+      exit(await showImage(reference, options))
+    },
+  )
+  common(
+    image.command('why <image>').description('tell where the bytes of an image, or of one layer by its digest, came from, and how fast'),
+  ).action(async (reference: string, options: object) => {
+    const { explainImage } = await import('./image-ls.ts')
+    exit(await explainImage(reference, options))
+  })
+}
+
+function engineOptions(command: Command): Command {
+  return command
+    .option('--runtime <engine>', ENGINES, 'auto')
+    .option('--config <file>', 'the configuration file of that engine, where it is not the usual one')
+    .option('--root <dir>', "where this machine's file system is mounted, as that of a Kubernetes node in a container", '/')
+    .option('--mirror <address:port>', "where the agent's mirror listens (127.0.0.1:5001, or what setup was told before)")
+}

@@ -1,0 +1,64 @@
+/** The commands of a secured cluster: names, flags, help. `join` is with those of the cluster, since it is for others, too. */
+import type { Command } from 'commander'
+import { collect, common, SELECTOR_HELP } from './command.ts'
+import type { Exit } from './command.ts'
+
+/** Where a machine's own files are, before its agent runs. */
+export function ownFiles(command: Command): Command {
+  return command
+    .option('--data <dir>', 'the data directory of the agent')
+    .option('--config <file>', 'configuration file of the agent (POLYCAST_CONFIG)')
+    .option('--name <name>', 'what this machine is called in the cluster; by default its host name')
+}
+
+/** `init`, `token`, `revoke`, `ca`. */
+export function addTrust(program: Command, exit: Exit): void {
+  ownFiles(
+    program.command('init').description('make this machine the first one of a secured cluster, and print the command for all others'),
+  )
+    .option('--address <host>', 'where the others find it: HOST or HOST:PORT')
+    .option('--json', 'JSON: one document')
+    .action(async (options: object) => {
+      const { init } = await import('./secure.ts')
+      exit(await init(options))
+    })
+  addTokens(program, exit)
+  common(program.command('revoke <name>').description('shut a machine out of a secured cluster, as one that was stolen; at a seed')).action(
+    async (name: string, options: object) => {
+      const { revoke } = await import('./trust.ts')
+      exit(await revoke(name, options))
+    },
+  )
+  const authority = program.command('ca').description('the authority that issues the certificates of a secured cluster')
+  common(authority.command('rotate').description('replace it; members renew their certificates by themselves; at a seed'))
+    .option('--forget', 'make no new one, but end the trust in the earlier ones, once all members have renewed')
+    .action(async (options: object) => {
+      const { rotateAuthority } = await import('./trust.ts')
+      exit(await rotateAuthority(options))
+    })
+}
+
+function addTokens(program: Command, exit: Exit): void {
+  const token = program.command('token').description('tokens that let machines into a secured cluster, or allow orders; at a seed')
+  common(token.command('create').description('make one, and print the command for the machine, or the token'))
+    .option('--role <role>', 'node (the default) or seed for machines; admin, deliver or read for whoever uses the API')
+    .option('--name <name>', 'the name of the machine that may come by it, or of whoever orders')
+    .option('--uses <n>', 'let in so many machines; any number by default')
+    .option('--ttl <time>', 'let it expire after 15m, 24h (the default), 7d')
+    .option('--to <selector>', `with --role deliver: to these members alone: ${SELECTOR_HELP}`)
+    .option('--dest <dir>', 'with --role deliver: below this directory alone; may be repeated', collect)
+    .action(async (options: object) => {
+      const { createToken } = await import('./trust.ts')
+      exit(await createToken(options))
+    })
+  common(token.command('ls').description('list those that this seed has made')).action(async (options: object) => {
+    const { listTokens } = await import('./trust.ts')
+    exit(await listTokens(options))
+  })
+  common(token.command('rm <id...>').description('let nobody in by them any more; whoever came by them stays')).action(
+    async (ids: string[], options: object) => {
+      const { removeTokens } = await import('./trust.ts')
+      exit(await removeTokens(ids, options))
+    },
+  )
+}

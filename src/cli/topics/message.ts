@@ -1,0 +1,59 @@
+/** A message as a program gets it. It is a place in the bytes that came; key and payload are made when they are asked for. */
+import type { Source } from '../../agent/topics/topic-api.ts'
+import { RecordReader, type Records } from '../../core/live/records.ts'
+
+/** Consecutive messages with their source. */
+export type Run = Source & Records & { readonly type: 'records' }
+
+export class Message {
+  readonly topic: string
+  /** The node that has published it. */
+  readonly publisher: string
+  /** Epoch and sequence number together name the message in the whole cluster. */
+  readonly epoch: string
+  readonly seq: number
+  readonly #run: Run
+  readonly #keyStart: number
+  readonly #payloadStart: number
+  readonly #end: number
+
+  constructor(run: Run, seq: number, { keyStart, payloadStart, end }: RecordReader) {
+    this.topic = run.topic
+    this.publisher = run.publisher
+    this.epoch = run.epoch
+    this.seq = seq
+    this.#run = run
+    this.#keyStart = keyStart
+    this.#payloadStart = payloadStart
+    this.#end = end
+  }
+
+  /** By the publisher's clock, ms since 1970. */
+  get at(): number {
+    return this.#run.at
+  }
+
+  get key(): string | undefined {
+    return this.#keyStart === this.#payloadStart ? undefined : this.#bytes(this.#keyStart, this.#payloadStart).toString()
+  }
+
+  get payload(): Buffer {
+    return this.#bytes(this.#payloadStart, this.#end)
+  }
+
+  /** The payload as UTF-8. */
+  get text(): string {
+    return this.payload.toString()
+  }
+
+  #bytes(from: number, to: number): Buffer {
+    const { body } = this.#run
+    return Buffer.from(body.buffer, body.byteOffset + from, to - from)
+  }
+}
+
+export function messagesOf(run: Run): Message[] {
+  const messages: Message[] = []
+  for (const reader = new RecordReader(run.body); reader.next();) messages.push(new Message(run, run.firstSeq + messages.length, reader))
+  return messages
+}

@@ -1,0 +1,78 @@
+/** Publishes for a program. One request for each topic is under way at a time, and the next one takes all that has come meanwhile. */
+import type { Published } from '../../agent/topics/topic-api.ts'
+import { MAX_KEY_BYTES, MAX_PAYLOAD_BYTES, RECORDS_TYPE, RecordWriter } from '../../core/live/records.ts'
+import type { ApiClient } from '../api-client.ts'
+import { failure, type Failure } from '../failure.ts'
+import { topicPath } from './topic-path.ts'
+
+export interface PublishOptions {
+  /** Slow subscribers may ask for the newest message of each key. */
+  readonly key?: string
+  /** The message is not handed out once it is older. */
+  readonly ttlMs?: number
+  /** Wait until the nodes that listen have it; the result says which have not. */
+  readonly report?: boolean
+}
+
+interface Request {
+  readonly writer: RecordWriter
+  readonly options: PublishOptions
+  readonly published: Promise<Published>
+  isSent: boolean
+}
+
+const REQUEST_BYTES = 2 * 1024 * 1024
+/** A program that never waits is refused beyond this. */
+const MAX_WAITING_BYTES = 256 * 1024 * 1024
+const PLAIN: PublishOptions = {}
+
+export class Publisher {
+  readonly #api: ApiClient
+  /** The last request of each topic that is not answered yet. */
+  readonly #last: Map<string, Request> = new Map()
+  #waitingBytes = 0
+
+  constructor(api: ApiClient) {
+    this.#api = api
+  }
+
+  publish(topic: string, payload: string | Uint8Array, options: PublishOptions = PLAIN): Promise<Published> {
+    const bytes = typeof payload === 'string' ? Buffer.from(payload) : payload
+    const key = options.key === undefined ? undefined : Buffer.from(options.key)
+    if (bytes.length > MAX_PAYLOAD_BYTES) return refuse(failure('message-too-long', { limit: MAX_PAYLOAD_BYTES }))
+    if ((key?.length ?? 0) > MAX_KEY_BYTES) return refuse(failure('usage', { reason: `A key may have ${MAX_KEY_BYTES} bytes.` }))
+    if (this.#waitingBytes > MAX_WAITING_BYTES)
+      return refuse(failure('overloaded', { reason: `${this.#waitingBytes} bytes wait to be published` }))
+    const last = this.#last.get(topic)
+    const isAlike = last !== undefined && last.options.ttlMs === options.ttlMs && last.options.report === options.report
+    const { writer, published } = isAlike && !last.isSent && last.writer.bytes < REQUEST_BYTES ? last : this.#next(topic, options, last)
+    this.#waitingBytes -= writer.bytes
+    writer.add(bytes, key)
+    this.#waitingBytes += writer.bytes
+    return published
+  }
+
+  /** Where the request before fails, so does this one: the log would have a hole otherwise. */
+  #next(topic: string, options: PublishOptions, before: Request | undefined): Request {
+    const published = Promise.resolve(before?.published)
+      .then(() => this.#send(topic, request))
+      .finally(() => {
+        this.#waitingBytes -= request.writer.bytes
+        if (this.#last.get(topic) === request) this.#last.delete(topic)
+      })
+    const request: Request = { writer: new RecordWriter(), options: { ...options }, published, isSent: false }
+    this.#last.set(topic, request)
+    return request
+  }
+
+  async #send(topic: string, request: Request): Promise<Published> {
+    request.isSent = true
+    const { ttlMs, report } = request.options
+    const path = await topicPath(topic, { ttl: ttlMs === undefined ? undefined : `${ttlMs}ms`, report })
+    return this.#api.json('POST', path, { bytes: request.writer.finish(), headers: { 'content-type': RECORDS_TYPE }, isFrequent: true })
+  }
+}
+
+async function refuse(why: Promise<Failure>): Promise<never> {
+  throw await why
+}

@@ -1,0 +1,198 @@
+/** A program's subscription. It goes on where it was when its agent comes back, and never hands out a message twice. */
+import { EventEmitter, once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Missed, SlowPolicy } from '../../agent/topics/topic-api.ts'
+import { MAX_SENT_ENTRIES, Position } from '../../core/live/position.ts'
+import { RECORDS_TYPE, splitRecords } from '../../core/live/records.ts'
+import type { ApiClient } from '../api-client.ts'
+import { Failure, failure } from '../failure.ts'
+import { framesOf } from './frames.ts'
+import { Inbox } from './inbox.ts'
+import { messagesOf, type Message, type Run } from './message.ts'
+import { topicPath } from './topic-path.ts'
+
+export interface SubscribeOptions {
+  /** One of these three says where to begin: with the last messages, at a sequence number, or so long ago (`10m`). By default it begins now. */
+  readonly last?: number | undefined
+  readonly from?: number | undefined
+  readonly since?: string | undefined
+  readonly slow?: SlowPolicy | undefined
+  /** The agent remembers under this name which messages were done with, and the next subscription goes on behind them. */
+  readonly as?: string | undefined
+  /** Told of each range that is missed, in its place among the messages. By default it is a warning of the process. */
+  readonly onMissed?: (missed: Missed) => void
+  /** Told once each time that the agent has gone. */
+  readonly onLost?: (error: Error) => void
+}
+
+const RETRY_MS = 500
+/** An agent says something every 25 s. */
+const SILENCE_MS = 60_000
+/** So many objects at a time die young. */
+const BATCH_MESSAGES = 1024
+
+export class Subscriber implements AsyncIterable<Message> {
+  readonly #api: ApiClient
+  readonly #patterns: readonly string[]
+  readonly #options: SubscribeOptions
+  readonly #inbox: Inbox
+  /** Of what has come, and of what was handed out and is not acknowledged yet. */
+  readonly #received = new Position()
+  #taken = new Position()
+  /** `change` tells that the inbox has more or less, or the subscription is ready or over. */
+  readonly #events = new EventEmitter()
+  readonly #closing = new AbortController()
+  #state: 'opening' | 'ready' | 'lost' = 'opening'
+  #error: unknown
+
+  private constructor(api: ApiClient, patterns: readonly string[], options: SubscribeOptions) {
+    this.#api = api
+    this.#patterns = patterns
+    this.#options = options
+    this.#inbox = new Inbox(options.slow ?? 'wait')
+  }
+
+  /** Errors: api-unreachable, topic-invalid, and what else the agent answers. */
+  static async open(api: ApiClient, patterns: readonly string[], options: SubscribeOptions): Promise<Subscriber> {
+    const subscriber = new Subscriber(api, patterns, options)
+    void subscriber.#run()
+    await once(subscriber.#events, 'change')
+    if (subscriber.#error !== undefined) throw subscriber.#error
+    return subscriber
+  }
+
+  /** One message at a time. With `as`, a message is acknowledged when the next one is asked for. Leaving the loop closes the subscription. */
+  async *[Symbol.asyncIterator](): AsyncGenerator<Message> {
+    const isPlain = this.#options.as === undefined && (this.#options.slow ?? 'wait') === 'wait'
+    for await (const messages of this.batches(isPlain ? BATCH_MESSAGES : 1)) for (const message of messages) yield message
+  }
+
+  /** The same with many messages at a time, for millions a second. */
+  async *batches(maxCount: number = BATCH_MESSAGES): AsyncGenerator<Message[]> {
+    try {
+      for (let run = await this.next(maxCount); run !== undefined; run = await this.next(maxCount)) {
+        yield messagesOf(run)
+        await this.acknowledge()
+      }
+    } finally {
+      this.close()
+    }
+  }
+
+  /** Up to so many of the next messages, as they came; undefined once it is closed. */
+  async next(maxCount: number): Promise<Run | undefined> {
+    while (!this.#closing.signal.aborted) {
+      if (this.#error !== undefined) throw this.#error
+      const item = this.#inbox.take(maxCount, performance.now())
+      if (item === undefined) {
+        await once(this.#events, 'change')
+        continue
+      }
+      this.#events.emit('change')
+      advance(this.#taken, item)
+      if (item.type === 'records') return item
+      ;(this.#options.onMissed ?? warn)(item)
+    }
+    return undefined
+  }
+
+  /** With `as`: all that was handed out is done with. While the agent is away, this waits for it. */
+  async acknowledge(): Promise<void> {
+    const { as: name } = this.#options
+    if (name === undefined || this.#taken.size === 0) return
+    const request = { body: { after: this.#taken.text() }, isFrequent: true }
+    this.#taken = new Position()
+    for (;;) {
+      try {
+        return void (await this.#api.json('PUT', `/v1/subscriptions/${encodeURIComponent(name)}`, request))
+      } catch (error) {
+        if (!isAbsence(error) || this.#closing.signal.aborted) throw error
+        await sleep(RETRY_MS)
+      }
+    }
+  }
+
+  close(): void {
+    this.#closing.abort()
+    this.#events.emit('change')
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#closing.signal.aborted) {
+      const error = await this.#read().catch((raw: unknown) => (raw instanceof Failure ? raw : this.#gone(String(raw))))
+      if (this.#closing.signal.aborted) return
+      if (this.#state === 'opening' || !isAbsence(error)) {
+        this.#error = error
+        return void this.#events.emit('change')
+      }
+      if (this.#state === 'ready') this.#options.onLost?.(error)
+      this.#state = 'lost'
+      await sleep(RETRY_MS * (0.5 + Math.random()))
+    }
+  }
+
+  /** Reads one connection, and gives why it has ended. */
+  async #read(): Promise<Failure> {
+    const { last, from, since, slow, as } = this.#options
+    const { signal } = this.#closing
+    const [first = '', ...also] = this.#patterns
+    const path = await topicPath(first, { also, last, from, since, slow, as })
+    const headers = { accept: RECORDS_TYPE, 'last-event-id': this.#received.text(MAX_SENT_ENTRIES) }
+    const response = await this.#api.bytes(path, { headers, signal })
+    response.socket.setTimeout(SILENCE_MS).on('timeout', () => (this.#inbox.isFull ? undefined : response.destroy()))
+    for await (const { body, ...head } of framesOf(response)) {
+      if (head.type === 'error') return new Failure(head.error)
+      if (head.type === 'ready') {
+        this.#received.add([head.position, this.#received.text()].filter(Boolean).join(','))
+        this.#state = 'ready'
+      } else if (head.type !== 'alive') this.#came(head.type === 'records' ? { ...head, body } : head)
+      this.#events.emit('change')
+      while (this.#inbox.isFull && !signal.aborted) await once(this.#events, 'change')
+    }
+    return this.#gone('it has ended the subscription')
+  }
+
+  /** A position of very many chains does not fit a request, so some messages may come again. They are dropped here. */
+  #came(item: Run | Missed): void {
+    const mark = this.#received.of(item.epoch)
+    const knownSeq = mark?.epoch === item.epoch ? mark.seq : 0
+    if ((lastSeqOf(item) ?? Infinity) <= knownSeq) return
+    advance(this.#received, item)
+    const isPartlyKnown = item.type === 'records' && item.firstSeq <= knownSeq
+    this.#inbox.add(isPartlyKnown ? { ...item, ...splitRecords(item, knownSeq + 1 - item.firstSeq)[1] } : item, performance.now())
+  }
+
+  #gone(reason: string): Promise<Failure> {
+    return failure('api-unreachable', { url: this.#api.url, reason })
+  }
+}
+
+const REASONS: Readonly<Record<Missed['reason'], string>> = {
+  slow: 'this subscriber was slow',
+  expired: 'their time to live was over',
+  gone: 'they are not kept any more',
+  reset: 'the publisher has lost or removed its last messages',
+}
+
+/** A range that was missed, in words. */
+export function describeMissed({ topic, publisher, from, to, reason }: Missed): string {
+  const range = to === undefined ? `any messages from ${from} on` : from === to ? `message ${from}` : `messages ${from} to ${to}`
+  return `missed ${range} of ${publisher} on ${topic}: ${REASONS[reason]}`
+}
+
+function warn(missed: Missed): void {
+  process.emitWarning(describeMissed(missed))
+}
+
+function lastSeqOf(item: Run | Missed): number | undefined {
+  return item.type === 'records' ? item.firstSeq + item.count - 1 : item.to
+}
+
+function advance(position: Position, item: Run | Missed): void {
+  const seq = lastSeqOf(item)
+  if (seq !== undefined) position.set(item.epoch, seq)
+}
+
+function isAbsence(error: unknown): boolean {
+  return error instanceof Failure && ['api-unreachable', 'shutting-down'].includes(error.body.code)
+}

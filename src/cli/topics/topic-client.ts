@@ -1,0 +1,33 @@
+/** A program's connection to the topics of an agent. */
+import type { Published } from '../../agent/topics/topic-api.ts'
+import { ApiClient, DEFAULT_API } from '../api-client.ts'
+import { Publisher, type PublishOptions } from './publisher.ts'
+import { Subscriber, type SubscribeOptions } from './subscriber.ts'
+
+export interface ConnectOptions {
+  /** The agent's HTTP API: by default POLYCAST_API, else that of this machine. */
+  readonly api?: string
+  /** By default POLYCAST_TOKEN, else the token in the data directory of this machine's agent. */
+  readonly token?: string
+}
+
+/** Errors have a `body` with the `code`, `message` and `advice` of docs/reference/errors.md. */
+export interface TopicClient {
+  /**
+   * Resolves once the agent has written the message. Messages that are published without waiting keep their order on each topic, go out
+   * together, and share one result.
+   */
+  publish(topic: string, payload: string | Uint8Array, options?: PublishOptions): Promise<Published>
+  /** Resolves once nothing that is published from then on can be missed without a word. */
+  subscribe(topics: string | readonly string[], options?: SubscribeOptions): Promise<Subscriber>
+}
+
+/** It needs no closing: only open subscriptions keep the process alive. */
+export async function connect(options: ConnectOptions = {}): Promise<TopicClient> {
+  const api = await ApiClient.at(options.api ?? process.env['POLYCAST_API'] ?? DEFAULT_API, options.token ?? process.env['POLYCAST_TOKEN'])
+  const publisher = new Publisher(api)
+  return {
+    publish: (topic, payload, how) => publisher.publish(topic, payload, how),
+    subscribe: (topics, how = {}) => Subscriber.open(api, [topics].flat(), how),
+  }
+}
