@@ -24,7 +24,7 @@ import type { ErrorBody } from '#src/agent/errors.js'
 export const KIB = 1024
 export const MIB: number = 1024 * KIB
 
-const MAIN = path.join(import.meta.dirname, '../cli/main.js')
+export const MAIN: string = path.join(import.meta.dirname, '../cli/main.js')
 /** No agent of these tests needs a tenth of this; one that has it is ended. */
 const MAX_RSS_BYTES = 1.5 * 1024 * MIB
 const WATCH_EVERY_MS = 250
@@ -123,7 +123,7 @@ export interface RunningCli {
   readonly kill: (signal: NodeJS.Signals) => void
 }
 
-function watchCli(child: AgentProcess): RunningCli {
+export function watchCli(child: AgentProcess): RunningCli {
   const text = { stdout: '', stderr: '' }
   child.stdout.setEncoding('utf8').on('data', (piece: string) => (text.stdout += piece))
   child.stderr.setEncoding('utf8').on('data', (piece: string) => (text.stderr += piece))
@@ -279,6 +279,11 @@ export class Agent {
     return this.#process !== undefined && this.#process.exitCode === null && this.#process.signalCode === null
   }
 
+  /** What commands of its host are started with. */
+  get launcher(): readonly string[] {
+    return this.#options.launcher ?? []
+  }
+
   get pid(): number | undefined {
     return this.#process?.pid
   }
@@ -301,16 +306,23 @@ export class Agent {
 
   /** The same, while it runs. */
   startCli(...args: string[]): RunningCli {
-    return watchCli(launch(this.#options.launcher ?? [], [...args, '--api', this.http]))
+    return watchCli(launch(this.launcher, [...args, '--api', this.http]))
   }
 
   /** A request to its API; the JSON of the answer, whatever its status. */
   async api<T>(method: string, route: string, body?: unknown): Promise<T> {
     const response = await fetch(`http://${this.http}${route}`, {
       method,
-      ...(body === undefined ? {} : { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }),
+      headers: { ...(await this.#credentials()), ...(body === undefined ? {} : { 'content-type': 'application/json' }) },
+      ...(body === undefined ? {} : { body: JSON.stringify(body) }),
     })
     return (await response.json()) as T
+  }
+
+  /** What an agent in a secured cluster asks for. */
+  async #credentials(): Promise<Record<string, string>> {
+    const token = await readFile(path.join(this.dataDirectory, 'api-token'), 'utf8').catch(() => '')
+    return token === '' ? {} : { authorization: `Bearer ${token.trim()}` }
   }
 
   async members(): Promise<MemberList['members']> {
@@ -326,7 +338,7 @@ export class Agent {
   }
 
   async metric(name: string): Promise<number> {
-    const text = await (await fetch(`http://${this.http}/metrics`)).text()
+    const text = await (await fetch(`http://${this.http}/metrics`, { headers: await this.#credentials() })).text()
     const line = text.split('\n').find((one) => one.startsWith(`${name} `))
     assert.ok(line !== undefined, `there is no metric ${name}`)
     return Number(line.split(' ')[1])

@@ -1,29 +1,14 @@
 /** Disks, paths and sources that do not play along: named errors, nothing half-written, and a store that stays sound. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { mkdir, mkdtemp, readdir, readFile, rm, rmdir, statfs, symlink, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readdir, readFile, rm, statfs, symlink, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { test, type TestContext } from 'node:test'
+import { test } from 'node:test'
 import type { DeliveryList } from '#src/agent/http/api.js'
 import { answer, inTurn, serve, UnrulyServer, type Handler } from '#src/agent/sources/testing/unruly-server.js'
 import { Random } from '#src/core/lib/random.js'
 import { Cluster, hashOf, KIB, MIB, receiptOf, sampleBytes, sha256, startCli, until, type Agent } from './cluster.ts'
-
-/** A small file system in memory, unmounted after the agents have ended (open the cluster first); undefined where there can't be one. */
-async function smallDisk(t: TestContext, bytes: number): Promise<string | undefined> {
-  if (process.getuid?.() !== 0) return undefined
-  const folder = await mkdtemp(path.join(tmpdir(), 'polycast-test-disk-'))
-  const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${bytes}`, 'tmpfs', folder])
-  t.after(async () => {
-    spawnSync('umount', ['-l', folder])
-    await rmdir(folder)
-  })
-  if (mounted.status !== 0) return undefined
-  return folder
-}
-
-const NO_DISK = 'SKIPPED: mounting a small tmpfs needs root and CAP_SYS_ADMIN'
+import { NO_DISK, smallDisk } from './small-disk.ts'
 
 /** The contents of an agent are what their hashes say. */
 async function assertSound(agent: Agent): Promise<void> {

@@ -9,6 +9,8 @@ import { freePort, until } from './cluster.ts'
 const LOOPBACK = listInterfaces().find(({ isLoopback, family }) => isLoopback && family === 4)!
 const BYTES = 1400
 const COUNT = 600
+/** By so much two clocks of a machine may disagree on how long a few hundredths of a second are, ms. */
+const CLOCK_MS = 1
 const skip = process.platform === 'linux' && (process.arch === 'x64' || process.arch === 'arm64') ? false : 'only Linux has these calls'
 
 /** Each tells its number; most have the usual size, some are shorter. */
@@ -89,6 +91,39 @@ test('who reads all that waits gets the same; and everything by itself again whe
   assert.deepEqual(heard.numbers, inOrder)
   assert.equal(heard.wrong, 0)
   assert.equal(socket.counters.receivedPackets, COUNT)
+})
+
+test('who reads late is told when each datagram came', { skip }, async (t) => {
+  const port = await freePort()
+  const place = { interface: LOOPBACK, group: '239.201.250.1', port }
+  const arrivals: number[] = []
+  const bulk = { onDatagram: (_bytes: Buffer, arrivedAt: number) => void arrivals.push(arrivedAt) }
+  const group = await openGroupSocket({ ...place, onPacket: () => undefined, bulk })
+  const { socket } = group
+  const sender = await openGroupSocket({ ...place, sendOnly: true, onPacket: () => undefined, bulk: { sendBytes: BYTES } })
+  t.after(() => {
+    group.close()
+    sender.close()
+  })
+  assert.ok(socket.beginReading())
+  const sent: [from: number, to: number][] = []
+  for (let number = 0; number < 3; number++) {
+    const from = performance.now()
+    sender.socket.queue(datagram(number))
+    assert.ok(sender.socket.flush())
+    sent.push([from, performance.now()])
+    await new Promise((resolve) => setTimeout(resolve, 20))
+  }
+  assert.equal(socket.read(), 3)
+  const readAt = performance.now()
+  // On this interface a datagram has come when the call that sends it returns. How far apart they came does not depend on when they were read.
+  const isRight = arrivals.map((at, number) => {
+    if (number === 0) return at >= sent[0]![0] && at <= readAt
+    const apartMs = at - arrivals[number - 1]!
+    const [[from, to], [nextFrom, nextTo]] = [sent[number - 1]!, sent[number]!]
+    return apartMs > nextFrom - to - CLOCK_MS && apartMs < nextTo - from + CLOCK_MS
+  })
+  assert.deepEqual(isRight, [true, true, true], `came at ${arrivals.join()}, sent at ${sent.join(' ')}`)
 })
 
 test('what was sent before an end of reading and what is read by nobody after a close does no harm', { skip }, async (t) => {

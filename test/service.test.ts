@@ -132,8 +132,10 @@ test('the service manager is told when the agent is ready, reloads, lives and st
       .map((one) => one.replace(/\d{3,}/, 'N')),
     ['READY=1', 'RELOADING=1\nMONOTONIC_USEC=N', 'READY=1'],
   )
+  // More messages than the socket holds: an agent goes on though its service manager does not read.
+  await new Promise((resolve) => setTimeout(resolve, 2000))
   assert.equal((await agent.cli('event', 'any')).code, 0)
-  await until('a handler ran', () => existsSync(seen) && readFileSync(seen, 'utf8').endsWith('done\n'))
+  await until('a handler ran', () => told().length > 0 && existsSync(seen) && readFileSync(seen, 'utf8').endsWith('done\n'))
   assert.doesNotMatch(readFileSync(seen, 'utf8'), /NOTIFY_SOCKET|WATCHDOG/)
   await agent.end('SIGTERM')
   assert.ok(told().includes('STOPPING=1'))

@@ -21,7 +21,18 @@ const PEER_COMMANDS = {
   'avahi-browse': 'avahi-utils',
   'avahi-publish': 'avahi-utils',
   'dbus-daemon': 'dbus-daemon',
+  skopeo: 'skopeo',
+  containerd: 'containerd',
+  dockerd: 'docker.io',
+  podman: 'podman',
+  'docker-registry': 'docker-registry',
+  ip: 'iproute2',
+  openssl: 'openssl',
 }
+/** Sources and players of streams. They bring services, too. */
+const PLAYERS = { ffmpeg: 'ffmpeg', mpv: 'mpv', cvlc: 'vlc-bin vlc-plugin-base', chromium: 'chromium', curl: 'curl' }
+/** Compressors of layers that tests try. */
+const COMPRESSORS = { pigz: 'pigz', 'libdeflate-gzip': 'libdeflate-tools' }
 /** Commands of the testbed. */
 const TESTBED_COMMANDS = { ip: 'iproute2', tc: 'iproute2', nft: 'nftables', nsenter: 'util-linux', ping: 'iputils-ping' }
 
@@ -31,7 +42,7 @@ const COMMANDS = {
   build: { help: 'compile everything into dist/', run: () => build().status },
   lint: { help: 'formatting, lint rules and the direction of imports', run: (args) => runChecks(['format', 'lint', 'rooms', ...args]) },
   format: { help: 'format the sources in place; `-- PATH …` only these', run: (args) => tool('oxfmt/bin/oxfmt', args) },
-  docs: { help: 'write anew what is generated: the pages of docs/reference, the kernel of multicast', run: docs },
+  docs: { help: 'write anew what is generated: the pages of docs/reference, the kernels', run: docs },
   bench: { help: 'the questions in bench/; `-- QUESTION [arguments]` measures one', run: bench },
 }
 
@@ -98,8 +109,12 @@ function installDependencies() {
 function installDebianPackages() {
   if (process.getuid?.() !== 0 || !isCommand('apt-get')) return
   const mayHaveServices = existsSync('/usr/sbin/policy-rc.d')
-  const wanted = { ...(mayHaveServices ? PEER_COMMANDS : {}), ...(existsSync(TESTBED) ? TESTBED_COMMANDS : {}) }
-  const missing = new Set(Object.entries(wanted).flatMap(([command, name]) => (isCommand(command) ? [] : [name])))
+  const wanted = {
+    ...COMPRESSORS,
+    ...(mayHaveServices ? { ...PEER_COMMANDS, ...PLAYERS } : {}),
+    ...(existsSync(TESTBED) ? TESTBED_COMMANDS : {}),
+  }
+  const missing = new Set(Object.entries(wanted).flatMap(([command, name]) => (isCommand(command) ? [] : name.split(' '))))
   if (missing.size === 0) return
   process.stdout.write(`set-up: apt-get install ${[...missing].join(' ')}\n`)
   const environment = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' }

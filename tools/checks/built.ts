@@ -13,9 +13,10 @@ export async function checkDocs(context: Context): Promise<PartResult> {
   return addResults([pages, await runProgram(context, 'dist/tools/kernel.js', ['--check'])])
 }
 
-/** The simulator gives the committed figures; it prints the difference where not. */
+/** The simulators give the committed figures, and print the difference where not. Each run has one thread: two halves of about the same length take two cores. */
 export async function checkSimulator(context: Context): Promise<PartResult> {
-  return await runProgram(context, 'dist/sim/main.js', ['check'])
+  const halves = [['swarm'], ['gossip', 'multicast']]
+  return addResults(await Promise.all(halves.map((names) => runProgram(context, 'dist/sim/main.js', ['check', ...names]))))
 }
 
 /** Scenarios with failures, loss and chance in them that take a second each. */

@@ -10,8 +10,8 @@ import { checkFormat, checkImports, checkLint, checkUnused } from './static.ts'
 import { findTestFiles, runEach, runPure } from './test-files.ts'
 import { whyNoTestbed } from './testbed.ts'
 
-/** The time for all checks together, in milliseconds. */
-const TOTAL_LIMIT_MS = 42 * 60_000
+/** The time for all checks together, in milliseconds: twice what they take, so that a slow machine still gets a result. */
+const TOTAL_LIMIT_MS = 80 * 60_000
 
 /** Process tests that run at a time; on fewer cores fewer. */
 const PROCESSES_AT_ONCE = 2

@@ -121,7 +121,7 @@ function summarise(context: Context, run: TestRun, child: ChildResult, records: 
     process.stdout.write(`  FAILED ${place} ${failure.name}\n${indent(failure.detail ?? 'no reason given')}\n`)
   }
   for (const skip of skips) process.stdout.write(`  skipped: ${skip.name} (${skip.detail ?? 'no reason given'})\n`)
-  const complaint = complaintAbout(child, failures.length, counted.length)
+  const complaint = complaintAbout(child, failures.length, counted)
   if (complaint !== undefined) process.stdout.write(`  FAILED ${run.label}: ${complaint}\n`)
   if (complaint !== undefined || failures.length > 0) process.stdout.write(indent(child.output.split('\n').slice(-SHOWN_LINES).join('\n')))
   const notRun = skips.flatMap(({ name, detail }) => (detail?.startsWith(NOT_RUN) ? `${name} (${detail.slice(NOT_RUN.length)})` : []))
@@ -135,12 +135,14 @@ function summarise(context: Context, run: TestRun, child: ChildResult, records: 
 }
 
 /** What is wrong with the process itself, beyond the tests that it reported. */
-function complaintAbout(child: ChildResult, failed: number, counted: number): string | undefined {
+function complaintAbout(child: ChildResult, failed: number, counted: readonly TestRecord[]): string | undefined {
   if (child.isOverLimit) {
-    return `not over after ${Math.round(child.ms / 1000)} s and killed: a test hangs, or something it opened (server, timer, child) still is`
+    const last = counted.at(-1)
+    const place = last === undefined ? 'No test has ended' : `The last test that ended: ${last.file ?? ''}:${last.line ?? 0} ${last.name}`
+    return `not over after ${Math.round(child.ms / 1000)} s and killed: a test hangs, or something it opened (server, timer, child) still is. ${place}`
   }
   if (child.status !== 0 && failed === 0) return `exit code ${child.status}, although every test that ended had passed`
-  if (counted === 0) return 'it ran no test'
+  if (counted.length === 0) return 'it ran no test'
   if (child.leftProcesses) return 'it left processes behind (killed now)'
   return undefined
 }

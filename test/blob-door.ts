@@ -1,0 +1,57 @@
+/**
+ * A door to the blobs of an agent, for tests: loaded into its process by `--import`, it serves over HTTP what a mirror would. Its port is in the file
+ * `door` of the data directory.
+ */
+import { writeFile } from 'node:fs/promises'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import path from 'node:path'
+import { pipeline } from 'node:stream/promises'
+import { isMainThread } from 'node:worker_threads'
+import type { BlobSupply } from '#src/agent/contents/blob-supply.js'
+
+if (isMainThread && process.argv[2] === 'agent') {
+  const { Deliveries } = await import('#src/agent/deliveries/deliveries.js')
+  const open = Deliveries.open.bind(Deliveries)
+  Deliveries.open = async (options) => {
+    const deliveries = await open(options)
+    const server = createServer((request, response) => void serve(deliveries.blobs, request, response))
+    server.unref().listen(0, '127.0.0.1', () => {
+      void writeFile(path.join(options.dataDirectory, 'door'), String((server.address() as AddressInfo).port))
+    })
+    return deliveries
+  }
+}
+
+async function serve(blobs: BlobSupply, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  const query = new URL(request.url ?? '', 'http://door').searchParams
+  const left = new AbortController()
+  response.on('close', () => left.abort())
+  const size = query.get('size')
+  const url = query.get('url')
+  const from = Number(query.get('from') ?? 0)
+  try {
+    const blob = await blobs.open(
+      {
+        digest: query.get('digest') ?? '',
+        ...(size === null ? {} : { size: Number(size) }),
+        ...(url === null ? {} : { source: { url, headers: { authorization: query.get('secret') ?? 'none' } } }),
+      },
+      left.signal,
+    )
+    try {
+      response.writeHead(200, {
+        'x-from': blob.from,
+        'x-content': blob.contentId,
+        ...(blob.totalBytes === undefined ? {} : { 'content-length': blob.totalBytes - from }),
+      })
+      response.flushHeaders()
+      await pipeline(blob.read(from, blob.totalBytes ?? Infinity, left.signal), response)
+    } finally {
+      blob.release()
+    }
+  } catch (error) {
+    if (!response.headersSent) response.writeHead(502).end(String(error))
+    else response.destroy()
+  }
+}

@@ -1,0 +1,34 @@
+/** Data directories of nodes in a secured cluster, as `polycast init` and `polycast join` leave them, of an authority that exists for a test alone. */
+import { createPublicKey, randomBytes } from 'node:crypto'
+import { mkdir, writeFile } from 'node:fs/promises'
+import path from 'node:path'
+import { issue, makeAuthority, makeKey } from '#src/agent/trust/certificates.js'
+import type { Cluster } from './cluster.ts'
+
+export class SecuredCluster {
+  readonly #cluster: Pick<Cluster, 'directory'>
+  readonly #authority = makeAuthority(Date.now())
+  readonly #gossipKey = randomBytes(32).toString('base64')
+
+  constructor(cluster: Pick<Cluster, 'directory'>) {
+    this.#cluster = cluster
+  }
+
+  /** Makes the directory of a node; gives its path. A seed may order deliveries to others. */
+  async directory(name: string, role: 'node' | 'seed' = 'node', folder = `data-${name}`): Promise<string> {
+    const directory = path.join(this.#cluster.directory, folder)
+    const trust = path.join(directory, 'trust')
+    await mkdir(trust, { recursive: true, mode: 0o700 })
+    const key = makeKey()
+    const owner = { name, role }
+    const files = {
+      'authorities.pem': this.#authority.certificate,
+      'node.pem': issue(this.#authority, { publicKey: createPublicKey(key), owner, now: Date.now() }),
+      'node.key': key,
+      'gossip-keys': this.#gossipKey,
+      ...(role === 'seed' ? { 'authority.key': this.#authority.key } : {}),
+    }
+    for (const [file, text] of Object.entries(files)) await writeFile(path.join(trust, file), text, { mode: 0o600 })
+    return directory
+  }
+}

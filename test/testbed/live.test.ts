@@ -1,0 +1,125 @@
+/** Topics and streams on networks that lose packets, carry multicast, or leave the source little room. */
+import assert from 'node:assert/strict'
+import { readFileSync, statSync } from 'node:fs'
+import path from 'node:path'
+import { test } from 'node:test'
+import { Cluster, until, type Agent } from '../cluster.ts'
+import { listening, needs, outputOf, shell, startShell } from '../shell.ts'
+import { knowsListeners } from '../topic-lines.ts'
+import { makeVideo, sendForEver } from '../video.ts'
+import { agentsOn, metricsOf } from './host-agents.ts'
+import { Lan } from './lan.ts'
+import { reachable } from './multicast-agents.ts'
+
+/** Prints lines of 24 bytes. */
+const NUMBERS = 'seq -f %024.0f'
+
+test('four hosts that multicast reaches', async (all) => {
+  const lan = Lan.up({ prefix: 'livelan', hosts: 4 })
+  all.after(() => lan.down())
+  const cluster = await Cluster.open(all)
+  const [source, ...others] = (await agentsOn(cluster, lan, [0, 1, 2, 3])) as [Agent, Agent, Agent, Agent]
+  await reachable(cluster, source, others)
+
+  await all.test(
+    'a stream goes by a session; a player and another source take it from the group that stream play sends to',
+    needs('ffmpeg'),
+    async (t) => {
+      const byMulticast = async (): Promise<number> => (await metricsOf(lan, 1, others[0])).get('polycast_multicast_received_bytes_total')!
+      const before = await byMulticast()
+      const group = '239.77.0.1:5000'
+      const decode = (input: string): string =>
+        `ffmpeg -v quiet -analyzeduration 2000000 -i ${input} -an -frames:v 50 -f framecrc - | grep -c ^0,`
+      const known = (name: string): string => `until polycast stream play ${name} >/dev/null 2>&1; do :; done`
+      startShell(t, source, sendForEver(makeVideo(cluster.directory, 60), 'cam1'))
+      startShell(t, others[0], `${known('cam1')}; polycast stream play cam1 -o udp://${group}`)
+      startShell(t, others[1], `${known('cam1')}; polycast stream play cam1 -o - > /dev/null`)
+      startShell(t, others[2], `polycast stream send again udp://@${group}`)
+      const players = [
+        shell(t, others[1], decode(`udp://@${group}`)),
+        shell(t, source, `${known('again')}; ${decode(`http://${source.http}/live/again.ts`)}`),
+      ]
+      assert.deepEqual(await Promise.all(players), ['50\n', '50\n'])
+      await until('multicast carries it', async () => (await byMulticast()) > before)
+    },
+  )
+
+  for (const [percent, count] of [
+    [2, 1_000_000],
+    [10, 100_000],
+  ] as const) {
+    await all.test(
+      `${count} messages to three nodes at ${percent} % loss come all, in order and once; a killed subscriber goes on`,
+      async (t) => {
+        const topic = `loss${percent}`
+        const file = path.join(cluster.directory, topic)
+        const steady = others.map((agent) =>
+          startShell(t, agent, `polycast sub ${topic} --from 1 --count ${count} | cmp - <(${NUMBERS} ${count})`),
+        )
+        const named = `polycast sub ${topic} --from 1 --as ${topic}`
+        // It stands still at a tenth, with a write under way.
+        const victim = startShell(t, others[0], `${named} | { head -n ${count / 10} > /dev/null; echo stuck; sleep 100; }`)
+        await knowsListeners(source, topic, 3)
+        for (const host of [1, 2, 3]) lan.loss(host, { percent })
+        await shell(t, source, `${NUMBERS} ${count} | polycast pub ${topic} --lines`)
+        await until('it is in the middle', () => victim.printed() !== '')
+        victim.kill('SIGKILL')
+        const next = Number(await shell(t, others[0], `${named} --count 1`))
+        // The pipe has taken up to 64 KiB more, and one write may come again.
+        assert.ok(Math.abs(next - count / 10) <= 4096, `it goes on at ${next}`)
+        await shell(t, others[0], `${named} --count ${count - next} > ${file}; cmp ${file} <(${NUMBERS} ${next + 1} ${count})`)
+        await Promise.all(steady.map(outputOf))
+      },
+    )
+  }
+})
+
+test('seventeen hosts without multicast', async (all) => {
+  const hosts = Array.from({ length: 17 }, (_, host) => host)
+  const lan = Lan.up({ prefix: 'livetree', hosts: hosts.length, rate: '100mbit' })
+  all.after(() => lan.down())
+  const cluster = await Cluster.open(all)
+  const [source, ...others] = (await agentsOn(cluster, lan, hosts, { flags: ['--no-multicast', '--no-discovery'] })) as [Agent, ...Agent[]]
+  const metric = (name: string): Promise<number[]> =>
+    Promise.all(others.map(async (agent, at) => (await metricsOf(lan, at + 1, agent)).get(name)!))
+
+  await all.test('rare messages to many go by the broadcast trees, and one that hears none of them gets them all the same', async (t) => {
+    const subscribers = await Promise.all(others.map((agent) => listening(t, agent, 'rare --count 3')))
+    await knowsListeners(source, 'rare', 16)
+    await shell(t, source, 'polycast pub rare 1 --report')
+    const heal = lan.drop(16, 'meta l4proto udp')
+    await shell(t, source, 'polycast pub rare 2; polycast pub rare 3')
+    heal()
+    for (const subscriber of subscribers) assert.equal(await outputOf(subscriber), 'rare h0 1 1\nrare h0 2 2\nrare h0 3 3\n')
+    assert.ok((await metric('polycast_live_broadcast_bytes_total')).filter((bytes) => bytes > 0).length > 8)
+  })
+
+  await all.test(
+    'a source with an uplink of 1.3 times its stream feeds 16 viewers, which lose nothing when a relay is killed',
+    needs('ffmpeg', 'curl'),
+    async (t) => {
+      const video = makeVideo(cluster.directory, 16, '4M')
+      const sent = readFileSync(video)
+      const file = (at: number): string => path.join(cluster.directory, `viewed-${at}`)
+      lan.testbed('rate', 'h0', '100mbit', '5200kbit')
+      // With from they never skip, however busy this machine is.
+      const viewers = others.map((agent, at) =>
+        startShell(t, agent, `until curl -fsN -o ${file(at)} http://${agent.http}/live/cam1.ts?from=1h; do sleep 0.2; done`),
+      )
+      const sending = startShell(t, source, `polycast stream send cam1 ${video}`)
+      await until('a third has come', () => (statSync(file(0), { throwIfNoEntry: false })?.size ?? 0) > sent.length / 3)
+      const relayed = await metric('polycast_swarm_sent_bytes_total')
+      const relay = relayed.indexOf(Math.max(...relayed))
+      await others[relay]!.end('SIGKILL')
+      await outputOf(sending)
+      for (const [at, viewer] of viewers.entries()) {
+        if (at === relay) continue
+        await outputOf(viewer)
+        assert.ok(readFileSync(file(at)).equals(sent), `h${at + 1}`)
+      }
+      const copies = (await metricsOf(lan, 0, source)).get('polycast_link_sent_bytes_total')! / sent.length
+      t.diagnostic(`the source has sent ${copies} copies`)
+      assert.ok(copies < 2, `${copies} copies`)
+    },
+  )
+})
