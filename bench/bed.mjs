@@ -4,7 +4,18 @@
  */
 import { execFileSync, spawn } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
-import { closeSync, createReadStream, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
+import {
+  closeSync,
+  createReadStream,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -15,8 +26,9 @@ export const prefix = process.env.TESTBED_PREFIX ?? 'bench'
 export const cli = join(root, 'dist/cli/main.js')
 
 const TICKS_PER_SEC = 100
-/** For so long agents that know each other are left alone; as long again while the machine is as busy as that, of both cores. */
+/** For so long agents that know each other are left alone; as long again while the machine is as busy as that, of both cores, and so much at most for each agent. */
 const ACQUAINTANCE_MS = 5000
+const ACQUAINTANCE_MOST_MS = 1500
 const BUSY_SHARE = 0.9
 /** Agents that are started at the same time: a machine that starts hundreds at once has none that is ready for minutes. */
 const STARTED_TOGETHER = 64
@@ -152,15 +164,15 @@ export async function startAgents({ n, addresses, directory, flags, node, origin
     await within(READY_LIMIT_MS, 'agents did not get ready', Promise.all(agents.slice(together).map((agent) => agent.ready)))
   }
   await settled(n)
-  await calm()
+  await calm(n)
 }
 
 /** Waits until the machine is not busy with their start any more: hundreds of agents make each other's acquaintance for minutes. */
-async function calm() {
-  for (const endsAt = performance.now() + READY_LIMIT_MS; performance.now() < endsAt;) {
+async function calm(agents) {
+  for (const endsAt = performance.now() + agents * ACQUAINTANCE_MOST_MS; ;) {
     const before = machineCpu()
     await new Promise((resolve) => setTimeout(resolve, ACQUAINTANCE_MS))
-    if (machineShare(before, machineCpu()) < BUSY_SHARE) return
+    if (performance.now() >= endsAt || machineShare(before, machineCpu()) < BUSY_SHARE) return
   }
 }
 
@@ -176,10 +188,17 @@ async function settled(members) {
 
 /**
  * What orders the delivery, on the origin's host: started beforehand, so that no start of a process is in the time. `go` gives the
- * receipts, each with the seconds until it came.
+ * receipts, each with the seconds until it came. Agents of a secured cluster ask for the token in a file.
  */
-export async function readyOrder(source) {
-  const child = onHost(0, [process.execPath, join(here, 'deliver/order.mjs'), 'http://127.0.0.1:7948', source, 'role=receiver'])
+export async function readyOrder(source, tokenFile) {
+  const child = onHost(0, [
+    process.execPath,
+    join(here, 'deliver/order.mjs'),
+    'http://127.0.0.1:7948',
+    source,
+    'role=receiver',
+    ...(tokenFile === undefined ? [] : [tokenFile]),
+  ])
   const lines = reader(child.stdout)
   await within(READY_LIMIT_MS, 'the order did not get ready', lines.next())
   return {
@@ -215,6 +234,14 @@ export async function stop({ child }) {
 /** Random bytes, which nothing makes less of. */
 export function makeFile(path, bytes) {
   for (let left = bytes; left > 0; left -= 1 << 20) writeFileSync(path, randomBytes(Math.min(left, 1 << 20)), { flag: 'a' })
+  return path
+}
+
+/** A directory of so many files, with so many random bytes together. */
+export function makeTree(directory, files, bytes) {
+  const path = join(directory, 'tree')
+  mkdirSync(path)
+  for (let i = 0; i < files; i++) writeFileSync(join(path, `file-${i}`), randomBytes(Math.round(bytes / files)))
   return path
 }
 

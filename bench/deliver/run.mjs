@@ -3,10 +3,8 @@
  * fields of the peers' bench (README.md beside this file).
  *
  *   node bench/deliver/run.mjs N F RATE [--reps R] [--loss PCT] [--tree FILES] [--warm] [--dir DIR] [--node BINARY] [--set FLAG]
- *     [--origin-nice=N]
+ *     [--origin-nice=N] [--secured] [--counts]
  */
-import { randomBytes } from 'node:crypto'
-import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import {
@@ -16,6 +14,7 @@ import {
   machineCpu,
   machineShare,
   makeFile,
+  makeTree,
   memoryOf,
   onBed,
   parseBits,
@@ -40,12 +39,14 @@ const { values, positionals } = parseArgs({
     node: { type: 'string', default: process.execPath },
     set: { type: 'string', multiple: true, default: [] },
     'origin-nice': { type: 'string', default: '0' },
+    counts: { type: 'boolean', default: false },
+    secured: { type: 'boolean', default: false },
   },
 })
 const [count, size, rate] = positionals
 if (rate === undefined) {
   process.stderr.write(
-    'usage: run.mjs N F RATE [--reps R] [--loss PCT] [--tree FILES] [--warm] [--dir DIR] [--origin-nice=N]; F as 64M, RATE as 50mbit or none\n',
+    'usage: run.mjs N F RATE [--reps R] [--loss PCT] [--tree FILES] [--warm] [--dir DIR] [--origin-nice=N] [--secured] [--counts]; F as 64M, RATE as 50mbit or none\n',
   )
   process.exit(2)
 }
@@ -58,20 +59,27 @@ for (let rep = 0; rep < Number(values.reps); rep++) process.stdout.write(`${JSON
 
 async function measure({ directory, processes: agents }) {
   const countsDirectory = join(directory, 'counts')
-  const source = values.tree === '0' ? makeFile(join(directory, 'payload.bin'), bytes) : makeTree(directory, Number(values.tree))
+  const source = values.tree === '0' ? makeFile(join(directory, 'payload.bin'), bytes) : makeTree(directory, Number(values.tree), bytes)
+  if (values.secured) {
+    const { SecuredCluster } = await import('../../dist/test/secured-directory.js')
+    const secured = new SecuredCluster({ directory })
+    // h0 gives the orders, as seeds may.
+    for (const host of addressesOfHosts().keys()) await secured.directory(host, host === 'h0' ? 'seed' : 'node', host)
+  }
   // What multicast does on one LAN is bench/multicast's question.
   await startAgents({
     ...{ n, addresses: addressesOfHosts(), directory, agents, node: values.node, originNice: values['origin-nice'] },
     flags: ['no-multicast', ...values.set],
-    env: countedIn(countsDirectory),
+    env: values.counts ? countedIn(countsDirectory) : process.env,
   })
-  const order = await readyOrder(source)
+  const order = await readyOrder(source, values.secured ? join(directory, 'h0', 'api-token') : undefined)
   if (values.warm) warmUp(directory)
   if (values.dir === '/dev/shm') touchMemory(directory, n * bytes)
   const pids = agents.map(({ child }) => child.pid)
-  const before = { counts: await countsOf(pids, countsDirectory), cpu: pids.map(cpuOf), sent: counters(), machine: machineCpu() }
+  const counts = () => (values.counts ? countsOf(pids, countsDirectory) : undefined)
+  const before = { counts: await counts(), cpu: pids.map(cpuOf), sent: counters(), machine: machineCpu() }
   const result = await order.go()
-  const after = { cpu: pids.map(cpuOf), sent: counters(), machine: machineCpu(), counts: await countsOf(pids, countsDirectory) }
+  const after = { cpu: pids.map(cpuOf), sent: counters(), machine: machineCpu(), counts: await counts() }
   return await summary({ result, before, after, peaks: pids.map(memoryOf), source, directory })
 }
 
@@ -102,7 +110,7 @@ async function summary({ result, before, after, peaks, source, directory }) {
     net_x: round(all.reduce((sum, host) => sum + sent(host), 0) / (n * bytes), 3),
     cpu_s: round(cpu),
     cpu_gb: round(cpu / ((n * bytes) / 1e9)),
-    per_mb: perMegabyte(before.counts, after.counts, (n * bytes) / 1e6),
+    per_mb: values.counts ? perMegabyte(before.counts, after.counts, (n * bytes) / 1e6) : null,
     machine: machineShare(before.machine, after.machine),
     rss_mb: round(Math.max(...peaks.map((peak) => peak.rss)) / 1e6, 1),
     anon_mb: round(Math.max(...peaks.map((peak) => peak.anon)) / 1e6, 1),
@@ -115,11 +123,4 @@ async function summary({ result, before, after, peaks, source, directory }) {
       origin_nice: values['origin-nice'],
     },
   }
-}
-
-function makeTree(directory, files) {
-  const path = join(directory, 'tree')
-  mkdirSync(path)
-  for (let i = 0; i < files; i++) writeFileSync(join(path, `file-${i}`), randomBytes(Math.round(bytes / files)))
-  return path
 }

@@ -1,0 +1,169 @@
+/**
+ * What docker and containerd themselves take for a pull: directly, through an agent that finds another node with the image, and where the agent is stopped or
+ * killed. Prints a JSON line for each way. README.md beside this file.
+ *
+ *   node bench/images/engines.mjs docker|containerd RATE [--runs 3] [--images FOLDER] [--dir DIR] [--set FLAG]…
+ */
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { addressesOfHosts, cli, onBed, onHost, round, runOnHost, startAgents } from '../bed.mjs'
+import { ACCEPT, applications, blobsOf, REGISTRY_PORT, startRegistry } from './registry.mjs'
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    set: { type: 'string', multiple: true, default: [] },
+    runs: { type: 'string', default: '3' },
+    images: { type: 'string' },
+    dir: { type: 'string', default: '/dev/shm' },
+  },
+})
+const [engine, rate] = positionals
+if (rate === undefined) {
+  process.stderr.write('usage: engines.mjs docker|containerd RATE [--runs 3]; RATE as 100mbit or none\n')
+  process.exit(2)
+}
+const MIRROR = '127.0.0.1:5001'
+const ENGINE_LIMIT_MS = 20_000
+const DIFFERENCE_LIMIT_MS = 15_000
+/** Hosts: the registry's, that of the engines, and another node of the cluster. */
+const [ENGINES, OTHER] = [1, 2]
+
+await onBed(['2', '--rate', rate], values.dir, async ({ directory, processes }) => {
+  const addresses = addressesOfHosts()
+  const address = addresses.get('h0')
+  const registry = `${address}:${REGISTRY_PORT}`
+  const folder = applications(values.images)
+  await startRegistry({ k: 0, address, folder, directory, processes })
+  const agents = []
+  try {
+    const flags = [`mirror-registry ${registry}`, `mirror-insecure ${registry}`, ...values.set]
+    await startAgents({ n: 2, addresses, directory, flags, agents })
+  } finally {
+    processes.push(...agents)
+  }
+  if (engine === 'containerd') return measureContainerd({ directory, processes, registry, agent: agents[ENGINES] })
+  const docker = await startDocker({ directory, processes, registry })
+  for (const repository of ['web', 'node']) await measureDocker({ docker, folder, registry, repository })
+})
+
+/** Pulls the second build of an image by turns: directly, and through the agent, which has the first one. */
+async function measureDocker({ docker, folder, registry, repository }) {
+  for (const k of [ENGINES, OTHER]) fetchBy(k, folder, repository, 'build-1')
+  const before = contentsOf(ENGINES)
+  const seen = contentsOf(OTHER)
+  fetchBy(OTHER, folder, repository, 'build-2')
+  docker.run('pull', '-q', `${registry}/${repository}:build-1`)
+  const seconds = { directly: [], 'by the agent': [] }
+  let hasDifference = false
+  for (let run = 0; run < Number(values.runs); run++) {
+    for (const [way, host] of [
+      ['directly', registry],
+      ['by the agent', MIRROR],
+    ]) {
+      const image = `${host}/${repository}:build-2`
+      const begunAt = performance.now()
+      docker.run('pull', '-q', image)
+      seconds[way].push(round((performance.now() - begunAt) / 1000))
+      docker.run('rmi', '-f', image)
+    }
+    if (run === 0) hasDifference = await isDifferenceMade(seen)
+    for (const id of contentsOf(ENGINES).keys())
+      if (!before.has(id)) runOnHost(ENGINES, process.execPath, cli, 'content', 'rm', id, '--force')
+  }
+  for (const [way, all] of Object.entries(seconds))
+    print({ engine: 'docker', rate, image: `${repository}:build-2`, way, seconds: all, has_difference: hasDifference })
+}
+
+/** An agent that is not there, or goes in the middle of a layer, costs no time that a direct pull would not take. */
+async function measureContainerd({ directory, processes, registry, agent }) {
+  const home = join(directory, 'containerd')
+  const hosts = { direct: `[host."http://${registry}"]\n`, mirrored: `[host."http://${MIRROR}"]\ncapabilities = ["pull", "resolve"]\n` }
+  for (const [name, text] of Object.entries(hosts)) {
+    mkdirSync(join(home, name, registry), { recursive: true })
+    writeFileSync(join(home, name, registry, 'hosts.toml'), `server = "http://${registry}"\n${text}`)
+  }
+  const socket = join(home, 'c.sock')
+  writeFileSync(
+    join(home, 'config.toml'),
+    `version = 2\nroot = "${home}/root"\nstate = "${home}/state"\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n` +
+      `[grpc]\naddress = "${socket}"\n[ttrpc]\naddress = "${home}/c.ttrpc"\n`,
+  )
+  processes.push({ child: onHost(ENGINES, ['containerd', '--config', join(home, 'config.toml')], { stdio: 'ignore' }) })
+  const ctr = (...args) => runOnHost(ENGINES, 'ctr', '-a', socket, ...args)
+  await until('containerd did not start', ENGINE_LIMIT_MS, () => ctr('version'))
+  const image = `${registry}/node:build-2`
+  const pull = async (way, settings, meanwhile = () => undefined) => {
+    const begunAt = performance.now()
+    const child = onHost(ENGINES, ['ctr', '-a', socket, 'images', 'pull', '--hosts-dir', join(home, settings), image], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    })
+    const ended = new Promise((resolve) => child.once('exit', resolve))
+    meanwhile()
+    const code = await ended
+    const seconds = round((performance.now() - begunAt) / 1000)
+    print({ engine: 'containerd', rate, image: 'node:build-2', way, seconds: [seconds], ...(code === 0 ? {} : { failed: code }) })
+    ctr('images', 'rm', '--sync', image)
+    ctr('content', 'prune', 'references')
+    return seconds
+  }
+  const directly = await pull('directly', 'direct')
+  await pull('the agent is killed in the middle', 'mirrored', () => setTimeout(() => agent.child.kill('SIGKILL'), (directly / 3) * 1000))
+  await pull('the agent is stopped', 'mirrored')
+}
+
+/** Has the agent of a host get an image, as an engine would. */
+function fetchBy(k, folder, repository, tag) {
+  const url = `http://${MIRROR}/v2/${repository}`
+  runOnHost(k, 'curl', '-fsS', '-o', '/dev/null', '-H', ACCEPT, `${url}/manifests/${tag}`)
+  for (const { digest } of blobsOf(folder, repository, tag)) runOnHost(k, 'curl', '-fsS', '-o', '/dev/null', `${url}/blobs/${digest}`)
+}
+
+/** Contents of a host's store by id. */
+function contentsOf(k) {
+  const { contents } = JSON.parse(runOnHost(k, process.execPath, cli, 'content', 'ls', '--json'))
+  return new Map(contents.map((content) => [content.id, content]))
+}
+
+/** The first node that asks has the difference made; the next ones find it. Whether there is one. */
+async function isDifferenceMade(seen) {
+  const isMade = ({ id, name, state }) => !seen.has(id) && name.startsWith('difference to') && state === 'complete'
+  for (const endsAt = performance.now() + DIFFERENCE_LIMIT_MS; performance.now() < endsAt;) {
+    if ([...contentsOf(OTHER).values()].some(isMade)) return true
+    await new Promise((resolve) => setTimeout(resolve, 200))
+  }
+  return false
+}
+
+async function startDocker({ directory, processes, registry }) {
+  const home = join(directory, 'docker')
+  mkdirSync(home)
+  const socket = `unix://${home}/docker.sock`
+  const config = {
+    'insecure-registries': ['127.0.0.0/8', registry],
+    ...{ iptables: false, ip6tables: false, bridge: 'none', 'storage-driver': 'overlay2' },
+    ...{ 'data-root': join(home, 'data'), 'exec-root': join(home, 'exec'), pidfile: join(home, 'pid'), hosts: [socket] },
+  }
+  writeFileSync(join(home, 'daemon.json'), JSON.stringify(config))
+  const child = onHost(ENGINES, ['dockerd', '--config-file', join(home, 'daemon.json')], { stdio: 'ignore' })
+  processes.push({ child })
+  const run = (...args) => runOnHost(ENGINES, 'docker', '-H', socket, ...args)
+  await until('dockerd did not start', ENGINE_LIMIT_MS, () => run('version'))
+  return { run }
+}
+
+async function until(what, limitMs, tried) {
+  for (const endsAt = performance.now() + limitMs; ;) {
+    try {
+      return tried()
+    } catch (error) {
+      if (performance.now() > endsAt) throw new Error(what, { cause: error })
+    }
+    await new Promise((resolve) => setTimeout(resolve, 200))
+  }
+}
+
+function print(row) {
+  process.stdout.write(`${JSON.stringify(row)}\n`)
+}
