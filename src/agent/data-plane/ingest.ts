@@ -24,6 +24,8 @@ export interface IngestStream {
   readonly name: string
   readonly mediaType: string
   readonly chunks: AsyncIterable<Uint8Array>
+  /** Each part ends a chunk, so that receivers get it without waiting for the next part. */
+  readonly isCutByParts?: boolean
   /** Bytes of disk that it takes, where it has holes. */
   readonly diskBytes?: number | undefined
   /** What of the source was left out, and why. */
@@ -46,11 +48,9 @@ export interface Ingested {
 
 /** At most this much is read whole before anybody hears of it. */
 const WHOLE_BYTES = 1024 * 1024
-/** A part of the source at least this long says that there will be more at once. */
-const BULK_BYTES = 256 * 1024
 /**
- * A quick source is handed on in batches of this many bytes, or of what came in this time, ms: more and more of it, up to the most, as each batch
- * costs every receiver a signature to check and its neighbours a word that it may be sent.
+ * A source is handed on in batches of this many bytes, or of what came in this time, ms. The time grows with the transfer's age, up to the most.
+ * Each batch costs every receiver a signature to check and a message to its parents.
  */
 const BATCH_BYTES = 4 * 1024 * 1024
 const BATCH_MS = 20
@@ -137,7 +137,9 @@ class Growing {
   /** What was read and not handed on yet. */
   readonly #rest = new SlabQueue()
   readonly #begunAt: number = performance.now()
-  #takenAt = 0
+  #takenAt = -Infinity
+  /** Hands on the chunks that wait when the source pauses. */
+  #timer: NodeJS.Timeout | undefined
   /** Lengths of the chunks at the beginning of `rest`. */
   #lengths: number[] = []
   #chunks = 0
@@ -159,8 +161,9 @@ class Growing {
       for await (const part of this.#stream.chunks) {
         this.#digest.update(part)
         this.#lengths.push(...this.#chunker.push(part))
+        if (this.#stream.isCutByParts === true) this.#lengths.push(...this.#chunker.finish())
         this.#rest.push(part)
-        this.#take(this.#due(part.length))
+        this.#takeDue()
         while (this.#writingBytes > MAX_WRITING_BYTES) await this.#written()
         if (this.#error !== undefined) throw this.#error
         if (this.#session.isEnded) throw this.#session.error ?? fail('cancelled', { reason: 'the content is not needed any more' })
@@ -179,6 +182,7 @@ class Growing {
       this.#session.failWith(error)
       throw error
     } finally {
+      clearTimeout(this.#timer)
       this.#rest.clear()
     }
   }
@@ -187,23 +191,33 @@ class Growing {
     return new Promise((resolve) => (this.#wake = resolve))
   }
 
-  /**
-   * How many of the chunks read are to be handed on now. A source that trickles: all, at once. One that is quick: whole runs,
-   * and some MiB together, for each batch costs a signature here and a check at every receiver.
-   */
-  #due(partBytes: number): number {
-    const count = this.#lengths.length
-    if (partBytes < BULK_BYTES) return count
+  /** Hands on a batch if one is due: its whole runs, or all chunks where they fill no run. The timer comes back for the rest. */
+  #takeDue(): void {
     const now = performance.now()
     const batchMs = Math.min(MOST_BATCH_MS, Math.max(BATCH_MS, (now - this.#begunAt) * BATCH_SHARE))
-    if (this.#chunks > 0 && this.#rest.bytes < BATCH_BYTES && now - this.#takenAt < batchMs) return 0
-    return count - ((this.#chunks + count) % this.#session.peer.runChunks)
+    if (this.#rest.bytes >= BATCH_BYTES || now - this.#takenAt >= batchMs) {
+      const count = this.#lengths.length
+      const inRuns = count - ((this.#chunks + count) % this.#session.peer.runChunks)
+      this.#take(inRuns > 0 ? inRuns : count)
+    }
+    if (this.#lengths.length > 0) this.#timer ??= setTimeout(() => this.#timeout(), this.#takenAt + batchMs - now)
+  }
+
+  #timeout(): void {
+    this.#timer = undefined
+    try {
+      if (!this.#session.isEnded) this.#takeDue()
+    } catch (error) {
+      this.#failed(error)
+    }
   }
 
   /** Signs the next `count` chunks of what was read, and hands them to store and swarm. */
   #take(count: number): void {
     if (count <= 0) return
     this.#takenAt = performance.now()
+    clearTimeout(this.#timer)
+    this.#timer = undefined
     const lengths = this.#lengths.splice(0, count)
     const first = this.#chunks
     const runs = this.#cutRuns(first, lengths)

@@ -150,7 +150,14 @@ export class Publishing {
     if ('url' in input) return this.#openUrl(input, held, signal)
     if ('path' in input) return this.#openPath(input, held, signal)
     const chunks = this.feeds.open(input.feedId, signal)
-    const stream = { totalBytes: undefined, treeBytes: 0, name: 'stream', mediaType: 'application/octet-stream', chunks }
+    const stream = {
+      totalBytes: undefined,
+      treeBytes: 0,
+      name: 'stream',
+      mediaType: 'application/octet-stream',
+      chunks,
+      isCutByParts: true,
+    }
     return { stream, location: 'what this node makes' }
   }
 
