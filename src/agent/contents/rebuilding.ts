@@ -49,15 +49,11 @@ interface Found {
 /** Whoever gives the blob says at once whether there is a difference; one who is silent for so long is not waited for, ms. */
 const AT_ONCE_MS = 2_000
 /**
- * So long a difference that has not begun is waited for where the blob is still being read, ms: it begins when the older blob and the first 16 MiB have been read.
- * Until then the blob would come no faster than the registry gives it, and what is put together later catches up.
+ * A difference may take this long to begin while its blob is still being read, and this long between two pieces, ms. Then the other nodes are asked.
+ * Waiting loses little: the blob comes no faster than its registry gives it, and rebuilding catches up. Giving up early costs every link the whole blob.
+ * A giver that is gone is noticed sooner (blob-arrival.ts).
  */
-const READING_MS = 3_000
-/**
- * Without a new piece for so long the other nodes are asked, ms. A difference may still be being made, at the pace of a registry, and its swarm waits for 3 s
- * where an invitation to a multicast session finds nobody. A giver that is gone is noticed sooner, by who follows it (blob-arrival.ts).
- */
-const STILL_MS = 10_000
+const STILL_MS = 20_000
 
 export class Rebuilding {
   /** Resolves when it is known whether there is a difference: until then the blob itself is not asked for. */
@@ -77,7 +73,7 @@ export class Rebuilding {
     this.#signal = signal
     const answered = new AbortController()
     this.#found = this.#find(answered).finally(() => answered.abort())
-    this.begun = pause(parts.clock, blob.isWhole ? AT_ONCE_MS : READING_MS, AbortSignal.any([signal, answered.signal]))
+    this.begun = pause(parts.clock, blob.isWhole ? AT_ONCE_MS : STILL_MS, AbortSignal.any([signal, answered.signal]))
   }
 
   /** The blob is being fetched by this swarm: what can be made of it here is not asked of others. Resolves when nothing more can. Never rejects. */

@@ -10,7 +10,7 @@ import { OlderLayer, type Scratch } from './older-layer.ts'
 
 /** A group is over when it has so many bytes, or tells of so many sections: whoever applies it waits for all of it. */
 const GROUP_BYTES = 0x40000
-const GROUP_SECTIONS = 16
+const GROUP_SECTIONS = 4
 
 /** 6 packs 0.1 % better than 5 in the same time, 9 no better in 20 times as much (68 MB of a Node application). */
 const QUALITY = 6
