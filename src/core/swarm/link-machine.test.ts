@@ -119,6 +119,18 @@ test('a link that nothing goes over is asked rarely', () => {
   assert.equal(idle.ended, 'nothing was heard for 37 s')
 })
 
+test('a call over an idle link has the whole patience, and further calls do not prolong it', () => {
+  const idle = greeted(1000)
+  idle.hears(9500)
+  const said: string[] = []
+  for (let now = 9500; now < 60_000 && idle.ended === ''; now += 1000) {
+    if (now >= 29_500) idle.link.used(now)
+    idle.links.handleTimeout(now)
+    for (const type of idle.types()) said.push(`${type} after ${(now - 29_500) / 1000} s`)
+  }
+  assert.deepEqual(said, ['ping after 3 s', 'bye after 9 s'])
+})
+
 test('a node that had no time to look takes the silence for its own', () => {
   const a = greeted(1000)
   a.links.handleTimeout(30_000)

@@ -114,7 +114,7 @@ export class LinkMachine {
 
   /** Chunks came, so many bytes of them. */
   received(bytes: number, now: number): void {
-    this.#silence.usedAt = now
+    this.#silence.used(now)
     if (this.#unackedBytes === 0) this.#shared.awaitsAcknowledgement(this, now)
     this.#receivedDataBytes += bytes
     this.#unackedBytes += bytes
@@ -133,12 +133,12 @@ export class LinkMachine {
 
   /** A call or its answer goes over the link, in either direction. */
   used(now: number): void {
-    this.#silence.usedAt = now
+    this.#silence.used(now)
   }
 
   /** Chunks were handed over. */
   sent(bytes: number, now: number): void {
-    this.#silence.usedAt = now
+    this.#silence.used(now)
     this.window.sent(bytes, now)
   }
 

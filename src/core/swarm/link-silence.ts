@@ -25,7 +25,9 @@ export class LinkSilence {
   /** When something was last received, ms. */
   heardAt: number
   /** When chunks or calls last went over the link, ms. */
-  usedAt: number
+  #usedAt: number
+  /** When an idle link was last taken into use, ms. The other side owed no sign of life before. */
+  #wokenAt = -Infinity
   /** How long an answer took: to a ping, or at first the hello, ms. */
   #tripMs = 0
   /** When the ping that waits for its answer was sent; at first, when there was a connection, ms. */
@@ -34,8 +36,14 @@ export class LinkSilence {
 
   constructor(now: number) {
     this.heardAt = now
-    this.usedAt = now
+    this.#usedAt = now
     this.#askedAt = now
+  }
+
+  /** Chunks or a call go over the link, in either direction. */
+  used(now: number): void {
+    if (this.heardAt - this.#usedAt > IDLE_MS) this.#wokenAt = now
+    this.#usedAt = now
   }
 
   /** The other side is asked now. */
@@ -58,9 +66,9 @@ export class LinkSilence {
 
   /** `isEmpty`: no data waits for its acknowledgement. */
   look(isEmpty: boolean, now: number): Finding {
-    const silentMs = now - this.heardAt
+    const silentMs = now - Math.max(this.heardAt, this.#wokenAt)
     // Who falls silent in the middle of things is not idle.
-    const isIdle = this.heardAt - this.usedAt > IDLE_MS && isEmpty
+    const isIdle = this.heardAt - this.#usedAt > IDLE_MS && isEmpty
     const moreMs = isIdle ? IDLE_PING_AFTER_MS - PING_AFTER_MS : 0
     const patienceMs = Math.min(MOST_SILENCE_MS, Math.max(LEAST_SILENCE_MS, SILENT_TRIPS * this.#tripMs)) + moreMs
     if (silentMs > patienceMs) return { reason: `nothing was heard for ${Math.round(silentMs / 1000)} s` }
