@@ -63,13 +63,17 @@ export class WorkerThread<Methods extends MethodTable<Methods>, Ready, Event ext
     return !this.#isClosed
   }
 
-  /** Calls a method. Rejects with `shutting-down` where the worker has ended. */
-  call<Method extends keyof Methods>(method: Method, params: Methods[Method]['params']): Promise<Methods[Method]['result']> {
+  /** Calls a method. The buffers `handedOver` move to the worker. Rejects with `shutting-down` where the worker has ended. */
+  call<Method extends keyof Methods>(
+    method: Method,
+    params: Methods[Method]['params'],
+    handedOver: readonly ArrayBuffer[] = [],
+  ): Promise<Methods[Method]['result']> {
     if (this.#isClosed) return Promise.reject(fail('shutting-down', {}))
     const id = this.#nextId++
     return new Promise((resolve, reject) => {
       this.#calls.set(id, { resolve, reject })
-      this.post({ type: 'call', id, method, params } satisfies WorkerCall<Method>)
+      this.#worker.postMessage({ type: 'call', id, method, params } satisfies WorkerCall<Method>, handedOver)
     })
   }
 

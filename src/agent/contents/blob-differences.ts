@@ -9,7 +9,7 @@ import { asPolycastError, isPolycastError } from '../errors.ts'
 import type { LayerDifferences } from '../layers/layer-differences.ts'
 import type { DifferenceParams, DifferenceResult } from './blob-messages.ts'
 import type { ServiceLog } from './calls.ts'
-import { piecesOf } from './pieces.ts'
+import { borrowedPieces } from './pieces.ts'
 import { remember } from './remember.ts'
 import type { Publications } from './publications.ts'
 
@@ -120,8 +120,7 @@ export class BlobDifferences {
       ended.abort()
       for (const release of letGo.splice(0)) release()
     }
-    const bytesOf = ({ contentId }: BlobHere): AsyncIterable<Uint8Array> =>
-      piecesOf((offset, length) => dataPlane.read(contentId, offset, length, signal), 0, Infinity)
+    const bytesOf = ({ contentId }: BlobHere): AsyncIterable<Uint8Array> => borrowedPieces(dataPlane, contentId, signal)
     const maxBytes = newer.totalBytes === undefined ? MAX_BYTES : MAX_SHARE * newer.totalBytes
     const pieces = layers.make(bytesOf(older), bytesOf(newer), { maxBytes, signal })
     try {

@@ -1,4 +1,6 @@
 /** A content's bytes in order, piece by piece. */
+import type { DataPlane } from '../data-plane/data-plane.ts'
+import { discardRead } from '../data-plane/discard.ts'
 
 const PIECE_BYTES = 1024 * 1024
 
@@ -22,5 +24,13 @@ export async function* piecesOf(read: ReadPiece, from: number, to: number): Asyn
     if (!isLast) next = ask(at)
     if (piece.length > 0) yield piece
     if (isLast) return
+  }
+}
+
+/** A whole content, while it arrives. Each piece is freed when the next one is asked for. */
+export async function* borrowedPieces(dataPlane: DataPlane, contentId: string, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+  for await (const piece of piecesOf((offset, length) => dataPlane.read(contentId, offset, length, signal), 0, Infinity)) {
+    yield piece
+    discardRead(piece)
   }
 }

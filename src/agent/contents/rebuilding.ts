@@ -12,7 +12,7 @@ import { MAX_OLDER } from './blob-messages.ts'
 import type { BlobPaces } from './blob-paces.ts'
 import type { ServiceLog } from './calls.ts'
 import { pause } from './pause.ts'
-import { piecesOf } from './pieces.ts'
+import { borrowedPieces } from './pieces.ts'
 import type { Transfers } from './transfers.ts'
 
 export interface RebuildingParts {
@@ -113,8 +113,7 @@ export class Rebuilding {
     const fetching = transfers.join(difference, () => undefined, { isForImages: true })
     fetching.done.catch((error: unknown) => ended.abort(error))
     const supply = dataPlane.supply(swarmId)
-    const read = (contentId: string): AsyncIterable<Uint8Array> =>
-      piecesOf((offset, length) => dataPlane.read(contentId, offset, length, signal), 0, Infinity)
+    const read = (contentId: string): AsyncIterable<Uint8Array> => borrowedPieces(dataPlane, contentId, signal)
     const wait = (): (() => void) =>
       clock.schedule(STILL_MS, () => ended.abort(fail('transfer-stalled', { missing: 'rest of the difference', id: difference.swarmId })))
     let endWaiting = wait()

@@ -24,6 +24,7 @@ import type {
   Transfer,
   TransferProgress,
 } from './data-plane.ts'
+import { noteRead } from './discard.ts'
 import { LivePlane } from './live-plane.ts'
 import type { MemberPlace } from './member-places.ts'
 import type { OutputRequest, OutputResult } from './placing.ts'
@@ -175,7 +176,8 @@ class WorkerDataPlane implements AgentDataPlane {
     return {
       add: async (offset, bytes) => {
         await begun
-        return this.#thread.call('supply', { supplyId, offset, bytes }).catch(() => false)
+        const handedOver = bytes.length === bytes.buffer.byteLength ? [bytes.buffer as ArrayBuffer] : []
+        return this.#thread.call('supply', { supplyId, offset, bytes }, handedOver).catch(() => false)
       },
       end: () => void this.#thread.call('endSupply', { supplyId }).catch(() => undefined),
     }
@@ -206,8 +208,11 @@ class WorkerDataPlane implements AgentDataPlane {
   }
 
   read(contentId: string, offset: number, length: number, arriving?: AbortSignal): Promise<Uint8Array> {
-    if (arriving === undefined) return this.#thread.call('read', { contentId, offset, length })
-    return this.#cancellable(arriving, (callId) => this.#thread.call('read', { contentId, offset, length, callId }))
+    const reading =
+      arriving === undefined
+        ? this.#thread.call('read', { contentId, offset, length })
+        : this.#cancellable(arriving, (callId) => this.#thread.call('read', { contentId, offset, length, callId }))
+    return reading.then(noteRead)
   }
 
   contents(): Promise<ContentInfo[]> {

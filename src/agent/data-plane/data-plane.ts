@@ -83,7 +83,7 @@ export interface Transfer {
 
 /** Bytes of a content that this node makes itself while it fetches it. */
 export interface ContentSupply {
-  /** The next bytes, verified like those of other nodes; any may be left out. Resolves when more can be taken, with false when nothing more is needed. */
+  /** The next bytes, verified like those of other nodes; any may be left out. Their buffer is taken over. Resolves when more can be taken, with false when nothing more is needed. */
   add(offset: number, bytes: Uint8Array): Promise<boolean>
   /** The rest comes from other nodes. */
   end(): void

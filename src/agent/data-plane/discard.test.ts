@@ -1,7 +1,7 @@
 /** Buffers that are freed before they are collected. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { discard } from './discard.ts'
+import { discard, discardRead, noteRead } from './discard.ts'
 
 test('a buffer of its own is empty afterwards, a view of nearly all of one, too', () => {
   const whole = new Uint8Array(300_000)
@@ -17,4 +17,13 @@ test('what others may use stays: a small part of a buffer, and shared memory', (
   discard(shared)
   discard(part)
   assert.deepEqual([shared[0], shared.length, part[999], part.buffer.byteLength], [7, 300_000, 7, 300_000])
+})
+
+test('bytes that the data plane has read are freed by any view of them, and no others are', () => {
+  const read = noteRead(new Uint8Array(300_000))
+  const other = new Uint8Array(300_000)
+  discardRead(read.subarray(0, 10))
+  discardRead(read)
+  discardRead(other)
+  assert.deepEqual([read.length, other.length], [0, 300_000])
 })

@@ -13,6 +13,7 @@ import { asPolycastError, deserialiseError, fail, serialiseError, type PolycastE
 import type { StoredContent } from '../store/contract.ts'
 import { Arrivals } from './arrivals.ts'
 import { ContentIo } from './content-io.ts'
+import { discard } from './discard.ts'
 import type { Link } from './link.ts'
 import { ManifestView } from './manifest-view.ts'
 import { ContentMulticast, type MulticastPart } from './content-multicast.ts'
@@ -292,6 +293,7 @@ export class Session {
       manifest: this.stored.manifest,
       isMissing: (chunk) => !this.peer.have.has(chunk),
       hold: (fromChunk) => this.#hold('supplied', fromChunk),
+      spent: discard,
       bring: (firstChunk, count, parts) => {
         const before = this.peer.status().haveBytes
         this.#brought(firstChunk, count, parts)

@@ -28,6 +28,8 @@ function bed(lengths: readonly number[], known: number = lengths.length): Bed {
     },
     isMissing: (chunk) => !state.have.has(chunk),
     hold: (fromChunk) => state.holds.push(fromChunk),
+    // As bad as freed memory for whoever still reads it.
+    spent: (bytes) => void bytes.fill(0xee),
     bring: (first, count, parts) => {
       state.brought++
       if (!Buffer.concat(parts).equals(content.subarray(offsets[first], offsets[first + count]))) return

@@ -14,6 +14,8 @@ export interface SuppliedHost {
   hold(fromChunk: number): void
   /** Takes consecutive chunks, unverified; of the bytes, which come in parts, a copy. */
   bring(firstChunk: number, count: number, parts: readonly Uint8Array[]): void
+  /** Bytes that were added are not needed any more. */
+  spent(bytes: Uint8Array): void
 }
 
 /** Bytes of chunks that are brought at once: what a buffer that is used again has room for. */
@@ -25,6 +27,8 @@ export class SuppliedBytes {
   readonly #host: SuppliedHost
   /** Bytes that follow each other, and where the first of them belongs. */
   #parts: Uint8Array[] = []
+  /** Bytes of the first part that were taken already. */
+  #taken = 0
   #from = 0
   #length = 0
   readonly #waiting: (() => void)[] = []
@@ -72,6 +76,7 @@ export class SuppliedBytes {
   #leaveOut(offset: number): void {
     const { manifest } = this.#host
     this.#parts = []
+    this.#taken = 0
     this.#length = 0
     this.#from = offset
     if (offset < manifest.knownBytes) this.#host.hold(manifest.chunkAt(offset))
@@ -79,19 +84,21 @@ export class SuppliedBytes {
 
   #take(): void {
     const { manifest } = this.#host
-    while (this.#length > 0 && this.#from < manifest.knownBytes) {
+    while (!this.isEnded && this.#length > 0 && this.#from < manifest.knownBytes) {
       const first = manifest.chunkAt(this.#from)
       const start = manifest.chunkOffset(first)
       // The beginning of this chunk was left out.
       if (start < this.#from) {
         const rest = start + manifest.chunkBytes(first) - this.#from
         if (rest > this.#length) return
-        this.#cut(rest)
+        this.#drop(rest)
         continue
       }
       const lengths = this.#wholeChunks(first)
       if (lengths.length === 0) return
-      this.#bring(first, lengths, this.#cut(lengths.reduce((sum, length) => sum + length, 0)))
+      const bytes = lengths.reduce((sum, length) => sum + length, 0)
+      this.#bring(first, lengths, bytes)
+      this.#drop(bytes)
     }
   }
 
@@ -108,33 +115,42 @@ export class SuppliedBytes {
     return lengths
   }
 
-  #bring(first: number, lengths: readonly number[], bytes: Uint8Array): void {
+  #bring(first: number, lengths: readonly number[], bytes: number): void {
     const host = this.#host
-    host.bring(first, lengths.length, [bytes])
+    host.bring(first, lengths.length, this.#views(0, bytes))
     const end = first + lengths.length
     // One chunk that is wrong spoils all that is brought with it.
     let at = 0
     let lastWrong = -1
     for (let chunk = first; chunk < end; chunk++) {
       const length = lengths[chunk - first]!
-      if (host.isMissing(chunk) && lengths.length > 1) host.bring(chunk, 1, [bytes.subarray(at, at + length)])
+      if (host.isMissing(chunk) && lengths.length > 1 && !this.isEnded) host.bring(chunk, 1, this.#views(at, length))
       if (host.isMissing(chunk)) lastWrong = chunk
       at += length
     }
     if (lastWrong >= 0) host.hold(lastWrong + 1)
   }
 
-  /** Takes so many bytes away from the front, in one piece. */
-  #cut(count: number): Uint8Array {
-    const [first] = this.#parts as [Uint8Array]
+  /** Views of so many waiting bytes, from an offset among them on. */
+  #views(offset: number, count: number): Uint8Array[] {
+    const views: Uint8Array[] = []
+    let from = this.#taken + offset
+    for (const part of this.#parts) {
+      if (from < part.length && from + count > 0) views.push(part.subarray(Math.max(0, from), from + count))
+      from -= part.length
+    }
+    return views
+  }
+
+  /** Takes so many bytes away from the front. */
+  #drop(count: number): void {
     this.#from += count
     this.#length -= count
-    if (first.length > count) {
-      this.#parts[0] = first.subarray(count)
-      return first.subarray(0, count)
+    this.#taken += count
+    for (let [first] = this.#parts; first !== undefined && this.#taken >= first.length; [first] = this.#parts) {
+      this.#taken -= first.length
+      this.#parts.shift()
+      this.#host.spent(first)
     }
-    const joined = this.#parts.length === 1 ? first : new Uint8Array(Buffer.concat(this.#parts))
-    this.#parts = joined.length > count ? [joined.subarray(count)] : []
-    return joined.subarray(0, count)
   }
 }

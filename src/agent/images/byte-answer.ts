@@ -1,6 +1,7 @@
 /** A body of bytes, the whole or ranges of it (RFC 9110 §14): what its head says, and its writing at the speed of the client. */
 import { randomBytes } from 'node:crypto'
 import type { ServerResponse } from 'node:http'
+import { discardRead } from '../data-plane/discard.ts'
 import type { ByteRange } from '../http/ranges.ts'
 
 /** A range with what goes before it, where there are several. */
@@ -48,10 +49,10 @@ export function planBody(totalBytes: number, ranges: readonly ByteRange[] | unde
   }
 }
 
-/** Writes bytes and waits while the client is behind. Resolves with false where it has left. */
+/** Writes bytes and waits while the client is behind. Resolves with false where it has left. Bytes that the data plane has read are freed afterwards. */
 export async function writeBytes(response: ServerResponse, bytes: Uint8Array): Promise<boolean> {
   if (response.destroyed) return false
-  if (bytes.length === 0 || response.write(bytes)) return true
+  if (bytes.length === 0 || response.write(bytes, () => discardRead(bytes))) return true
   await new Promise<void>((resolve) => {
     const go = (): void => {
       response.off('drain', go)
