@@ -365,11 +365,12 @@ export class BlobArrival {
     else if (reusedBytes > receivedBytes) paces?.noteRebuilt(this.digest, totalBytes, ms)
   }
 
-  /** Whether nothing comes for some seconds from now on. */
+  /** Whether nothing comes for some seconds from now on. A rebuild that runs has a limit of its own. */
   async #isStuck(signal: AbortSignal): Promise<boolean> {
+    if (this.isRebuilt) return false
     const before = this.#progress
     await pause(this.#parts.clock, STUCK_MS, signal)
-    return this.#progress === before && !signal.aborted
+    return this.#progress === before && !this.isRebuilt && !signal.aborted
   }
 
   /** Resolves when nothing has come for a moment: as long as something does, nobody need be asked whether he is there. */

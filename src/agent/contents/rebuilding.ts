@@ -6,6 +6,7 @@ import type { Clock } from '../clock.ts'
 import type { DataPlane, Ticket } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail } from '../errors.ts'
 import type { LayerDifferences } from '../layers/layer-differences.ts'
+import { orCancelled } from './acquisitions.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import { MIN_BLOB_BYTES, type BlobHere } from './blob-differences.ts'
 import { MAX_OLDER } from './blob-messages.ts'
@@ -119,8 +120,8 @@ export class Rebuilding {
     let endWaiting = wait()
     try {
       for await (const { offset, bytes } of layers.apply(read(olderId), read(difference.swarmId), { blobBytes: totalBytes, signal })) {
+        if (!(await orCancelled(supply.add(offset, bytes), signal))) return
         endWaiting()
-        if (!(await supply.add(offset, bytes))) return
         endWaiting = wait()
       }
     } catch (error) {
