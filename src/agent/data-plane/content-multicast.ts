@@ -50,6 +50,8 @@ export interface ContentHost {
   unwrittenBytes(): number
   /** This node's disk was searched for all chunks that are known. */
   isSearched(): boolean
+  /** Bytes of chunks that this disk has given so far, and no other node. */
+  foundBytes(): number
   /** Other contents on this disk may have some of the chunks. */
   readonly canReuse: boolean
   /** This node makes the content itself, of an older build. */
@@ -281,7 +283,7 @@ export class ContentMulticast {
     const { view, stored } = this.#host
     const startedAt = this.#host.now()
     let foundAt = startedAt
-    let found = stored.have.count
+    let found = this.#host.foundBytes()
     const isKnown = (now: number): boolean =>
       view.isComplete || (view.knownChunks > 0 && now - this.#knownAt > (found > 0 ? PATIENCE.quietSomeFound : PATIENCE.quiet))
     const isReady = (now: number): boolean => this.#host.isSearched() && (!this.#host.canReuse || isKnown(now))
@@ -291,11 +293,12 @@ export class ContentMulticast {
     }
     for (let now = startedAt; !isReady(now) && !isLate(now) && !this.#isEnded; now = this.#host.now()) {
       await new Promise<void>((resolve) => this.#after(SEARCH_STEP_MS, resolve))
-      if (stored.have.count > found) foundAt = this.#host.now()
-      found = stored.have.count
+      const foundNow = this.#host.foundBytes()
+      if (foundNow > found) foundAt = this.#host.now()
+      found = foundNow
     }
     // The peer machine hears of what was found at the end of the search.
-    const needless = (found > this.#host.have().count ? stored.have : this.#host.have()).clone()
+    const needless = (stored.have.count > this.#host.have().count ? stored.have : this.#host.have()).clone()
     needless.grow(Math.max(needless.length, this.#host.wantedFrom()))
     needless.setRange(0, this.#host.wantedFrom())
     return encodeNeeds(needless, MAX_APP_BYTES)

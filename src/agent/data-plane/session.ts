@@ -545,6 +545,7 @@ export class Session {
       wantedFrom: () => peer.wantedFrom,
       isDone: () => peer.isDone,
       unwrittenBytes: () => this.#io.unwrittenBytes,
+      foundBytes: () => this.stored.info().haveBytes - peer.status().receivedBytes,
       canReuse: peer.options.canReuse,
       isSearched: () => !peer.options.canReuse || this.#searchedTo >= this.#view.knownChunks,
       isSupplied: () => this.#heldFrom.supplied < Infinity,

@@ -1,0 +1,57 @@
+/** When a receiver joins a session of a content whose manifest still grows. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Bitfield } from '../../core/lib/bitfield.ts'
+import { encodeInvitation } from '../../core/multicast/invitation.ts'
+import { ContentMulticast, newMulticastFigures, type ContentHost, type MulticastPart } from './content-multicast.ts'
+
+const INVITATION = encodeInvitation({
+  sessionId: '0102030405060708',
+  datagramBytes: 1472,
+  blockSymbols: 200,
+  group: '232.1.2.3',
+  groupPort: 7422,
+  sender: '10.0.0.1',
+  controlPort: 5000,
+  invited: 2,
+  salt: new Uint8Array(16),
+  keyId: new Uint8Array(0),
+  app: new Uint8Array(0),
+})
+
+/** Invites a receiver that has some chunks, of which its own disk gave `foundBytes`; gives the time by its clock until it joins, ms. */
+function joinsAfter(foundBytes: number): Promise<number> {
+  return new Promise((resolve) => {
+    let now = 0
+    const have = new Bitfield(100)
+    have.setRange(0, 6)
+    const receive = (): void => {
+      resolve(now)
+      multicast.end()
+    }
+    const part = { settings: { isReceiving: true }, sessions: { receive }, figures: newMulticastFigures(), keys: () => [] }
+    const host = {
+      stored: { have },
+      view: { knownChunks: have.length, isComplete: false },
+      canReuse: true,
+      foundBytes: () => foundBytes,
+      have: () => have,
+      wantedFrom: () => 0,
+      isSearched: () => true,
+      isSupplied: () => false,
+      isDone: () => false,
+      handle: () => undefined,
+      now: () => (now += 50),
+    }
+    const multicast = new ContentMulticast(part as unknown as MulticastPart, host as unknown as ContentHost)
+    multicast.invited(INVITATION)
+  })
+}
+
+test('chunks from other nodes are no reason to wait for more from the disk', async () => {
+  assert.ok((await joinsAfter(0)) < 500)
+})
+
+test('a disk that has given chunks is searched on before the receiver joins', async () => {
+  assert.ok((await joinsAfter(100_000)) >= 2000)
+})
