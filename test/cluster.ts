@@ -58,6 +58,8 @@ export interface AgentStart {
   readonly address?: string
   /** What its process and its commands are started with: `nsenter --net=…` on a host of the testbed. */
   readonly launcher?: readonly string[]
+  /** The program of another version, for the agent and its commands. */
+  readonly main?: string
 }
 
 type AgentProcess = ChildProcessByStdio<null, Readable, Readable>
@@ -103,8 +105,8 @@ export async function runCli(...args: string[]): Promise<CliResult> {
   return await startCli(...args).result
 }
 
-function launch(launcher: readonly string[], args: readonly string[]): AgentProcess {
-  const [command = '', ...rest] = [...launcher, process.execPath, '--max-old-space-size=512', MAIN, ...args]
+function launch(launcher: readonly string[], args: readonly string[], main: string = MAIN): AgentProcess {
+  const [command = '', ...rest] = [...launcher, process.execPath, '--max-old-space-size=512', main, ...args]
   return spawn(command, rest, { stdio: ['ignore', 'pipe', 'pipe'] })
 }
 
@@ -247,7 +249,7 @@ export class Agent {
       ...join.flatMap((other) => ['--join', other.gossip]),
       ...flags,
     ]
-    const child = launch(launcher, args)
+    const child = launch(launcher, args, this.#options.main)
     this.#process = child
     this.#stderr = ''
     running.add(child)
@@ -306,7 +308,7 @@ export class Agent {
 
   /** The same, while it runs. */
   startCli(...args: string[]): RunningCli {
-    return watchCli(launch(this.launcher, [...args, '--api', this.http]))
+    return watchCli(launch(this.launcher, [...args, '--api', this.http], this.#options.main))
   }
 
   /** A request to its API; the JSON of the answer, whatever its status. */

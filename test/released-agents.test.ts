@@ -1,0 +1,59 @@
+/** Real agents of version 0.1, built from the repository's history, in one cluster with agents of this version. */
+import assert from 'node:assert/strict'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { mkdirSync, symlinkSync } from 'node:fs'
+import path from 'node:path'
+import { test } from 'node:test'
+import { Cluster, hashOf, MIB, receiptOf, sampleBytes, sha256, until } from './cluster.ts'
+
+const RELEASE = 'fa99943'
+const ROOT = path.join(import.meta.dirname, '../..')
+const hasHistory = spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: ROOT }).status === 0
+const skip = hasHistory ? false : `NOT RUN: git does not have the commit ${RELEASE} here (a shallow clone, or an archive)`
+
+/** Builds the released version in a new folder, with today's dependencies; gives its program. */
+function buildRelease(folder: string): string {
+  mkdirSync(folder)
+  const archive = `${folder}.tar`
+  execFileSync('git', ['archive', '--output', archive, RELEASE], { cwd: ROOT })
+  execFileSync('tar', ['-xf', archive, '-C', folder])
+  symlinkSync(path.join(ROOT, 'node_modules'), path.join(folder, 'node_modules'))
+  execFileSync(process.execPath, ['node_modules/typescript/bin/tsc', '-b', 'src/cli', '--noCheck'], { cwd: folder })
+  return path.join(folder, 'dist/cli/main.js')
+}
+
+test('old and new agents deliver to each other, and share events, state and departures', { skip }, async (t) => {
+  const cluster = await Cluster.open(t)
+  const main = buildRelease(path.join(cluster.directory, 'release'))
+  const agents = await cluster.startAll(['old1', 'new1', 'old2', 'new2'], (name) => (name.startsWith('old') ? { main } : {}))
+  const [old1, new1, old2, new2] = agents
+
+  for (const sender of [old1!, new1!]) {
+    const others = agents.filter((agent) => agent !== sender)
+    const bytes = sampleBytes(sender.name, 6 * MIB)
+    const dest = `${sender.name}.bin`
+    const delivery = await sender.send(await cluster.file(dest, bytes), { selector: 'all', dest })
+    for (const member of others) {
+      assert.equal(receiptOf(delivery, member.name).status, 'done', `from ${sender.name} to ${member.name}`)
+      assert.equal(await hashOf(member.received(dest)), sha256(bytes))
+    }
+
+    const event = await sender.cli('event', `from-${sender.name}`, 'v1', '--report')
+    // Version 0.1 does not count the sender.
+    assert.match(event.stdout, sender === old1 ? /^3 of 3 /m : /^4 of 4 /m, event.stderr)
+
+    assert.equal((await sender.cli('state', 'set', 'note', `by-${sender.name}`)).code, 0)
+    const reader = sender === old1 ? new2! : old2!
+    await until(`${reader.name} has the state of ${sender.name}`, async () =>
+      (await reader.cli('state', 'get', sender.name)).stdout.includes(`by-${sender.name}`),
+    )
+  }
+
+  await Promise.all([old2!.end('SIGTERM'), new2!.end('SIGTERM')])
+  for (const agent of [old1!, new1!]) {
+    await until(
+      `${agent.name} knows who has left`,
+      async () => (await agent.members()).filter(({ status }) => status === 'left').length === 2,
+    )
+  }
+})
