@@ -83,6 +83,13 @@ export class SwimMachine {
     return this.#state.table.get(node)?.verdict
   }
 
+  /** Whether another member is alive or suspected. */
+  hasOthers(): boolean {
+    const { table, self } = this.#state
+    const { alive, suspect } = table.counts()
+    return alive + suspect > (self.state === 'alive' ? 1 : 0)
+  }
+
   status(): SwimStatus {
     const { table, awareness, broadcasts, self, refusedMessages, refusedRelays, failedSends, skippedProbes } = this.#state
     return {
@@ -290,7 +297,9 @@ export class SwimMachine {
     this.#state.isUrgent = false
     const receivers = table.pick(profile.gossipNodes, (member) => this.#getsGossip(member, now))
     for (const member of receivers) if (!this.#state.sendBroadcasts(member) && member.state !== 'dead') break
-    if (this.#departAt < Infinity && !this.#state.broadcasts.has(this.#state.self.node)) this.#depart(true)
+    // All others may have left since this member began to: then its word would wait for a receiver until the time is over.
+    const isTold = receivers.length === 0 || !this.#state.broadcasts.has(this.#state.self.node)
+    if (this.#departAt < Infinity && isTold) this.#depart(true)
   }
 
   /** Also those that died lately: they may not be dead, and have to know that they are thought to be. */
@@ -312,14 +321,13 @@ export class SwimMachine {
 
   /** Says that it goes, probes nobody any more, and answers as before until the shell stops it. */
   #leave(now: number): void {
-    const { table, limits, isLeaving } = this.#state
+    const { limits, isLeaving } = this.#state
     if (isLeaving) return
     this.#rules.leave(now)
     this.#prober.stop()
     this.#exchanges.stop()
     this.#departAt = now + limits.leaveTimeoutMs
-    const { alive, suspect } = table.counts()
-    if (alive + suspect === 0) this.#depart(true)
+    if (!this.hasOthers()) this.#depart(true)
   }
 
   #depart(isTold: boolean): void {

@@ -4,24 +4,33 @@
  * It is told twice: first as an intent, which gets its time to spread, then to membership. In one packet Serf's agents may take them the
  * wrong way round, and hold the member for failed. Then it stays for a moment, as not all have heard of it yet, and some may still have
  * something to ask.
+ *
+ * The intent is spent only on members that are there. When the last of them goes, as in a cluster that stops at once, the leave goes on without it.
  */
 import type { MemberRules } from './member-rules.ts'
 import type { SerfState } from './serf-state.ts'
 
+/** The membership below, as a leave needs it. */
+export interface LeftMembership {
+  leave(now: number): void
+  /** Whether another member is alive or suspected. */
+  hasOthers(): boolean
+}
+
 export class Leaving {
   readonly #state: SerfState
   readonly #rules: MemberRules
-  readonly #leaveMembership: (now: number) => void
+  readonly #membership: LeftMembership
   /** When membership is told at the latest; Infinity when there is no leave, or it was told. */
   #leaveAt = Infinity
   #departure: { readonly at: number; readonly isTold: boolean } | undefined
   /** Whether there was anybody to tell. */
   #isHeard = false
 
-  constructor(state: SerfState, rules: MemberRules, leaveMembership: (now: number) => void) {
+  constructor(state: SerfState, rules: MemberRules, membership: LeftMembership) {
     this.#state = state
     this.#rules = rules
-    this.#leaveMembership = leaveMembership
+    this.#membership = membership
   }
 
   nextDeadline(): number {
@@ -42,10 +51,10 @@ export class Leaving {
     else this.#tellMembership(now)
   }
 
-  /** Whether the intent was sent as often as it is, so that membership was told now. */
+  /** Tells membership once the intent was sent often enough, or nobody is left to hear it; whether it did so now. */
   goOn(now: number): boolean {
     const { queues, self } = this.#state
-    if (this.#leaveAt === Infinity || queues.intents.has(self.name)) return false
+    if (this.#leaveAt === Infinity || (queues.intents.has(self.name) && this.#membership.hasOthers())) return false
     this.#tellMembership(now)
     return true
   }
@@ -62,7 +71,7 @@ export class Leaving {
 
   #tellMembership(now: number): void {
     this.#leaveAt = Infinity
-    this.#leaveMembership(now)
+    this.#membership.leave(now)
   }
 
   #end(isTold: boolean): void {

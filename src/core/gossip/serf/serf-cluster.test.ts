@@ -8,6 +8,7 @@ import { GOSSIP_PROFILES } from '../profile.ts'
 import { decodeSerfMessage, encodeSerfMessage } from '../serf-codec.ts'
 import { otherEndpoint, serfClusterOf, VirtualSerfCluster } from '../testing/virtual-serf-cluster.ts'
 import type { SerfMachine } from './serf.ts'
+import { SERF_TIMES } from './serf-profile.ts'
 import type { SerfInput } from './serf-types.ts'
 
 const NOTHING = new Uint8Array(0)
@@ -77,6 +78,30 @@ test('who leaves has left for all, by its intent and its word, and was never fai
   assert.ok(whoSaw('leaving') >= 7)
   assert.ok(cluster.eventsOf('snapshot').some(({ node, output }) => node === 'n3' && output.line === 'leave'))
   assert.ok(cluster.eventsOf('snapshot').some(({ node, output }) => node === 'n1' && output.line === 'not-alive: n3'))
+})
+
+test('where all leave at once, nobody waits out a time limit for members that are gone', () => {
+  for (const [count, seeds] of [
+    [2, 10],
+    [3, 10],
+    [8, 10],
+    [40, 2],
+  ] as const) {
+    for (let seed = 0; seed < seeds; seed++) {
+      const cluster = serfClusterOf(count, `together ${seed}`)
+      const startedAt = cluster.now
+      for (let index = 0; index < count; index++) {
+        cluster.input(`n${index}`, { type: 'leave' })
+        cluster.run((seed * 40) / count)
+      }
+      while (cluster.up().length > 0 && cluster.now - startedAt < SERF_TIMES.broadcastTimeoutMs) {
+        cluster.run(20)
+        for (const { node } of cluster.eventsOf('departed')) if (cluster.host(node).isUp) cluster.crash(node)
+      }
+      const waiting = cluster.up().map(({ node }) => node)
+      assert.deepEqual(waiting, [], `${count} members, seed ${seed}`)
+    }
+  }
 })
 
 test('no packet of the leaving member carries both its intent and its leave', () => {

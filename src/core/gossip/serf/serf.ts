@@ -93,7 +93,10 @@ export class SerfMachine {
       (endpoint, node, at) => this.#swim.handle({ type: 'join', endpoints: [endpoint], node }, at),
       now,
     )
-    this.#leaving = new Leaving(state, this.#rules, (at) => this.#swim.handle({ type: 'leave' }, at))
+    this.#leaving = new Leaving(state, this.#rules, {
+      leave: (at) => this.#swim.handle({ type: 'leave' }, at),
+      hasOthers: () => this.#swim.hasOthers(),
+    })
     this.#vivaldi = new Vivaldi(options.random.fork('vivaldi'))
     this.#now = now
     const snapshot = readSnapshot(options.snapshot ?? [], options.rejoinsAfterLeave ?? false)
