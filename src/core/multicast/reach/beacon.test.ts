@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { toHex } from '../../lib/bytes.ts'
-import { isWireError } from '../../wire/wire-error.ts'
-import { decodeBeacon, encodeBeacon, reportRoom, type Beacon } from './beacon.ts'
+import { isWireError, type WireError } from '../../wire/wire-error.ts'
+import { decodeBeacon, decodeReports, encodeBeacon, findReport, reportRoom, type Beacon } from './beacon.ts'
 import { PLAIN_BEACONS, type BeaconCipher } from './group-datagram.ts'
 
 /** Objects as a decoder makes them. */
@@ -33,12 +33,30 @@ const BEACONS: fc.Arbitrary<Beacon> = plain({
   ),
 })
 
+function decodeWhole(datagram: Uint8Array, cipher: BeaconCipher): Beacon | WireError {
+  const beacon = decodeBeacon(datagram, 7, cipher)
+  return isWireError(beacon) ? beacon : { ...beacon.head, reports: decodeReports(beacon.reportBytes) }
+}
+
+test('the report about one node is found among the others, the last one of two', () => {
+  fc.assert(
+    fc.property(BEACONS, NODES, (beacon, other) => {
+      const heard = decodeBeacon(encodeBeacon(beacon, 7, 200, PLAIN_BEACONS), 7, PLAIN_BEACONS)
+      assert.ok(!isWireError(heard))
+      for (const node of [other, ...beacon.reports.flatMap((report) => [report.node, report.node + 256])]) {
+        const last = beacon.reports.findLast((report) => report.node === node)
+        assert.deepEqual(findReport(heard.reportBytes, node), last)
+      }
+    }),
+  )
+})
+
 test('a beacon comes out as it went in, of the size that was asked for', () => {
   fc.assert(
     fc.property(BEACONS, fc.constantFrom(200, 1472, 8972), (beacon, bytes) => {
       const datagram = encodeBeacon(beacon, 7, bytes, PLAIN_BEACONS)
       assert.equal(datagram.length, bytes)
-      assert.deepEqual(decodeBeacon(datagram, 7, PLAIN_BEACONS), beacon)
+      assert.deepEqual(decodeWhole(datagram, PLAIN_BEACONS), beacon)
     }),
     { numRuns: 200 },
   )
@@ -83,7 +101,7 @@ test('whatever comes is a beacon or an error, never an exception, and reports ar
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.boolean(), (bytes, hasHeader) => {
       const datagram = hasHeader ? Uint8Array.from([0xb7, 1, 0, 0, 0, 7, ...bytes]) : bytes
-      const beacon = decodeBeacon(datagram, 7, PLAIN_BEACONS)
+      const beacon = decodeWhole(datagram, PLAIN_BEACONS)
       if (!isWireError(beacon)) assert.ok(beacon.reports.length * 9 <= datagram.length)
     }),
     { numRuns: 500 },
@@ -103,7 +121,7 @@ test('what is sealed is as long, and opens with the header that it was sealed wi
   const [beacon] = fc.sample(BEACONS, { numRuns: 1, seed: 9 })
   const datagram = encodeBeacon({ ...beacon!, reports: [] }, 7, 200, cipher)
   assert.equal(datagram.length, 200)
-  assert.deepEqual(decodeBeacon(datagram, 7, cipher), { ...beacon!, reports: [] })
+  assert.deepEqual(decodeWhole(datagram, cipher), { ...beacon!, reports: [] })
   datagram[6] = 8
   assert.ok(isWireError(decodeBeacon(datagram, 7, cipher)))
 })

@@ -27,7 +27,8 @@ export interface PeerReport {
   readonly lossShare: number
 }
 
-export interface Beacon {
+/** All of a beacon but its reports. */
+export interface BeaconHead {
   /** Index of its size; `BROADCAST_SIZE`, `DIRECT_SIZE`. */
   readonly size: number
   /** It beats fast, so that silence means something soon. */
@@ -46,15 +47,26 @@ export interface Beacon {
   readonly peers: number
   /** Payload of the largest datagrams that it sends to the group. */
   readonly maxBytes: number
+}
+
+export interface Beacon extends BeaconHead {
   readonly reports: readonly PeerReport[]
+}
+
+/** A beacon that came. Its reports stay bytes, since a receiver needs only the one about itself. */
+export interface HeardBeacon {
+  readonly head: BeaconHead
+  /** A view of the datagram, for `findReport` and `decodeReports`. */
+  readonly reportBytes: Uint8Array
 }
 
 export const BROADCAST_SIZE = 255
 export const DIRECT_SIZE = 254
+export const REPORT_BYTES = 9
 
 const KIND: DatagramKind = { magic: 0xb7, noun: 'a beacon' }
 const FIXED_BYTES = 26
-const REPORT_BYTES = 9
+const NODE_BYTES = 6
 const INTERVAL_UNIT_MS = 100
 const FLAG_FAST = 1
 const FLAG_DEAF = 2
@@ -93,15 +105,14 @@ export function encodeBeacon(beacon: Beacon, cluster: number, datagramBytes: num
 }
 
 /** What a datagram says. `ignore` for what is not of this cluster; never throws. */
-export function decodeBeacon(datagram: Uint8Array, cluster: number, cipher: BeaconCipher): Beacon | WireError {
+export function decodeBeacon(datagram: Uint8Array, cluster: number, cipher: BeaconCipher): HeardBeacon | WireError {
   const body = openDatagram(KIND, datagram, cluster, cipher)
   if (isWireError(body)) return body
   const reader = new Reader(body)
   const size = reader.u8()
   const flags = reader.u8()
   const node = reader.u48()
-  const reports: PeerReport[] = []
-  const beacon = {
+  const head = {
     size,
     isFast: (flags & FLAG_FAST) !== 0,
     isDeaf: (flags & FLAG_DEAF) !== 0,
@@ -113,19 +124,35 @@ export function decodeBeacon(datagram: Uint8Array, cluster: number, cipher: Beac
     largeIntervalMs: reader.u16() * INTERVAL_UNIT_MS,
     peers: reader.u16(),
     maxBytes: reader.u16(),
-    reports,
   }
   const count = reader.varint()
   if (count * REPORT_BYTES > reader.remaining) return wireError('penalise', 'a beacon with more reports than bytes')
-  for (let i = 0; i < count; i++) {
-    const about = reader.u48()
-    const multicastBytes = reader.u16()
-    const quality = reader.u8()
-    const lossShare = Math.min(1, (quality & ~QUALITY_BROADCAST) / 100)
-    reports.push({ node: about, multicastBytes, isBroadcastHeard: quality >= QUALITY_BROADCAST, lossShare })
-  }
   if (reader.failed) return wireError('penalise', 'a beacon that is cut off')
-  return beacon
+  return { head, reportBytes: reader.bytes(count * REPORT_BYTES) }
+}
+
+export function decodeReports(reportBytes: Uint8Array): PeerReport[] {
+  const reader = new Reader(reportBytes)
+  return Array.from({ length: reportBytes.length / REPORT_BYTES }, () => readReport(reader))
+}
+
+/** The last report about one node; undefined where there is none. */
+export function findReport(reportBytes: Uint8Array, node: number): PeerReport | undefined {
+  const lastByte = node % 256
+  for (let at = reportBytes.length - REPORT_BYTES; at >= 0; at -= REPORT_BYTES) {
+    if (reportBytes[at + NODE_BYTES - 1] !== lastByte) continue
+    const report = readReport(new Reader(reportBytes.subarray(at)))
+    if (report.node === node) return report
+  }
+  return undefined
+}
+
+function readReport(reader: Reader): PeerReport {
+  const node = reader.u48()
+  const multicastBytes = reader.u16()
+  const quality = reader.u8()
+  const lossShare = Math.min(1, (quality & ~QUALITY_BROADCAST) / 100)
+  return { node, multicastBytes, isBroadcastHeard: quality >= QUALITY_BROADCAST, lossShare }
 }
 
 function units(ms: number): number {

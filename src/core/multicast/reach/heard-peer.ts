@@ -2,8 +2,9 @@
  * One node as it is heard on one link: which sizes of datagrams arrive, how many are lost, and what it says that it hears of this node.
  * Decides when silence means something; docs/specs/10-reach.md §4.
  */
-import { BROADCAST_SIZE, DIRECT_SIZE, type Beacon, type PeerReport } from './beacon.ts'
+import { BROADCAST_SIZE, DIRECT_SIZE, type BeaconHead, type PeerReport } from './beacon.ts'
 import type { ReachPath } from './reach-types.ts'
+import type { ReportLog } from './report-log.ts'
 import { SequenceWindow } from './sequence-window.ts'
 
 /** Sizes to the group that a node may have; more is not honest. */
@@ -20,6 +21,7 @@ const MIN_REPORT_MS = 3000
 const OLD_RUN_MS = 30_000
 
 interface HeardSize {
+  readonly size: number
   readonly window: SequenceWindow
   bytes: number
   at: number
@@ -28,22 +30,26 @@ interface HeardSize {
 export class HeardPeer {
   readonly node: number
   /** Its last beacon, by whichever path. */
-  beacon: Beacon
+  beacon: BeaconHead
   from: string
   heardAt: number
   /** When multicast of it came last; −Infinity for never. */
   multicastAt: number = -Infinity
   /** What it hears of this node; undefined before it said so. */
   report: PeerReport | undefined
-  /** What it hears of others, by node. */
-  readonly others: Map<number, PeerReport> = new Map()
-  /** What was told of it last, to see whether that is still so. */
-  told: string = ''
-  /** What the table said of it last. */
-  shown: string = ''
+  /** Its last reports about all; undefined where none are kept. */
+  reports: ReportLog | undefined
+  /** What was told of it last, as one number, to see whether that is still so; undefined before anything was. */
+  told: number | undefined
+  /** What the table said of it last, likewise. */
+  shown: number | undefined
+  /** Share of its datagrams to the group that do not arrive, of the smallest ones, which are the most. */
+  lossShare = 0
+  /** Intervals that a size may be silent for: as many as loss by chance explains. */
+  #silentIntervals = silentIntervals(0)
   readonly #sizes: Map<number, HeardSize> = new Map()
 
-  constructor(beacon: Beacon, from: string, now: number) {
+  constructor(beacon: BeaconHead, from: string, now: number) {
     this.node = beacon.node
     this.beacon = beacon
     this.from = from
@@ -51,19 +57,21 @@ export class HeardPeer {
   }
 
   /** Takes a beacon in; false where it is a repeated one, of an earlier start of its node, or came by a way that its size does not go. */
-  accept(beacon: Beacon, path: ReachPath, from: string, datagramBytes: number, silenceMs: number, now: number): boolean {
+  accept(beacon: BeaconHead, path: ReachPath, from: string, datagramBytes: number, silenceMs: number, now: number): boolean {
     const { size } = beacon
     const belongsTo = size === BROADCAST_SIZE ? 'broadcast' : size === DIRECT_SIZE ? 'direct' : 'group'
     if (belongsTo !== path || (path === 'group' && size >= MAX_SIZES) || this.#isBefore(beacon, now)) return false
     if (beacon.run !== this.beacon.run) {
       this.#sizes.clear()
       this.report = undefined
-      this.others.clear()
+      this.reports = undefined
+      this.#takeLoss(0)
     }
     let heard = this.#sizes.get(size)
-    if (heard === undefined) this.#sizes.set(size, (heard = { window: new SequenceWindow(), bytes: datagramBytes, at: now }))
+    if (heard === undefined) this.#sizes.set(size, (heard = { size, window: new SequenceWindow(), bytes: datagramBytes, at: now }))
     if (now - heard.at > this.patienceMs(size === 0, silenceMs)) heard.window.forgiveGap()
     if (!heard.window.accept(beacon.sequence)) return false
+    if (size === 0) this.#takeLoss(heard.window.lossShare)
     heard.bytes = datagramBytes
     heard.at = now
     this.beacon = beacon
@@ -73,17 +81,21 @@ export class HeardPeer {
     return true
   }
 
+  #takeLoss(share: number): void {
+    this.lossShare = share
+    this.#silentIntervals = silentIntervals(share)
+  }
+
   /** Whether it is of an earlier start. A node whose clock was set back, so that its new start looks like an earlier one, is let in once the other is silent. */
-  #isBefore(beacon: Beacon, now: number): boolean {
+  #isBefore(beacon: BeaconHead, now: number): boolean {
     return beacon.run < this.beacon.run && now - this.heardAt < OLD_RUN_MS
   }
 
   /** Payload of the largest datagram to the group that arrives; 0 for none. */
   heardBytes(now: number, silenceMs: number): number {
     let largest = 0
-    for (const [size, heard] of this.#sizes) {
-      if (size >= MAX_SIZES || heard.bytes <= largest) continue
-      if (now - heard.at <= this.patienceMs(size === 0, silenceMs)) largest = heard.bytes
+    for (const { size, bytes, at } of this.#sizes.values()) {
+      if (size < MAX_SIZES && bytes > largest && now - at <= this.patienceMs(size === 0, silenceMs)) largest = bytes
     }
     return largest
   }
@@ -93,17 +105,10 @@ export class HeardPeer {
     return heard !== undefined && now - heard.at <= this.patienceMs(false, silenceMs)
   }
 
-  /** Share of its datagrams to the group that do not arrive, of the smallest ones, which are the most. */
-  get lossShare(): number {
-    return this.#sizes.get(0)?.window.lossShare ?? 0
-  }
-
-  /** How long a size may be silent: as many intervals as loss by chance explains. */
+  /** How long a size may be silent. */
   patienceMs(isSmall: boolean, silenceMs: number): number {
-    const loss = this.lossShare
-    const misses = loss <= 0 ? MIN_MISSES : Math.min(MAX_MISSES, Math.max(MIN_MISSES, Math.ceil(CHANCE / Math.log(loss))))
     const intervalMs = isSmall ? this.beacon.smallIntervalMs : this.beacon.largeIntervalMs
-    return Math.max(silenceMs, (misses + 0.5) * intervalMs)
+    return Math.max(silenceMs, this.#silentIntervals * intervalMs)
   }
 
   /** Whether it was heard, by whichever path, as lately as its interval lets expect. */
@@ -131,4 +136,9 @@ export class HeardPeer {
       lossShare: this.lossShare,
     }
   }
+}
+
+function silentIntervals(lossShare: number): number {
+  const misses = lossShare <= 0 ? MIN_MISSES : Math.min(MAX_MISSES, Math.max(MIN_MISSES, Math.ceil(CHANCE / Math.log(lossShare))))
+  return misses + 0.5
 }

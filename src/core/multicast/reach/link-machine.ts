@@ -4,9 +4,21 @@
  * The few nodes of the link with the lowest hashes beat fast, so that everybody notices within seconds when nothing comes any more; all
  * others beat the slower the more they are. What each hears it tells in its beacons, what has changed first; those that beat fast, and
  * those that ask for it, are told directly as well.
+ *
+ * All keep to one beat. Those that beat fast do so together, and rounds and looks at the peers wait for that moment. A node is then woken
+ * once for all of it, and waking costs an idle node more than the work does.
  */
 import type { Random } from '../../lib/random.ts'
-import { BROADCAST_SIZE, DIRECT_SIZE, encodeBeacon, reportRoom, type Beacon, type PeerReport } from './beacon.ts'
+import {
+  BROADCAST_SIZE,
+  DIRECT_SIZE,
+  encodeBeacon,
+  findReport,
+  reportRoom,
+  type Beacon,
+  type HeardBeacon,
+  type PeerReport,
+} from './beacon.ts'
 import type { BeaconCipher } from './group-datagram.ts'
 import { DirectReports } from './direct-reports.ts'
 import { HeardPeer } from './heard-peer.ts'
@@ -20,6 +32,7 @@ import {
   type ReachPath,
   type ReachTimes,
 } from './reach-types.ts'
+import { ReportLog } from './report-log.ts'
 
 /** What all links of a node share. */
 export interface LinkContext {
@@ -43,10 +56,11 @@ const REPEATS = 3
 const MIN_GAP_MS = 150
 /** Nodes of a link up to which each change is told at once. */
 const MAX_EAGER_NODES = 50
+/** Between two looks at all peers while multicast does not come. */
 const SWEEP_MS = 200
 const LARGE_SWEEP_MS = 500
-/** In a calm, all peers are looked at when a beacon comes, after so long; and if none comes, after as long as the second one says. */
-const CALM_SWEEP_MS = 1000
+/** While it comes, they are looked at with each beat. Without a beat the look comes after so long; in a calm, or alone, after the second time. */
+const MAX_SWEEP_MS = 1000
 const MAX_CALM_SWEEP_MS = 2500
 /** A look at all peers that is later than this means that the process did not get to run. */
 const HELD_UP_MS = 500
@@ -57,6 +71,12 @@ const MANY_PEERS = 100
 /** Who asks again for reports within this time gets one for both. */
 const DIRECT_AGAIN_MS = 3000
 const JITTER = 0.1
+/** Small beacons of those that beat fast that must come in a row for a link to count as losing nothing. At 5 % loss, one run in 27 is so long. */
+const LOSSLESS_BEATS = 64
+/** Peers that one look examines for whether they hear this node. */
+const EARS_PER_SWEEP = 20
+/** Reports of a peer that are kept for each node of the matrix: small beacons repeat some before all had their turn. */
+const REPORTS_PER_NODE = 3
 
 export class LinkMachine {
   readonly link: ReachLink
@@ -88,6 +108,8 @@ export class LinkMachine {
   readonly #changes: Map<number, number> = new Map()
   readonly #direct: DirectReports
   #muteCursor = 0
+  /** Small beacons of those that beat fast since the last one that was missed. */
+  #wholeBeats = 0
   readonly #deadlines: Record<'round' | 'small' | 'early' | 'earlyBroadcast' | 'rejoin' | 'sweep', number>
 
   constructor(link: ReachLink, context: LinkContext, now: number) {
@@ -131,6 +153,11 @@ export class LinkMachine {
     return this.state === 'rejoining' || this.state === 'blocked'
   }
 
+  /** Whether multicast to this node has lost nothing of late. The shares in reports would not do: those of slow nodes stay for minutes. */
+  get isLossless(): boolean {
+    return this.#wholeBeats >= LOSSLESS_BEATS
+  }
+
   nextDeadline(): number {
     const { round, small, early, earlyBroadcast, rejoin, sweep } = this.#deadlines
     return Math.min(round, small, early, earlyBroadcast, rejoin, sweep, this.#direct.nextDeadline())
@@ -145,12 +172,13 @@ export class LinkMachine {
 
   // ---- what comes ----
 
-  handleBeacon(beacon: Beacon, path: ReachPath, from: string, datagramBytes: number, now: number): void {
+  handleBeacon({ head: beacon, reportBytes }: HeardBeacon, path: ReachPath, from: string, datagramBytes: number, now: number): void {
     const { times } = this.#context
     let peer = this.peers.get(beacon.node)
     const isNew = peer === undefined
     const wasDeaf = peer?.beacon.isDeaf === true
     peer ??= new HeardPeer(beacon, from, now)
+    const lostBefore = peer.lossShare
     if (this.isDeaf && path === 'group') for (const one of this.peers.values()) one.forgiveGaps()
     if (!peer.accept(beacon, path, from, datagramBytes, times.silenceMs, now)) {
       this.counters.replayed++
@@ -162,10 +190,13 @@ export class LinkMachine {
     this.#heardAt = now
     if (path === 'group') this.#multicastCame(now)
     else if (this.state === 'listening') this.#firstOtherwiseAt = Math.min(this.#firstOtherwiseAt, now)
-    this.#takeReports(peer, beacon)
+    this.#takeReports(peer, reportBytes)
     this.#compare(peer, now)
     this.show(peer, now)
-    if (this.#pace.isCalm) this.#joinIn(beacon, now)
+    if (path === 'group' && beacon.size === 0 && this.#isBeater(peer)) {
+      this.#countBeat(peer.lossShare <= lostBefore)
+      this.beat(now)
+    }
     // An answer is never longer than the question.
     if (datagramBytes < this.#sizes[0]!) return
     const wasTold = this.#direct.toldAgoMs(peer.node, now) < DIRECT_AGAIN_MS
@@ -173,11 +204,29 @@ export class LinkMachine {
     if (this.isFast && isNew) this.#deadlines.round = Math.max(now, Math.min(this.#deadlines.round, this.#lastRoundAt + times.fastMs))
   }
 
-  /** In a calm, what can wait is done when a beacon comes: those that beat fast do so together, and nobody is woken more often than once for all of them. */
-  #joinIn(beacon: Beacon, now: number): void {
-    const isSoon = this.#deadlines.small - now < this.#pace.smallMs / 2
-    if (beacon.isFast && beacon.size === 0 && this.isFast && isSoon) this.#small(now)
-    if (now - this.#lastSweepAt >= CALM_SWEEP_MS) this.#sweep(now)
+  #countBeat(isWhole: boolean): void {
+    const wasLossless = this.isLossless
+    this.#wholeBeats = isWhole ? this.#wholeBeats + 1 : 0
+    if (this.isLossless !== wasLossless) this.#context.emit({ type: 'changed' })
+  }
+
+  /** Whether this node's own small beacon is due. */
+  isBeatDue(now: number): boolean {
+    return this.#deadlines.small <= now
+  }
+
+  /** A node that beats fast has just done so. Everything that is nearer to this beat than to the next one is done now. */
+  beat(now: number): void {
+    const { beatMs } = this.#pace
+    if (now - this.#lastSweepAt >= beatMs / 2) this.#sweep(now)
+    const isRoundNear = this.#deadlines.round - this.#roundSlackMs - now < beatMs / 2
+    if (isRoundNear && now - this.#lastRoundAt >= beatMs / 2) this.#round(now)
+    if (this.#deadlines.small - now < beatMs / 2) this.#small(now)
+  }
+
+  /** How long a round waits beyond its time for a beat. */
+  get #roundSlackMs(): number {
+    return this.state === 'open' ? this.#pace.beatMs / 2 : 0
   }
 
   /** Its node is no member any more. */
@@ -203,14 +252,11 @@ export class LinkMachine {
     if (this.peers.size % 8 === 1) this.#count(now)
   }
 
-  #takeReports(peer: HeardPeer, beacon: Beacon): void {
-    const isKept = this.peers.size <= this.#context.limits.maxMatrixPeers
-    for (const report of beacon.reports) {
-      if (report.node === this.#context.node) peer.report = report
-      else if (isKept && (peer.others.has(report.node) || peer.others.size < this.#context.limits.maxMatrixPeers)) {
-        peer.others.set(report.node, report)
-      }
-    }
+  #takeReports(peer: HeardPeer, reportBytes: Uint8Array): void {
+    const { node, limits } = this.#context
+    peer.report = findReport(reportBytes, node) ?? peer.report
+    if (this.peers.size > limits.maxMatrixPeers) peer.reports = undefined
+    else (peer.reports ??= new ReportLog(REPORTS_PER_NODE * limits.maxMatrixPeers)).add(reportBytes)
   }
 
   #multicastCame(now: number): void {
@@ -254,8 +300,8 @@ export class LinkMachine {
     const lateMs = now - this.#deadlines.sweep
     if (lateMs > HELD_UP_MS) this.#forgive(lateMs, now)
     if (now - this.#lastLookAt >= Math.min(MAX_LOOK_MS, LOOK_MS_PER_PEER * this.peers.size)) this.#lookAtPeers(now)
+    const deadline = this.#pathDeadline()
     if (this.state === 'open') {
-      const deadline = this.#pathDeadline()
       if (deadline <= now) {
         this.livedMs = this.#multicastAt - this.#joinedAt
         this.#enter('rejoining', now - this.#multicastAt, now)
@@ -275,8 +321,13 @@ export class LinkMachine {
     this.#tellDeafEars(now)
     this.#lastSweepAt = now
     const soonest = now + (this.peers.size > MANY_PEERS ? LARGE_SWEEP_MS : SWEEP_MS)
-    const isWaiting = this.#pace.isCalm && !this.isDeaf
-    this.#deadlines.sweep = isWaiting ? Math.max(soonest, Math.min(this.#pathDeadline(), now + MAX_CALM_SWEEP_MS)) : soonest
+    this.#deadlines.sweep = Math.max(soonest, Math.min(deadline, now + this.#maxSweepMs))
+  }
+
+  get #maxSweepMs(): number {
+    if (this.isDeaf) return 0
+    if (this.#pace.isCalm || this.peers.size === 0) return MAX_CALM_SWEEP_MS
+    return this.state === 'open' ? MAX_SWEEP_MS : 0
   }
 
   #lookAtPeers(now: number): void {
@@ -300,17 +351,18 @@ export class LinkMachine {
 
   /** When the silence of those that beat fast, or of all if none does, says that nothing comes any more; Infinity where nobody is expected. */
   #pathDeadline(): number {
+    return this.#silentAt(true) ?? this.#silentAt(false) ?? Infinity
+  }
+
+  /** When all members that beat fast, or all that do not, count as silent; undefined where none of them was heard. */
+  #silentAt(isFast: boolean): number | undefined {
     const { times, isMember } = this.#context
-    let fast = -Infinity
-    let any = -Infinity
+    let latest: number | undefined
     for (const peer of this.peers.values()) {
-      if (peer.multicastAt === -Infinity || !isMember(peer.node)) continue
-      const deadline = peer.multicastAt + peer.patienceMs(true, times.silenceMs)
-      any = Math.max(any, deadline)
-      if (peer.beacon.isFast) fast = Math.max(fast, deadline)
+      if (peer.beacon.isFast !== isFast || peer.multicastAt === -Infinity || !isMember(peer.node)) continue
+      latest = Math.max(latest ?? -Infinity, peer.multicastAt + peer.patienceMs(true, times.silenceMs))
     }
-    if (fast > -Infinity) return fast
-    return any > -Infinity ? any : Infinity
+    return latest
   }
 
   #rejoin(now: number): void {
@@ -340,7 +392,8 @@ export class LinkMachine {
     if (!this.isFast) this.#deadlines.small = Infinity
     else if (!wasFast || this.#deadlines.small === Infinity) this.#deadlines.small = now + pace.smallMs
     else this.#deadlines.small = Math.min(this.#deadlines.small, now + pace.smallMs)
-    this.#deadlines.round = Math.max(Math.min(this.#deadlines.round, this.#lastRoundAt + pace.roundMs * (1 + JITTER)), now)
+    const latest = this.#lastRoundAt + pace.roundMs * (1 + JITTER) + this.#roundSlackMs
+    this.#deadlines.round = Math.max(Math.min(this.#deadlines.round, latest), now)
   }
 
   /** Something is otherwise than before: in a calm, all beat as they do without one, so that each soon knows how it stands. */
@@ -361,7 +414,7 @@ export class LinkMachine {
     if (this.link.hasBroadcast) this.#send(BROADCAST_SIZE, now)
     this.#small(now)
     this.#lastRoundAt = now
-    this.#deadlines.round = now + this.#pace.roundMs * (1 + JITTER * (2 * this.#context.random.float() - 1))
+    this.#deadlines.round = now + this.#pace.roundMs * (1 + JITTER * (2 * this.#context.random.float() - 1)) + this.#roundSlackMs
   }
 
   #small(now: number): void {
@@ -418,16 +471,16 @@ export class LinkMachine {
     const reports: PeerReport[] = []
     for (const node of chosen) {
       const peer = this.peers.get(node)
-      if (peer !== undefined && peer.told !== '') reports.push(peer.reportOf(now, silenceMs, this.isDeaf))
+      if (peer !== undefined && peer.told !== undefined) reports.push(peer.reportOf(now, silenceMs, this.isDeaf))
     }
     return reports
   }
 
   /** Holds what is heard of a peer against what was told of it. */
   #compare(peer: HeardPeer, now: number): void {
-    const { multicastBytes, isBroadcastHeard } = peer.reportOf(now, this.#context.times.silenceMs, false)
-    const current = `${multicastBytes}${isBroadcastHeard ? '+' : ''}`
-    if (current === peer.told || (peer.told === '' && current === '0')) return
+    const { silenceMs } = this.#context.times
+    const current = hearingOf(peer.heardBytes(now, silenceMs), peer.hearsBroadcast(now, silenceMs))
+    if (current === (peer.told ?? 0)) return
     peer.told = current
     this.#changes.set(peer.node, REPEATS)
     this.#changed(now)
@@ -460,12 +513,13 @@ export class LinkMachine {
   /** Who is heard and does not hear this node, as far as is known, is told by way of a datagram of its own: one at each look. */
   #tellDeafEars(now: number): void {
     if (!this.link.isSending || now - this.#startedAt < 3 * this.#pace.roundMs || this.#ring.length === 0) return
-    for (let steps = 0; steps < Math.min(8, this.#ring.length); steps++) {
+    for (let steps = 0; steps < Math.min(EARS_PER_SWEEP, this.#ring.length); steps++) {
       this.#muteCursor = (this.#muteCursor + 1) % this.#ring.length
       const peer = this.peers.get(this.#ring[this.#muteCursor]!)
-      if (peer === undefined || !peer.isFresh(now) || !(this.#isBeater(peer) || this.#pace.population <= MAX_EAGER_NODES)) continue
+      if (peer === undefined) continue
       const isHeard = peer.report !== undefined && (peer.report.multicastBytes > 0 || peer.report.isBroadcastHeard)
       if (isHeard && !peer.beacon.isDeaf) continue
+      if (!peer.isFresh(now) || !(this.#isBeater(peer) || this.#pace.population <= MAX_EAGER_NODES)) continue
       if (this.#direct.toldAgoMs(peer.node, now) < (this.#pace.isCalm ? this.#pace.roundMs : this.#context.times.roundMs)) continue
       return this.#tellDirectly(peer.node, now)
     }
@@ -483,9 +537,14 @@ export class LinkMachine {
   /** Tells that the table has changed if it has, loss in steps of 5 %. */
   show(peer: HeardPeer, now: number): void {
     const reach = this.reachOf(peer, now)
-    const shown = reach === undefined ? '' : `${reach.multicastBytes} ${reach.isBroadcastHeard ? 1 : 0} ${Math.round(20 * reach.lossShare)}`
+    const shown = reach && 32 * hearingOf(reach.multicastBytes, reach.isBroadcastHeard) + Math.round(20 * reach.lossShare)
     if (shown === peer.shown) return
     peer.shown = shown
     this.#context.emit({ type: 'changed' })
   }
+}
+
+/** The largest datagram and whether broadcasts arrive, as one number to compare; 0 where nothing arrives. */
+function hearingOf(multicastBytes: number, isBroadcastHeard: boolean): number {
+  return 2 * multicastBytes + (isBroadcastHeard ? 1 : 0)
 }

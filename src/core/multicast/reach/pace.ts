@@ -47,11 +47,15 @@ export class Pace {
     this.roundMs = options.times.roundMs
   }
 
-  /** Between two small beacons. */
-  get smallMs(): number {
+  /** Between two small beacons of those that beat fast. */
+  get beatMs(): number {
     const { fastMs, calmMs } = this.#options.times
-    if (!this.isFast) return this.roundMs
     return this.isCalm ? calmMs : fastMs
+  }
+
+  /** Between two small beacons of this node. */
+  get smallMs(): number {
+    return this.isFast ? this.beatMs : this.roundMs
   }
 
   /** Somebody came, or is heard in another way than before: true where that ends a calm. */

@@ -316,6 +316,44 @@ test('however many nodes: the LAN carries about 12 beacons a second', () => {
   }
 })
 
+test('before a calm, too, a node is woken once a beat, for all beacons and looks together', () => {
+  for (const nodes of [2, 8, 24]) {
+    const lan = new Lan({ nodes, startGapMs: 130 })
+    lan.run(30_000)
+    const known = lan.matrix()
+    const { woken } = lan
+    lan.run(60_000)
+    const perSecond = (lan.woken - woken) / nodes / 30
+    assert.ok(perSecond < 3, `${nodes} nodes: ${perSecond} wakes/s each`)
+    assert.deepEqual(lan.matrix(), known)
+    assert.equal(lan.machines.get('n0')!.report(lan.now)[0]!.matrix.length, nodes * (nodes - 1))
+  }
+})
+
+test('a link counts as losing nothing after 64 beats in a row, and no longer after one that was missed', () => {
+  const lan = new Lan({ nodes: 8 })
+  const lossless = (): string[] => [...lan.machines].flatMap(([name, machine]) => (machine.isLossless('eth0/4') ? [name] : []))
+  lan.run(3000)
+  assert.deepEqual(lossless(), [])
+  lan.run(20_000)
+  assert.equal(lossless().length, 8)
+  lan.passes = ({ to, now }) => to !== 'n3' || now > 20_600
+  lan.run(22_000)
+  assert.deepEqual(lossless(), ['n0', 'n1', 'n2', 'n4', 'n5', 'n6', 'n7'])
+  lan.run(40_000)
+  assert.equal(lossless().length, 8)
+})
+
+test('a node that is held up for any time doubts no path', () => {
+  for (let frozenMs = 300; frozenMs < 4000; frozenMs += 170) {
+    const lan = new Lan({ nodes: 4 })
+    lan.run(5000)
+    lan.freeze('n2', 5000 + frozenMs)
+    lan.run(12_000)
+    assert.deepEqual(lan.rejoins.get('n2'), [], `${frozenMs} ms`)
+  }
+})
+
 test('where nothing changes, nodes are hardly woken, and go on knowing whom they reach', () => {
   for (const [nodes, minutes] of [
     [2, 30],

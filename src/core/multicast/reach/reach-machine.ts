@@ -69,7 +69,7 @@ export class ReachMachine {
           link.counters.unreadable++
           return
         }
-        if (beacon.node === this.#node) return
+        if (beacon.head.node === this.#node) return
         return link.handleBeacon(beacon, input.path, input.from, input.bytes.length, now)
       }
       case 'wanted':
@@ -78,7 +78,10 @@ export class ReachMachine {
   }
 
   handleTimeout(now: number): void {
-    for (const link of this.#links.values()) if (link.nextDeadline() <= now) link.handleTimeout(now)
+    const links = [...this.#links.values()]
+    // One beat for all links: the families of an interface mostly have the same nodes.
+    if (links.some((link) => link.isBeatDue(now))) for (const link of links) link.beat(now)
+    for (const link of links) if (link.nextDeadline() <= now) link.handleTimeout(now)
   }
 
   nextDeadline(): number {
@@ -108,6 +111,11 @@ export class ReachMachine {
       }
     }
     return entries
+  }
+
+  /** Whether multicast to this node has lost nothing of late on a link. */
+  isLossless(link: string): boolean {
+    return this.#links.get(link)?.isLossless === true
   }
 
   /** All that is known, for the doctor. */
@@ -187,7 +195,8 @@ export class ReachMachine {
         const { multicastBytes, isBroadcastHeard: broadcast, lossShare } = heard(peer)
         matrix.push({ by: this.#options.name, of: this.#nameOf(peer.node), multicastBytes, broadcast, lossShare })
         if (!peer.isFresh(now)) continue
-        const theirs = peer.report === undefined ? peer.others : new Map([[this.#node, peer.report], ...peer.others])
+        const others = peer.reports?.newest() ?? []
+        const theirs = peer.report === undefined ? others : new Map([[this.#node, peer.report], ...others])
         for (const [node, report] of theirs) {
           matrix.push({
             by: this.#nameOf(peer.node),

@@ -37,7 +37,7 @@ export type ReachOutput =
   | { readonly type: 'rejoin'; readonly link: string }
   /** How the path of multicast to this node stands has changed; for the log. */
   | { readonly type: 'path'; readonly link: ReachLink; readonly state: PathState; readonly silentMs: number }
-  /** `table()` says something else now. */
+  /** `table()` or `isLossless()` says something else now. */
   | { readonly type: 'changed' }
 
 /**
