@@ -42,8 +42,8 @@ export type GossipInput =
   | { readonly type: 'notice'; readonly bytes: Uint8Array }
   /** What another node put out as `multicast` came in; nothing of the bytes is kept. */
   | { readonly type: 'multicast'; readonly bytes: Uint8Array }
-  /** Which members multicast reaches from here now, in datagrams of how many bytes at the most; nobody changes `names`. */
-  | { readonly type: 'reached'; readonly names: ReadonlySet<string>; readonly maxBytes: number }
+  /** Which members multicast reaches from here now, in datagrams of how many bytes at the most, and whether without loss; nobody changes `names`. */
+  | { readonly type: 'reached'; readonly names: ReadonlySet<string>; readonly maxBytes: number; readonly isLossless?: boolean }
   /** Set a key of this node's state; `check` says beforehand whether it may be. */
   | { readonly type: 'set-state'; readonly key: string; readonly value: Uint8Array; readonly ttlMs: number | undefined }
   | { readonly type: 'remove-state'; readonly key: string }

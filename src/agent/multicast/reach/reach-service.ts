@@ -36,8 +36,8 @@ export interface ReachServiceOptions {
   /** Other members that are alive and speak this. */
   readonly members: () => readonly { readonly name: string; readonly address: string }[]
   readonly onTable: (entries: readonly ReachEntry[]) => void
-  /** Whom events reach from here; after each change. */
-  readonly onReached: (reached: ReachedMembers) => void
+  /** Whom events reach from here, and whether their links lose nothing; after each change. */
+  readonly onReached: (reached: ReachedMembers & { readonly isLossless: boolean }) => void
   /** An event of another member came; the bytes are the receiver's. */
   readonly onEvent: (content: Uint8Array) => void
   readonly log: (level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
@@ -229,7 +229,8 @@ export class ReachService {
     const table = this.#machine.table(performance.now())
     this.#reachedMembers = new Set(table.flatMap(({ member, multicastBytes }) => (multicastBytes > 0 ? [member] : []))).size
     this.#options.onTable(table)
-    this.#options.onReached(this.#events.follow(table))
+    const reached = this.#events.follow(table)
+    this.#options.onReached({ ...reached, isLossless: this.#events.links.every((link) => this.#machine.isLossless(link)) })
   }
 
   #settle(): void {

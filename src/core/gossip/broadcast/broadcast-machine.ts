@@ -112,7 +112,7 @@ export class BroadcastMachine {
       case 'multicast':
         return this.#multicast(input.bytes, now)
       case 'reached':
-        return this.#shortcut.set(input.names, input.maxBytes)
+        return this.#shortcut.set(input.names, input.maxBytes, input.isLossless === true)
     }
   }
 

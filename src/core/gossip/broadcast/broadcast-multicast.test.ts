@@ -78,6 +78,55 @@ test('where multicast reaches all, one datagram is the whole event', () => {
   assert.deepEqual([...new Set(cluster.deliveries.map(({ hops }) => hops))], [1])
 })
 
+/** The same, where all take multicast to lose nothing. */
+function losslessClusterOf(seed: string, nodes: number, isHeard: BroadcastCluster['isHeard'] = () => true): BroadcastCluster {
+  const cluster = clusterOf(seed, nodes, isHeard)
+  cluster.seemsLossless = true
+  cluster.tellReached()
+  return cluster
+}
+
+test('where multicast loses nothing, an event costs each node about one id, and none before all have it', () => {
+  const cluster = losslessClusterOf('lossless', 64)
+  const ids = (): number => cluster.sum(({ ihavesSent }) => ihavesSent)
+  for (const node of ['n0', 'n42', 'n63']) {
+    const before = ids()
+    const { times, copies } = publish(cluster, node, SMALL, 90)
+    assert.deepEqual([times, copies], [ONCE, 1])
+    assert.equal(ids() - before, 2 * cluster.host(node).machine.neighbours().length, 'only between the origin and its neighbours')
+    cluster.run(3000)
+    assert.ok(ids() - before <= 1.4 * 64, `${ids() - before} ids`)
+  }
+})
+
+test('a first loss of any node is repaired after 100 ms, and its next one at once', () => {
+  const cluster = losslessClusterOf('first loss', 30)
+  for (let loser = 1; loser < 30; loser++) {
+    cluster.isHeard = (_, to) => numberOf(to) !== loser
+    for (const mostMs of [125, 40]) {
+      const { times, lastMs } = publish(cluster, 'n0', SMALL, 500)
+      assert.deepEqual(times, ONCE)
+      assert.ok(lastMs <= mostMs, `n${loser} after ${lastMs} ms`)
+    }
+  }
+})
+
+test('where multicast that lost nothing ends unnoticed, an event spreads by ids as soon as ever', () => {
+  const [lossless, other] = [losslessClusterOf('ends', 100), clusterOf('ends', 100, () => true)].map((cluster) => {
+    cluster.isHeard = () => false
+    return publish(cluster, 'n7')
+  })
+  assert.deepEqual(lossless!.times, ONCE)
+  assert.deepEqual(lossless, other)
+})
+
+test('where much gets lost that nobody knows of, and some are not reached, all still get each event once', () => {
+  const cluster = losslessClusterOf('unknown loss', 100, (_, to) => numberOf(to) % 10 !== 3)
+  assert.ok(publish(cluster, 'n0').lastMs <= 20)
+  cluster.lossShare = 0.2
+  for (const node of ['n0', 'n51', 'n99']) assert.deepEqual(publish(cluster, node, SMALL, 15_000).times, ONCE)
+})
+
 test('who is not reached gets it from its parent, at once and in one copy; none of it comes from an origin far away', () => {
   const cluster = clusterOf('islands', 200, (_, to) => numberOf(to) % 10 !== 3)
   for (const node of ['n0', 'n3', 'n57']) {

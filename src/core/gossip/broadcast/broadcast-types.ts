@@ -16,8 +16,11 @@ export type BroadcastInput =
   | { type: 'broadcast'; broadcast: number; payload: Uint8Array; wantsReport: boolean }
   /** Bytes of another machine's `multicast` came in; nothing of them is kept. */
   | { type: 'multicast'; bytes: Uint8Array }
-  /** Which members this node's multicast reaches now, with so many bytes at the most; nobody changes `names`, which may be shared. */
-  | { type: 'reached'; names: ReadonlySet<string>; maxBytes: number }
+  /**
+   * Which members this node's multicast reaches now, with so many bytes at the most; nobody changes `names`, which may be shared.
+   * `isLossless`: multicast to this node has lost nothing of late.
+   */
+  | { type: 'reached'; names: ReadonlySet<string>; maxBytes: number; isLossless?: boolean }
 
 /** What the machine wants done. */
 export type BroadcastOutput =
@@ -45,6 +48,10 @@ export interface BroadcastSettings {
   readonly announceDelayMs: number
   /** The same for ids of events that went by multicast, to neighbours that should have them. More: later repair. Less: some are asked for needlessly. */
   readonly multicastAnnounceDelayMs: number
+  /** The same where multicast loses nothing, and ids only go down the tree. More: later repair of a first loss. Less: ids compete with the event. */
+  readonly losslessAnnounceDelayMs: number
+  /** For so long a neighbour that had to ask for such an event is told as where multicast gets lost, ms. */
+  readonly lossMemoryMs: number
   /** Events go by multicast where it reaches so many members; with fewer, the tree costs no more. */
   readonly multicastMinMembers: number
   /** The longest wait for a payload that was announced, unless 2.5 round trips are longer, ms; experience shortens it. */
@@ -100,6 +107,8 @@ export const DEFAULT_BROADCAST_SETTINGS: BroadcastSettings = {
   requestTimeoutMs: 200,
   announceDelayMs: 40,
   multicastAnnounceDelayMs: 15,
+  losslessAnnounceDelayMs: 100,
+  lossMemoryMs: 600_000,
   multicastMinMembers: 2,
   patienceMs: 100,
   firstRoundTripMs: 40,

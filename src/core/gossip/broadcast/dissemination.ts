@@ -14,6 +14,10 @@
  * Where multicast reaches enough members, an own event goes out by it, and the tree has only what is left (`shortcut.ts`, §11): along an
  * eager link the payload goes down, from parent to child, to who is not reached; whoever is gets the id soon after, and asks at once if
  * it lacks the event. Of such an event nothing is learnt for the tree, and nothing pruned: pulses keep it for the day when multicast ends.
+ *
+ * Where multicast loses nothing, ids over every link would wake each node a dozen times for an event that all have. So a node that got
+ * the event by multicast there takes its covered neighbours to have it, and tells only its children, later and without an answer.
+ * The origin, and a node that had to ask, tell all as ever: where multicast has ended unnoticed, the event is no slower for this.
  */
 import { copyBytes } from '../../lib/bytes.ts'
 import { encodeBroadcastMessage, MAX_IDS } from './broadcast-codec.ts'
@@ -55,10 +59,13 @@ export class Dissemination {
   readonly #fresh: Set<LoggedEvent> = new Set()
   /** Those that went by multicast, and whose ids those that it reaches were not told yet. */
   readonly #freshCovered: Set<LoggedEvent> = new Set()
+  /** Those that came by multicast that loses nothing, and whose ids the children were not told yet. */
+  #freshLossless: LoggedEvent[] = []
   /** Events that some neighbour has not said to have. */
   readonly #unsettled: Set<LoggedEvent> = new Set()
   #announceAt = Infinity
   #announceCoveredAt = Infinity
+  #announceLosslessAt = Infinity
   #tellAgainAt = Infinity
   /** Events in a row that came only because they were asked for. */
   #asked = 0
@@ -88,11 +95,12 @@ export class Dissemination {
   }
 
   nextDeadline(): number {
-    return Math.min(this.#announceAt, this.#announceCoveredAt, this.#tellAgainAt, this.#missing.nextDeadline())
+    return Math.min(this.#announceAt, this.#announceCoveredAt, this.#announceLosslessAt, this.#tellAgainAt, this.#missing.nextDeadline())
   }
 
   handleTimeout(now: number): void {
     if (now >= this.#announceCoveredAt) this.#announceCovered()
+    if (now >= this.#announceLosslessAt) this.#announceLossless()
     if (now >= this.#announceAt) this.#announce()
     if (now >= this.#tellAgainAt) this.#tellAgain(now)
     for (const question of this.#missing.takeDue(now)) this.#graft(question)
@@ -104,11 +112,11 @@ export class Dissemination {
     const event = { ...id, originNode: this.#state.node, payload, hops: 0, from: undefined, reportTo: undefined, reportAt }
     // Without a tree nothing would bring it to those that multicast does not reach.
     const bytes = this.#tree.isMade && this.#shortcut.takes(payload.length) ? this.#encode(event, true, false, now) : undefined
-    if (bytes === undefined || !this.#shortcut.takes(bytes.length)) return this.#take({ ...event, coverage: 'tree' }, now)
+    if (bytes === undefined || !this.#shortcut.takes(bytes.length)) return this.#take({ ...event, coverage: 'tree' }, false, now)
     this.#state.counts.multicastsSent++
     this.#state.bytesSent.gossip += bytes.length
     this.#state.emit({ type: 'multicast', bytes })
-    this.#take({ ...event, coverage: 'here' }, now)
+    this.#take({ ...event, coverage: 'here' }, false, now)
   }
 
   /** A slot is given to somebody else: of older events it hears by comparing. */
@@ -147,7 +155,8 @@ export class Dissemination {
     const reportTo = coverage === 'tree' ? from : (this.#tree.parent ?? originNode)
     const reportMs = message.reportMs === undefined ? undefined : message.reportMs * (isShortcut ? CHILD_SHARE ** this.#tree.hops : 1)
     const reportAt = reportMs === undefined ? undefined : now + reportMs
-    this.#take({ origin, sequence, originNode, payload, hops: hops + 1, from, coverage, reportTo, reportAt }, now)
+    const isLossless = isShortcut && this.#shortcut.isLossless && this.#tree.isMade
+    this.#take({ origin, sequence, originNode, payload, hops: hops + 1, from, coverage, reportTo, reportAt }, isLossless, now)
   }
 
   handleIhave(from: string, neighbour: Neighbour | undefined, { ids, isAgain, isOverdue }: Ihave, now: number): void {
@@ -185,6 +194,7 @@ export class Dissemination {
         continue
       }
       this.#state.counts.repairs++
+      if (neighbour !== undefined && event.coverage === 'here') neighbour.lossyUntil = now + this.#state.settings.lossMemoryMs
       this.#sendPayload(event, [from], true, now)
       if (neighbour !== undefined) event.told |= 1 << neighbour.slot
       if (event.coverage === 'tree') this.#events.passedOn(event, from)
@@ -209,7 +219,11 @@ export class Dissemination {
 
   // ---- a payload that comes in, or begins here ----
 
-  #take({ from, ...content }: Omit<LoggedEvent, 'key' | 'at' | 'knownBy' | 'told' | 'tries' | 'retryAt'>, now: number): void {
+  #take(
+    { from, ...content }: Omit<LoggedEvent, 'key' | 'at' | 'knownBy' | 'told' | 'tries' | 'retryAt'>,
+    isLossless: boolean,
+    now: number,
+  ): void {
     const sender = from === undefined ? undefined : this.#neighbourhood.get(from)
     const knownBy = sender === undefined ? 0 : 1 << sender.slot
     const event: LoggedEvent = { ...content, key: eventKey(content), from, at: now, knownBy, told: 0, tries: 0, retryAt: Infinity }
@@ -222,15 +236,44 @@ export class Dissemination {
     this.#log.add(event)
     this.#sendPayload(event, receivers, false, now)
     if (from === undefined && event.coverage === 'here') this.#feedRoot(event, now)
+    if (isLossless) this.#presume(event, now)
+    if (!isLossless || (this.#neighbourhood.slots & ~(event.told & event.knownBy)) !== 0) this.#announceSoon(event, now)
+    this.#events.received(event, event.coverage === 'tree' ? receivers : this.#below(event), now)
+  }
+
+  /** Takes the covered neighbours to have the event and to know that it is here. Not its origin, which waits for a word, nor one that loses some. */
+  #presume(event: LoggedEvent, now: number): void {
+    let isAnyTold = false
+    for (const neighbour of this.#neighbourhood.values()) {
+      if (!this.#isPresumed(event, neighbour)) continue
+      event.knownBy |= 1 << neighbour.slot
+      event.told |= 1 << neighbour.slot
+      isAnyTold ||= this.#looksAfter(neighbour)
+    }
+    if (!isAnyTold) return
+    this.#freshLossless.push(event)
+    this.#announceLosslessAt = Math.min(this.#announceLosslessAt, now + this.#state.settings.losslessAnnounceDelayMs)
+  }
+
+  #isPresumed(event: LoggedEvent, { node, lossyUntil }: Neighbour): boolean {
+    return node !== event.from && event.at >= lossyUntil && this.#shortcut.covers(event, node)
+  }
+
+  /** Each node hears from its parent. The root has none, and hears from its children. */
+  #looksAfter({ node, isEager }: Neighbour): boolean {
+    const { parent, root } = this.#tree
+    return isEager && (node !== parent || node === root)
+  }
+
+  #announceSoon(event: LoggedEvent, now: number): void {
+    const { announceDelayMs, multicastAnnounceDelayMs } = this.#state.settings
     this.#fresh.add(event)
-    this.#announceBy(now + this.#state.settings.announceDelayMs)
+    this.#announceBy(now + announceDelayMs)
     this.#unsettled.add(event)
     this.#tellAgainBy(event, now)
-    if (event.coverage === 'here') {
-      this.#freshCovered.add(event)
-      this.#announceCoveredAt = Math.min(this.#announceCoveredAt, now + this.#state.settings.multicastAnnounceDelayMs)
-    }
-    this.#events.received(event, event.coverage === 'tree' ? receivers : this.#below(event), now)
+    if (event.coverage !== 'here') return
+    this.#freshCovered.add(event)
+    this.#announceCoveredAt = Math.min(this.#announceCoveredAt, now + multicastAnnounceDelayMs)
   }
 
   /** Whether the payload goes over a link unasked. One that went by multicast goes down the tree alone: all above have parents of their own. */
@@ -324,6 +367,17 @@ export class Dissemination {
       const bit = 1 << neighbour.slot
       const ids = fresh.filter((event) => (event.told & bit) === 0 && this.#shortcut.covers(event, neighbour.node))
       for (const event of ids) event.told |= bit
+      this.#sendIds(neighbour.node, ids, false, true)
+    }
+  }
+
+  #announceLossless(): void {
+    this.#announceLosslessAt = Infinity
+    const fresh = this.#freshLossless
+    this.#freshLossless = []
+    for (const neighbour of this.#neighbourhood.values()) {
+      if (!this.#looksAfter(neighbour)) continue
+      const ids = fresh.filter((event) => this.#isPresumed(event, neighbour))
       this.#sendIds(neighbour.node, ids, false, true)
     }
   }

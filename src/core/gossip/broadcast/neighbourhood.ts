@@ -22,6 +22,8 @@ export interface Neighbour {
   readonly hasAsked: boolean
   /** Whether payloads go there unasked. */
   isEager: boolean
+  /** Until then it counts as one that loses multicast, since it had to ask for an event. */
+  lossyUntil: number
   /** The pulse that it sent last, when it first came, how far it is from the root by it, and whether it has this node for its parent. */
   pulse:
     | { readonly root: string; readonly sequence: number; readonly hops: number; readonly isParent: boolean; readonly at: number }
@@ -254,7 +256,7 @@ export class Neighbourhood {
 
   #link(node: string, now: number, hasAsked: boolean = false): Neighbour {
     const slot = 31 - Math.clz32(~this.#slots & -~this.#slots)
-    const neighbour: Neighbour = { node, slot, since: now, hasAsked, isEager: false, pulse: undefined }
+    const neighbour: Neighbour = { node, slot, since: now, hasAsked, isEager: false, lossyUntil: -Infinity, pulse: undefined }
     this.#slots |= 1 << slot
     this.#neighbours.set(node, neighbour)
     this.#events.linked(neighbour, now)

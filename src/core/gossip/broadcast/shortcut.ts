@@ -12,6 +12,7 @@ export class Shortcut {
   readonly #state: BroadcastState
   #names: ReadonlySet<string> = new Set()
   #maxBytes = 0
+  #isLossless = false
 
   constructor(state: BroadcastState) {
     this.#state = state
@@ -22,7 +23,13 @@ export class Shortcut {
     return this.#names.size
   }
 
-  set(names: ReadonlySet<string>, maxBytes: number): void {
+  /** Whether multicast to this node has lost nothing of late. */
+  get isLossless(): boolean {
+    return this.#isLossless
+  }
+
+  set(names: ReadonlySet<string>, maxBytes: number, isLossless: boolean): void {
+    this.#isLossless = isLossless
     this.#names = names
     this.#maxBytes = maxBytes
   }

@@ -42,6 +42,8 @@ export class BroadcastCluster {
   isOpen: (from: string, to: string) => boolean = () => true
   /** Whether what one sends by multicast comes to another one. */
   isHeard: (from: string, to: string) => boolean = () => false
+  /** Whether `tellReached` says that multicast loses nothing. */
+  seemsLossless = false
   /** Datagrams by multicast; each counts once. */
   readonly multicasts: { readonly at: number; readonly node: string; readonly bytes: number }[] = []
   readonly hosts: Map<string, BroadcastHost> = new Map()
@@ -99,7 +101,7 @@ export class BroadcastCluster {
     for (const { node } of this.up()) {
       if (!tells(node)) continue
       const names = new Set(this.up().flatMap((other) => (other.node !== node && this.isHeard(node, other.node) ? [other.node] : [])))
-      this.input(node, { type: 'reached', names, maxBytes })
+      this.input(node, { type: 'reached', names, maxBytes, isLossless: this.seemsLossless })
     }
   }
 
