@@ -375,6 +375,8 @@ export class GossipSockets {
 }
 
 function endpointOf(address: string, port: number): Endpoint | undefined {
+  // The system wrote it, so it needs no check; this is done for every packet.
+  if (address !== '' && !address.includes(':')) return { address: new Uint8Array(address.split('.').map(Number)), port }
   const bytes = ipBytes(address)
   if (bytes === undefined) return undefined
   return { address: ipText(bytes).includes(':') ? bytes : (ipBytes(ipText(bytes)) ?? bytes), port }

@@ -177,6 +177,7 @@ export function dictionary<T>(kind: Kind<T>, most: number, maxKeyBytes: number):
 export function struct<T extends object>(fields: { readonly [Name in keyof T]: Kind<T[Name]> }): Kind<T> {
   type Name = keyof T & string
   const names = (Object.keys(fields) as Name[]).sort()
+  const keys = names.map((name) => ({ name, encoded: utf8Encode(name) }))
   const zero = Object.fromEntries(names.map((name) => [name, fields[name].zero])) as T
   return {
     zero,
@@ -191,10 +192,10 @@ export function struct<T extends object>(fields: { readonly [Name in keyof T]: K
       return values
     },
     write(writer, values) {
-      const present = names.filter((name) => fields[name].isLeftOut?.(values[name]) !== true)
+      const present = keys.filter(({ name }) => fields[name].isLeftOut?.(values[name]) !== true)
       writer.map(present.length)
-      for (const name of present) {
-        writer.text(name)
+      for (const { name, encoded } of present) {
+        writer.raw(encoded)
         fields[name].write(writer, values[name])
       }
     },

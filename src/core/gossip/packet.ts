@@ -39,6 +39,8 @@ export const MAX_LAYERS = 4
 
 const COMPOUND_HEADER_BYTES = 2
 const CHECKSUM_BYTES = 5
+/** Shorter packets are not compressed: pings, acks and ids only grow by it, and they are most of what a node sends. */
+const MIN_COMPRESSED_BYTES = 128
 
 /** What a packet held: the messages in their order, and what was wrong with the rest. Payloads are views into it. */
 export interface PacketContent {
@@ -83,7 +85,7 @@ export function groupParts(parts: readonly Uint8Array[], room: number): readonly
 export function composePacket(parts: readonly Uint8Array[], framing: Framing, hasChecksum: boolean): Uint8Array {
   const { label, isCompressing, encryption } = framing
   let packet = compound(parts)
-  if (isCompressing) {
+  if (isCompressing && packet.length >= MIN_COMPRESSED_BYTES) {
     const compressed = compress(packet)
     if (compressed.length < packet.length) packet = compressed
   }
