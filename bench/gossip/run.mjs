@@ -36,10 +36,32 @@ if (!values.inside) {
   process.exit(status ?? 1)
 }
 
+/** Times by name, which can be waited for. Polling for them would take a share of the processors from the agents. */
+class Times extends Map {
+  #waiting = new Map()
+
+  set(name, at) {
+    this.#waiting.get(name)?.(at)
+    return super.set(name, at)
+  }
+
+  /** The time of a name, once it has one; undefined when it gets none in time. */
+  async of(name, mostMs) {
+    if (this.has(name)) return this.get(name)
+    let timer
+    const at = await new Promise((resolve) => {
+      this.#waiting.set(name, resolve)
+      timer = setTimeout(resolve, mostMs)
+    })
+    clearTimeout(timer)
+    this.#waiting.delete(name)
+    return at
+  }
+}
+
 class Node {
-  failures = new Map()
-  heardAt = new Map()
-  waiting = []
+  failures = new Times()
+  heardAt = new Times()
   isDead = false
   isStopped = false
 
@@ -102,11 +124,11 @@ class Node {
   }
 
   heard(name, mostMs) {
-    return appears(this.heardAt, name, mostMs)
+    return this.heardAt.of(name, mostMs)
   }
 
   failed(name, mostMs) {
-    return appears(this.failures, name, mostMs)
+    return this.failures.of(name, mostMs)
   }
 
   wronglyFailed(nodes) {
@@ -159,8 +181,8 @@ async function events(nodes, times) {
   let missing = 0
   for (let time = 0; time < times; time++) {
     const name = `e${time}`
-    const startedAt = performance.now()
     const heard = nodes.map((node) => node.heard(name, 30_000))
+    const startedAt = performance.now()
     await nodes[(time * 7) % nodes.length].send(name, 'x'.repeat(100 - name.length))
     const at = await Promise.all(heard)
     missing += at.filter((one) => one === undefined).length
@@ -246,12 +268,6 @@ async function ended(child) {
 }
 
 // ---- small things ----
-
-/** When the key came into the map; undefined when it does not. */
-async function appears(map, key, mostMs) {
-  for (const endsAt = performance.now() + mostMs; performance.now() < endsAt; await delay(5)) if (map.has(key)) return map.get(key)
-  return undefined
-}
 
 async function everybody(nodes, condition) {
   const endsAt = performance.now() + PATIENCE_MS
