@@ -90,6 +90,16 @@ test('who leaves has left for all, without having been suspected', () => {
   assert.equal(cluster.eventsOf('failed').length, 0)
 })
 
+test('a member that is alone is not woken for gossip, and tells of itself once another one is there', () => {
+  const script = new ScriptedMachine({ profile: GOSSIP_PROFILES.lan })
+  let wakes = 0
+  for (; script.now < 10_000; wakes++) script.advance(Math.ceil(script.machine.nextDeadline() - script.now))
+  assert.ok(wakes <= 15, `${wakes} wakes in 10 s`)
+  assert.equal(script.machine.status().queuedBroadcasts, 1)
+  script.meet('a').advance(10_000)
+  assert.equal(script.machine.status().queuedBroadcasts, 0)
+})
+
 test('a leave ends at once when nobody is there, and by its time when nobody can be told', () => {
   const alone = new ScriptedMachine()
   alone.input({ type: 'leave' })

@@ -274,13 +274,13 @@ export class SwimMachine {
 
   // ---- gossip ----
 
-  /** When gossip is due: never while there is nothing to tell, so that a quiet member is not woken for it. */
+  /** When gossip is due: never while there is nothing to tell or nobody to tell it to, so that a quiet member is not woken for it. */
   #gossipDue(): number {
     return this.#hasGossip() ? this.#gossipAt : Infinity
   }
 
   #hasGossip(): boolean {
-    return this.#state.hasBroadcasts || this.#departAt < Infinity
+    return (this.#state.hasBroadcasts && this.#state.table.size > 1) || this.#departAt < Infinity
   }
 
   /** Each member keeps to intervals of its own, idle or not: where all told at once what came to all at once, they would tell each other the same. */
