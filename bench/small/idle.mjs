@@ -62,6 +62,8 @@ try {
       wakes_per_s: perSecond(sum('wakes')),
       threads,
       rss_mb: median(memory.map(({ rss }) => rss)),
+      anon_mb: median(memory.map(({ anon }) => anon)),
+      pss_mb: median(memory.map(({ pss }) => pss)),
       own_mb: median(memory.map(({ own }) => own)),
     }),
   )
@@ -112,7 +114,7 @@ function usage({ pid }) {
   return threads
 }
 
-/** Threads are told apart by their order: the process's own, the engine's helpers, the data plane, gossip. */
+/** Threads are told apart by their order: the process's own, the engine's helpers, the pool for files, gossip, the data plane. */
 function difference(after, before) {
   const threads = {}
   let ms = 0
@@ -126,11 +128,11 @@ function difference(after, before) {
   return { ms, wakes, threads }
 }
 
-/** Resident memory, and what of it is this process's alone, MB. */
+/** Resident memory, MB: all, what no file backs, its share where pages are shared, and what is this process's alone. */
 function memoryOf({ pid }) {
   const smaps = readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8')
   const mb = (key) => Number(new RegExp(`^${key}:\\s+(\\d+)`, 'm').exec(smaps)?.[1] ?? 0) / 1000
-  return { rss: mb('Rss'), own: mb('Private_Clean') + mb('Private_Dirty') }
+  return { rss: mb('Rss'), anon: mb('Anonymous'), pss: mb('Pss'), own: mb('Private_Clean') + mb('Private_Dirty') }
 }
 
 function median(list) {
