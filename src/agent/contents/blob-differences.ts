@@ -10,7 +10,7 @@ import type { LayerDifferences } from '../layers/layer-differences.ts'
 import type { DifferenceParams, DifferenceResult } from './blob-messages.ts'
 import type { ServiceLog } from './calls.ts'
 import { borrowedPieces } from './pieces.ts'
-import { remember } from './remember.ts'
+import { remember } from '../remember.ts'
 import type { Publications } from './publications.ts'
 
 /** A blob of this node, whole or on its way. */

@@ -3,7 +3,7 @@
  *
  * Links differ, and so do layers: archives are put together at several times the pace of text. So a blob is taken for as quick as its last build was.
  */
-import { remember } from './remember.ts'
+import { remember } from '../remember.ts'
 
 /** Less than this comes too quickly for its time to say anything, bytes. */
 const MIN_BYTES = 4 * 1024 * 1024

@@ -17,7 +17,7 @@ import type { BlobOrder } from './blob-supply.ts'
 import type { ServiceLog } from './calls.ts'
 import type { KnownContents } from './known-contents.ts'
 import type { Publication, Publications, Sealed } from './publications.ts'
-import { remember } from './remember.ts'
+import { remember } from '../remember.ts'
 import { loggable } from './source-name.ts'
 
 /** A blob that is to be read. */

@@ -7,7 +7,7 @@
  */
 import { asPolycastError } from '../errors.ts'
 import type { ServiceLog } from './calls.ts'
-import { remember } from './remember.ts'
+import { remember } from '../remember.ts'
 import { RecordLog } from './record-log.ts'
 
 /** A blob that somebody has whole. */

@@ -6,7 +6,7 @@ import { asPolycastError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
 import type { Calls, ServiceLog } from './calls.ts'
 import type { KnownContents } from './known-contents.ts'
-import { remember } from './remember.ts'
+import { remember } from '../remember.ts'
 import { isReliable, stampOf } from './path-stamp.ts'
 
 /** How a publication ends. */

@@ -1,6 +1,7 @@
 /** Finds who has all of a blob: among those that are known to, and where nobody is, among all members. One search serves all that ask meanwhile. */
 import type { Clock } from '../clock.ts'
 import type { Ticket } from '../data-plane/data-plane.ts'
+import { remember } from '../remember.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import type { BlobWhereabouts } from './blob-messages.ts'
 import type { BlobRegister, WholeBlob } from './blob-register.ts'
@@ -89,12 +90,7 @@ export class WholeBlobs {
       search.endedAt = clock.now()
     }
     search.found.then(end, end)
-    searches.delete(digest)
-    searches.set(digest, search)
-    for (const oldest of searches.keys()) {
-      if (searches.size <= MAX_SEARCHES) break
-      searches.delete(oldest)
-    }
+    remember(searches, digest, search, MAX_SEARCHES)
     return search.found
   }
 

@@ -6,6 +6,7 @@
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { MAX_PROOFS, PROOF_BYTES } from '../../core/swarm/frames.ts'
+import { remember } from '../remember.ts'
 
 /** Swarms whose passes are kept; the one that was used longest ago goes first. */
 const MAX_SWARMS = 16_384
@@ -29,7 +30,7 @@ export class SwarmPasses {
   /** Keeps the pass of a ticket. A swarm has several where several nodes give out the content. */
   add(swarmId: string, pass: string): void {
     const others = (this.#given.get(swarmId) ?? []).filter((one) => one !== pass)
-    this.#keep(swarmId, [pass, ...others].slice(0, MAX_PROOFS - 1))
+    remember(this.#given, swarmId, [pass, ...others].slice(0, MAX_PROOFS - 1), MAX_SWARMS)
   }
 
   /** One proof for each pass, for one peer. */
@@ -47,14 +48,8 @@ export class SwarmPasses {
 
   #proofs(swarmId: string, from: string, to: string): Buffer[] {
     const given = this.#given.get(swarmId) ?? []
-    if (given.length > 0) this.#keep(swarmId, given)
+    if (given.length > 0) remember(this.#given, swarmId, given, MAX_SWARMS)
     return [ownPass(this.#nodeKey, swarmId), ...given].map((pass) => keyedHash(pass, [swarmId, from, to]))
-  }
-
-  #keep(swarmId: string, passes: readonly string[]): void {
-    this.#given.delete(swarmId)
-    this.#given.set(swarmId, passes)
-    if (this.#given.size > MAX_SWARMS) this.#given.delete(this.#given.keys().next().value!)
   }
 }
 

@@ -8,7 +8,7 @@
  * A registry that is silent, busy or broken is replaced by what it said last, for a limited time: tags as well as rights.
  */
 import type { Clock } from '../clock.ts'
-import { remember } from '../contents/remember.ts'
+import { remember } from '../remember.ts'
 import type { ImageBook } from './image-book.ts'
 import type { KnownManifest, Target } from './image-knowledge.ts'
 import { MAX_TOLD_CHARACTERS, type KeeperMemory, type Keepers, type Word } from './keepers.ts'

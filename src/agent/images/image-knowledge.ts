@@ -4,7 +4,7 @@
  *
  * Each list has a limit; what was used longest ago goes first.
  */
-import { remember } from '../contents/remember.ts'
+import { remember } from '../remember.ts'
 import { readManifest, type Descriptor, type OciManifest } from './oci-manifest.ts'
 
 /** Where bytes that were given to a client came from; `difference` is a layer made of the one before it. */

@@ -6,7 +6,7 @@
  */
 import { createHmac, randomBytes } from 'node:crypto'
 import type { Clock } from '../clock.ts'
-import { remember } from '../contents/remember.ts'
+import { remember } from '../remember.ts'
 import { parseChallenges, type Challenge } from './challenge.ts'
 import { formatImage, type Repository } from './reference.ts'
 

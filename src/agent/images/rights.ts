@@ -1,7 +1,7 @@
 /** Who may read which repository, as its registry said last. Of a credential only a hash is kept, whose key is this process's own. */
 import { createHmac, randomBytes } from 'node:crypto'
 import type { Clock } from '../clock.ts'
-import { remember } from '../contents/remember.ts'
+import { remember } from '../remember.ts'
 import type { Credential } from './registry-client.ts'
 
 /** How long the word of a registry holds, ms. */
