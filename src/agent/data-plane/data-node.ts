@@ -4,6 +4,7 @@
 import { randomBytes } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
 import { blake3 } from '@napi-rs/blake-hash'
+import type { Manifest } from '../../core/content/index.ts'
 import { equalBytes } from '../../core/lib/bytes.ts'
 import type { SwarmMessage } from '../../core/swarm/frames.ts'
 import { formatAddress } from '../addresses.ts'
@@ -313,9 +314,10 @@ export class DataNode {
   }
 
   async #join(ticket: Ticket, isForImages: boolean | undefined, signal: AbortSignal): Promise<Session> {
-    const { swarmId } = ticket
-    if (ticket.pass !== undefined) this.#passes?.add(swarmId, ticket.pass)
+    const { swarmId, pass } = ticket
     const trackers = ticket.trackers.filter((address) => address !== this.#address())
+    const isNewPass = pass !== undefined && this.#passes?.has(swarmId, pass) === false
+    const told = isNewPass ? await this.#takePass({ ...ticket, pass }, trackers, signal) : undefined
     const running = this.#sessions.get(swarmId)
     if (running !== undefined && (!running.isFinished || (await isWhole(running.stored)))) {
       running.addTrackers(trackers)
@@ -328,20 +330,38 @@ export class DataNode {
       if (!(await isWhole(stored))) await stored.reclaim()
       return this.#session(stored, false, trackers, { swarmId, multicastWaitMs: ticket.multicastWaitMs })
     }
-    const head = ticket.header === undefined ? await this.#askHead(swarmId, trackers, signal) : Buffer.from(ticket.header, 'base64')
-    const manifest = manifestOf(head, Buffer.from(swarmId, 'hex'))
-    if (manifest === undefined) throw fail('bad-request', { reason: `the ticket's header is not that of ${swarmId}` })
+    const manifest = told ?? (await this.#manifestBy(ticket, trackers, signal))
     const created = await this.store.create(manifest, { name: ticket.name, diskBytes: ticket.diskBytes, isForImages })
     return this.#session(created, false, trackers, { swarmId, multicastWaitMs: ticket.multicastWaitMs })
   }
 
+  /** Keeps the pass of a ticket that leads to the head of its content. A content that is whole here needs no pass. */
+  async #takePass(ticket: Ticket & { pass: string }, trackers: readonly string[], signal: AbortSignal): Promise<Manifest | undefined> {
+    try {
+      const manifest = await this.#manifestBy(ticket, trackers, signal)
+      this.#passes?.add(ticket.swarmId, ticket.pass)
+      return manifest
+    } catch (error) {
+      if (this.store.find(ticket.swarmId)?.info().state !== 'complete') throw error
+      return undefined
+    }
+  }
+
+  async #manifestBy(ticket: Ticket, trackers: readonly string[], signal: AbortSignal): Promise<Manifest> {
+    const { swarmId, header } = ticket
+    const head = header === undefined ? await this.#askHead(ticket, trackers, signal) : Buffer.from(header, 'base64')
+    const manifest = manifestOf(head, Buffer.from(swarmId, 'hex'))
+    if (manifest === undefined) throw fail('bad-request', { reason: `the ticket's header is not that of ${swarmId}` })
+    return manifest
+  }
+
   /** Header or root of a content, from the first tracker that has it. */
-  async #askHead(swarmId: string, trackers: readonly string[], signal: AbortSignal): Promise<Uint8Array> {
+  async #askHead({ swarmId, pass }: Ticket, trackers: readonly string[], signal: AbortSignal): Promise<Uint8Array> {
     let last: unknown = fail('content-not-found', { id: swarmId, where: 'on the nodes that its ticket names' })
     for (const address of trackers) {
       try {
         const link = await this.#dial(address)
-        const proofs = this.#passes && Buffer.from(this.#passes.proofsFor(link.name, swarmId)).toString('hex')
+        const proofs = this.#passes && Buffer.from(this.#passes.proofsFor(link.name, swarmId, pass)).toString('hex')
         const answer = await this.#calls.call(
           link,
           'swarm.head',

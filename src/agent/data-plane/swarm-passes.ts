@@ -27,15 +27,22 @@ export class SwarmPasses {
     this.#nodeKey = nodeKey
   }
 
-  /** Keeps the pass of a ticket. A swarm has several where several nodes give out the content. */
+  has(swarmId: string, pass: string): boolean {
+    return pass === ownPass(this.#nodeKey, swarmId) || this.#given.get(swarmId)?.includes(pass) === true
+  }
+
+  /**
+   * Keeps the pass of a ticket. A swarm has several where several nodes give out the content. The ticket must have led to the head of the
+   * content first: anybody can make up a pass for an id, and would then be served by it.
+   */
   add(swarmId: string, pass: string): void {
     const others = (this.#given.get(swarmId) ?? []).filter((one) => one !== pass)
     remember(this.#given, swarmId, [pass, ...others].slice(0, MAX_PROOFS - 1), MAX_SWARMS)
   }
 
-  /** One proof for each pass, for one peer. */
-  proofsFor(peer: string, swarmId: string): Uint8Array {
-    return Buffer.concat(this.#proofs(swarmId, this.#self, peer))
+  /** One proof for each pass, for one peer; with `only`, the proof of that pass alone. */
+  proofsFor(peer: string, swarmId: string, only?: string): Uint8Array {
+    return only === undefined ? Buffer.concat(this.#proofs(swarmId, this.#self, peer)) : keyedHash(only, [swarmId, this.#self, peer])
   }
 
   /** Whether a peer has proved a pass that this node has, too. */
