@@ -13,10 +13,11 @@ import { orCancelled } from './acquisitions.ts'
 import type { Bells } from './bells.ts'
 import { discard, keepAsBase, keepWhole, removeParts } from './blob-ends.ts'
 import type { BlobCalls } from './blob-calls.ts'
+import { LockedOut, notShown, type BlobLocks } from './blob-locks.ts'
 import { STANDING_WAIT_MS } from './blob-messages.ts'
 import type { AskParams, AskResult, Standing } from './blob-messages.ts'
 import { KnownElsewhere } from './blob-readings.ts'
-import type { BlobReading, BlobReadings } from './blob-readings.ts'
+import type { BlobReading, BlobReadings, SourcedOrder } from './blob-readings.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { ArrivingBlob, BlobOrder } from './blob-supply.ts'
 import type { ServiceLog } from './calls.ts'
@@ -34,6 +35,8 @@ export interface ArrivalParts {
   readonly bells: Bells
   readonly blobCalls: BlobCalls
   readonly register: BlobRegister
+  /** Undefined outside of secured clusters. */
+  readonly locks: BlobLocks | undefined
   readonly known: KnownContents
   readonly publications: Publications
   readonly readings: BlobReadings
@@ -53,7 +56,7 @@ export interface Carrier {
   readonly replaced: AbortController
 }
 
-type Source = NonNullable<BlobOrder['source']>
+type Come = Extract<AskResult, { state: 'come' }>
 type Report = Pick<AskParams, 'lost' | 'failed' | 'instead'>
 
 /** One who needs the blob. */
@@ -130,7 +133,9 @@ export class BlobArrival {
   totalBytes: number | undefined
   readonly #parts: ArrivalParts
   readonly #ended = new AbortController()
-  readonly #sources = new Set<Source>()
+  readonly #orders = new Set<BlobOrder>()
+  /** Those of them whose registry has not failed. */
+  readonly #sources = new Set<SourcedOrder>()
   /** The transfers and readings that bring it: let go of when the blob comes by other nodes again, and at the end. */
   readonly #holds: (() => void)[] = []
   /** Keeps the content in the store as long as somebody reads it. */
@@ -147,6 +152,8 @@ export class BlobArrival {
   #sourceError: PolycastError | undefined
   /** The swarm that was lost last, and how often one after the other. */
   #lost = { swarmId: '', times: 0 }
+  /** Other members have it, and their ticket is of no use here. */
+  #isLockedOut = false
   /** Ends a question that was asked before there was a registry to read from. */
   #asking = new AbortController()
   #settle: (sealed: Sealed) => void = () => undefined
@@ -176,8 +183,11 @@ export class BlobArrival {
   }
 
   /** One more needs it, until that is released. */
-  use({ source, size, older = [] }: BlobOrder): BlobBytes {
+  use(order: BlobOrder): BlobBytes {
+    const { size, older = [] } = order
+    const source = hasSource(order) ? order : undefined
     this.#users++
+    this.#orders.add(order)
     for (const digest of older) this.#older.add(digest)
     this.totalBytes ??= size
     if (source !== undefined) {
@@ -185,6 +195,7 @@ export class BlobArrival {
       this.#sources.add(source)
     }
     return new ArrivalUse(this, () => {
+      this.#orders.delete(order)
       if (source !== undefined) this.#sources.delete(source)
       // A client may have all and leave while the disk still syncs. The blob must be noted all the same: its next build is made of it.
       const isAboutToEnd = !this.isOver && this.#handedBytes >= (this.totalBytes ?? Infinity)
@@ -260,7 +271,8 @@ export class BlobArrival {
     for (let inVain = 0; ;) {
       const source = [...this.#sources].at(-1)
       const running = readings.find(this.digest)
-      const isAlone = this.#lost.times >= MAX_LOST && source !== undefined
+      if (this.#isLockedOut && source === undefined) throw this.#sourceError ?? notShown(this.digest)
+      const isAlone = (this.#isLockedOut || this.#lost.times >= MAX_LOST) && source !== undefined
       const way: AskResult = running !== undefined || isAlone ? { state: 'read' } : await this.#ask(source !== undefined, report)
       // The rest has been told.
       report = report.lost === undefined ? {} : { lost: report.lost }
@@ -270,7 +282,7 @@ export class BlobArrival {
       try {
         if (way.state === 'come') return await this.#fetch(way)
         const { gone } = way
-        return await this.#follow(running ?? readings.begin({ digest: this.digest, size: this.totalBytes, source: source!, gone, isAlone }))
+        return await this.#follow(running ?? readings.begin({ by: source!, size: this.totalBytes, gone, isAlone }))
       } catch (error) {
         if (signal.aborted) throw cancelled()
         report = this.#reportOf(error, way.state === 'read' && running === undefined ? source : undefined)
@@ -300,15 +312,29 @@ export class BlobArrival {
   }
 
   /** Gets it from other nodes. */
-  async #fetch({ ticket, giver, contentId, totalBytes }: Extract<AskResult, { state: 'come' }>): Promise<Sealed> {
-    const { transfers, register } = this.#parts
-    this.totalBytes ??= totalBytes
+  async #fetch(way: Come): Promise<Sealed> {
     const followed = new AbortController()
-    const signal = AbortSignal.any([followed.signal, this.#ended.signal])
+    try {
+      return await this.#transfer(way, AbortSignal.any([followed.signal, this.#ended.signal]))
+    } finally {
+      followed.abort()
+    }
+  }
+
+  async #transfer({ ticket: told, giver, contentId, totalBytes }: Come, signal: AbortSignal): Promise<Sealed> {
+    const { transfers, register, locks } = this.#parts
+    const { ticket, key } = (await locks?.unlock(told, this.#orders, signal)) ?? { ticket: told }
+    this.totalBytes ??= totalBytes
     const isWhole = contentId !== undefined
     const begunAt = this.#parts.clock.now()
     const rebuilding = this.#rebuild({ giver, isWhole }, signal)
     await rebuilding?.begun
+    // Nothing is awaited between the claim and the join: another blob could claim the same content.
+    const here = await locks?.claim(this.digest, { ticket, key }, signal)
+    if (here !== undefined) {
+      this.#comeBy(here.contentId, 'disk')
+      return this.#sealed(here)
+    }
     // What was here before is no progress.
     let have = Infinity
     const noteProgress = ({ haveBytes }: TransferProgress): void => {
@@ -327,6 +353,7 @@ export class BlobArrival {
     const done = hold.done.then((result) => {
       // A registry's pace says nothing of the way between nodes.
       if (isWhole) this.#notePace(result, this.#parts.clock.now() - begunAt)
+      locks?.sealed(ticket.swarmId, result.contentId)
       return this.#sealed({ contentId: result.contentId, totalBytes: result.totalBytes })
     })
     done.then(
@@ -343,8 +370,6 @@ export class BlobArrival {
       // A registry may be slow, and its reader there all the same: then it is gone on with.
       if (error instanceof GiverLost || isFinal(error) || (isPolycastError(error, 'transfer-stalled') && !isWhole)) throw error
       throw new GiverLost(lost, error)
-    } finally {
-      followed.abort()
     }
   }
 
@@ -432,8 +457,14 @@ export class BlobArrival {
   }
 
   /** The report of a failure for the keeper; throws where no other way helps. */
-  #reportOf(error: unknown, source: Source | undefined): Report {
+  #reportOf(error: unknown, source: SourcedOrder | undefined): Report {
     if (error instanceof KnownElsewhere) return { instead: error.whereabouts }
+    if (error instanceof LockedOut) {
+      // A registry that gives no key would give no blob either.
+      if (error.cause !== undefined) throw asPolycastError(error.cause)
+      this.#isLockedOut = true
+      return {}
+    }
     if (error instanceof GiverLost) {
       const { swarmId } = error.lost
       this.#lost = { swarmId, times: this.#lost.swarmId === swarmId ? this.#lost.times + 1 : 1 }
@@ -463,6 +494,10 @@ export class BlobArrival {
     this.#letGo()
     this.#letGo = () => undefined
   }
+}
+
+function hasSource(order: BlobOrder): order is SourcedOrder {
+  return order.source !== undefined
 }
 
 /** Whether no other way helps: the bytes are wrong, or this machine can't take them. */

@@ -10,7 +10,7 @@ import { ManualClock } from '../manual-clock.ts'
 import { pass } from '../test-time.ts'
 import { BlobRegister } from './blob-register.ts'
 import type { ArrivingBlob, BlobOrder } from './blob-supply.ts'
-import { Blobs } from './blobs.ts'
+import { Blobs, type BlobsParts } from './blobs.ts'
 import { Calls } from './calls.ts'
 import type { ServiceLog } from './calls.ts'
 import { FakeCluster } from './fake-cluster.ts'
@@ -23,6 +23,8 @@ import { rendezvousOrder } from './rendezvous.ts'
 import { SteadyTime } from './steady-time.ts'
 import { Transfers } from './transfers.ts'
 import { UrlReadings } from './url-readings.ts'
+
+type BedOptions = Pick<BlobsParts, 'isSecured' | 'layers'>
 
 interface BedNode {
   readonly node: FakeNode
@@ -42,18 +44,25 @@ export class BlobBed {
   /** Nodes that are started from now on know the others once it resolves. */
   acquainted: Promise<void> = Promise.resolve()
   readonly #directory: string
+  readonly #options: BedOptions
   readonly #nodes = new Map<string, BedNode>()
   readonly #crashed: BedNode[] = []
   /** The memory of each node's catalog, over its restarts. */
   readonly #known = new Map<string, Map<string, string>>()
 
-  private constructor(directory: string) {
+  private constructor(directory: string, options: BedOptions) {
     this.#directory = directory
+    this.#options = options
     this.cluster = new FakeCluster(directory)
+    this.cluster.hasPasses = options.isSecured
   }
 
-  static async open(t: { after: (clean: () => Promise<void>) => void }, names: readonly string[]): Promise<BlobBed> {
-    const bed = new BlobBed(await mkdtemp(join(tmpdir(), 'polycast-blobs-')))
+  static async open(
+    t: { after: (clean: () => Promise<void>) => void },
+    names: readonly string[],
+    options: BedOptions = { isSecured: false },
+  ): Promise<BlobBed> {
+    const bed = new BlobBed(await mkdtemp(join(tmpdir(), 'polycast-blobs-')), options)
     t.after(async () => {
       bed.cluster.end()
       await Promise.all([...bed.#nodes.values(), ...bed.#crashed].map(({ close }) => close()))
@@ -83,7 +92,9 @@ export class BlobBed {
     const transfers = new Transfers(node)
     const publications = new Publications(node, calls, known, log)
     const readings = new UrlReadings({ publications, known, clock, time, log })
-    const openings = new Openings({ calls, clock, time, log, publications, readings, transfers, closing: closing.signal })
+    // No delivery names anybody here.
+    const mayHave = this.#options.isSecured ? (): 'open' => 'open' : undefined
+    const openings = new Openings({ calls, clock, time, log, publications, readings, transfers, closing: closing.signal, mayHave })
     const register = await BlobRegister.open(join(node.disk.directory, 'blobs'), log)
     const acquainted = this.acquainted
     const parts = {
@@ -97,6 +108,7 @@ export class BlobBed {
       openings,
       transfers,
       acquainted,
+      ...this.#options,
       closing: closing.signal,
     }
     const blobs = isOld ? undefined : new Blobs(parts)
@@ -118,6 +130,13 @@ export class BlobBed {
     this.#nodes.delete(name)
     this.#crashed.push(crashed)
     if (isSeen) this.cluster.setStatus(name, 'dead')
+  }
+
+  /** Ends a node once all that it has noted is written, and starts it again. */
+  async restart(name: string): Promise<void> {
+    this.crash(name)
+    await this.#crashed.pop()!.close()
+    await this.start(name)
   }
 
   of(name: string): Blobs {

@@ -7,6 +7,7 @@
 import type { Clock } from '../clock.ts'
 import { asPolycastError, isPolycastError } from '../errors.ts'
 import type { Member } from '../membership/membership.ts'
+import type { BlobLocks } from './blob-locks.ts'
 import { ASK_WAIT_MS, askResult, beginResult, differenceResult, standingResult } from './blob-messages.ts'
 import type {
   AskParams,
@@ -44,16 +45,18 @@ export class BlobCalls {
   readonly #calls: Calls
   readonly #clock: Clock
   readonly #log: ServiceLog
+  readonly #locks: BlobLocks | undefined
   /** Names of members that don't know the calls, until something about them changes. */
   readonly #unknowing = new Set<string>()
   readonly #unwatch: () => void
   readonly #startedAt: number
 
-  constructor(parts: { calls: Calls; clock: Clock; log: ServiceLog }) {
+  constructor(parts: { calls: Calls; clock: Clock; log: ServiceLog; locks: BlobLocks | undefined }) {
     this.#startedAt = parts.clock.now()
     this.#calls = parts.calls
     this.#clock = parts.clock
     this.#log = parts.log
+    this.#locks = parts.locks
     this.#unwatch = parts.calls.onChange(({ name }) => this.#unknowing.delete(name))
   }
 
@@ -97,7 +100,8 @@ export class BlobCalls {
   /** What a node can tell of a blob to one that has older builds of it. Never rejects. */
   async difference(name: string, params: DifferenceParams, signal: AbortSignal): Promise<DifferenceResult> {
     try {
-      return await this.#calls.call({ name }, 'blob.difference', params, differenceResult, { timeoutMs: DIFFERENCE_MS, signal })
+      const proven = this.#locks === undefined ? params : { ...params, proofs: await this.#locks.prove(name, params) }
+      return await this.#calls.call({ name }, 'blob.difference', proven, differenceResult, { timeoutMs: DIFFERENCE_MS, signal })
     } catch {
       return { state: 'none' } // the blob comes as it is
     }

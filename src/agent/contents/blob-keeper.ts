@@ -5,13 +5,13 @@
  * has to tell that he lives, and a lease has no clock of its own.
  */
 import type { Clock } from '../clock.ts'
-import type { Caller, Ticket } from '../data-plane/data-plane.ts'
+import type { Caller } from '../data-plane/data-plane.ts'
 import { deserialiseError, fail, serialiseError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
 import type { Bells } from './bells.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import { ASK_WAIT_MS, askParams, beginParams, STANDING_WAIT_MS } from './blob-messages.ts'
-import type { AskParams, AskResult, BeginParams, BeginResult, BlobWhereabouts, Standing } from './blob-messages.ts'
+import type { AskParams, AskResult, BeginParams, BeginResult, BlobTicket, BlobWhereabouts, Standing } from './blob-messages.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { Calls, ServiceLog } from './calls.ts'
 import { isRefusal } from './url-readings.ts'
@@ -23,7 +23,7 @@ interface Reader {
   /** It knows of it; until then it was chosen here, and its answer is on the way. */
   hasBegun: boolean
   /** There once others can fetch what it has read. */
-  ticket?: Ticket
+  ticket?: BlobTicket
   totalBytes?: number | undefined
 }
 

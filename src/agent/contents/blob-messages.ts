@@ -17,6 +17,12 @@ export const ASK_WAIT_MS = 5_000
 /** A node answers `blob.standing` after this time at the latest, ms. */
 export const STANDING_WAIT_MS = 30_000
 
+/** The ticket of a blob. That of a private one has a `lock` in place of its pass and header (locked-ticket.ts). */
+export interface BlobTicket extends Ticket {
+  readonly lock?: string
+}
+const blobTicket: z.ZodType<BlobTicket> = z.intersection(ticket, z.object({ lock: z.exactOptional(z.base64().max(1024 * 1024)) }))
+
 /** The place of a blob, as one node tells another: the node that has it whole, or the one that reads it from its registry. */
 export type BlobWhereabouts =
   | { readonly at: 'whole'; readonly contentId: string; readonly totalBytes: number; readonly holder: string }
@@ -48,14 +54,20 @@ export const askParams: z.ZodType<AskParams> = z.object({
 
 /** `come`: it can be fetched by the ticket, which `giver` serves. `read`: the caller is the reader. `wait`: ask again. `none`: nobody has it. */
 export type AskResult =
-  | { readonly state: 'come'; readonly ticket: Ticket; readonly giver: string; readonly contentId?: string; readonly totalBytes?: number }
+  | {
+      readonly state: 'come'
+      readonly ticket: BlobTicket
+      readonly giver: string
+      readonly contentId?: string
+      readonly totalBytes?: number
+    }
   | { readonly state: 'read'; readonly gone?: string }
   | { readonly state: 'wait' }
   | { readonly state: 'none'; readonly error?: ErrorBody }
 export const askResult: z.ZodType<AskResult> = z.discriminatedUnion('state', [
   z.object({
     state: z.literal('come'),
-    ticket,
+    ticket: blobTicket,
     giver: nodeName,
     contentId: z.exactOptional(hex),
     totalBytes: z.exactOptional(bytes),
@@ -91,17 +103,17 @@ export const standingParams: z.ZodType<StandingParams> = z.object({
 
 /**
  * `wanted`: somebody there waits for it. `chosen`: it is to read it, and asks the keepers whether they know better. `opening`: its registry is being asked. `reading`: what has come can be fetched. `failed`: the reading
- * failed a short while ago.
+ * failed a short while ago. `whole` has a ticket in a secured cluster, where no blob is given by its content id.
  */
 export type Standing =
   | { readonly state: 'none' | 'wanted' | 'chosen' | 'opening' }
-  | { readonly state: 'reading'; readonly ticket: Ticket; readonly totalBytes?: number }
-  | { readonly state: 'whole'; readonly contentId: string; readonly totalBytes: number }
+  | { readonly state: 'reading'; readonly ticket: BlobTicket; readonly totalBytes?: number }
+  | { readonly state: 'whole'; readonly contentId: string; readonly totalBytes: number; readonly ticket?: BlobTicket }
   | { readonly state: 'failed'; readonly error: ErrorBody }
 export const standingResult: z.ZodType<Standing> = z.discriminatedUnion('state', [
   z.object({ state: z.enum(['none', 'wanted', 'chosen', 'opening']) }),
-  z.object({ state: z.literal('reading'), ticket, totalBytes: z.exactOptional(bytes) }),
-  z.object({ state: z.literal('whole'), contentId: hex, totalBytes: bytes }),
+  z.object({ state: z.literal('reading'), ticket: blobTicket, totalBytes: z.exactOptional(bytes) }),
+  z.object({ state: z.literal('whole'), contentId: hex, totalBytes: bytes, ticket: z.exactOptional(blobTicket) }),
   z.object({ state: z.literal('failed'), error: errorBody }),
 ])
 
@@ -112,11 +124,14 @@ export interface DifferenceParams {
   readonly older: readonly string[]
   /** Answers only when the difference has begun, or there is none. */
   readonly mayWait?: boolean
+  /** In a secured cluster: that the caller has the keys of these blobs, by digest. */
+  readonly proofs?: Readonly<Record<string, string>>
 }
 export const differenceParams: z.ZodType<DifferenceParams> = z.object({
   digest,
   older: z.array(digest).max(MAX_OLDER),
   mayWait: z.exactOptional(z.boolean()),
+  proofs: z.exactOptional(z.record(digest, z.string().max(64))),
 })
 
 /** `making`: it has not begun yet. */

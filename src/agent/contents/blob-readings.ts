@@ -11,6 +11,7 @@ import { discard, keepWhole } from './blob-ends.ts'
 import type { Bells } from './bells.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import type { BlobHere } from './blob-differences.ts'
+import type { BlobLocks } from './blob-locks.ts'
 import type { BlobWhereabouts } from './blob-messages.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { BlobOrder } from './blob-supply.ts'
@@ -20,11 +21,14 @@ import type { Publication, Publications, Sealed } from './publications.ts'
 import { remember } from '../remember.ts'
 import { loggable } from './source-name.ts'
 
+/** An order whose blob this node may read itself. */
+export type SourcedOrder = BlobOrder & Required<Pick<BlobOrder, 'source'>>
+
 /** A blob that is to be read. */
 export interface ReadOrder {
-  readonly digest: string
+  /** The order in whose name it is read. */
+  readonly by: SourcedOrder
   readonly size?: number | undefined
-  readonly source: NonNullable<BlobOrder['source']>
   /** A content that had these bytes, and that nobody has any more. */
   readonly gone?: string | undefined
   /** The keepers can't help this node: they are not told. */
@@ -53,6 +57,7 @@ interface Parts {
   readonly known: KnownContents
   readonly register: BlobRegister
   readonly blobCalls: BlobCalls
+  readonly locks: BlobLocks | undefined
   readonly bells: Bells
   readonly log: ServiceLog
   readonly closing: AbortSignal
@@ -103,10 +108,10 @@ export class BlobReadings {
 
   /** Reads a blob. One at a time for each digest. */
   begin(order: ReadOrder): BlobReading {
-    const { digest } = order
+    const { digest } = order.by
     const progress: Progress = { isOpening: false }
     const begun = this.#begin(order, progress)
-    const sealed = begun.then((publication) => this.#toItsEnd(order, publication))
+    const sealed = begun.then((publication) => this.#toItsEnd(order.by, publication))
     const reading: BlobReading = Object.assign(progress, { begun, sealed })
     this.#running.set(digest, reading)
     this.#failed.delete(digest)
@@ -122,17 +127,20 @@ export class BlobReadings {
     return reading
   }
 
-  async #begin({ digest, size, source, gone, isAlone }: ReadOrder, progress: Progress): Promise<Publication> {
-    const { blobCalls, publications, register, bells, log, dataPlane, closing } = this.#parts
+  async #begin({ by, size, gone, isAlone }: ReadOrder, progress: Progress): Promise<Publication> {
+    const { digest, source } = by
+    const { blobCalls, publications, register, locks, bells, log, dataPlane, closing } = this.#parts
     const elsewhere = isAlone ? undefined : await blobCalls.begin({ digest, ...(gone === undefined ? {} : { gone }) }, closing)
     if (elsewhere !== undefined && !(elsewhere.at === 'whole' && elsewhere.contentId === gone)) throw new KnownElsewhere(elsewhere)
     progress.isOpening = true
     bells.ring(digest)
     const { url, headers } = source
-    const parts = register.parts(digest)
+    const key = await locks?.keyToRead(by)
+    const parts = register.parts(digest).filter((part) => locks?.mayReuse(part, key) ?? true)
     log.info({ source: loggable(url), digest, parts: parts.length }, 'reading a blob from its registry')
     const publication = await publications.blob({ url, headers, digest, ...(size === undefined ? {} : { bytes: size }), parts })
     const { swarmId } = publication.ticket
+    locks?.reads(digest, swarmId, key)
     register.notePart(digest, swarmId)
     progress.totalBytes = size ?? (await dataPlane.content(swarmId))?.totalBytes
     progress.ticket = publication.ticket
@@ -140,10 +148,11 @@ export class BlobReadings {
     return publication
   }
 
-  async #toItsEnd({ digest, source }: ReadOrder, { ticket, sealed }: Publication): Promise<Sealed> {
-    const { log } = this.#parts
+  async #toItsEnd({ digest, source }: SourcedOrder, { ticket, sealed }: Publication): Promise<Sealed> {
+    const { locks, log } = this.#parts
     try {
       const end = await sealed
+      locks?.sealed(ticket.swarmId, end.contentId)
       await keepWhole(this.#parts, digest, end.contentId)
       return end
     } catch (error) {

@@ -1,6 +1,6 @@
 /**
  * The knowledge of this node about blobs beyond its own store: who has and who reads those whose keeper it is, and which contents of its own have a
- * part of one.
+ * part of one. In a secured cluster it also has the locks of these contents (blob-locks.ts).
  *
  * It is a log of records, so that a keeper that was restarted sends nobody to a registry for what the cluster has. All of it may be wrong by
  * now: who uses it asks those that it names. No URL is in it, and no credential.
@@ -26,11 +26,15 @@ type BlobRecord =
   | { readonly t: 'reader'; readonly digest: string; readonly reader?: string }
   /** Contents of this node that have some of it; none once it is whole. */
   | { readonly t: 'parts'; readonly digest: string; readonly parts: readonly string[] }
+  /** The lock of a content of this node; not known where there is none. */
+  | { readonly t: 'lock'; readonly contentId: string; readonly lock?: string }
 
 /** Blobs that are remembered, the last ones: those of some thousand images. */
 const MAX_WHOLE = 50_000
 const MAX_READERS = 4_096
 const MAX_PARTS = 1_024
+/** A blob has two: one for its growing id, one for its content id. */
+const MAX_LOCKS = 2 * MAX_WHOLE
 /** Names for each blob: one of them will be there. */
 const MAX_HOLDERS = 8
 /** Parts of one blob: each reader that died has left one. */
@@ -75,6 +79,14 @@ export class BlobRegister {
   /** Blobs of which this node has such contents. */
   partial(): string[] {
     return [...this.#state.parts.keys()]
+  }
+
+  lock(contentId: string): string | undefined {
+    return this.#state.locks.get(contentId)
+  }
+
+  noteLock(contentId: string, lock: string | undefined): void {
+    if (this.lock(contentId) !== lock) this.#note({ t: 'lock', contentId, ...(lock === undefined ? {} : { lock }) })
   }
 
   /** Somebody has a blob whole, or is about to. */
@@ -132,8 +144,10 @@ class State {
   readonly whole = new Map<string, WholeBlob>()
   readonly readers = new Map<string, string>()
   readonly parts = new Map<string, readonly string[]>()
+  readonly locks = new Map<string, string>()
 
   apply(record: BlobRecord): void {
+    if (record.t === 'lock') return keep(this.locks, record.contentId, record.lock, MAX_LOCKS)
     const { digest } = record
     switch (record.t) {
       case 'whole': {
@@ -160,6 +174,7 @@ class State {
     for (const [digest, blob] of this.whole) yield { t: 'whole', digest, ...blob }
     for (const [digest, reader] of this.readers) yield { t: 'reader', digest, reader }
     for (const [digest, parts] of this.parts) yield { t: 'parts', digest, parts }
+    for (const [contentId, lock] of this.locks) yield { t: 'lock', contentId, lock }
   }
 }
 

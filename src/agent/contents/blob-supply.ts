@@ -16,6 +16,10 @@ export interface BlobOrder {
    * asked.
    */
   readonly source?: { readonly url: string; readonly headers: Readonly<Record<string, string>> }
+  /** In a secured cluster: its source gives it to everybody, so every member may have it from here. */
+  readonly isPublic?: boolean
+  /** In a secured cluster: gets its key (blob-key.ts), which a private blob is given for. Called only where it is needed. Errors: source-…, cancelled. */
+  readonly key?: (signal: AbortSignal) => Promise<string>
 }
 
 /** A blob that is here, or on its way. */

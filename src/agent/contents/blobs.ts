@@ -13,6 +13,7 @@ import type { ArrivalParts } from './blob-arrival.ts'
 import { BlobCalls } from './blob-calls.ts'
 import { BlobKeeper } from './blob-keeper.ts'
 import { BlobDifferences, type BlobHere } from './blob-differences.ts'
+import { BlobLocks } from './blob-locks.ts'
 import { differenceParams, standingParams } from './blob-messages.ts'
 import type { Standing, StandingParams } from './blob-messages.ts'
 import { BlobPaces } from './blob-paces.ts'
@@ -21,6 +22,7 @@ import type { BlobRegister } from './blob-register.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply } from './blob-supply.ts'
 import type { Calls, ServiceLog } from './calls.ts'
 import { parseDigest } from './digest.ts'
+import { GuardedBlob } from './guarded-blob.ts'
 import { HeldBlob } from './held-blob.ts'
 import type { LayerDifferences } from '../layers/layer-differences.ts'
 import type { KnownContents } from './known-contents.ts'
@@ -46,6 +48,8 @@ export interface BlobsParts {
   readonly acquainted: Promise<void>
   /** Takes layers apart and puts them together; where there is none, all blobs come as they are. */
   readonly layers?: LayerDifferences | undefined
+  /** In a secured cluster private blobs go only to those who have their key (blob-locks.ts). */
+  readonly isSecured: boolean
   /** Aborts when the node ends. */
   readonly closing: AbortSignal
 }
@@ -60,6 +64,8 @@ export class Blobs implements BlobSupply {
   readonly #known: KnownContents
   readonly #closing: AbortSignal
   readonly #register: BlobRegister
+  readonly #publications: Publications
+  readonly #locks: BlobLocks | undefined
   readonly #bells: Bells
   readonly #calls: BlobCalls
   readonly #readings: BlobReadings
@@ -69,11 +75,15 @@ export class Blobs implements BlobSupply {
 
   /** Declares the calls. */
   constructor(parts: BlobsParts) {
-    const { dataPlane, calls, clock, log, known, register, publications, openings, transfers, acquainted, layers, closing } = parts
+    const { dataPlane, calls, clock, log, known, register, publications, openings, transfers, acquainted, layers, isSecured, closing } =
+      parts
     const bells = new Bells(clock, closing)
-    const blobCalls = new BlobCalls({ calls, clock, log })
-    const readings = new BlobReadings({ dataPlane, publications, known, register, blobCalls, bells, log, closing })
-    const whole = new WholeBlobs({ calls, blobCalls, register, publications, openings, clock, closing })
+    const contentOf = async (digest: string): Promise<string | undefined> =>
+      readings.here(digest)?.contentId ?? (await this.#held(digest))?.id
+    const locks = isSecured ? new BlobLocks({ dataPlane, calls, register, transfers, contentOf, closing }) : undefined
+    const blobCalls = new BlobCalls({ calls, clock, log, locks })
+    const readings: BlobReadings = new BlobReadings({ dataPlane, publications, known, register, blobCalls, locks, bells, log, closing })
+    const whole = new WholeBlobs({ calls, blobCalls, register, publications, openings, clock, isSecured, closing })
     const isWanted = (digest: string): boolean => this.#arrivals.has(digest) || readings.find(digest) !== undefined
     this.#leftovers = new LeftoverParts({ dataPlane, register, log, clock, isWanted })
     this.#dataPlane = dataPlane
@@ -81,6 +91,8 @@ export class Blobs implements BlobSupply {
     this.#known = known
     this.#closing = closing
     this.#register = register
+    this.#publications = publications
+    this.#locks = locks
     this.#bells = bells
     this.#calls = blobCalls
     this.#readings = readings
@@ -90,7 +102,10 @@ export class Blobs implements BlobSupply {
     const reading = (digest: string): BlobHere | undefined => readings.here(digest)
     const differences =
       layers === undefined ? undefined : new BlobDifferences({ dataPlane, publications, log, layers, held, reading, closing })
-    if (differences !== undefined) calls.handle('blob.difference', differenceParams, (params) => differences.serve(params))
+    if (differences !== undefined)
+      calls.handle('blob.difference', differenceParams, async (params, from) =>
+        differences.serve((await locks?.permitted(params, from.name)) ?? params),
+      )
     const reads = (digest: string, older: readonly string[]): void => {
       if (calls.live().length > 0) differences?.prepare({ digest, older })
     }
@@ -101,6 +116,7 @@ export class Blobs implements BlobSupply {
       bells,
       blobCalls,
       register,
+      locks,
       known,
       publications,
       readings,
@@ -143,8 +159,13 @@ export class Blobs implements BlobSupply {
     return info?.state === 'complete' ? info : undefined
   }
 
-  /** The place that gives the bytes of a blob, with one use of it. */
   async #bytesOf(order: BlobOrder): Promise<BlobBytes> {
+    const bytes = await this.#placeOf(order)
+    return this.#locks === undefined ? bytes : new GuardedBlob(bytes, order, this.#locks)
+  }
+
+  /** The place that gives the bytes of a blob, with one use of it. */
+  async #placeOf(order: BlobOrder): Promise<BlobBytes> {
     const { digest } = order
     const held = await this.#held(digest)
     if (held !== undefined) return new HeldBlob(this.#dataPlane, held)
@@ -191,13 +212,23 @@ export class Blobs implements BlobSupply {
 
   async #standingOf(digest: string): Promise<Standing> {
     const reading = this.#readings.find(digest)
-    if (reading?.ticket !== undefined) {
-      const { ticket, totalBytes } = reading
+    if (reading !== undefined) {
+      const ticket =
+        reading.ticket === undefined || this.#locks === undefined ? reading.ticket : await this.#locks.lock(digest, reading.ticket)
+      if (ticket === undefined) return { state: reading.isOpening ? 'opening' : 'chosen' }
+      const { totalBytes } = reading
       return { state: 'reading', ticket, ...(totalBytes === undefined ? {} : { totalBytes }) }
     }
-    if (reading !== undefined) return { state: reading.isOpening ? 'opening' : 'chosen' }
     const held = await this.#held(digest)
-    if (held !== undefined) return { state: 'whole', contentId: held.id, totalBytes: held.totalBytes ?? held.haveBytes }
+    if (held !== undefined) {
+      const ticket = await this.#locks?.lock(digest, this.#publications.ofContent(held).ticket)
+      return {
+        state: 'whole',
+        contentId: held.id,
+        totalBytes: held.totalBytes ?? held.haveBytes,
+        ...(ticket === undefined ? {} : { ticket }),
+      }
+    }
     const failure = this.#readings.failureOf(digest)
     if (failure !== undefined) return { state: 'failed', error: serialiseError(failure) }
     return { state: this.#arrivals.has(digest) ? 'wanted' : 'none' }

@@ -38,6 +38,8 @@ export class FakeCluster {
   readGate: Promise<void> | undefined
   /** Outputs wait here before they write: a test may hold them back. */
   outputGate: ((node: string, dest: string) => Promise<void>) | undefined
+  /** Tickets have passes, as in a secured cluster. Transfers do not ask for them. */
+  hasPasses: boolean = false
   isOver: boolean = false
   readonly #directory: string
   #nextAddress = 1

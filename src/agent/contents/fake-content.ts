@@ -36,6 +36,7 @@ export interface Content {
   have: Set<number>
   isSealed: boolean
   pinned: boolean
+  isForImages?: boolean
 }
 
 /** What outlives a crash of its node. */

@@ -9,6 +9,7 @@ import type {
   DataPlane,
   PublishedContent,
   PublishInput,
+  PublishOptions,
   SwarmPeerProgress,
   SwarmUnderWay,
   Ticket,
@@ -68,7 +69,7 @@ export class FakeNode implements DataPlane {
     return undefined
   }
 
-  async publish(input: PublishInput, options: { name?: string }): Promise<PublishedContent> {
+  async publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent> {
     this.publishes++
     const source = 'url' in input ? this.cluster.sources.get(input.url) : undefined
     if ('url' in input && source === undefined) throw fail('source-not-found', { url: input.url, status: 404 })
@@ -89,7 +90,16 @@ export class FakeNode implements DataPlane {
     const version = source === undefined || source.isNameless === true ? {} : { version: idOf(bytes) }
     const swarmId = randomBytes(32).toString('hex')
     const name = options.name ?? basename('path' in input ? input.path : new URL(input.url).pathname)
-    const growing: Content = { id: swarmId, aliases: [], name, bytes, have: new Set(), isSealed: false, pinned: false }
+    const growing: Content = {
+      id: swarmId,
+      aliases: [],
+      name,
+      bytes,
+      have: new Set(),
+      isSealed: false,
+      pinned: false,
+      isForImages: options.isForImages === true,
+    }
     this.disk.contents.set(swarmId, growing)
     const parts = 'url' in input ? (input.parts ?? []).flatMap((id) => this.find(id) ?? []) : []
     if (source !== undefined)
@@ -113,7 +123,7 @@ export class FakeNode implements DataPlane {
       // As a peer sees it: the swarm has nobody left who will ever have the rest.
       this.disk.contents.delete(swarmId)
     })
-    return { ticket: { swarmId, trackers: [this.address], name }, ...version, sealed }
+    return { ticket: this.withPass({ swarmId, trackers: [this.address], name }), ...version, sealed }
   }
 
   async publishIfChanged(input: PublishInput, held: string): Promise<PublishedContent | undefined> {
@@ -184,12 +194,12 @@ export class FakeNode implements DataPlane {
   }
 
   withPass(ticket: Ticket): Ticket {
-    return ticket
+    return this.cluster.hasPasses ? { ...ticket, pass: `pass of ${this.name}` } : ticket
   }
 
-  fetch(ticket: Ticket): Transfer {
+  fetch(ticket: Ticket, options: { isForImages?: boolean } = {}): Transfer {
     this.fetched(ticket)
-    return new FakeTransfer(this, ticket)
+    return new FakeTransfer(this, ticket, options.isForImages === true)
   }
 
   watchSwarm(swarmId: string, listener: (progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void): () => void {
@@ -351,6 +361,7 @@ export class FakeNode implements DataPlane {
       createdAt: 1_700_000_000_000,
       usedAt: 1_700_000_000_000,
       path,
+      ...(content.isForImages === true ? { isForImages: true } : {}),
     }
   }
 }

@@ -12,10 +12,12 @@ export class FakeTransfer implements Transfer {
   readonly swarmId: string
   readonly #node: FakeNode
   readonly #ticket: Ticket
+  readonly #isForImages: boolean
   readonly #listeners = new Set<(progress: TransferProgress) => void>()
   #isCancelled = false
 
-  constructor(node: FakeNode, ticket: Ticket) {
+  constructor(node: FakeNode, ticket: Ticket, isForImages: boolean) {
+    this.#isForImages = isForImages
     this.#node = node
     this.#ticket = ticket
     this.swarmId = ticket.swarmId
@@ -65,7 +67,16 @@ export class FakeTransfer implements Transfer {
         return { contentId: mine.id, totalBytes: mine.bytes.length, receivedBytes, multicastBytes: 0, reusedBytes }
       }
       if (template === undefined) throw fail('transfer-stalled', { missing: 'unknown', id: swarmId })
-      const content: Content = mine ?? { id: swarmId, aliases: [], name, bytes: template, have: new Set(), isSealed: false, pinned: false }
+      const content: Content = mine ?? {
+        id: swarmId,
+        aliases: [],
+        name,
+        bytes: template,
+        have: new Set(),
+        isSealed: false,
+        pinned: false,
+        isForImages: this.#isForImages,
+      }
       this.#node.disk.contents.set(content.id, content)
       const isFull = content.have.size === pieceCount(content.bytes)
       if (isFull && (content.isSealed || holders.some((holder) => holder.content.isSealed))) {

@@ -225,7 +225,13 @@ export class Openings {
     const access = found && this.#mayHave?.(found, params.id, caller)
     // A member that may not have it gets the answer for a content that is not here.
     if (found === null || access === 'no') return null
+    if (access === 'open' && (await this.#isForImages(found.ticket.swarmId))) return null
     return access === 'private' ? { ...found, isPrivate: true } : found
+  }
+
+  /** Blobs and their differences go by the calls about blobs, which know which of them are private. */
+  async #isForImages(swarmId: string): Promise<boolean> {
+    return this.#transfers.isForImages(swarmId) || this.#publications.isForImages(swarmId)
   }
 
   async #held(id: string): Promise<OpenResult | null> {

@@ -127,6 +127,11 @@ export class Publications {
     return info?.state === 'complete' ? info : undefined
   }
 
+  /** Whether a content of this node came for a container image. */
+  async isForImages(id: string): Promise<boolean> {
+    return (await this.#dataPlane.content(id))?.isForImages === true
+  }
+
   /** The running publication whose swarm id begins so. */
   running(idPrefix: string): Publication | undefined {
     for (const [swarmId, publication] of this.#bySwarm) if (swarmId.startsWith(idPrefix)) return publication

@@ -14,6 +14,7 @@ export interface TransferHold {
 interface Shared {
   readonly ticket: Ticket
   readonly transfer: Transfer
+  readonly isForImages: boolean
   holds: number
 }
 
@@ -30,7 +31,12 @@ export class Transfers {
   join(ticket: Ticket, onProgress: (progress: TransferProgress) => void, options: { isForImages?: boolean } = {}): TransferHold {
     let shared = this.#running.get(ticket.swarmId)
     if (shared === undefined || !isSameWay(shared.ticket, ticket)) {
-      const begun: Shared = { ticket, transfer: this.#dataPlane.fetch(ticket, options), holds: 0 }
+      const begun: Shared = {
+        ticket,
+        transfer: this.#dataPlane.fetch(ticket, options),
+        isForImages: options.isForImages === true,
+        holds: 0,
+      }
       this.#running.set(ticket.swarmId, begun)
       const forget = (): void => {
         if (this.#running.get(ticket.swarmId) === begun) this.#running.delete(ticket.swarmId)
@@ -59,6 +65,11 @@ export class Transfers {
   ticketOf(idPrefix: string): Ticket | undefined {
     for (const { ticket } of this.#running.values()) if (ticket.swarmId.startsWith(idPrefix)) return ticket
     return undefined
+  }
+
+  /** Whether the transfer of a swarm runs, for a container image. */
+  isForImages(swarmId: string): boolean {
+    return this.#running.get(swarmId)?.isForImages === true
   }
 
   get size(): number {

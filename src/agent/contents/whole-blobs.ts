@@ -1,9 +1,9 @@
 /** Finds who has all of a blob: among those that are known to, and where nobody is, among all members. One search serves all that ask meanwhile. */
 import type { Clock } from '../clock.ts'
-import type { Ticket } from '../data-plane/data-plane.ts'
 import { remember } from '../remember.ts'
 import type { BlobCalls } from './blob-calls.ts'
-import type { BlobWhereabouts } from './blob-messages.ts'
+import { standingResult } from './blob-messages.ts'
+import type { BlobTicket, BlobWhereabouts } from './blob-messages.ts'
 import type { BlobRegister, WholeBlob } from './blob-register.ts'
 import { isLive } from './calls.ts'
 import type { Calls } from './calls.ts'
@@ -13,7 +13,7 @@ import type { Publications } from './publications.ts'
 
 /** Where all of a blob can be fetched. */
 export interface FoundBlob {
-  readonly ticket: Ticket
+  readonly ticket: BlobTicket
   readonly giver: string
   readonly contentId: string
   readonly totalBytes: number
@@ -26,6 +26,7 @@ interface Parts {
   readonly publications: Publications
   readonly openings: Openings
   readonly clock: Clock
+  readonly isSecured: boolean
   readonly closing: AbortSignal
 }
 
@@ -58,13 +59,13 @@ export class WholeBlobs {
   /** Somebody who has what is known to have been the blob; undefined where nobody has it any more, which is noted. */
   find(digest: string, known: WholeBlob): Promise<FoundBlob | undefined> {
     return this.#once(this.#finds, digest, async () => {
-      const found = await this.#find(known)
-      const { register } = this.#parts
+      const { register, isSecured } = this.#parts
+      const found = await (isSecured ? this.#findByDigest(digest, known) : this.#findById(known))
       if (found === undefined) {
         register.noteGone(digest)
         // A node that gets it from now on is found.
         this.#finds.delete(digest)
-      } else if (!known.holders.includes(found.giver)) register.replaceHolders(digest, known, found.giver)
+      } else if (!known.holders.includes(found.giver)) register.replaceHolders(digest, found, found.giver)
       return found
     })
   }
@@ -94,7 +95,28 @@ export class WholeBlobs {
     return search.found
   }
 
-  async #find({ contentId, totalBytes, holders }: WholeBlob): Promise<FoundBlob | undefined> {
+  /** The id of a content is only some member's word. A ticket that this node got for it, by its own rights, could be that of anything. */
+  async #findByDigest(digest: string, { holders }: WholeBlob): Promise<FoundBlob | undefined> {
+    for (const name of new Set([this.#parts.calls.selfName, ...holders])) {
+      const found = await this.#askHolder(digest, name)
+      if (found !== undefined) return found
+    }
+    const other = await this.#search(digest)
+    return other?.at === 'whole' ? this.#askHolder(digest, other.holder) : undefined
+  }
+
+  async #askHolder(digest: string, name: string): Promise<FoundBlob | undefined> {
+    const { calls, closing } = this.#parts
+    const member = calls.member(name)
+    if (member === undefined || !isLive(member)) return undefined
+    const standing = await calls
+      .call(member, 'blob.standing', { digest, known: 'none', waitMs: 0 }, standingResult, { timeoutMs: OPEN_MS, signal: closing })
+      .catch(() => undefined) // the next one may have it
+    if (standing?.state !== 'whole' || standing.ticket === undefined) return undefined
+    return { ticket: standing.ticket, giver: name, contentId: standing.contentId, totalBytes: standing.totalBytes }
+  }
+
+  async #findById({ contentId, totalBytes, holders }: WholeBlob): Promise<FoundBlob | undefined> {
     const { calls, publications, openings, closing } = this.#parts
     const own = await publications.complete(contentId)
     if (own !== undefined) return { ticket: publications.ofContent(own).ticket, giver: calls.selfName, contentId, totalBytes }

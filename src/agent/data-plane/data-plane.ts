@@ -26,6 +26,8 @@ export interface ContentInfo {
   kept?: 'pinned' | 'in-use' | 'last-version' | 'former-version'
   /** The path of this machine at which it is the last version, or the one before. */
   keptAt?: string
+  /** It came for a container image: a blob, or a difference between two. */
+  isForImages?: boolean
 }
 
 /** All that a node needs in order to fetch a content. It holds no credential of the source. */

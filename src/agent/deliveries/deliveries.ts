@@ -221,6 +221,7 @@ export class Deliveries {
       transfers,
       acquainted: options.acquainted ?? Promise.resolve(),
       layers: this.#layers,
+      isSecured: options.guard !== undefined,
       closing: closing.signal,
     })
     this.blobs = this.#blobs

@@ -118,6 +118,7 @@ export const contentInfo: z.ZodType<ContentInfo> = named<ContentInfo>()(
         .describe('why it stays when others have to make room; left out where nothing speaks for it but its last use'),
     ),
     keptAt: optional(text.describe('the path of this machine at which it is the last version, or the one before')),
+    isForImages: optional(z.boolean().describe('it came for a container image: a blob, or a difference between two')),
   }),
 )
 

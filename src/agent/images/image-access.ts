@@ -6,6 +6,9 @@
  * known to be in it, wherever they come from; of anything else the registry is asked.
  *
  * A registry that is silent, busy or broken is replaced by what it said last, for a limited time: tags as well as rights.
+ *
+ * In a secured cluster the word of a registry or of a member opens no private bytes: a client may run a registry, and a member may lie. A private manifest
+ * is given only in a repository that has shown its bytes, to those whom that registry has let in at this node. Blobs: blob-orders.ts.
  */
 import type { Clock } from '../clock.ts'
 import { remember } from '../remember.ts'
@@ -29,6 +32,16 @@ export interface Resolved extends Target {
   readonly stale?: { readonly ageMs: number; readonly reason: string }
 }
 
+/** How somebody stands with a repository. */
+export interface Right {
+  /** The credential by which manifests and blobs are read for him. */
+  readonly shown: Credential
+  /** Whatever is read so is for everybody. */
+  readonly isPublic: boolean
+  /** He may have what this node has got from the repository before. */
+  readonly isLetIn: boolean
+}
+
 export interface ImageAccessOptions {
   readonly words: RegistryWords
   readonly book: ImageBook
@@ -37,6 +50,7 @@ export interface ImageAccessOptions {
   readonly staleMs: number
   /** Whether manifests and blobs of a registry go to whoever knows their digest. */
   readonly isOpen: (host: string) => boolean
+  readonly isSecured: boolean
 }
 
 /** With something to fall back on, a registry is not waited for any longer, ms. */
@@ -72,6 +86,18 @@ export class ImageAccess {
   /** For calls of other nodes. */
   get keepers(): Keepers {
     return this.#keepers
+  }
+
+  rightOf(repository: Repository, credential: Credential): Right {
+    const { isSecured, isOpen, staleMs } = this.#options
+    if (!isSecured || isOpen(repository.host)) return { shown: credential, isPublic: true, isLetIn: true }
+    const name = formatImage(repository)
+    const isProven = (maxAgeMs?: number): boolean => credential !== undefined && this.#rights.isProven(name, credential, maxAgeMs)
+    if (isProven()) return { shown: credential, isPublic: false, isLetIn: true }
+    // That a repository is public may be a member's word. Reading it without a credential finds out.
+    const isSaidPublic = this.#rights.may(name, undefined) || this.#rights.may(name, undefined, staleMs)
+    if (credential === undefined || isSaidPublic) return { shown: undefined, isPublic: true, isLetIn: false }
+    return { shown: credential, isPublic: false, isLetIn: isProven(staleMs) }
   }
 
   /** What a tag stands for now, to somebody with this credential. */
@@ -122,21 +148,33 @@ export class ImageAccess {
 
   /** A manifest for somebody who may have it: from here, from its keeper, or from the registry. */
   async fetch(repository: Repository, digest: string, credential: Credential, size: number = 0): Promise<KnownManifest | Refusal> {
-    const { book, words } = this.#options
-    if (book.known.manifest(digest) === undefined) {
-      const askRegistry = (): Promise<Word> => words.manifest(repository, digest, identityOf(credential))
-      const isShared = ({ status, manifest }: Word): boolean =>
-        status === 200 ? manifest !== undefined && manifest.length <= MAX_TOLD_CHARACTERS : credential === undefined
-      let word = size > MAX_TOLD_BYTES ? await askRegistry() : await this.#keepers.ask(`${MANIFEST}${digest}`, askRegistry, isShared)
-      // That others were refused says nothing of this credential.
-      if (word.status !== 200 && credential !== undefined) word = await askRegistry()
-      if (!this.#keep(digest, word)) return { refusal: word }
-    }
-    return this.known(repository, digest)!
+    const { shown, isPublic, isLetIn } = this.rightOf(repository, credential)
+    const here = isLetIn || this.#isForAll(digest) ? this.known(repository, digest) : undefined
+    if (here !== undefined) return here
+    const ask = (one: Credential): Promise<Word> => this.#options.words.manifest(repository, digest, identityOf(one))
+    const isShared = ({ status, manifest }: Word): boolean =>
+      status === 200 ? manifest !== undefined && manifest.length <= MAX_TOLD_CHARACTERS : shown === undefined
+    const isAskedForAll = isPublic && size <= MAX_TOLD_BYTES
+    let word = isAskedForAll ? await this.#keepers.ask(`${MANIFEST}${digest}`, () => ask(shown), isShared) : await ask(shown)
+    // That others were refused says nothing of this credential.
+    const isAskedAgain = word.status !== 200 && credential !== undefined && isPublic
+    if (isAskedAgain) word = await ask(credential)
+    if (!this.#keep(digest, word, isPublic && (!isAskedAgain || shown === credential))) return { refusal: word }
+    return this.#given(repository, digest)!
+  }
+
+  /** A manifest that is here, and may be taken for one of the repository. */
+  known(repository: Repository, digest: string): KnownManifest | undefined {
+    const isOwn = this.#isForAll(digest) || this.#options.book.known.isGiven(formatImage(repository), digest)
+    return isOwn ? this.#given(repository, digest) : undefined
+  }
+
+  #isForAll(digest: string): boolean {
+    return !this.#options.isSecured || this.#options.book.known.isOpen(digest)
   }
 
   /** A manifest that is here, and known to be of the repository from now on. */
-  known(repository: Repository, digest: string): KnownManifest | undefined {
+  #given(repository: Repository, digest: string): KnownManifest | undefined {
     const { book } = this.#options
     const found = book.known.manifest(digest)
     const name = formatImage(repository)
@@ -144,9 +182,15 @@ export class ImageAccess {
     return found
   }
 
-  /** Takes over a manifest that another node gives. */
-  learnManifest({ digest, mediaType, base64 }: { readonly digest: string; readonly mediaType: string; readonly base64: string }): void {
-    this.#keep(digest, { status: 200, mediaType, manifest: base64 })
+  /** Takes over a manifest of a repository that another node gives. */
+  learnManifest(
+    repository: Repository,
+    { digest, mediaType, base64 }: { readonly digest: string; readonly mediaType: string; readonly base64: string },
+    isPublic: boolean,
+  ): void {
+    const isForAll = isPublic || this.#options.isOpen(repository.host)
+    if (this.#keep(digest, { status: 200, mediaType, manifest: base64 }, isForAll) && !this.#isForAll(digest))
+      this.#given(repository, digest)
   }
 
   /** Takes over what another node was told by a registry, so long ago. */
@@ -184,7 +228,7 @@ export class ImageAccess {
     this.#judge(repository, credential, word)
     const target = targetOf(word)
     if (target !== undefined) {
-      this.#keep(target.digest, word)
+      this.#keep(target.digest, word, credential === undefined)
       const who = credential === undefined ? { isPublic: true as const } : {}
       book.note({ t: 'reference', repository: name, reference, at: clock.now(), ...target, ...who })
     }
@@ -231,14 +275,14 @@ export class ImageAccess {
 
   #recall(key: string): Word | undefined {
     const manifest = key.startsWith(MANIFEST) ? this.#options.book.known.manifest(key.slice(MANIFEST.length)) : undefined
-    if (manifest === undefined || manifest.size > MAX_TOLD_BYTES) return undefined
+    if (manifest === undefined || manifest.size > MAX_TOLD_BYTES || !this.#isForAll(manifest.digest)) return undefined
     const { digest, mediaType, size, bytes } = manifest
     return { status: 200, digest, mediaType, size, manifest: bytes.toString('base64') }
   }
 
   #remember(key: string, word: Word): Word {
     const { book, clock } = this.#options
-    if (key.startsWith(MANIFEST)) this.#keep(key.slice(MANIFEST.length), word)
+    if (key.startsWith(MANIFEST)) this.#keep(key.slice(MANIFEST.length), word, true)
     if (!key.startsWith(HEAD)) return word
     const [repository = '', reference = ''] = key.slice(HEAD.length).split(' ')
     const target = targetOf(word)
@@ -250,10 +294,11 @@ export class ImageAccess {
   }
 
   /** Takes over a manifest whose bytes are told, if they are those that its digest names. */
-  #keep(digest: string, { status, mediaType = '', manifest: base64 }: Word): boolean {
+  #keep(digest: string, { status, mediaType = '', manifest: base64 }: Word, isForAll: boolean): boolean {
     const { book } = this.#options
     if (status !== 200 || base64 === undefined || !hasDigest(Buffer.from(base64, 'base64'), digest)) return false
     if (book.known.manifest(digest) === undefined) book.note({ t: 'manifest', digest, mediaType, base64 })
+    if (isForAll && !this.#isForAll(digest)) book.note({ t: 'open', digest })
     return true
   }
 }

@@ -22,6 +22,8 @@ export interface Target {
 export type ImageRecord =
   | { readonly t: 'manifest'; readonly digest: string; readonly mediaType: string; readonly base64: string }
   | { readonly t: 'in'; readonly repository: string; readonly digest: string }
+  /** In a secured cluster: a manifest that is for everybody. */
+  | { readonly t: 'open'; readonly digest: string }
   /** Its registry gave a manifest of it to somebody who showed nothing. */
   | { readonly t: 'public'; readonly repository: string; readonly at: number }
   /** What a tag, or a digest, was found to stand for; `isPublic` where the registry said so to somebody who showed nothing. */
@@ -67,6 +69,7 @@ const MAX_GROWTH = 4
 export class ImageKnowledge {
   readonly #manifests: Map<string, KnownManifest> = new Map()
   #manifestBytes = 0
+  readonly #open: Set<string> = new Set()
   /** Digests of manifests that are here, by repository. */
   readonly #repositories: Map<string, Set<string>> = new Map()
   readonly #public: Map<string, number> = new Map()
@@ -83,6 +86,9 @@ export class ImageKnowledge {
       case 'in':
         if (!this.#manifests.has(record.digest)) return
         return void this.#repositories.set(record.repository, (this.#repositories.get(record.repository) ?? new Set()).add(record.digest))
+      case 'open':
+        if (this.#manifests.has(record.digest)) this.#open.add(record.digest)
+        return
       case 'public':
         return remember(this.#public, record.repository, record.at, MAX_PUBLIC)
       case 'reference':
@@ -101,6 +107,7 @@ export class ImageKnowledge {
     for (const { digest, mediaType, bytes } of this.#manifests.values())
       yield { t: 'manifest', digest, mediaType, base64: bytes.toString('base64') }
     for (const [repository, digests] of this.#repositories) for (const digest of digests) yield { t: 'in', repository, digest }
+    for (const digest of this.#open) yield { t: 'open', digest }
     for (const [repository, at] of this.#public) yield { t: 'public', repository, at }
     yield* this.#references.values()
     yield* this.#pulls.values()
@@ -112,6 +119,11 @@ export class ImageKnowledge {
     const found = this.#manifests.get(digest)
     if (found !== undefined) remember(this.#manifests, digest, found, Infinity)
     return found
+  }
+
+  /** Whether a manifest is for everybody in a secured cluster. */
+  isOpen(digest: string): boolean {
+    return this.#open.has(digest)
   }
 
   /** Whether a repository is known to have a manifest: it was given there, or an index of it lists it. */
@@ -198,6 +210,7 @@ export class ImageKnowledge {
     for (const [oldest, manifest] of this.#manifests) {
       if (this.#manifestBytes <= MAX_MANIFEST_BYTES_KEPT) return
       this.#manifests.delete(oldest)
+      this.#open.delete(oldest)
       this.#manifestBytes -= manifest.bytes.length
       for (const [repository, digests] of this.#repositories) {
         if (digests.delete(oldest) && digests.size === 0) this.#repositories.delete(repository)

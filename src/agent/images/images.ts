@@ -11,6 +11,7 @@ import type { Membership } from '../membership/membership.ts'
 import { allowAllButMetadata } from '../sources/address-filter.ts'
 import { trustedAuthorities } from '../sources/authorities.ts'
 import { sourceSettings } from '../worker-settings.ts'
+import { BlobOrders } from './blob-orders.ts'
 import { ImageAccess } from './image-access.ts'
 import { ImageBook } from './image-book.ts'
 import { ImageViews } from './image-views.ts'
@@ -55,7 +56,8 @@ export class Images {
   readonly #calls: Calls
 
   private constructor(options: ImagesOptions, book: ImageBook) {
-    const { config, dataPlane, membership, clock, log, observer } = options
+    const { config, dataPlane, membership, clock, log, observer, guard } = options
+    const isSecured = guard !== undefined
     const supply: BlobSupply = {
       open: (order, signal) => options.supply.open({ older: book.known.olderBuilds(order.digest), ...order }, signal),
       held: (digest) => options.supply.held(digest),
@@ -78,6 +80,7 @@ export class Images {
         clock,
         staleMs: config.staleTagsMs,
         isOpen: (host) => isNamed(host, config.mirrorOpen),
+        isSecured,
       },
       (memory) => new Keepers({ calls: this.#calls, memory, clock }),
     )
@@ -87,11 +90,11 @@ export class Images {
     const pulls = new PullNotes(book, clock)
     const registry = this.#registry
     const calls = this.#calls
-    const { guard } = options
+    const orders = new BlobOrders({ access, registry, source, isSecured })
     this.preheats = new Preheats({
       access,
       pulls,
-      registry,
+      orders,
       supply,
       dataPlane,
       clock,
@@ -106,6 +109,7 @@ export class Images {
     this.mirror = new Mirror({
       access,
       registry,
+      orders,
       supply,
       pulls,
       clock,

@@ -4,13 +4,14 @@
  * An answer may begin late, while something is being found; a body that has begun goes on. Nothing is taken here.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { BlobOrder, BlobSupply } from '../contents/blob-supply.ts'
+import type { BlobSupply } from '../contents/blob-supply.ts'
 import type { ServiceLog } from '../contents/calls.ts'
 import type { Clock } from '../clock.ts'
 import { asPolycastError, fail } from '../errors.ts'
 import { checkCaller } from '../http/guard.ts'
 import { parseRanges } from '../http/ranges.ts'
 import type { HttpSourceOptions } from '../sources/http-source.ts'
+import type { BlobOrders } from './blob-orders.ts'
 import { BlobStream } from './blob-stream.ts'
 import { planBody, writeBytes } from './byte-answer.ts'
 import type { ImageAccess, Resolved } from './image-access.ts'
@@ -36,6 +37,7 @@ export interface MirrorObserver {
 export interface MirrorOptions {
   readonly access: ImageAccess
   readonly registry: RegistryClient
+  readonly orders: BlobOrders
   readonly supply: BlobSupply
   readonly pulls: PullNotes
   readonly clock: Clock
@@ -204,17 +206,12 @@ export class Mirror {
     { credential, left }: Exchange,
     onBytes: (from: BlobOrigin, bytes: number) => void,
   ): ReturnType<typeof BlobStream.open> {
-    const { access, registry, supply, source, clock, log } = this.#options
-    const order = async (): Promise<BlobOrder> => ({
-      digest,
-      ...(size === undefined ? {} : { size }),
-      source: await registry.blobSource(repository, digest, identityOf(credential)),
-    })
+    const { access, orders, supply, source, clock, log } = this.#options
     return BlobStream.open(
       {
         name: formatImage({ ...repository, digest }),
         supply,
-        order,
+        order: () => orders.order({ repository, digest, size }, credential),
         askRegistry: () => access.registryOnBlob(repository, digest, credential),
         openPast: (ordered, signal) => openPassingBlob(ordered, source, signal),
         clock,

@@ -31,8 +31,12 @@ export class Rights {
 
   /** Whether somebody may read a repository by the word of its registry, which may be so old; what everybody may read, he may too. */
   may(repository: string, credential: Credential, maxAgeMs: number = FRESH_MS): boolean {
-    const since = this.#clock.now() - maxAgeMs
-    return [credential, undefined].some((one) => (this.#proven.get(this.key(repository, one)) ?? -Infinity) > since)
+    return [credential, undefined].some((one) => this.isProven(repository, one, maxAgeMs))
+  }
+
+  /** Whether the registry has let in this very credential. */
+  isProven(repository: string, credential: Credential, maxAgeMs: number = FRESH_MS): boolean {
+    return (this.#proven.get(this.key(repository, credential)) ?? -Infinity) > this.#clock.now() - maxAgeMs
   }
 
   /** Names a credential at a repository without telling it. */

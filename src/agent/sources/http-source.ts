@@ -183,6 +183,7 @@ class HttpFetch {
       get validator() {
         return validator()
       },
+      ignoresRanges: first.repeated > 0,
       chunks: this.#chunks(first),
     }
   }

@@ -58,6 +58,8 @@ export interface SourceStream {
   readonly mediaType: string
   /** The version of the last answer: that of the content once it was read to its end. Undefined when a later run could not tell whether the source has changed. */
   readonly validator: Validator | undefined
+  /** The source has begun before the offset: those bytes are read and dropped. */
+  readonly ignoresRanges?: boolean
   /** The files of this machine that the bytes are in; undefined when they come from elsewhere. */
   readonly files?: readonly SourceFile[]
   /**

@@ -224,6 +224,7 @@ export class Content implements StoredContent {
       usedAt: this.usedAt,
       path: this.placedAt ?? this.path,
       ...this.#kept(),
+      ...(this.image === undefined ? {} : { isForImages: true }),
     }
   }
 

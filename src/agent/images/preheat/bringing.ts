@@ -4,20 +4,20 @@
  *
  * Blobs stay in use until all are here: none of them makes room for the next.
  */
-import type { ArrivingBlob, BlobSupply } from '../../contents/blob-supply.ts'
+import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../contents/blob-supply.ts'
 import type { ServiceLog } from '../../contents/calls.ts'
 import { pause } from '../../contents/pause.ts'
 import type { Clock } from '../../clock.ts'
 import type { DataPlane } from '../../data-plane/data-plane.ts'
 import type { Receipt } from '../../deliveries/delivery-info.ts'
 import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../errors.ts'
+import type { BlobOrders } from '../blob-orders.ts'
 import { openArriving } from '../blob-stream.ts'
 import type { ImageAccess } from '../image-access.ts'
 import type { KnownManifest } from '../image-knowledge.ts'
 import type { Descriptor } from '../oci-manifest.ts'
 import type { PullNotes } from '../pull-notes.ts'
 import { formatImage } from '../reference.ts'
-import type { RegistryClient } from '../registry-client.ts'
 import { refusalError } from '../registry-words.ts'
 import { MAX_LACKS, type BringParams, type Standing } from './messages.ts'
 import { manifestsFor, ownPlatform } from './platforms.ts'
@@ -26,7 +26,7 @@ import { wholeBlob } from './whole-blob.ts'
 export interface BringingParts {
   readonly access: ImageAccess
   readonly pulls: PullNotes
-  readonly registry: RegistryClient
+  readonly orders: BlobOrders
   readonly supply: BlobSupply
   readonly dataPlane: Pick<DataPlane, 'content'>
   readonly clock: Clock
@@ -54,6 +54,8 @@ export class Bringing {
   readonly #changed: () => void
   readonly #abort = new AbortController()
   readonly #lacks: Set<string> = new Set()
+  /** The keys of blobs that the origin has given, by digest. */
+  readonly #keys: Map<string, string> = new Map()
   readonly #arriving: Map<string, ArrivingBlob> = new Map()
   readonly #held: ArrivingBlob[] = []
   readonly #begunAt: number
@@ -75,8 +77,10 @@ export class Bringing {
   }
 
   /** Takes what the origin gives. */
-  give({ manifests }: Pick<BringParams, 'manifests'>): void {
-    for (const manifest of manifests) this.#parts.access.learnManifest(manifest)
+  give({ manifests, keys = {} }: Pick<BringParams, 'manifests' | 'keys'>): void {
+    const { repository, isPublic } = this.#params
+    for (const manifest of manifests) this.#parts.access.learnManifest(repository, manifest, isPublic)
+    for (const [digest, key] of Object.entries(keys)) this.#keys.set(digest, key)
     this.#given.abort()
     this.#given = new AbortController()
   }
@@ -190,26 +194,26 @@ export class Bringing {
   }
 
   async #open(digest: string, size: number): Promise<ArrivingBlob> {
-    const { supply, registry, access } = this.#parts
+    const { supply, orders, access } = this.#parts
     const { repository, isPublic } = this.#params
     const { signal } = this.#abort
     if (isPublic) {
-      const order = async (): Promise<Parameters<BlobSupply['open']>[0]> => ({
-        digest,
-        size,
-        source: await registry.blobSource(repository, digest, {}),
-      })
+      const order = (): Promise<BlobOrder> => orders.order({ repository, digest, size }, undefined)
       const blob = await openArriving({ supply, order, askRegistry: () => access.registryOnBlob(repository, digest, undefined) }, signal)
       if ('refusal' in blob) throw refusalError(repository, blob.refusal)
       return blob
     }
     for (;;) {
+      const key = this.#keys.get(digest)
       try {
-        return await supply.open({ digest, size }, signal)
+        const blob = await supply.open({ digest, size, ...(key === undefined ? {} : { key: () => Promise.resolve(key) }) }, signal)
+        // With it the engines here get the blob while the registry is down.
+        if (key !== undefined) orders.learnKey({ repository, digest }, key)
+        return blob
       } catch (error) {
         if (signal.aborted || !isPolycastError(error, 'content-not-found')) throw error
       }
-      await this.#untilGiven(digest)
+      if (this.#keys.get(digest) === key) await this.#untilGiven(digest)
     }
   }
 

@@ -1,34 +1,35 @@
 /**
  * What the origin of an order does for members that can't have a private image from its registry: it tells them the manifests, and reads the blobs that
- * nobody has, by its own login, so that they spread through the cluster from here.
+ * nobody has, by its own login, so that they spread through the cluster from here. In a secured cluster it also tells them the keys of these blobs.
  */
 import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../contents/blob-supply.ts'
 import { asPolycastError, type PolycastError } from '../../errors.ts'
+import type { BlobOrders } from '../blob-orders.ts'
 import { openArriving } from '../blob-stream.ts'
 import type { ImageAccess } from '../image-access.ts'
 import type { KnownManifest } from '../image-knowledge.ts'
 import type { Repository } from '../reference.ts'
-import { identityOf, type Credential, type RegistryClient } from '../registry-client.ts'
+import type { Credential } from '../registry-client.ts'
 import { refusalError } from '../registry-words.ts'
-import type { ToldManifest } from './messages.ts'
+import type { BringParams, ToldManifest } from './messages.ts'
 import { wholeBlob } from './whole-blob.ts'
 
 export interface ImageGiverParts {
   readonly access: ImageAccess
-  readonly registry: RegistryClient
+  readonly orders: BlobOrders
   readonly supply: BlobSupply
 }
 
 export class ImageGiver {
   /** Resolves with why something that members lack cannot be had here either. */
   readonly failed: Promise<PolycastError>
-  /** What every member is told. */
-  readonly manifests: ToldManifest[]
   readonly #parts: ImageGiverParts
   readonly #repository: Repository
   readonly #credential: Credential
   readonly #known: KnownManifest[]
-  readonly #given: Set<string> = new Set()
+  readonly #keys: Map<string, string> = new Map()
+  /** Each resolves once members can be told of it. */
+  readonly #given: Map<string, Promise<void>> = new Map()
   readonly #held: ArrivingBlob[] = []
   readonly #abort = new AbortController()
   #fail: (error: PolycastError) => void = () => undefined
@@ -39,22 +40,29 @@ export class ImageGiver {
     this.#repository = repository
     this.#credential = credential
     this.#known = [top]
-    this.#given.add(top.digest)
-    this.manifests = [told(top)]
+    this.#given.set(top.digest, Promise.resolve())
     this.failed = new Promise((resolve) => {
       this.#fail = resolve
     })
   }
 
-  /** Gives what a member lacks, as far as it is part of the image; resolves with whether there is a new manifest to tell. */
-  async give(digests: readonly string[]): Promise<boolean> {
-    const before = this.manifests.length
+  /** The manifests and keys that every member is told. */
+  get told(): Pick<BringParams, 'manifests' | 'keys'> {
+    return { manifests: this.#known.map(toldOf), ...(this.#keys.size === 0 ? {} : { keys: Object.fromEntries(this.#keys) }) }
+  }
+
+  /** How many they are; it only grows. */
+  get toldCount(): number {
+    return this.#known.length + this.#keys.size
+  }
+
+  /** Gives what a member lacks, as far as it is part of the image; resolves once there is no more to tell of it. */
+  async give(digests: readonly string[]): Promise<void> {
     try {
       await Promise.all(digests.map((digest) => this.#give(digest)))
     } catch (error) {
       this.#failed(error)
     }
-    return this.manifests.length > before
   }
 
   /** Lets go of what it reads. */
@@ -64,31 +72,39 @@ export class ImageGiver {
   }
 
   async #give(digest: string): Promise<void> {
-    if (this.#given.has(digest)) return
+    if (this.#given.has(digest)) return this.#given.get(digest)
     const manifest = this.#known.flatMap(({ content }) => content.manifests).find((one) => one.digest === digest)
     const blob = this.#known.flatMap(({ content }) => content.blobs).find((one) => one.digest === digest)
     const size = (manifest ?? blob)?.size
     if (size === undefined) return
-    this.#given.add(digest)
-    if (manifest !== undefined) return this.#tell(digest, size)
+    const giving = manifest === undefined ? this.#giveBlob(digest, size) : this.#tell(digest, size)
+    this.#given.set(digest, giving)
+    return giving
+  }
+
+  async #giveBlob(digest: string, size: number): Promise<void> {
+    const { orders } = this.#parts
+    const blob = { repository: this.#repository, digest, size }
     // Members get it while it comes.
-    this.#read(digest, size).catch((error: unknown) => this.#failed(error))
+    await new Promise<void>((begun) => {
+      this.#read(digest, size, begun).catch((error: unknown) => this.#failed(error))
+    })
+    // The blob may be public here, and private at the member that gives it to the others.
+    const order = await orders.order(blob, this.#credential)
+    if (order.isPublic === false) await order.key?.(this.#abort.signal).catch(() => undefined) // It has come without one here, so it may there, too.
+    const key = orders.keyOf(blob)
+    if (key !== undefined) this.#keys.set(digest, key)
   }
 
   async #tell(digest: string, size: number): Promise<void> {
     const found = await this.#parts.access.fetch(this.#repository, digest, this.#credential, size)
     if ('refusal' in found) throw refusalError(this.#repository, found.refusal)
     this.#known.push(found)
-    this.manifests.push(told(found))
   }
 
-  async #read(digest: string, size: number): Promise<void> {
-    const { access, registry, supply } = this.#parts
-    const order = async (): Promise<BlobOrder> => ({
-      digest,
-      size,
-      source: await registry.blobSource(this.#repository, digest, identityOf(this.#credential)),
-    })
+  async #read(digest: string, size: number, begun: () => void): Promise<void> {
+    const { access, orders, supply } = this.#parts
+    const order = (): Promise<BlobOrder> => orders.order({ repository: this.#repository, digest, size }, this.#credential)
     const askRegistry = (): ReturnType<ImageAccess['registryOnBlob']> => access.registryOnBlob(this.#repository, digest, this.#credential)
     const { signal } = this.#abort
     const open = async (): Promise<ArrivingBlob> => {
@@ -96,7 +112,7 @@ export class ImageGiver {
       if ('refusal' in blob) throw refusalError(this.#repository, blob.refusal)
       return blob
     }
-    const blob = await wholeBlob(open, signal)
+    const blob = await wholeBlob(open, signal, () => begun())
     if (signal.aborted) blob.release()
     else this.#held.push(blob)
   }
@@ -106,6 +122,6 @@ export class ImageGiver {
   }
 }
 
-function told({ digest, mediaType, bytes }: KnownManifest): ToldManifest {
+function toldOf({ digest, mediaType, bytes }: KnownManifest): ToldManifest {
   return { digest, mediaType, base64: bytes.toString('base64') }
 }

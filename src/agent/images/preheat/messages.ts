@@ -1,6 +1,7 @@
 /** What nodes tell each other of images that are brought to their stores (docs/specs/12-images.md §5). */
 import { z } from 'zod'
 import type { OrderSignature } from '../../access/signed-order.ts'
+import { hex } from '../../contents/messages.ts'
 import { orderSignature, receipt } from '../../deliveries/messages.ts'
 import type { Receipt } from '../../deliveries/delivery-info.ts'
 import { MAX_TOLD_CHARACTERS } from '../keepers.ts'
@@ -32,6 +33,8 @@ export interface BringParams {
   readonly progressMs: number
   /** What the called node has said that it lacks. */
   readonly manifests: readonly ToldManifest[]
+  /** In a secured cluster: the keys of the private blobs that members have lacked, by digest. */
+  readonly keys?: Readonly<Record<string, string>>
   /** In a secured cluster. */
   readonly signed?: OrderSignature
 }
@@ -67,6 +70,7 @@ export const bringParams: z.ZodType<BringParams> = z.object({
   platforms: z.array(z.string().min(1).max(200)).max(64),
   progressMs: milliseconds,
   manifests: z.array(z.object({ digest, mediaType: text, base64: z.base64().max(MAX_TOLD_CHARACTERS) })).max(MAX_LACKS),
+  keys: z.exactOptional(z.record(digest, hex)),
   signed: z.exactOptional(orderSignature),
 })
 

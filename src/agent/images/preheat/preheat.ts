@@ -34,7 +34,7 @@ export interface PreheatParts {
   readonly leaveHere: (id: string) => void
 }
 
-export interface PreheatOrder extends Omit<BringParams, 'manifests' | 'progressMs'> {
+export interface PreheatOrder extends Omit<BringParams, 'manifests' | 'keys' | 'progressMs'> {
   /** For people: `docker.io/library/nginx:1.27`. */
   readonly name: string
   readonly selector: string
@@ -65,6 +65,8 @@ export class Preheat {
   readonly #giver: ImageGiver
   readonly #record: ReceivedOrder
   readonly #receivers: Map<string, Receiver> = new Map()
+  /** How much of what the giver tells each member has been sent. */
+  readonly #toldCounts: Map<string, number> = new Map()
   readonly #listeners: Set<(event: DeliveryEvent) => void> = new Set()
   readonly #abort = new AbortController()
   readonly #limiter: Limiter
@@ -164,9 +166,9 @@ export class Preheat {
     if (told.receipt !== undefined) return this.#take(receiver, { ...told.receipt, member })
     if (receiver.isChanged) this.#throttle.poke()
     if (told.lacks.length === 0) return
-    void this.#giver.give(told.lacks).then((isNew) => {
-      // It asks again by itself for what the cluster has now; manifests come with the next call.
-      if (isNew) receiver.wake.abort()
+    void this.#giver.give(told.lacks).then(() => {
+      // It asks again by itself for what the cluster has now; manifests and keys come with the next call.
+      if (this.#toldCounts.get(member) !== this.#giver.toldCount) receiver.wake.abort()
     })
   }
 
@@ -210,7 +212,8 @@ export class Preheat {
     const { calls } = this.#parts
     const { name: _name, selector: _selector, timeoutMs: _timeoutMs, warnings: _warnings, members: _members, ...order } = this.#order
     const progressMs = Math.max(PROGRESS_MS, this.#receivers.size * PROGRESS_MS_PER_MEMBER)
-    const params: BringParams = { ...order, progressMs, manifests: this.#giver.manifests }
+    const params: BringParams = { ...order, progressMs, ...this.#giver.told }
+    this.#toldCounts.set(name, this.#giver.toldCount)
     if (name === calls.selfName) return this.#parts.bringHere(params)
     const member = calls.member(name)
     if (member === undefined) throw fail('member-unreachable', { address: name, reason: 'no member has that name' })

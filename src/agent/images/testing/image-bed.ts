@@ -3,6 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { OrderGuard } from '../../access/order-guard.ts'
+import { TrustFixture } from '../../access/testing/trust-fixture.ts'
 import type { Clock } from '../../clock.ts'
 import { resolveConfig } from '../../config/resolve.ts'
 import { FakeCluster } from '../../contents/fake-cluster.ts'
@@ -58,7 +60,12 @@ export class ImageNode {
   /** Starts the images of a node, with options of the agent by their flags; `keep` takes what is logged. */
   static async start(
     node: FakeNode,
-    { clock, keep, flags }: { clock: Clock; keep: (fields: object, message: string) => void; flags: Flags },
+    {
+      clock,
+      keep,
+      flags,
+      guard,
+    }: { clock: Clock; keep: (fields: object, message: string) => void; flags: Flags; guard?: OrderGuard | undefined },
   ): Promise<ImageNode> {
     const supply = new FakeSupply()
     const figures: Figures = { answers: [], bytes: {}, registry: [], stale: 0, refused: 0 }
@@ -68,6 +75,7 @@ export class ImageNode {
     const service = await startImages({
       address: config.mirror,
       config,
+      guard,
       dataPlane: node,
       supply,
       membership: node.membership,
@@ -113,6 +121,7 @@ export class ImageBed {
   /** Lines of all nodes. */
   readonly logged: string[] = []
   readonly #services: ImageService[] = []
+  #trust: TrustFixture | undefined
 
   private constructor(registry: MockRegistry, directory: string) {
     this.registry = registry
@@ -130,11 +139,23 @@ export class ImageBed {
     return bed
   }
 
+  /** Nodes that are started from now on are seeds of a secured cluster. */
+  secure(): void {
+    this.#trust = new TrustFixture(this.clock.now())
+  }
+
   /** Starts a node, or starts it again, with options of the agent by their flags; requests that name no registry are for the mock. */
   async start(name: string, flags: Flags = {}): Promise<ImageNode> {
     const node = await this.cluster.start(name)
     const keep = (fields: object, message: string): void => void this.logged.push(`${name}: ${message} ${JSON.stringify(fields)}`)
-    const images = await ImageNode.start(node, { clock: this.clock, keep, flags: { 'mirror-registry': this.registry.host, ...flags } })
+    const guard =
+      this.#trust && new OrderGuard(this.#trust.material(name, 'seed'), { now: () => this.clock.now(), takesFromMembers: () => false })
+    const images = await ImageNode.start(node, {
+      clock: this.clock,
+      keep,
+      guard,
+      flags: { 'mirror-registry': this.registry.host, ...flags },
+    })
     this.#services.push(images.service)
     this.cluster.announce(node)
     return images
