@@ -1,7 +1,7 @@
 /** Measures small messages beside Cyclone DDS, nats-server and bare `ws`; a JSON line for each (README.md). */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { addressesOfHosts, cpuOf, memoryOf, onBed, onHost, round, startAgents, stop } from '../bed.mjs'
+import { addressesOfHosts, cpuOf, machineCpu, machineShare, memoryOf, onBed, onHost, round, startAgents, stop } from '../bed.mjs'
 import { remote } from '../remote.mjs'
 
 const { values, positionals } = parseArgs({
@@ -27,14 +27,15 @@ for (const part of positionals.length > 0 ? positionals : Object.keys(PARTS)) {
 /** The seconds that some work takes, and the µs of CPU that each group of processes uses meanwhile. */
 async function cost(groups, work) {
   const used = () => groups.map((group) => group.reduce((sum, { child }) => sum + cpuOf(child.pid) * 1e6, 0))
-  const [before, begunAt] = [used(), performance.now()]
+  const [before, machine, begunAt] = [used(), machineCpu(), performance.now()]
   const result = await work()
-  return { result, seconds: (performance.now() - begunAt) / 1000, cpu: used().map((after, at) => after - before[at]) }
+  const seconds = (performance.now() - begunAt) / 1000
+  return { result, seconds, cpu: used().map((after, at) => after - before[at]), machine: machineShare(machine, machineCpu()) }
 }
 
-function perDelivery({ seconds, cpu: [servers, clients] }, messages, subscribers) {
+function perDelivery({ seconds, cpu: [servers, clients], machine }, messages, subscribers) {
   const each = (us) => round(us / messages / subscribers, 3)
-  return { million_per_s: round(messages / seconds / 1e6), cpu_us: each(servers + clients), servers_cpu_us: each(servers) }
+  return { million_per_s: round(messages / seconds / 1e6), cpu_us: each(servers + clients), servers_cpu_us: each(servers), machine }
 }
 
 function delays(times) {
@@ -46,7 +47,8 @@ async function* toNodes({ agents, client, start }) {
   await Promise.all(clients.map((one, k) => one.call('polycast', k === 0 ? 0 : 1)))
   const flood = (messages) => Promise.all(clients.map((one, k) => one.call(k === 0 ? 'flood' : 'receive', messages)))
   await flood(2e6)
-  yield { tool: 'polycast', ...perDelivery(await cost([agents, clients], () => flood(2e7)), 2e7, 3) }
+  const ours = await cost([agents, clients, [agents[0], clients[0]]], () => flood(2e7))
+  yield { tool: 'polycast', ...perDelivery(ours, 2e7, 3), publisher_cpu_us: round(ours.cpu[2] / 2e7, 3) }
   await Promise.all([...clients, ...agents].map(stop))
 
   const readers = [1, 2, 3].map((k) => start(k, 'ddsperf', '-k', 'all', 'sub'))
@@ -80,26 +82,38 @@ async function* toLocalClients({ agents, client, start }) {
 
 async function* toWebSockets({ agents, client }) {
   const bare = client(0)
-  for (const [tool, server, address] of [
-    ['polycast', agents[0], '127.0.0.1:7948'],
-    ['ws', bare, await bare.call('bareServer')],
-  ]) {
-    const clients = client(0)
-    const open = (count, isReading) => clients.call('webSockets', Array(count).fill(address), isReading)
-    await clients.call('polycast', 0, address)
-    await open(1000, true)
-    await clients.call('oneByOne', 50, 1000, 10)
-    for (const stuck of [0, 10]) {
-      await open(stuck, false)
-      const { result, cpu } = await cost([[server]], () => clients.call('oneByOne', 100, 1000, 10))
-      yield { tool, stuck, ...delays(result), servers_cpu_us: round(cpu[0] / 100 / 1000) }
-    }
-    // The heap grows in steps, which more clients even out.
-    const before = memoryOf(server.child.pid).anon
-    await open(3000, true)
-    yield { tool, kib_each: round((memoryOf(server.child.pid).anon - before) / 3000 / 1024, 1) }
-    await stop(clients)
+  const tools = [
+    { tool: 'polycast', server: agents[0], address: '127.0.0.1:7948', clients: client(0) },
+    { tool: 'ws', server: bare, address: await bare.call('bareServer'), clients: client(0) },
+  ]
+  const open = ({ clients, address }, count, isReading) => clients.call('webSockets', Array(count).fill(address), isReading)
+  for (const one of tools) {
+    await one.clients.call('polycast', 0, one.address)
+    await open(one, 1000, true)
+    await one.clients.call('oneByOne', 50, 1000, 10)
   }
+  for (const stuck of [0, 10]) {
+    for (const one of tools) await open(one, stuck, false)
+    for (const figures of await inTurns(tools)) yield { stuck, ...figures }
+  }
+  for (const one of tools) {
+    // The heap grows in steps, which more clients even out.
+    const before = memoryOf(one.server.child.pid).anon
+    await open(one, 3000, true)
+    yield { tool: one.tool, kib_each: round((memoryOf(one.server.child.pid).anon - before) / 3000 / 1024, 1) }
+  }
+}
+
+/** Sends 100 messages to the 1,000 WebSockets of each tool, 10 at a turn: the machine's speed drifts by more than the tools differ. */
+async function inTurns(tools) {
+  const runs = tools.map(() => [])
+  for (let turn = 0; turn < 10; turn++)
+    for (const [at, { server, clients }] of tools.entries()) runs[at].push(await cost([[server]], () => clients.call('oneByOne', 10, 1000, 10)))
+  return tools.map(({ tool }, at) => ({
+    tool,
+    ...delays(runs[at].flatMap(({ result }) => result).toSorted((a, b) => a - b)),
+    servers_cpu_us: round(runs[at].reduce((sum, { cpu }) => sum + cpu[0], 0) / 100 / 1000),
+  }))
 }
 
 async function* toTheLast({ agents, addresses, client, start }) {
