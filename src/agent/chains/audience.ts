@@ -28,6 +28,8 @@ const MAX_CALLED = 8
 const MAX_NOTICE_BYTES = 8 * 1024
 /** Keepers are told, and a call that failed is repeated, so often at the most, ms. */
 const AGAIN_MS = 1000
+/** A busy chain has paused after so long without a batch, ms. */
+const PAUSED_MS = 100
 const KEEPER_TIMEOUT_MS = 3000
 const CONFIRMS_AT_ONCE = 256
 
@@ -47,7 +49,7 @@ export class Audience {
     this.#host = host
     this.#chain = chain
     this.#listeners = new Set(host.directory.listeners(chain.head).filter((node) => host.directory.isUp(node)))
-    this.#keeping = new Throttle(host.clock, AGAIN_MS, () => void this.keep())
+    this.#keeping = new Throttle(host.clock, AGAIN_MS, () => (this.#isKeptBySwarm ? this.#keeping.poke() : void this.keep()))
   }
 
   get size(): number {
@@ -125,6 +127,13 @@ export class Audience {
   close(): void {
     this.#closing.abort()
     this.#keeping.close()
+  }
+
+  /** Keepers that listen to a flowing chain get it anyway. They are called at its next pause. */
+  get #isKeptBySwarm(): boolean {
+    const { head, tip } = this.#chain
+    const isFlowing = head.parts.length > 0 && this.#chain.now() - tip.time < PAUSED_MS
+    return isFlowing && this.#keepers.length > 0 && this.#keepers.every((node) => this.#listeners.has(node))
   }
 
   /** One call at a time goes to a node, with all that has come since the last one. */

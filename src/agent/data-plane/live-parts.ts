@@ -8,6 +8,7 @@ import { MAX_BATCH_BYTES } from '../../core/live/batch.ts'
 import { fail, isPolycastError } from '../errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
 import type { Ticket } from './data-plane.ts'
+import { discard } from './discard.ts'
 import { newAuthor } from './heads.ts'
 import type { Session } from './session.ts'
 import type { DataPlaneEvent, WorkerMethods } from './worker-protocol.ts'
@@ -61,6 +62,7 @@ export class LiveParts {
     part.session?.manifestGrew()
     await saving
     await stored.write(first, chunks.length, chunks)
+    for (const chunk of chunks) discard(chunk)
     part.session?.appended(first, chunks.length)
   }
 

@@ -34,9 +34,13 @@ export class LivePlane {
     return this.#thread.call('openPart', { name })
   }
 
-  /** Signs and writes chunks. No other node gets them before they would survive a kill. After an error the part can only be closed. */
+  /**
+   * Signs and writes chunks. No other node gets them before they would survive a kill. After an error the part can only be closed.
+   * Each chunk has a buffer of its own, which is empty afterwards.
+   */
   append(id: string, chunks: readonly Uint8Array[]): Promise<void> {
-    return this.#thread.call('appendPart', { id, chunks })
+    const buffers = chunks.map(({ buffer }) => buffer as ArrayBuffer)
+    return this.#thread.call('appendPart', { id, chunks }, buffers)
   }
 
   /** Ends a part. It is sealed and synced, unless an append has failed. */

@@ -7,17 +7,22 @@ import { RECORDS_TYPE, type Records } from '../../core/live/records.ts'
 import { messageLines } from '../topics/message-lines.ts'
 import type { FrameHead, Notice, Source } from '../topics/topic-api.ts'
 
+/** Several arrays go out one after the other. */
+export type Written = string | Uint8Array | Uint8Array[]
+
 export interface Form {
   readonly contentType: string
-  records(source: Source, records: Records, position: Position): Uint8Array | string
-  notice(notice: Notice, position: Position): Uint8Array | string
-  readonly beat: Uint8Array | string
+  records(source: Source, records: Records, position: Position): Written
+  notice(notice: Notice, position: Position): Written
+  readonly beat: Written
 }
 
 /** Each form begins its cache anew after so many bytes. */
 const MAX_SHARED_BYTES = 16 * 1024 * 1024
 /** A longer position stands behind each batch of events instead of each event. */
 const MAX_ENTRIES_PER_EVENT = 8
+/** A longer body is written from where it lies. A copy would be fresh memory, which costs more than a second write. */
+const MAX_COPIED_BYTES = 16 * 1024
 const TEXT_FRAME = 0x81
 const PING_FRAME = Uint8Array.of(0x89, 0)
 
@@ -90,10 +95,10 @@ function textFrames(texts: readonly string[]): Buffer {
   return frames.subarray(0, at)
 }
 
-function frame(head: FrameHead, body: Uint8Array = new Uint8Array(0)): Buffer {
+function frame(head: FrameHead, body: Uint8Array = new Uint8Array(0)): Written {
   const json = Buffer.from(JSON.stringify(head))
   const lengths = Buffer.alloc(8)
   lengths.writeUInt32BE(json.length, 0)
   lengths.writeUInt32BE(body.length, 4)
-  return Buffer.concat([lengths, json, body])
+  return body.length > MAX_COPIED_BYTES ? [Buffer.concat([lengths, json]), body] : Buffer.concat([lengths, json, body])
 }

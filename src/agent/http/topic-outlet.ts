@@ -7,7 +7,7 @@ import type { Records } from '../../core/live/records.ts'
 import type { Outlet } from '../topics/subscription.ts'
 import type { Notice, Source } from '../topics/topic-api.ts'
 import { beginEndless, limitUnsent } from './endless-answer.ts'
-import { JSON_LINES, RECORD_FRAMES, SERVER_SENT_EVENTS, WEB_SOCKET, type Form } from './topic-forms.ts'
+import { JSON_LINES, RECORD_FRAMES, SERVER_SENT_EVENTS, WEB_SOCKET, type Form, type Written } from './topic-forms.ts'
 import { wantsWebSocket } from './upgrade.ts'
 
 /** "Going away", RFC 6455 §7.4.1. */
@@ -93,8 +93,10 @@ class FormOutlet implements Outlet {
     return !this.#out.writableEnded && !this.#out.destroyed
   }
 
-  #write(bytes: Uint8Array | string): void {
-    if (this.#isOpen) this.#out.write(bytes)
+  #write(written: Written): void {
+    if (!this.#isOpen) return
+    if (Array.isArray(written)) for (const part of written) this.#out.write(part)
+    else this.#out.write(written)
   }
 }
 

@@ -5,7 +5,7 @@
 import type { Missed, SlowPolicy } from '../../agent/topics/topic-api.ts'
 import { NewestByKey, SLOW_MS } from '../../core/live/newest-by-key.ts'
 import { splitRecords, type Records } from '../../core/live/records.ts'
-import type { Run } from './message.ts'
+import { runOf, type Run } from './message.ts'
 
 interface Waiting {
   item: Run | Missed
@@ -41,8 +41,8 @@ export class Inbox {
     let taken = first.item
     if (taken.type === 'records' && taken.count > maxCount) {
       const [head, rest] = splitRecords(taken, maxCount)
-      first.item = { ...taken, ...rest }
-      taken = { ...taken, ...head }
+      first.item = runOf(taken, rest)
+      taken = runOf(taken, head)
     } else this.#waiting.shift()
     if (taken.type === 'records') this.#bytes -= taken.body.length
     return taken
@@ -89,7 +89,7 @@ function thinned(items: readonly (Run | Missed)[], kept: readonly Records[]): (R
     let seq = item.firstSeq
     for (let message = kept[next]; message !== undefined && message.firstSeq < item.firstSeq + item.count; message = kept[++next]) {
       skip(seq, message.firstSeq - 1)
-      result.push({ ...item, ...message })
+      result.push(runOf(item, message))
       seq = message.firstSeq + 1
     }
     skip(seq, item.firstSeq + item.count - 1)

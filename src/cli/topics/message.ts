@@ -53,7 +53,15 @@ export class Message {
 }
 
 export function messagesOf(run: Run): Message[] {
-  const messages: Message[] = []
-  for (const reader = new RecordReader(run.body); reader.next();) messages.push(new Message(run, run.firstSeq + messages.length, reader))
+  const reader = new RecordReader(run.body)
+  const messages = new Array<Message>(run.count)
+  let count = 0
+  for (; reader.next(); count++) messages[count] = new Message(run, run.firstSeq + count, reader)
+  messages.length = count
   return messages
+}
+
+/** Some records of a source. All runs are made here: spread objects get so many shapes that each read of a field is a search. */
+export function runOf({ topic, publisher, epoch }: Source, { firstSeq, count, at, body }: Records): Run {
+  return { type: 'records', topic, publisher, epoch, firstSeq, count, at, body }
 }

@@ -8,7 +8,7 @@ import type { ApiClient } from '../api-client.ts'
 import { Failure, failure } from '../failure.ts'
 import { framesOf } from './frames.ts'
 import { Inbox } from './inbox.ts'
-import { messagesOf, type Message, type Run } from './message.ts'
+import { messagesOf, runOf, type Message, type Run } from './message.ts'
 import { topicPath } from './topic-path.ts'
 
 export interface SubscribeOptions {
@@ -145,7 +145,7 @@ export class Subscriber implements AsyncIterable<Message> {
       if (head.type === 'ready') {
         this.#received.add([head.position, this.#received.text()].filter(Boolean).join(','))
         this.#state = 'ready'
-      } else if (head.type !== 'alive') this.#came(head.type === 'records' ? { ...head, body } : head)
+      } else if (head.type !== 'alive') this.#came(head.type === 'records' ? runOf(head, { ...head, body }) : head)
       this.#events.emit('change')
       while (this.#inbox.isFull && !signal.aborted) await once(this.#events, 'change')
     }
@@ -159,7 +159,7 @@ export class Subscriber implements AsyncIterable<Message> {
     if ((lastSeqOf(item) ?? Infinity) <= knownSeq) return
     advance(this.#received, item)
     const isPartlyKnown = item.type === 'records' && item.firstSeq <= knownSeq
-    this.#inbox.add(isPartlyKnown ? { ...item, ...splitRecords(item, knownSeq + 1 - item.firstSeq)[1] } : item, performance.now())
+    this.#inbox.add(isPartlyKnown ? runOf(item, splitRecords(item, knownSeq + 1 - item.firstSeq)[1]) : item, performance.now())
   }
 
   #gone(reason: string): Promise<Failure> {

@@ -23,6 +23,7 @@ export class Position {
   since: number | undefined
   /** By chain; the one that has moved last comes last. */
   readonly #marks: Map<string, Mark> = new Map()
+  #last: { readonly epoch: string; seq: number } | undefined
 
   /** Takes over the entries of a text; false where it is no position. */
   add(text: string): boolean {
@@ -40,9 +41,10 @@ export class Position {
   }
 
   set(epoch: string, seq: number): void {
+    if (this.#last?.epoch === epoch) return void (this.#last.seq = seq)
     const chain = epoch.slice(0, CHAIN_DIGITS)
-    if (this.#marks.size > 1) this.#marks.delete(chain)
-    this.#marks.set(chain, { epoch, seq })
+    this.#marks.delete(chain)
+    this.#marks.set(chain, (this.#last = { epoch, seq }))
   }
 
   /** The entry for the same publisher and topic, which may be of another epoch. */
