@@ -74,6 +74,14 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
     assert.match(await refusal(t, b, 'polycast stream play none', 1), /no live stream none/)
   })
 
+  await all.test('Ctrl-C stops a source, and says what that means for viewers', async () => {
+    const sending = b.startCli('stream', 'send', 'brief', video)
+    await runs(b, 'brief')
+    sending.kill('SIGINT')
+    const { code, stdout, stderr } = await sending.result
+    assert.deepEqual([code, stdout, stderr], [130, '', 'brief is stopped. Its viewers wait 30 s for the next source.\n'])
+  })
+
   await all.test(
     'a viewer at a tenth of the rate skips to key frames and is counted; another one gets each byte, over several parts',
     async (t) => {

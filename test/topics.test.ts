@@ -113,8 +113,25 @@ test('three agents and their topics', async (all) => {
     assert.equal(await shell(t, a, 'polycast sub saved --from 0 --count 12'), 'eins\nzwölf\n'.repeat(6))
   })
 
+  await all.test('a later line that begins like UTF-16 stays as it is; Ctrl-C ends pub and sub without a complaint', async (t) => {
+    const keys = path.join(cluster.directory, 'keys')
+    const subscriber = b.startCli('sub', 'typed', '--since', '1h', '--json')
+    const script = [
+      `mkfifo ${keys}; "$NODE" "$MAIN" pub typed --lines < ${keys} 2>&1 & exec 3> ${keys}`,
+      `printf 'a\\n' >&3; polycast sub typed --from 1 --count 1`,
+      `printf '\\xff\\xfexy\\nz\\n' >&3; polycast sub typed --from 3 --count 1`,
+      'kill -INT $!; wait $! || echo $?',
+    ]
+    assert.equal(await shell(t, a, script.join('; ')), 'a\nz\n130\n')
+    await accountedUpTo(() => linesOf(subscriber.printed()), 3)
+    subscriber.kill('SIGINT')
+    const { code, stdout, stderr } = await subscriber.result
+    assert.deepEqual([code, stderr, linesOf(stdout).length, messagesIn(linesOf(stdout))[1]?.payloadBase64], [130, '', 3, '//54eQ=='])
+  })
+
   await all.test('messages whose time to live is over are named, and not handed out', async (t) => {
-    for (const payload of ['1', '2']) await publish(a, 'brief?ttl=1ms', payload)
+    await publish(a, 'brief?ttl=1ms', '1')
+    await shell(t, a, 'polycast pub brief 2 --ttl 1ms')
     await sleep(10)
     await publish(a, 'brief?ttl=1h', '3')
     const { lines } = await subscribe(t, b, 'brief?from=0')

@@ -1,12 +1,13 @@
 /** `polycast pub`. */
 import type { Published } from '../agent/topics/topic-api.ts'
 import { MAX_PAYLOAD_BYTES } from '../core/live/records.ts'
-import { withContext, type CommonOptions, type Context } from './context.ts'
+import type { CommonOptions, Context } from './context.ts'
 import { milliseconds } from './duration.ts'
 import { failure } from './failure.ts'
 import { count, printable } from './format.ts'
 import { readInput } from './input.ts'
 import { topicPath } from './topics/topic-path.ts'
+import { untilInterrupted } from './until-interrupted.ts'
 import { wholeLines } from './whole-lines.ts'
 
 interface PubOptions extends CommonOptions {
@@ -17,7 +18,7 @@ interface PubOptions extends CommonOptions {
 }
 
 export function pub(topic: string, payload: string | undefined, options: PubOptions): Promise<number> {
-  return withContext(options, async (context) => {
+  return untilInterrupted(options, async (context) => {
     const { lines, key, ttl, report } = options
     if (ttl !== undefined) await milliseconds('--ttl', ttl)
     if (payload === undefined && lines !== true && process.stdin.isTTY)

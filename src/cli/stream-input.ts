@@ -14,8 +14,8 @@ export interface StreamInput {
 /** A server has so long for the head of its answer, ms. */
 const ANSWER_MS = 30_000
 
-/** Errors: usage, stream-source-failed. */
-export async function openInput(source: string): Promise<StreamInput> {
+/** The signal ends the wait for a server. Errors: usage, stream-source-failed. */
+export async function openInput(source: string, signal: AbortSignal): Promise<StreamInput> {
   if (source === '-' && process.stdin.isTTY)
     throw await failure('usage', {
       reason: 'Give a source, or pipe one in: ffmpeg -re -i INPUT -c copy -f mpegts - | polycast stream send NAME.',
@@ -23,7 +23,7 @@ export async function openInput(source: string): Promise<StreamInput> {
   try {
     if (source === '-') return { bytes: process.stdin, isRecorded: fstatSync(0).isFile() }
     if (/^(?:udp|rtp):\/\//i.test(source)) return { bytes: await receiveDatagrams(source), isRecorded: false }
-    if (/^https?:\/\//i.test(source)) return await openUrl(new URL(source))
+    if (/^https?:\/\//i.test(source)) return await openUrl(new URL(source), signal)
     const [scheme] = /^[a-z]+:\/\//i.exec(source) ?? []
     if (scheme !== undefined) throw new Error(`${scheme} is read by ffmpeg, and not by Polycast`)
     const file = await open(source)
@@ -35,10 +35,11 @@ export async function openInput(source: string): Promise<StreamInput> {
 }
 
 /** Cameras have their passwords in their URLs, which `fetch` takes only as a header. */
-async function openUrl(url: URL): Promise<StreamInput> {
+async function openUrl(url: URL, signal: AbortSignal): Promise<StreamInput> {
   const login = Buffer.from(decodeURIComponent(`${url.username}:${url.password}`)).toString('base64')
   const headers = url.username === '' ? {} : { authorization: `Basic ${login}` }
   const late = new AbortController()
+  signal.addEventListener('abort', () => late.abort())
   const timer = setTimeout(() => late.abort(new Error(`${url.host} did not answer within ${ANSWER_MS / 1000} s`)), ANSWER_MS)
   const response = await fetch(url.origin + url.pathname + url.search, { headers, signal: late.signal }).finally(() => clearTimeout(timer))
   if (!response.ok || response.body === null) throw new Error(`${url.host} answers HTTP ${response.status}`)

@@ -9,14 +9,16 @@ import { Failure, failure } from './failure.ts'
 import { formatBytes, formatDuration } from './format.ts'
 import { openInput } from './stream-input.ts'
 import { sendDatagrams } from './stream-udp.ts'
+import { untilInterrupted } from './until-interrupted.ts'
 
 export function sendStream(name: string, source: string, options: CommonOptions & { readonly keep?: string }): Promise<number> {
-  return withContext(options, async (context) => {
+  return untilInterrupted(options, async (context) => {
     const path = `/v1/streams/${await inPath(name)}`
     const keep = options.keep === undefined ? '' : `&keep=${await milliseconds('--keep', options.keep)}ms`
     // A stream cannot be sent twice, so the token is found by another request first.
     await context.api.json('GET', '/v1/agent')
-    const { bytes, isRecorded } = await openInput(source)
+    const { bytes, isRecorded } = await openInput(source, context.interrupted)
+    context.interrupted.addEventListener('abort', () => context.note(`${name} is stopped. Its viewers wait 30 s for the next source.\n`))
     try {
       const sent = await context.api.json<SentStream>('PUT', `${path}?paced=${isRecorded}${keep}`, { bytes })
       if (context.isJson) context.printJson(sent)
@@ -31,7 +33,7 @@ export function sendStream(name: string, source: string, options: CommonOptions 
 }
 
 export function playStream(name: string, options: CommonOptions & { readonly output?: string; readonly from?: string }): Promise<number> {
-  return withContext(options, async (context) => {
+  return untilInterrupted(options, async (context) => {
     const { output, from } = options
     if (output !== undefined && output !== '-' && !/^udp:\/\//i.test(output))
       throw await failure('usage', { reason: `-o takes - or udp://GROUP:PORT. For a file: -o - > FILE.` })

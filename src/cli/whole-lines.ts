@@ -5,6 +5,7 @@ import { failure } from './failure.ts'
 
 /** So much is read ahead while the caller is busy. */
 const AHEAD_BYTES = 128 * 1024
+const EMPTY_LINE = Buffer.from('\n')
 const UTF_16: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' }
 
 /** Each piece ends with a line, or with the input. Text with the byte-order mark of UTF-16 comes as UTF-8. Errors: message-too-long. */
@@ -19,7 +20,8 @@ export async function* wholeLines(input: Readable): AsyncGenerator<Buffer> {
     const end = piece.lastIndexOf('\n') + 1
     if (end > 0) {
       yield Buffer.concat([...begun, piece.subarray(0, end)])
-      begun = []
+      // The agent would take the first bytes of a later piece for a byte-order mark. An empty line is no message.
+      begun = [EMPTY_LINE]
       begunBytes = 0
     }
     begun.push(piece.subarray(end))

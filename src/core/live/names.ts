@@ -10,7 +10,7 @@ export function patternProblem(pattern: string): string | undefined {
   if (utf8Encode(pattern).length > MAX_NAME_BYTES) return `it is longer than ${MAX_NAME_BYTES} bytes`
   const levels = pattern.split('/')
   // Clients of HTTP take dots out of a path.
-  if (levels.some((level) => ['', '.', '..'].includes(level))) return 'one of its levels is empty, . or ..'
+  if (levels.some((level) => ['', '.', '..'].includes(level))) return 'one of its levels is empty, "." or ".."'
   if (levels.some((level) => level.includes('*') && level !== '*' && level !== '**')) return '* and ** stand for whole levels, as in a/*/c'
   return levels.slice(0, -1).includes('**') ? '** can only be its last level' : undefined
 }
