@@ -108,7 +108,8 @@ async function* toWebSockets({ agents, client }) {
 async function inTurns(tools) {
   const runs = tools.map(() => [])
   for (let turn = 0; turn < 10; turn++)
-    for (const [at, { server, clients }] of tools.entries()) runs[at].push(await cost([[server]], () => clients.call('oneByOne', 10, 1000, 10)))
+    for (const [at, { server, clients }] of tools.entries())
+      runs[at].push(await cost([[server]], () => clients.call('oneByOne', 10, 1000, 10)))
   return tools.map(({ tool }, at) => ({
     tool,
     ...delays(runs[at].flatMap(({ result }) => result).toSorted((a, b) => a - b)),

@@ -8,7 +8,11 @@ import { now } from './ends.mjs'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { nodes: { type: 'string', default: '16' }, set: { type: 'string', multiple: true, default: [] } },
+  options: {
+    nodes: { type: 'string', default: '16' },
+    mtu: { type: 'string', default: '1500' },
+    set: { type: 'string', multiple: true, default: [] },
+  },
 })
 const ENDS = new URL('ends.mjs', import.meta.url)
 const FLAGS = ['play-bind 0.0.0.0:7950', ...values.set]
@@ -19,11 +23,16 @@ const PARTS = { nodes: [toNodes, Number(values.nodes) + 1, 4], srt: [bySrt, 3, 4
 
 for (const part of positionals.length > 0 ? positionals : Object.keys(PARTS)) {
   const [measure, hosts, mbit] = PARTS[part]
-  const figures = await onBed([String(hosts), '--rate', 'none'], '/dev/shm', ({ directory, processes }) => {
-    const [source, viewers] = [0, hosts].map((k) => remote(k, ENDS, processes))
-    const video = makeVideo(directory, END_MS / 1000 + 2, `${mbit}M`)
-    return measure({ directory, processes, source, viewers, video, n: hosts - 1, bytesPerMs: mbit * 125, addresses: addressesOfHosts() })
-  })
+  // Without segments the counters would have one header for up to 64 KiB of TCP, and one for each datagram.
+  const figures = await onBed(
+    [String(hosts), '--rate', 'none', '--segments', '--mtu', values.mtu],
+    '/dev/shm',
+    ({ directory, processes }) => {
+      const [source, viewers] = [0, hosts].map((k) => remote(k, ENDS, processes))
+      const video = makeVideo(directory, END_MS / 1000 + 2, `${mbit}M`)
+      return measure({ directory, processes, source, viewers, video, n: hosts - 1, bytesPerMs: mbit * 125, addresses: addressesOfHosts() })
+    },
+  )
   process.stdout.write(`${JSON.stringify({ part, mbit, set: values.set, ...figures })}\n`)
 }
 
