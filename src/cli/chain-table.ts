@@ -1,6 +1,6 @@
 /** The table that `topic ls` and `stream ls` print. */
 import type { ChainInfo } from '../agent/chains/overview.ts'
-import { formatLinkRate, formatTable } from './format.ts'
+import { formatLinkRate, formatTable, printable } from './format.ts'
 
 const NAMED_NODES = 4
 
@@ -23,7 +23,14 @@ export function chainTable(kind: 'topic' | 'stream', chains: readonly ChainInfo[
       someNodes(listeners.map(({ node }) => node)),
     ]
   })
-  return formatTable(headings, rows)
+  return formatTable(headings, rows) + chains.flatMap(troubleLine).join('')
+}
+
+/** The nodes that cannot ask the publisher, with the cause at the first of them. */
+function troubleLine({ name, publisher, listeners }: ChainInfo): string[] {
+  const troubled = listeners.filter(({ trouble }) => trouble !== undefined)
+  if (troubled.length === 0) return []
+  return [`${printable(`${name} of ${publisher} waits at ${someNodes(troubled.map(({ node }) => node))}: ${troubled[0]!.trouble}`)}\n`]
 }
 
 export function someNodes(names: readonly string[]): string {

@@ -1,12 +1,13 @@
 /** `polycast sub`. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { withContext, type CommonOptions, type Context } from './context.ts'
+import type { CommonOptions, Context } from './context.ts'
 import { timeOrAgo } from './duration.ts'
 import { failure } from './failure.ts'
 import { printable } from './format.ts'
 import { messagesOf, type Message, type Run } from './topics/message.ts'
-import { describeMissed, Subscriber, type SubscribeOptions } from './topics/subscriber.ts'
+import { describeMissed, describeWaiting, Subscriber, type SubscribeOptions } from './topics/subscriber.ts'
+import { untilInterrupted } from './until-interrupted.ts'
 
 interface SubOptions extends CommonOptions, Pick<SubscribeOptions, 'last' | 'from' | 'since' | 'slow' | 'as'> {
   readonly count?: number
@@ -18,11 +19,12 @@ const PRINTED_TOGETHER = 4096
 const LINE_END = Buffer.from('\n')
 
 export function sub(topics: readonly string[], options: SubOptions): Promise<number> {
-  return withContext(options, async (context) => {
+  return untilInterrupted(options, async (context) => {
     const subscriber = await Subscriber.open(context.api, topics, {
       ...options,
       since: options.since === undefined ? undefined : await timeOrAgo('--since', options.since),
       onMissed: (missed) => (context.isJson ? context.printJson(missed) : context.note(`polycast: ${printable(describeMissed(missed))}\n`)),
+      onWaiting: (waiting) => context.note(`polycast: ${printable(describeWaiting(waiting))}\n`),
       onLost: ({ message }) => context.note(`polycast: ${message} Waiting for it.\n`),
     })
     context.interrupted.addEventListener('abort', () => subscriber.close())

@@ -4,7 +4,7 @@ import { readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { Cluster, until, type Agent } from '../cluster.ts'
-import { listening, needs, outputOf, shell, startShell } from '../shell.ts'
+import { listening, needs, outputOf, refusal, shell, startShell } from '../shell.ts'
 import { knowsListeners } from '../topic-lines.ts'
 import { makeVideo, sendForEver } from '../video.ts'
 import { agentsOn, metricsOf } from './host-agents.ts'
@@ -20,6 +20,39 @@ test('four hosts that multicast reaches', async (all) => {
   const cluster = await Cluster.open(all)
   const [source, ...others] = (await agentsOn(cluster, lan, [0, 1, 2, 3])) as [Agent, Agent, Agent, Agent]
   await reachable(cluster, source, others)
+
+  await all.test(
+    'behind a firewall that lets only gossip through, subscribers, players and the operator are told why they wait',
+    async (t) => {
+      const walled = others[2]
+      startShell(t, source, 'sleep 100 | polycast stream send walled')
+      const subscriber = await listening(t, walled, 'walled --count 2')
+      await shell(t, source, 'polycast pub walled 1')
+      await until('the first one has come', () => subscriber.printed() !== '')
+      await until('the stream is known', async () => /^walled +h0 +live/m.test(await shell(t, walled, 'polycast stream ls')))
+      const heal = lan.drop(3, 'iifname "eth0" meta l4proto tcp')
+      try {
+        await shell(t, source, 'polycast pub walled 2')
+        const [player, playlist] = await Promise.all([
+          refusal(t, walled, 'polycast stream play walled -o -', 1),
+          shell(
+            t,
+            walled,
+            `"$NODE" -e "fetch('http://${walled.http}/live/walled.m3u8').then(({ status }) => console.log(String(status)))"`,
+          ),
+          until('the subscriber is told', () => /waiting for h0 on walled: .* cannot be reached/.test(subscriber.complained())),
+        ])
+        assert.match(player, /cannot be reached.*\n.*swarm port is open/)
+        assert.equal(playlist, '502\n')
+        assert.match(await shell(t, walled, 'polycast topic ls'), /^walled of h0 waits at h3: .* cannot be reached/m)
+        assert.ok(walled.log.some(({ level, topic }) => level === 'warn' && topic === 'walled'))
+      } finally {
+        heal()
+      }
+      assert.equal(await outputOf(subscriber), 'walled h0 1 1\nwalled h0 2 2\n')
+      assert.doesNotMatch(await shell(t, walled, 'polycast topic ls'), /waits at/)
+    },
+  )
 
   await all.test(
     'a stream goes by a session; a player and another source take it from the group that stream play sends to',

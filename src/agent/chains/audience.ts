@@ -61,6 +61,11 @@ export class Audience {
     return this.size <= MAX_CALLED
   }
 
+  /** Each listener has answered a call with the last batch. */
+  get hasToldAll(): boolean {
+    return this.isCalled && this.#pushing.size === 0
+  }
+
   /** Whether these batches can go without the swarm. */
   canTell(batches: readonly Batch[]): boolean {
     return this.isCalled || batches.every(({ body }) => body.length <= MAX_NOTICE_BYTES)

@@ -78,6 +78,8 @@ export interface ChainFigures {
   /** Messages that readers have missed, or times that players have skipped. */
   readonly skipped: number
   readonly bytesPerSec: number
+  /** Why the node cannot ask the publisher. */
+  readonly trouble?: string
 }
 
 const optional = z.exactOptional
@@ -125,7 +127,7 @@ export const readResult: z.ZodType<ReadResult | null> = z.nullable(
 export const pushParams: z.ZodType<PushParams> = z.object({ ...progress, head, confirm: optional(whole) })
 
 export const figuresResult: z.ZodType<ChainFigures[]> = z.array(
-  z.object({ epoch, lastSeq: whole, readers: whole, delayMs: whole, skipped: whole, bytesPerSec: whole }),
+  z.object({ epoch, lastSeq: whole, readers: whole, delayMs: whole, skipped: whole, bytesPerSec: whole, trouble: optional(z.string()) }),
 )
 
 export function batchText(batch: Batch): string {

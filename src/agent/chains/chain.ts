@@ -6,7 +6,7 @@ import { laterTip, MAX_BATCH_BYTES, tipAfter, type Batch, type Tip } from '../..
 import type { Clock } from '../clock.ts'
 import type { Calls, ServiceLog } from '../contents/calls.ts'
 import type { LivePlane } from '../data-plane/live-plane.ts'
-import { asPolycastError } from '../errors.ts'
+import { asPolycastError, type PolycastError } from '../errors.ts'
 import type { ChainGossip } from '../gossip/chain-gossip.ts'
 import {
   batchesOf,
@@ -56,6 +56,8 @@ export abstract class Chain {
   tip: Tip
   /** See `ChainFigures`. */
   skipped = 0
+  /** Why the publisher cannot be asked, though it is up. Readers are called back when it is set. */
+  trouble: PolycastError | undefined
   protected delayMs = 0
   protected readonly host: ChainHost
   protected readonly window: Window
@@ -91,6 +93,7 @@ export abstract class Chain {
   /** Calls a reader back when the chain has grown; the function returned ends that. */
   watch(reader: () => void): () => void {
     this.#readers.add(reader)
+    if (this.trouble !== undefined) this.wake()
     return () => void this.#readers.delete(reader)
   }
 
@@ -118,8 +121,9 @@ export abstract class Chain {
   }
 
   figures(): ChainFigures {
-    const { readers, delayMs, skipped } = this
-    return { epoch: this.head.epoch, lastSeq: this.tip.seq - 1, readers, delayMs, skipped, bytesPerSec: this.#bytesPerSec }
+    const { readers, delayMs, skipped, trouble } = this
+    const figures = { epoch: this.head.epoch, lastSeq: this.tip.seq - 1, readers, delayMs, skipped, bytesPerSec: this.#bytesPerSec }
+    return trouble === undefined ? figures : { ...figures, trouble: trouble.message }
   }
 
   /** Called now and then, with the time since the last call. A chain that rests gives its memory back. */
@@ -143,6 +147,10 @@ export abstract class Chain {
     this.window.add(batches)
     this.tip = batches.map(tipAfter).reduce(laterTip, laterTip(this.tip, tip))
     for (const { body } of batches) this.#bytes += body.length
+    this.wake()
+  }
+
+  protected wake(): void {
     if (this.#isWaking || this.#readers.size === 0) return
     this.#isWaking = true
     // All that comes in one turn of the event loop goes to each reader in one write.

@@ -13,6 +13,8 @@ export interface CursorReader {
   take(batch: Batch): void
   /** Everything before this tip was handed out, or is gone. */
   reached(tip: Tip): void
+  /** The publisher is up and cannot be asked. The cursor goes on trying. */
+  troubled(error: PolycastError): void
   failed(error: PolycastError): void
 }
 
@@ -25,13 +27,14 @@ export class Cursor {
   #seeking: AbortController | undefined
   /** The load that is waited for. */
   #loading: Promise<Batch | Tip> | undefined
+  #toldTrouble: PolycastError | undefined
   #isStopped = false
 
   /** `seek` comes next. */
   constructor(chain: Chain, reader: CursorReader) {
     this.#chain = chain
     this.#reader = reader
-    this.#unwatch = chain.watch(() => this.pump())
+    this.#unwatch = chain.watch(() => this.#changed())
   }
 
   /** Goes forward to another place. Resolves once that is found, or the reader was told why not. */
@@ -68,6 +71,12 @@ export class Cursor {
     this.#loading = undefined
     this.#seeking?.abort()
     this.#unwatch()
+  }
+
+  #changed(): void {
+    const { trouble } = this.#chain
+    if (trouble !== undefined && trouble !== this.#toldTrouble) this.#reader.troubled((this.#toldTrouble = trouble))
+    this.pump()
   }
 
   async #load(): Promise<void> {

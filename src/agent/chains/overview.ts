@@ -10,6 +10,8 @@ export interface ListenerInfo {
   readers?: number
   delayMs?: number
   skipped?: number
+  /** Why it cannot ask the publisher, which is up. */
+  trouble?: string
 }
 
 export interface ChainInfo {
@@ -38,7 +40,9 @@ export async function overview(chains: Chains, kind: ChainKind, pattern: string)
     const running = kind === 'stream' ? (isLive ? 'live' : 'ended') : parts.length > 0 ? 'busy' : 'quiet'
     const listeners = nodes.map((node) => {
       const theirs = figures.get(node)?.get(epoch)
-      return { node, ...(theirs && { readers: theirs.readers, delayMs: theirs.delayMs, skipped: theirs.skipped }) }
+      if (theirs === undefined) return { node }
+      const { readers, delayMs, skipped, trouble } = theirs
+      return { node, readers, delayMs, skipped, ...(trouble !== undefined && { trouble }) }
     })
     const state = directory.isUp(publisher) ? running : 'down'
     return { name, publisher, epoch, state, ...(own && { lastSeq: own.lastSeq, bytesPerSec: own.bytesPerSec }), listeners }

@@ -45,6 +45,8 @@ export class OwnChain extends Chain {
   #busyUntil = 0
   #announcedAt = 0
   #isTipDue = false
+  /** Since the head has told the tip, calls alone have carried new batches. */
+  #wereAllCalled = true
   #isClosed = false
 
   constructor(host: OwnHost, record: ChainRecord) {
@@ -94,6 +96,7 @@ export class OwnChain extends Chain {
     this.head = { ...this.head, ...change, tip: this.tip }
     this.#parts.record.keepMs = this.head.keepMs
     this.#announcedAt = this.now()
+    this.#wereAllCalled = true
     this.host.directory.announce(this.head)
   }
 
@@ -107,7 +110,7 @@ export class OwnChain extends Chain {
 
   /** A node has come or gone, or listens to something else. */
   nodeChanged(node: string): void {
-    if (this.audience.changed(node) && !this.audience.isCalled) this.#tellTipSoon()
+    if (this.audience.changed(node) && !this.audience.isCalled) this.#tellTipSoon(false)
   }
 
   override sweep(passedMs: number): void {
@@ -160,7 +163,7 @@ export class OwnChain extends Chain {
     await this.#parts.append(batches)
     this.grow(batches)
     this.audience.tell(batches, isBusy)
-    if (isBusy || !this.audience.isCalled) this.#tellTipSoon()
+    this.#tellTipSoon(!isBusy && this.audience.isCalled)
     return before
   }
 
@@ -186,14 +189,16 @@ export class OwnChain extends Chain {
     return true
   }
 
-  /** A listener notices a lost batch by the next one. After the last one only the head can tell it. */
-  #tellTipSoon(): void {
+  /** A listener notices a lost batch by the next one. After the last one only the head can tell it, unless a call has. */
+  #tellTipSoon(isCalled: boolean): void {
+    this.#wereAllCalled &&= isCalled
     if (this.#isTipDue || this.#isClosed || this.head.tip.number === this.tip.number) return
     this.#isTipDue = true
     this.host.clock.schedule(PAUSE_MS, () => {
       this.#isTipDue = false
+      if (this.#wereAllCalled && this.audience.hasToldAll) return
       if (this.now() - this.tip.time >= PAUSE_MS || this.now() - this.#announcedAt >= TIP_MS) this.announce()
-      else this.#tellTipSoon()
+      else this.#tellTipSoon(true)
     })
   }
 }

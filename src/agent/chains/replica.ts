@@ -20,6 +20,7 @@ import {
 } from './chain-messages.ts'
 import { FollowedParts } from './followed-parts.ts'
 import { MAX_PART_BATCHES } from './own-parts.ts'
+import { Silence } from './silence.ts'
 
 /** An answer, with its batches taken in. */
 interface Answer extends ReadResult {
@@ -46,6 +47,7 @@ const LINGER_MS = 5000
 
 export class Replica extends Chain {
   readonly #parts: FollowedParts = new FollowedParts(this.host, this, (batch) => this.take([batch], 'swarm'))
+  readonly #silence: Silence = new Silence(this.publisher, this.host.time)
   /** Readers that need the same batch share one load. */
   readonly #loads: Map<number, Promise<Batch | Tip>> = new Map()
   /** Pauses that end early: when their batch comes, or with any news of the publisher. */
@@ -148,6 +150,7 @@ export class Replica extends Chain {
 
   override sweep(passedMs: number): void {
     super.sweep(passedMs)
+    this.#lookAtSilence()
     if (this.readers === 0 && this.host.time.now() - this.#readAt > LINGER_MS) return this.#parts.clear()
     this.#parts.sweep()
     this.followNew(this.head.parts)
@@ -243,6 +246,23 @@ export class Replica extends Chain {
     return !this.host.directory.isUp(this.publisher) && this.host.calls.goneForMs(this.publisher) > RESTART_MS
   }
 
+  /** Tells readers and the log once that the publisher does not answer. */
+  #lookAtSilence(): void {
+    const { head, publisher } = this
+    if (this.readers === 0 || !this.host.directory.isUp(publisher)) this.#silence.end()
+    if (this.#silence.needsQuestion) void this.#ask(publisher, { number: this.tip.number, count: 0 })
+    const { cause } = this.#silence
+    if (cause === undefined) this.trouble = undefined
+    else if (this.trouble === undefined) {
+      this.trouble = cause
+      this.host.log.warn(
+        { [head.kind]: head.name, publisher, reason: cause.message },
+        'a publisher is up and does not answer; readers wait',
+      )
+      this.wake()
+    }
+  }
+
   async #poll(): Promise<void> {
     if (this.#isPolling) return
     this.#isPolling = true
@@ -277,7 +297,9 @@ export class Replica extends Chain {
     const { calls, directory, log } = this.host
     if (!directory.isUp(name)) return undefined
     try {
-      const result = await calls.call({ name }, 'chain.read', { epoch: this.head.epoch, where }, readResult, { timeoutMs })
+      const call = calls.call({ name }, 'chain.read', { epoch: this.head.epoch, where }, readResult, { timeoutMs })
+      const result = await (name === this.publisher ? this.#silence.watch(call) : call)
+      if (name === this.publisher) this.trouble = undefined
       if (result === null) return undefined
       // Other holders know the publisher's time no better than this node may.
       const now = name === this.publisher ? result.now : Math.max(result.now, this.now())

@@ -4,7 +4,7 @@ import { TLSSocket } from 'node:tls'
 import { z } from 'zod'
 import { afterGap } from '../../core/live/ts-packets.ts'
 import { formatAddress } from '../addresses.ts'
-import { fail } from '../errors.ts'
+import { fail, type PolycastError } from '../errors.ts'
 import type { Screen } from '../streams/viewer.ts'
 import { beginEndless } from './endless-answer.ts'
 import { isOpen, requireOpen } from './play-door.ts'
@@ -66,7 +66,7 @@ export const STREAM_ROUTES: readonly Route[] = [
     // Players add parameters of their own.
     query: z.object({ from: optional(z.string().describe('of NAME.ts: begin so long ago, such as 2m, or at a time as in RFC 3339')) }),
     responses: { 200: { description: 'The stream, or a list.', contentType: TRANSPORT_STREAM } },
-    errors: ['stream-invalid', 'stream-not-found', 'not-open'],
+    errors: ['stream-invalid', 'stream-not-found', 'member-unreachable', 'not-open'],
     handle: (request) => play(request).then(() => undefined),
   }),
 ]
@@ -84,24 +84,39 @@ async function play({ parts, path, query, raw, response, play: rules }: RouteReq
   if (segment !== undefined) return sendWhole(response, TRANSPORT_STREAM, streams.segment(name, Number(segment)))
   const backMs = query.from === undefined ? undefined : agoOf('from', query.from)
   const listed = await streams.find(name, backMs !== undefined)
-  beginEndless(response, TRANSPORT_STREAM)
-  if (raw.method === 'HEAD' || raw.socket.destroyed) return void response.end()
-  response.flushHeaders()
-  const viewer = streams.view(listed, { screen: screenOf(response), backMs, staysLive: backMs === undefined })
-  response.on('drain', () => viewer.resume()).on('close', () => viewer.end())
+  if (raw.method === 'HEAD' || raw.socket.destroyed) {
+    beginEndless(response, TRANSPORT_STREAM)
+    return void response.end()
+  }
+  await new Promise<void>((begun, refuse) => {
+    const viewer = streams.view(listed, { screen: screenOf(response, begun, refuse), backMs, staysLive: backMs === undefined })
+    response.on('drain', () => viewer.resume()).on('close', () => viewer.end())
+  })
 }
 
-function screenOf(response: ServerResponse): Screen {
+/** The answer begins once the viewer has a place. Until then an error can still be the answer. */
+function screenOf(response: ServerResponse, begun: () => void, refuse: (error: PolycastError) => void): Screen {
   return {
     get isFull() {
       return response.writableNeedDrain
+    },
+    placed() {
+      if (response.headersSent) return
+      beginEndless(response, TRANSPORT_STREAM)
+      response.flushHeaders()
+      begun()
     },
     show({ tables, packets }, _batch, entry) {
       if (entry !== undefined && tables.length > 0) response.write(tables)
       response.write(entry === 'gap' ? afterGap(packets) : packets)
     },
-    // An answer that is cut off tells the player that this was not the stream's end.
-    end: (error) => void (error === undefined ? response.end() : response.destroy()),
+    end(error) {
+      if (error !== undefined && !response.headersSent) return refuse(error)
+      begun()
+      // An answer that is cut off tells the player that this was not the stream's end.
+      if (error === undefined) response.end()
+      else response.destroy()
+    },
   }
 }
 

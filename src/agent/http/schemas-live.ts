@@ -47,6 +47,7 @@ const chainInfo = named<ChainInfo>()(
         readers: optional(whole.describe('subscribers or players there')),
         delayMs: optional(whole.describe('from the publisher to that node, of the last batch')),
         skipped: optional(whole.describe('messages that subscribers have missed, or times that players have skipped')),
+        trouble: optional(text.describe('why that node cannot ask the publisher, which is up')),
       }),
     ),
   }),
@@ -84,6 +85,7 @@ export const topicLine: z.ZodType<MessageLine | Notice> = named<MessageLine | No
       to: optional(whole),
       reason: z.enum(['slow', 'expired', 'gone', 'reset']),
     }),
+    z.object({ type: z.literal('waiting'), ...source, error: errorBody }),
     z.object({ type: z.literal('error'), error: errorBody }),
   ]),
 )

@@ -2,6 +2,7 @@
 import type { Batch } from '../../core/live/batch.ts'
 import type { Piece } from '../../core/live/piece.ts'
 import { PIECE_MS } from '../../core/live/ts-cutter.ts'
+import type { PolycastError } from '../errors.ts'
 import type { Screen } from './viewer.ts'
 
 interface Segment {
@@ -28,6 +29,8 @@ export class Playlist implements Screen {
   /** Resolves once a player can begin, or the stream has ended. */
   readonly ready: Promise<void>
   isEnded = false
+  /** Why it has ended without a segment. */
+  error: PolycastError | undefined
   readonly #name: string
   readonly #segments: Segment[] = []
   #begun: Segment | undefined
@@ -54,7 +57,8 @@ export class Playlist implements Screen {
     this.#begun!.bytes += packets.length
   }
 
-  end(): void {
+  end(error?: PolycastError): void {
+    if (this.#begun === undefined) this.error = error
     this.#finish(PIECE_MS)
     this.isEnded = true
     this.#setReady()

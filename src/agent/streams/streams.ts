@@ -106,7 +106,7 @@ export class Streams {
     return viewer
   }
 
-  /** The text of a stream's playlist. Errors as `find`. */
+  /** The text of a stream's playlist. Errors: those of `find`, member-unreachable. */
   async playlist(name: string): Promise<string> {
     const { time, clock } = this.#chains.host
     const listed = await this.find(name, this.#playlists.has(name))
@@ -120,6 +120,7 @@ export class Streams {
     const answered = new AbortController()
     await Promise.race([entry.playlist.ready, pause(clock, PLAYLIST_READY_MS, answered.signal)])
     answered.abort()
+    if (entry.playlist.error !== undefined) throw entry.playlist.error
     return entry.playlist.text()
   }
 

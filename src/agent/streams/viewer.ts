@@ -15,6 +15,8 @@ import type { PolycastError } from '../errors.ts'
 /** The place that a viewer's pieces go to. */
 export interface Screen {
   readonly isFull: boolean
+  /** The viewer has found a place in the stream. It is called again after each skip. */
+  placed?(): void
   /** `entry` says that the piece is the first of all, or the first after a gap. */
   show(piece: Piece, batch: Batch, entry: 'first' | 'gap' | undefined): void
   /** With an error the stream has not come to its end. */
@@ -99,6 +101,7 @@ export class Viewer implements CursorReader {
 
   placed(): void {
     this.#leastAgeMs = Infinity
+    this.#options.screen.placed?.()
   }
 
   take(batch: Batch): void {
@@ -122,6 +125,11 @@ export class Viewer implements CursorReader {
   /** A recording whose end is gone, or lies before the viewer's beginning, has nothing more. */
   reached(): void {
     if (!this.#hasShown && !this.#chain.head.isLive) this.end()
+  }
+
+  /** A player that has nothing yet is told the cause. One that plays waits, as it does for a source that has broken off. */
+  troubled(error: PolycastError): void {
+    if (!this.#hasShown) this.end(error)
   }
 
   failed(error: PolycastError): void {

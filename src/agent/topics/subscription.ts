@@ -126,6 +126,10 @@ export class Subscription implements ReaderOwner {
     this.#tell(missed)
   }
 
+  waiting(source: Source, error: PolycastError): void {
+    this.#tell({ type: 'waiting', ...source, error: serialiseError(error) })
+  }
+
   end(error?: PolycastError): void {
     if (this.#isEnded) return
     this.#isEnded = true

@@ -34,6 +34,12 @@ export interface Missed extends Source {
   reason: 'slow' | 'expired' | 'gone' | 'reset'
 }
 
+/** The publisher is up, and this node cannot ask it. Its messages may wait until that is mended. */
+export interface Waiting extends Source {
+  type: 'waiting'
+  error: ErrorBody
+}
+
 export interface MessageLine extends Source {
   type: 'message'
   seq: number
@@ -46,7 +52,7 @@ export interface MessageLine extends Source {
 }
 
 /** A line of a subscription that is no message. */
-export type Notice = Ready | Missed | { type: 'error'; error: ErrorBody }
+export type Notice = Ready | Missed | Waiting | { type: 'error'; error: ErrorBody }
 
 /** The head of a frame in the binary form; records follow it where it says so. */
 export type FrameHead = Notice | { type: 'alive' } | (Source & { type: 'records'; firstSeq: number; count: number; at: number })

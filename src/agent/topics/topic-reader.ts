@@ -18,6 +18,7 @@ export interface ReaderOwner {
   placed(source: Source, seq: number): void
   records(source: Source, records: Records, hasMore: boolean): void
   missed(missed: Missed): void
+  waiting(source: Source, error: PolycastError): void
   end(error: PolycastError): void
 }
 
@@ -91,6 +92,10 @@ export class TopicReader implements CursorReader {
     if (this.#catchingUp !== undefined) this.#caughtUp()
     this.#leaveOut(seq, 'gone')
     this.#tellGap()
+  }
+
+  troubled(error: PolycastError): void {
+    this.#owner.waiting(this.source, error)
   }
 
   failed(error: PolycastError): void {

@@ -1,7 +1,7 @@
 /** A program's subscription. It goes on where it was when its agent comes back, and never hands out a message twice. */
 import { EventEmitter, once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Missed, SlowPolicy } from '../../agent/topics/topic-api.ts'
+import type { Missed, SlowPolicy, Waiting } from '../../agent/topics/topic-api.ts'
 import { MAX_SENT_ENTRIES, Position } from '../../core/live/position.ts'
 import { RECORDS_TYPE, splitRecords } from '../../core/live/records.ts'
 import type { ApiClient } from '../api-client.ts'
@@ -21,6 +21,8 @@ export interface SubscribeOptions {
   readonly as?: string | undefined
   /** Told of each range that is missed, in its place among the messages. By default it is a warning of the process. */
   readonly onMissed?: (missed: Missed) => void
+  /** Told when the agent cannot ask a publisher that is up. By default it is a warning of the process. */
+  readonly onWaiting?: (waiting: Waiting) => void
   /** Told once each time that the agent has gone. */
   readonly onLost?: (error: Error) => void
 }
@@ -145,7 +147,8 @@ export class Subscriber implements AsyncIterable<Message> {
       if (head.type === 'ready') {
         this.#received.add([head.position, this.#received.text()].filter(Boolean).join(','))
         this.#state = 'ready'
-      } else if (head.type !== 'alive') this.#came(head.type === 'records' ? runOf(head, { ...head, body }) : head)
+      } else if (head.type === 'waiting') (this.#options.onWaiting ?? warnOfWaiting)(head)
+      else if (head.type !== 'alive') this.#came(head.type === 'records' ? runOf(head, { ...head, body }) : head)
       this.#events.emit('change')
       while (this.#inbox.isFull && !signal.aborted) await once(this.#events, 'change')
     }
@@ -178,6 +181,15 @@ const REASONS: Readonly<Record<Missed['reason'], string>> = {
 export function describeMissed({ topic, publisher, from, to, reason }: Missed): string {
   const range = to === undefined ? `any messages from ${from} on` : from === to ? `message ${from}` : `messages ${from} to ${to}`
   return `missed ${range} of ${publisher} on ${topic}: ${REASONS[reason]}`
+}
+
+/** A publisher that is waited for, in words. */
+export function describeWaiting({ topic, publisher, error }: Waiting): string {
+  return `waiting for ${publisher} on ${topic}: ${error.message} ${error.advice}`
+}
+
+function warnOfWaiting(waiting: Waiting): void {
+  process.emitWarning(describeWaiting(waiting))
 }
 
 function warn(missed: Missed): void {
