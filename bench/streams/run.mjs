@@ -24,15 +24,13 @@ const PARTS = { nodes: [toNodes, Number(values.nodes) + 1, 4], srt: [bySrt, 3, 4
 for (const part of positionals.length > 0 ? positionals : Object.keys(PARTS)) {
   const [measure, hosts, mbit] = PARTS[part]
   // Without segments the counters would have one header for up to 64 KiB of TCP, and one for each datagram.
-  const figures = await onBed(
-    [String(hosts), '--rate', 'none', '--segments', '--mtu', values.mtu],
-    '/dev/shm',
-    ({ directory, processes }) => {
-      const [source, viewers] = [0, hosts].map((k) => remote(k, ENDS, processes))
-      const video = makeVideo(directory, END_MS / 1000 + 2, `${mbit}M`)
-      return measure({ directory, processes, source, viewers, video, n: hosts - 1, bytesPerMs: mbit * 125, addresses: addressesOfHosts() })
-    },
-  )
+  // Players are about CPU, and a network card would do that work for them.
+  const link = part === 'players' ? [] : ['--segments', '--mtu', values.mtu]
+  const figures = await onBed([String(hosts), '--rate', 'none', ...link], '/dev/shm', ({ directory, processes }) => {
+    const [source, viewers] = [0, hosts].map((k) => remote(k, ENDS, processes))
+    const video = makeVideo(directory, END_MS / 1000 + 2, `${mbit}M`)
+    return measure({ directory, processes, source, viewers, video, n: hosts - 1, bytesPerMs: mbit * 125, addresses: addressesOfHosts() })
+  })
   process.stdout.write(`${JSON.stringify({ part, mbit, set: values.set, ...figures })}\n`)
 }
 
