@@ -74,12 +74,14 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
     assert.match(await refusal(t, b, 'polycast stream play none', 1), /no live stream none/)
   })
 
-  await all.test('Ctrl-C stops a source, and says what that means for viewers', async () => {
+  await all.test('Ctrl-C stops a source, says what that means for viewers, and leaves a recording', async (t) => {
     const sending = b.startCli('stream', 'send', 'brief', video)
     await runs(b, 'brief')
     sending.kill('SIGINT')
     const { code, stdout, stderr } = await sending.result
     assert.deepEqual([code, stdout, stderr], [130, '', 'brief is stopped. Its viewers wait 30 s for the next source.\n'])
+    await until('it has ended', async () => /^brief +b +ended/m.test(await shell(t, b, 'polycast stream ls')))
+    assert.ok(Number(await shell(t, b, 'polycast stream play brief --from 1h -o - | wc -c')) > 0)
   })
 
   await all.test(

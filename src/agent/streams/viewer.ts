@@ -47,6 +47,8 @@ export class Viewer implements CursorReader {
   readonly #chains: Chains
   readonly #options: ViewerOptions
   readonly #cleanups: (() => void)[]
+  /** The stream was not live when the viewer came, so it waits for no next source. */
+  readonly #isRecording: boolean
   #chain: Chain
   #cursor: Cursor
   /** The batch that follows the last one shown; undefined while a key frame is waited for. */
@@ -60,6 +62,7 @@ export class Viewer implements CursorReader {
     this.name = listed.head.name
     this.#chains = chains
     this.#options = options
+    this.#isRecording = !listed.head.isLive
     this.#chain = chains.copyOf(listed)
     this.#cursor = new Cursor(this.#chain, this)
     const changed = directory.heads.add(({ head, isGone }) => {
@@ -122,9 +125,9 @@ export class Viewer implements CursorReader {
     this.#hasShown = true
   }
 
-  /** A recording whose end is gone, or lies before the viewer's beginning, has nothing more. */
+  /** A recording has nothing more, though its source may have broken off, or its end may lie before the viewer's beginning. */
   reached(): void {
-    if (!this.#hasShown && !this.#chain.head.isLive) this.end()
+    if ((this.#isRecording || !this.#hasShown) && !this.#chain.head.isLive) this.end()
   }
 
   /** A player that has nothing yet is told the cause. One that plays waits, as it does for a source that has broken off. */
