@@ -113,6 +113,20 @@ test('an agent with an address for players and browsers', async (all) => {
     await until('it is listed', async () =>
       (await (await fetch(`http://${play}/live/channels.m3u`)).text()).includes(`http://${play}/live/cam1.ts`),
     )
+    // A busy machine takes any time to start the source, and Chromium does not ask again for a list that was too short.
+    await until(
+      'it has three segments',
+      async () => (await (await fetch(`http://${play}/live/cam1.m3u8`)).text()).split('#EXTINF').length > 3,
+    )
+    // The newest segment of each list that Chromium has got.
+    const newest: number[] = []
+    tab.on('response', (response) => {
+      if (!response.url().endsWith('.m3u8')) return
+      response.text().then(
+        (list) => newest.push(Number(/(\d+)\.ts\n$/.exec(list)?.[1])),
+        () => undefined, // the test has ended
+      )
+    })
     await tab.goto(origin)
     await tab.addScriptTag({ path: createRequire(import.meta.url).resolve('mpegts.js') })
     await tab.evaluate(`
@@ -122,7 +136,12 @@ test('an agent with an address for players and browsers', async (all) => {
       player.load()`)
     for (const id of ['bare', 'scripted'])
       await until(`the ${id} one plays`, async () => {
-        assert.equal(await tab.evaluate(`${id}.error?.message`), undefined)
+        const error = await tab.evaluate<string | undefined>(`${id}.error?.message`)
+        // The limit in docs/streams.md: the machine has stood still for three segments or more. A viewer loads the video again.
+        if (id === 'bare' && error !== undefined && newest.some((number, at) => number - (newest[at - 1] ?? number) >= 3)) {
+          newest.length = 0
+          await tab.evaluate('bare.load()')
+        } else assert.equal(error, undefined, `lists ended with the segments ${newest.join(' ')}`)
         return (await tab.evaluate<number>(`${id}.getVideoPlaybackQuality().totalVideoFrames`)) > 100
       })
     t.diagnostic(`mpegts.js is ${await tab.evaluate<number>('scripted.buffered.end(0) - scripted.currentTime')} s behind its agent`)

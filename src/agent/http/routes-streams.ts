@@ -80,7 +80,10 @@ async function play({ parts, path, query, raw, response, play: rules }: RouteReq
   const [, name, segment, kind] = /^([^~]+)(?:~(\d{1,15}))?\.(ts|m3u8)$/.exec(path['file']!) ?? []
   if (name === undefined) throw fail('bad-request', { reason: 'it asks for none of NAME.ts, NAME.m3u8 and channels.m3u' })
   requireOpen(rules, 'streams', name)
-  if (kind === 'm3u8') return sendWhole(response, 'application/vnd.apple.mpegurl', [Buffer.from(await streams.playlist(name))])
+  if (kind === 'm3u8') {
+    const player = `${raw.socket.remoteAddress} ${raw.headers['user-agent']?.slice(0, 200)}`
+    return sendWhole(response, 'application/vnd.apple.mpegurl', [Buffer.from(await streams.playlist(name, player))])
+  }
   if (segment !== undefined) return sendWhole(response, TRANSPORT_STREAM, streams.segment(name, Number(segment)))
   const backMs = query.from === undefined ? undefined : agoOf('from', query.from)
   const listed = await streams.find(name, backMs !== undefined)

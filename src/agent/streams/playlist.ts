@@ -3,6 +3,7 @@ import type { Batch } from '../../core/live/batch.ts'
 import type { Piece } from '../../core/live/piece.ts'
 import { PIECE_MS } from '../../core/live/ts-cutter.ts'
 import type { PolycastError } from '../errors.ts'
+import { remember } from '../remember.ts'
 import type { Screen } from './viewer.ts'
 
 interface Segment {
@@ -23,6 +24,7 @@ const MAX_LISTED = 6
 const MAX_KEPT = 2 * MAX_LISTED + 1
 const MAX_KEPT_BYTES = 256 * 1024 * 1024
 const MIN_SEGMENT_MS = 900
+const MAX_PLAYERS = 10_000
 
 export class Playlist implements Screen {
   readonly isFull: boolean = false
@@ -35,6 +37,9 @@ export class Playlist implements Screen {
   readonly #segments: Segment[] = []
   #begun: Segment | undefined
   #targetSeconds = 1
+  /** The players that have got the present list, and when. */
+  readonly #givenAt: Map<string, number> = new Map()
+  readonly #waiting: Set<() => void> = new Set()
   #setReady: () => void = () => undefined
 
   constructor(name: string) {
@@ -57,11 +62,32 @@ export class Playlist implements Screen {
     this.#begun!.bytes += packets.length
   }
 
+  /** Players get no list while older segments still come: Chromium gives up on one that grows by many segments at once. */
+  caughtUp(): void {
+    if (this.#segments.length >= MIN_LISTED) this.#setReady()
+  }
+
   end(error?: PolycastError): void {
     if (this.#begun === undefined) this.error = error
     this.#finish(PIECE_MS)
     this.isEnded = true
     this.#setReady()
+    this.#changed()
+  }
+
+  /** Whether a player asks for the same list again within its target duration (§6.3.4). Chromium does at its start, and gives up if nothing is new. */
+  isAskedTooSoon(player: string, now: number): boolean {
+    return !this.isEnded && now - (this.#givenAt.get(player) ?? -Infinity) < 1000 * this.#targetSeconds
+  }
+
+  noteGiven(player: string, now: number): void {
+    remember(this.#givenAt, player, now, MAX_PLAYERS)
+  }
+
+  /** Calls back when the list changes; the function returned ends that. */
+  watch(onChange: () => void): () => void {
+    this.#waiting.add(onChange)
+    return () => void this.#waiting.delete(onChange)
   }
 
   text(): string {
@@ -97,6 +123,11 @@ export class Playlist implements Screen {
     this.#segments.push(segment)
     const keptBytes = (): number => this.#segments.reduce((sum, { bytes }) => sum + bytes, 0)
     while (this.#segments.length > MAX_KEPT || keptBytes() > MAX_KEPT_BYTES) this.#segments.shift()
-    if (this.#segments.length >= MIN_LISTED) this.#setReady()
+    this.#changed()
+  }
+
+  #changed(): void {
+    this.#givenAt.clear()
+    for (const onChange of this.#waiting) onChange()
   }
 }

@@ -25,9 +25,12 @@ export interface StreamList {
 const GOSSIP_MS = 2000
 /** Viewers wait so long for a source that has broken off, ms. */
 const SOURCE_MS = 30_000
-/** A new playlist begins so long ago, to have its first segments at once; it is answered after the second time with what there is, ms. */
+/** A new playlist begins so long ago, to have its first segments at once, ms. */
 const PLAYLIST_BACK_MS = 8000
-const PLAYLIST_READY_MS = 8000
+/** A playlist waits so long for three segments, ms. Chromium gives up on a shorter list, and sources may begin slowly or have few key frames. */
+const PLAYLIST_READY_MS = 28_000
+/** A player that asks again too soon waits so long for the next segment, ms. Players give up on a list after 10 s. */
+const PLAYLIST_HELD_MS = 8000
 /** A playlist that nobody has asked for so long is given up, ms. */
 const PLAYLIST_IDLE_MS = 30_000
 const SWEEP_MS = 1000
@@ -106,8 +109,8 @@ export class Streams {
     return viewer
   }
 
-  /** The text of a stream's playlist. Errors: those of `find`, member-unreachable. */
-  async playlist(name: string): Promise<string> {
+  /** The text of a stream's playlist, for a player by any name that stays the same. Errors: those of `find`, member-unreachable. */
+  async playlist(name: string, player: string): Promise<string> {
     const { time, clock } = this.#chains.host
     const listed = await this.find(name, this.#playlists.has(name))
     let entry = this.#playlists.get(name)
@@ -120,8 +123,14 @@ export class Streams {
     const answered = new AbortController()
     await Promise.race([entry.playlist.ready, pause(clock, PLAYLIST_READY_MS, answered.signal)])
     answered.abort()
-    if (entry.playlist.error !== undefined) throw entry.playlist.error
-    return entry.playlist.text()
+    const { playlist } = entry
+    if (playlist.isAskedTooSoon(player, time.now())) {
+      const changed = new AbortController()
+      await pause(clock, PLAYLIST_HELD_MS, changed.signal).finally(playlist.watch(() => changed.abort()))
+    }
+    if (playlist.error !== undefined) throw playlist.error
+    playlist.noteGiven(player, time.now())
+    return playlist.text()
   }
 
   /** Errors: stream-not-found. */

@@ -19,6 +19,8 @@ export interface Screen {
   placed?(): void
   /** `entry` says that the piece is the first of all, or the first after a gap. */
   show(piece: Piece, batch: Batch, entry: 'first' | 'gap' | undefined): void
+  /** All that the stream has so far was shown. */
+  caughtUp?(): void
   /** With an error the stream has not come to its end. */
   end(error?: PolycastError): void
 }
@@ -127,6 +129,7 @@ export class Viewer implements CursorReader {
 
   /** A recording has nothing more, though its source may have broken off, or its end may lie before the viewer's beginning. */
   reached(): void {
+    this.#options.screen.caughtUp?.()
     if ((this.#isRecording || !this.#hasShown) && !this.#chain.head.isLive) this.end()
   }
 
