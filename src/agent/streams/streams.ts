@@ -29,7 +29,7 @@ const SOURCE_MS = 30_000
 const PLAYLIST_BACK_MS = 8000
 /** A playlist waits so long for three segments, ms. Chromium gives up on a shorter list, and sources may begin slowly or have few key frames. */
 const PLAYLIST_READY_MS = 28_000
-/** A player that asks again too soon waits so long for the next segment, ms. Players give up on a list after 10 s. */
+/** A player that asks again too soon waits so long for the next segment, ms. Then it gets the same list. */
 const PLAYLIST_HELD_MS = 8000
 /** A playlist that nobody has asked for so long is given up, ms. */
 const PLAYLIST_IDLE_MS = 30_000
