@@ -1,6 +1,6 @@
 /** Calls to members by name: finds their address, gives up when the membership says that they died, checks what they answer. */
 import type { z } from 'zod'
-import type { DataPlane, Ticket } from '../data-plane/data-plane.ts'
+import type { Caller, CallOptions, DataPlane, Ticket } from '../data-plane/data-plane.ts'
 import { fail, isPolycastError } from '../errors.ts'
 import { formatAddress } from '../addresses.ts'
 import type { Member } from '../membership/member.ts'
@@ -138,13 +138,7 @@ export class Calls {
   }
 
   /** Calls a member. Errors: member-unreachable (also when it dies meanwhile, or answers nonsense), cancelled, or what the member raised. */
-  async call<T>(
-    callee: Callee,
-    method: string,
-    params: unknown,
-    result: z.ZodType<T>,
-    options: { timeoutMs: number; signal?: AbortSignal },
-  ): Promise<T> {
+  async call<T>(callee: Callee, method: string, params: unknown, result: z.ZodType<T>, options: Omit<CallOptions, 'member'>): Promise<T> {
     const member = this.member(callee.name)
     const address = member === undefined ? callee.address : swarmAddress(member)
     if (address === undefined) throw fail('member-unreachable', { address: callee.name, reason: 'this node does not know its address' })
@@ -163,7 +157,7 @@ export class Calls {
     try {
       if (options.signal?.aborted === true) throw fail('cancelled', { reason: `before ${method}` })
       const answer = await this.#dataPlane.call(address, method, this.#withAddressOfNow(params), {
-        timeoutMs: options.timeoutMs,
+        ...options,
         signal: abort.signal,
         member: callee.name,
       })
@@ -182,7 +176,7 @@ export class Calls {
   }
 
   /** Declares a method: params are checked before the handler sees them, which is not before `answer`. */
-  handle<T>(method: string, params: z.ZodType<T>, handler: (params: T, from: { name: string; address: string }) => Promise<unknown>): void {
+  handle<T>(method: string, params: z.ZodType<T>, handler: (params: T, from: Caller) => Promise<unknown>): void {
     this.#dataPlane.onCall(method, async (raw, from) => {
       const given = checked(params, raw)
       await this.#answering

@@ -28,6 +28,8 @@ export class FakeCluster {
   readonly failures: Map<string, Error> = new Map()
   /** Members that say nothing of their version, as agents of 0.1. */
   readonly unversioned: Set<string> = new Set()
+  /** Members whose certificate has the role seed. */
+  readonly seedRoles: Set<string> = new Set()
   /** Pairs of addresses that can't reach each other, `a b`, both ways. */
   readonly cuts: Set<string> = new Set()
   /** Transfers wait here before each piece: a test may hold them back. */

@@ -4,6 +4,7 @@ import { readFile, rename, stat, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import type {
   Caller,
+  CallOptions,
   ContentInfo,
   ContentSupply,
   DataPlane,
@@ -295,16 +296,18 @@ export class FakeNode implements DataPlane {
     return { chunks: pieceCount(this.#must(id).bytes), bad: [] }
   }
 
-  async call(address: string, method: string, params: unknown, options: { timeoutMs: number; signal?: AbortSignal }): Promise<unknown> {
+  async call(address: string, method: string, params: unknown, options: CallOptions): Promise<unknown> {
     const unreachable = (reason: string): Error => fail('member-unreachable', { address, reason })
     const sentParams: unknown = JSON.parse(JSON.stringify(params))
     await alive(this, turn())
     const callee = this.cluster.nodes.get(address)
     if (callee === undefined || !this.cluster.reaches(this.address, address)) throw unreachable('connection refused')
+    if (options.needsSeedRole === true && !this.cluster.seedRoles.has(callee.name)) throw fail('not-a-seed', { name: callee.name })
     this.cluster.calls.push(`${this.name}>${callee.name} ${method}`)
     const handler = callee.handlers.get(method)
     if (handler === undefined) throw fail('bad-request', { reason: `no method ${method}` })
-    const answered = handler(sentParams, { name: this.name, address: this.address }).then(
+    const role = this.cluster.seedRoles.has(this.name) ? { hasSeedRole: true } : {}
+    const answered = handler(sentParams, { name: this.name, address: this.address, ...role }).then(
       (result) => ({ result: JSON.parse(JSON.stringify(result)) as unknown }),
       (error: unknown) => ({ error: JSON.parse(JSON.stringify(serialiseError(error))) as unknown }),
     )

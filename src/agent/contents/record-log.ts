@@ -86,10 +86,11 @@ export class RecordLog {
   /**
    * From now on the log is rewritten by itself when it has grown to several times what `records` gives. They are asked for one by one while
    * changes go on: what changes meanwhile is appended again afterwards, so that records have to say how things are, not by how much they change.
+   * `shortBytes` is about how long the log would be after a rewrite now.
    */
-  keepShort(records: () => Iterable<unknown>): void {
+  keepShort(records: () => Iterable<unknown>, shortBytes: number = this.#bytes): void {
     this.#records = records
-    this.#longBytes = Math.max(MIN_LONG_BYTES, GROWTH * this.#bytes)
+    this.#longBytes = Math.max(MIN_LONG_BYTES, GROWTH * shortBytes)
   }
 
   /** Length of the file, what is queued not counted. */

@@ -73,7 +73,9 @@ export class Calls {
       const params = parseJson(input.text(MAX_CALL_BODY_BYTES))
       const meant = input.done() ? this.#self : input.text(MAX_NAME_BYTES)
       if (input.failed || !input.done() || params === undefined) return link.close('its call is not understood')
-      void this.#serve(link, id, meant, () => this.#handler(method, params.value, { name: link.name, address: link.remote!.address }))
+      const role = link.peer?.identity.role === 'seed' ? { hasSeedRole: true } : {}
+      const from: Caller = { name: link.name, address: link.remote!.address, ...role }
+      void this.#serve(link, id, meant, () => this.#handler(method, params.value, from))
       return
     }
     const isResult = input.u8() === 1

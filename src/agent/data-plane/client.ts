@@ -251,10 +251,8 @@ class WorkerDataPlane implements AgentDataPlane {
     return this.#thread.call('verify', { id })
   }
 
-  call(address: string, method: string, params: unknown, { timeoutMs, member, signal }: CallOptions): Promise<unknown> {
-    return this.#cancellable(signal, (callId) =>
-      this.#thread.call('call', { address, method, params, timeoutMs, callId, ...(member === undefined ? {} : { member }) }),
-    )
+  call(address: string, method: string, params: unknown, { signal, ...options }: CallOptions): Promise<unknown> {
+    return this.#cancellable(signal, (callId) => this.#thread.call('call', { address, method, params, callId, ...options }))
   }
 
   /** Makes a call to the worker that the signal gives up. */

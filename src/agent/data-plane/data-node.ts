@@ -659,6 +659,7 @@ export class DataNode {
       const isSelf = p.member === undefined ? p.address === this.#address() : p.member === name
       if (isSelf) return await this.#serveCall(p.method, p.params, { name, address: this.#address() })
       const link = await Promise.race([this.#dial(p.address, p.member), aborted(abort.signal)])
+      if (p.needsSeedRole === true && link.peer?.identity.role !== 'seed') throw fail('not-a-seed', { name: link.name })
       return await this.#calls.call(link, p.method, p.params, abort.signal)
     } finally {
       clearTimeout(timer)

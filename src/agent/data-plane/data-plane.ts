@@ -142,6 +142,8 @@ export interface Caller {
   name: string
   /** The swarm address, `host:port`. */
   address: string
+  /** Its certificate has the role seed. A tag proves nothing: any member may set one. */
+  hasSeedRole?: boolean
 }
 
 /**
@@ -182,6 +184,8 @@ export interface CallOptions {
   readonly signal?: AbortSignal
   /** The name of the member that is meant: another one that answers at the address is not called. */
   readonly member?: string
+  /** The call is made only if the member's certificate has the role seed; else it fails with `not-a-seed`. */
+  readonly needsSeedRole?: boolean
 }
 
 /** Contents and transfers of this node, and calls to others. */

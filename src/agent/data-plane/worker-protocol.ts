@@ -139,7 +139,15 @@ export interface WorkerMethods {
   gc: { params: { needed: readonly string[] }; result: { removed: number; bytes: number } }
   verify: { params: { id: string }; result: { chunks: number; bad: number[] } }
   call: {
-    params: { address: string; member?: string; method: string; params: unknown; timeoutMs: number; callId: number }
+    params: {
+      address: string
+      member?: string
+      needsSeedRole?: boolean
+      method: string
+      params: unknown
+      timeoutMs: number
+      callId: number
+    }
     result: unknown
   }
   /** Others reach this node at another address from now on. */

@@ -18,6 +18,7 @@ import type { Placing } from '../data-plane/placing.ts'
 import { nativePath } from '../native-path.ts'
 import { LayerDifferences } from '../layers/layer-differences.ts'
 import type { Membership } from '../membership/membership.ts'
+import { Records } from '../records/records.ts'
 import { Blobs } from '../contents/blobs.ts'
 import { BlobRegister } from '../contents/blob-register.ts'
 import type { BlobSupply } from '../contents/blob-supply.ts'
@@ -120,6 +121,15 @@ interface Giving {
   readonly giver: OrderGiver | undefined
 }
 
+/** What is read from the disk, or needed for that, before the service is made. */
+interface Opened {
+  readonly catalog: Catalog
+  readonly register: BlobRegister
+  readonly records: Records
+  readonly calls: Calls
+  readonly time: SteadyTime
+}
+
 /** What the service needs. */
 export interface DeliveriesOptions {
   /** The agent's data directory: the catalog is in it, and the default root of destinations. */
@@ -170,6 +180,8 @@ export class Deliveries {
   /** What is too long for a message of gossip. */
   readonly payloads: Payloads
   readonly #catalog: Catalog
+  /** The records that have copies on other nodes. */
+  readonly records: Records
   /** Calls to members, and the steady time: topics and streams use them, too. */
   readonly calls: Calls
   readonly time: SteadyTime
@@ -190,17 +202,16 @@ export class Deliveries {
   /** Orders whose source is being opened, by id: the same id again joins. */
   readonly #opening = new Map<string, Opening>()
   readonly #closing: AbortController
+  readonly #acquainted: Promise<void>
   readonly #ended = { done: 0, partial: 0, failed: 0, cancelled: 0 }
   #lastGivenAt: number
   #endMarking: () => void = () => undefined
 
-  private constructor(options: DeliveriesOptions, catalog: Catalog, register: BlobRegister) {
-    const { dataPlane, membership, log, clock = systemClock, uptime = systemUptime } = options
-    const time = new SteadyTime(clock, uptime, catalog.time)
+  private constructor(options: DeliveriesOptions, { catalog, register, records, calls, time }: Opened) {
+    const { dataPlane, log, clock = systemClock } = options
     const closing = new AbortController()
     // Each call under way listens to it.
     setMaxListeners(0, closing.signal)
-    const calls = new Calls(dataPlane, membership, () => time.now())
     const transfers = new Transfers(dataPlane)
     this.#transfers = transfers
     const publications = new Publications(dataPlane, calls, catalog, log)
@@ -228,6 +239,8 @@ export class Deliveries {
     const callTimeoutMs = options.callTimeoutMs ?? DEFAULT_CALL_TIMEOUT_MS
     const destRoots = options.destRoots ?? [join(options.dataDirectory, 'files')]
     this.#catalog = catalog
+    this.records = records
+    this.#acquainted = options.acquainted ?? Promise.resolve()
     this.calls = calls
     this.#clock = clock
     this.time = time
@@ -284,9 +297,13 @@ export class Deliveries {
 
   /** Opens the catalog and declares the calls; `start` goes on with what was interrupted and answers them. Errors: data-dir-unusable, no-space. */
   static async open(options: DeliveriesOptions): Promise<Deliveries> {
-    const { dataDirectory, log } = options
+    const { dataDirectory, dataPlane, membership, log, clock = systemClock, uptime = systemUptime } = options
     const catalog = await Catalog.open(join(dataDirectory, 'catalog'))
-    const deliveries = new Deliveries(options, catalog, await BlobRegister.open(join(dataDirectory, 'blobs'), log))
+    const time = new SteadyTime(clock, uptime, catalog.time)
+    const calls = new Calls(dataPlane, membership, () => time.now())
+    const records = await Records.open(join(dataDirectory, 'records'), { calls, clock, time, log, isSecured: options.guard !== undefined })
+    const register = await BlobRegister.open(join(dataDirectory, 'blobs'), log)
+    const deliveries = new Deliveries(options, { catalog, register, records, calls, time })
     await deliveries.payloads.open()
     deliveries.#markTime()
     deliveries.#findInterrupted()
@@ -300,6 +317,7 @@ export class Deliveries {
     this.#gets.resume()
     this.#recalls.start()
     this.calls.answer()
+    void this.#acquainted.then(() => this.records.mend())
   }
 
   /**
@@ -407,6 +425,7 @@ export class Deliveries {
     )
     await this.#layers.close()
     await this.#blobs.close()
+    await this.records.close()
     this.calls.close()
     this.#rates.close()
     this.#endMarking()

@@ -1,0 +1,60 @@
+/** Calls to the keepers of records. In a secured cluster nothing is told to a member that only calls itself a seed. */
+import type { z } from 'zod'
+import { isUnknownCall } from '../contents/calls.ts'
+import type { Calls } from '../contents/calls.ts'
+import type { SteadyTime } from '../contents/steady-time.ts'
+import { isPolycastError } from '../errors.ts'
+import type { Keepers } from './keepers.ts'
+import { readResult } from './record-messages.ts'
+import type { ReadParams } from './record-messages.ts'
+import { arrived } from './record-pages.ts'
+import type { HeldRecord } from './record.ts'
+
+interface Parts {
+  readonly calls: Calls
+  readonly keepers: Keepers
+  readonly time: SteadyTime
+  readonly isSecured: boolean
+  readonly closing: AbortSignal
+}
+
+/** A keeper that takes longer is passed over, and gets what it has missed later. */
+const CALL_TIMEOUT_MS = 5_000
+/** Pages of one reading: twice the room of the largest kind. */
+const MAX_PAGES = 1024
+
+export class KeeperCalls {
+  readonly #parts: Parts
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** `owner` is the member that the subject belongs to: it needs no role. Errors: as `Calls.call`, not-a-seed. */
+  async call<T>(name: string, method: string, params: unknown, result: z.ZodType<T>, owner?: string): Promise<T> {
+    const { calls, keepers, isSecured, closing: signal } = this.#parts
+    const options = { timeoutMs: CALL_TIMEOUT_MS, signal, needsSeedRole: isSecured && name !== owner }
+    try {
+      return await calls.call({ name }, method, params, result, options)
+    } catch (error) {
+      if (isUnknownCall(error, method) || (isPolycastError(error, 'not-a-seed') && error.params['name'] === name)) keepers.passOver(name)
+      throw error
+    }
+  }
+
+  /** Reads one subject, or all of a kind, at one member. */
+  async read(name: string, what: ReadParams, owner?: string): Promise<Map<string, HeldRecord[]>> {
+    const found = new Map<string, HeldRecord[]>()
+    let params = what
+    for (let page = 0; page < MAX_PAGES; page++) {
+      const { subjects, hasMore } = await this.call(name, 'records.read', params, readResult, owner)
+      for (const { subject, records } of subjects) {
+        if ('subject' in what ? subject !== what.subject : !subject.startsWith(`${what.kind}/`)) continue
+        found.set(subject, [...(found.get(subject) ?? []), ...arrived(records, this.#parts.time.now())])
+        params = { ...what, after: [subject, records.at(-1)?.key ?? ''] }
+      }
+      if (!hasMore) break
+    }
+    return found
+  }
+}

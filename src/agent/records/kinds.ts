@@ -1,0 +1,35 @@
+/** The one table of the kinds of records: how much room each has, and who may read and write it in a secured cluster. */
+
+const MIB = 1024 * 1024
+
+export interface Kind {
+  /** Beyond this the oldest subjects that are not pinned are dropped. Beyond twice this, new subjects are refused. */
+  readonly maxBytes: number
+  /** Seeds may do everything. `read`: other members may read. `own`: a member may read and write the subjects that name it as their owner. */
+  readonly forMembers: 'nothing' | 'read' | 'own'
+}
+
+export type KindName = 'delivery' | 'source'
+
+const KINDS: Readonly<Record<KindName, Kind>> = {
+  /** An order with its receipts, by the id of the delivery. */
+  delivery: { maxBytes: 64 * MIB, forMembers: 'own' },
+  /** The content that a URL stood for, with the source's version of it. */
+  source: { maxBytes: 64 * MIB, forMembers: 'nothing' },
+}
+
+/** Kinds of a later version are kept and passed on, too. */
+const UNKNOWN: Kind = { maxBytes: 16 * MIB, forMembers: 'nothing' }
+
+/** The key of the record whose value is the name of a subject's owner. */
+export const OWNER_KEY = 'owner'
+
+/** The name of a subject's kind; empty for one that this version does not know. */
+export function kindNameOf(subject: string): string {
+  const name = subject.slice(0, Math.max(0, subject.indexOf('/')))
+  return Object.hasOwn(KINDS, name) ? name : ''
+}
+
+export function kindNamed(name: string): Kind {
+  return Object.hasOwn(KINDS, name) ? KINDS[name as KindName] : UNKNOWN
+}

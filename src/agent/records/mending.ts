@@ -1,0 +1,220 @@
+/**
+ * Brings each subject back to three equal copies: after a write that a keeper has missed, and after keepers have come or gone.
+ * docs/specs/17-records.md §5.
+ *
+ * A node sends each keeper the subjects that the keeper should have and has otherwise. Two keepers first compare one sum, so a round without
+ * differences is one small call, however many records there are. A node that is no keeper of a subject drops it once its keepers have it.
+ * A node without records does nothing, and has no timer.
+ */
+import type { Clock } from '../clock.ts'
+import { isLive } from '../contents/calls.ts'
+import type { Calls, ServiceLog } from '../contents/calls.ts'
+import { nothing } from '../contents/messages.ts'
+import type { SteadyTime } from '../contents/steady-time.ts'
+import { asPolycastError } from '../errors.ts'
+import type { Member } from '../membership/member.ts'
+import type { KeeperCalls } from './keeper-calls.ts'
+import type { Keepers } from './keepers.ts'
+import { compareResult, sumsResult } from './record-messages.ts'
+import type { CompareParams, CompareResult } from './record-messages.ts'
+import { pagesOf } from './record-pages.ts'
+import { addSums, bucketOf, BUCKETS } from './record-store.ts'
+import type { RecordStore } from './record-store.ts'
+import type { HeldRecord } from './record.ts'
+
+interface Parts {
+  readonly calls: Calls
+  readonly clock: Clock
+  readonly time: SteadyTime
+  readonly log: ServiceLog
+  readonly store: RecordStore
+  readonly keepers: Keepers
+  readonly keeperCalls: KeeperCalls
+  readonly take: (subject: string, records: readonly HeldRecord[]) => Promise<void>
+  readonly closing: AbortSignal
+}
+
+/** A round follows this soon on a new keeper, or on a write that a keeper has missed. */
+const SOON_MS = 1_000
+/** Copies of a keeper that is gone are replaced after this time: a restart takes less, and should not move all records. */
+const SETTLED_MS = 15_000
+const ROUND_EVERY_MS = 10 * 60_000
+const MAX_RETRY_MS = 60_000
+/** Subjects whose sums are asked for in one call. */
+const MAX_SUMS = 200
+
+export class Mending {
+  readonly #parts: Parts
+  /** The names of the keepers at the last round. */
+  #pool = ''
+  #due: { readonly at: number; readonly cancel: () => void } | undefined
+  #endSettling: (() => void) | undefined
+  #running: Promise<void> | undefined
+  #isWantedAgain = false
+  /** After a start this node may lack records, and asks the other keepers for theirs. */
+  #isAsking = true
+  #retryMs = SOON_MS
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** Runs a round now, or after the one that runs. Never rejects. */
+  run(): Promise<void> {
+    this.#isWantedAgain = true
+    this.#running ??= this.#runAll()
+    return this.#running
+  }
+
+  /** A keeper may lack something. */
+  soon(): void {
+    this.#plan(SOON_MS)
+  }
+
+  /** This node holds records now, so it takes part in the regular rounds. */
+  later(): void {
+    this.#plan(ROUND_EVERY_MS)
+  }
+
+  memberChanged(member: Member): void {
+    const { store, clock } = this.#parts
+    if (store.isEmpty && !this.#isAsking) return
+    if (isLive(member) && member.isSeed) this.soon()
+    // Thousands of members may change at once: the pool is looked at once for all of them.
+    this.#endSettling ??= clock.schedule(isLive(member) ? SOON_MS : SETTLED_MS, () => {
+      this.#runIfPoolChanged()
+      this.#endSettling = clock.schedule(SETTLED_MS, () => {
+        this.#endSettling = undefined
+        this.#runIfPoolChanged()
+      })
+    })
+  }
+
+  /** Answers `records.compare`. */
+  async compared(name: string, { sum, floors, isAsking }: CompareParams): Promise<CompareResult> {
+    const { store } = this.#parts
+    for (const [kind, stamp] of Object.entries(floors)) await store.raiseFloor(kind, stamp)
+    if (isAsking && !store.isEmpty) this.soon()
+    if (sum === this.#sumWith(name)) return {}
+    return { sums: Array.from({ length: BUCKETS }, (_, bucket) => store.sumOfBucket(bucket)) }
+  }
+
+  async close(): Promise<void> {
+    this.#due?.cancel()
+    this.#endSettling?.()
+    await this.#running
+  }
+
+  #plan(delayMs: number): void {
+    const { clock, time, closing } = this.#parts
+    const at = time.now() + delayMs
+    if (closing.aborted || (this.#due !== undefined && this.#due.at <= at)) return
+    this.#due?.cancel()
+    const cancel = clock.schedule(delayMs, () => {
+      this.#due = undefined
+      void this.run()
+    })
+    this.#due = { at, cancel }
+  }
+
+  #runIfPoolChanged(): void {
+    if (this.#pool !== namesOf(this.#parts.keepers.all())) void this.run()
+  }
+
+  async #runAll(): Promise<void> {
+    const { store, closing } = this.#parts
+    while (this.#isWantedAgain && !closing.aborted) {
+      this.#isWantedAgain = false
+      const isWhole = await this.#round()
+      this.#retryMs = isWhole ? SOON_MS : Math.min(2 * this.#retryMs, MAX_RETRY_MS)
+      if (!store.isEmpty) this.#plan(isWhole ? ROUND_EVERY_MS : this.#retryMs)
+    }
+    this.#running = undefined
+  }
+
+  /** Gives whether every keeper has answered. */
+  async #round(): Promise<boolean> {
+    const { calls, store, keepers, log } = this.#parts
+    const pool = keepers.all()
+    this.#pool = namesOf(pool)
+    const others = pool.filter(({ name }) => name !== calls.selfName)
+    const foreign = new Map([...store.subjects()].filter((one) => !this.#keeps(calls.selfName, bucketOf(one))).map((one) => [one, 0]))
+    const sums = new Map([...foreign.keys()].map((subject) => [subject, store.sumOf(subject)]))
+    let isWhole = others.length > 0 || store.isEmpty
+    for (const { name } of others) {
+      try {
+        if (others.length < pool.length) await this.#levelWith(name)
+        for (const subject of await this.#handOver(name, [...foreign.keys()])) foreign.set(subject, foreign.get(subject)! + 1)
+      } catch (error) {
+        isWhole = false
+        log.debug({ member: name, reason: asPolycastError(error).message }, 'a keeper of records did not answer; trying again later')
+      }
+    }
+    if (isWhole && others.length > 0) this.#isAsking = false
+    for (const [subject, copies] of foreign) {
+      const isSafe = copies > 0 && copies >= keepers.of(subject).length && store.sumOf(subject) === sums.get(subject)
+      // On a full disk it stays in the log, and is dropped again after the next start.
+      if (isSafe && !store.isPinned(subject)) await store.drop(subject).catch(() => undefined)
+    }
+    return isWhole || others.length === 0
+  }
+
+  /** Sends another keeper what it lacks of the buckets that both keep. */
+  async #levelWith(name: string): Promise<void> {
+    const { calls, store, keeperCalls } = this.#parts
+    const params: CompareParams = { sum: this.#sumWith(name), floors: store.floors, isAsking: this.#isAsking }
+    const { sums } = await keeperCalls.call(name, 'records.compare', params, compareResult)
+    if (sums === undefined) return
+    const differs = sums.map(
+      (sum, bucket) => sum !== store.sumOfBucket(bucket) && this.#keeps(name, bucket) && this.#keeps(calls.selfName, bucket),
+    )
+    await this.#send(
+      name,
+      [...store.subjects()].filter((subject) => differs[bucketOf(subject)]),
+    )
+  }
+
+  /** Sends a keeper the subjects that are its matter and not this node's. Gives those that it has now. */
+  async #handOver(name: string, foreign: readonly string[]): Promise<string[]> {
+    const { store, keeperCalls, take } = this.#parts
+    const subjects = foreign.filter((subject) => this.#keeps(name, bucketOf(subject)))
+    for (const subject of await this.#send(name, subjects)) {
+      // A pinned subject stays here, so this node has to hear that the pin is gone.
+      if (store.isPinned(subject)) await take(subject, (await keeperCalls.read(name, { subject })).get(subject) ?? [])
+    }
+    return subjects
+  }
+
+  /** Sends those of the subjects that the keeper has otherwise, and gives them. */
+  async #send(name: string, subjects: readonly string[]): Promise<string[]> {
+    const { store, keeperCalls, time } = this.#parts
+    const sent: string[] = []
+    for (let start = 0; start < subjects.length; start += MAX_SUMS) {
+      const asked = subjects.slice(start, start + MAX_SUMS)
+      const sums = await keeperCalls.call(name, 'records.sums', { subjects: asked }, sumsResult)
+      const different = asked.filter((subject, index) => sums[index] !== store.sumOf(subject))
+      const held = different.map((subject) => [subject, [...(store.get(subject)?.values() ?? [])]] as const)
+      for (const page of pagesOf(held, time.now())) await keeperCalls.call(name, 'records.copy', { subjects: page }, nothing)
+      sent.push(...different)
+    }
+    return sent
+  }
+
+  #sumWith(name: string): number {
+    const { calls, store } = this.#parts
+    let sum = 0
+    for (let bucket = 0; bucket < BUCKETS; bucket++) {
+      const own = store.sumOfBucket(bucket)
+      if (own !== 0 && this.#keeps(name, bucket) && this.#keeps(calls.selfName, bucket)) sum = addSums(sum, own)
+    }
+    return sum
+  }
+
+  #keeps(name: string, bucket: number): boolean {
+    return this.#parts.keepers.ofBucket(bucket).some((keeper) => keeper.name === name)
+  }
+}
+
+function namesOf(members: readonly Member[]): string {
+  return JSON.stringify(members.map(({ name }) => name).toSorted())
+}

@@ -1,0 +1,82 @@
+/** The calls between nodes about records: what they take and give (docs/specs/17-records.md §4). Both sides check every field. */
+import { z } from 'zod'
+import { bytes, nodeName, time } from '../contents/messages.ts'
+import { BUCKETS } from './record-store.ts'
+import type { Ballot, VersionedRecord } from './record.ts'
+
+/** A call has room for 1 MiB. A page ends after this much, so the longest record still fits behind it. */
+export const PAGE_BYTES: number = 256 * 1024
+/** The most that one record takes in a call, bytes. */
+export const MAX_RECORD_BYTES: number = 640 * 1024
+/** The longest name of a subject, and the longest key. */
+export const MAX_NAME_CHARACTERS = 1024
+
+const subject = z.string().min(1).max(MAX_NAME_CHARACTERS)
+const key = z.string().max(MAX_NAME_CHARACTERS)
+const ballot: z.ZodType<Ballot> = z.object({ term: bytes, by: z.string().max(255) })
+
+/** A record on its way. No time of day goes with it, only how long ago it was written. */
+export interface SentRecord extends VersionedRecord {
+  readonly ageMs: number
+}
+const sentRecord: z.ZodType<SentRecord> = z.object({
+  key,
+  value: z.string().max(MAX_RECORD_BYTES),
+  by: nodeName,
+  term: bytes,
+  stamp: bytes,
+  isPinned: z.exactOptional(z.boolean()),
+  ageMs: time,
+})
+
+export interface SentSubject {
+  readonly subject: string
+  readonly records: readonly SentRecord[]
+}
+const sentSubject: z.ZodType<SentSubject> = z.object({ subject, records: z.array(sentRecord) })
+
+/** `records.write`: a writer's own records. The answer comes when they are on the disk. */
+export const writeParams: z.ZodType<SentSubject> = sentSubject
+/** With `overruledBy` nothing was taken. Else `sum` is that of the subject there. */
+export type WriteResult = { readonly sum: number } | { readonly overruledBy: Ballot }
+export const writeResult: z.ZodType<WriteResult> = z.union([z.object({ sum: bytes }), z.object({ overruledBy: ballot })])
+
+/** `records.copy`: records that the called keeper may lack, whoever wrote them. */
+export interface CopyParams {
+  readonly subjects: readonly SentSubject[]
+}
+export const copyParams: z.ZodType<CopyParams> = z.object({ subjects: z.array(sentSubject) })
+
+/** `records.read`: one subject, or all of a kind. `after` is the subject and key at which the page before has ended. */
+export type ReadParams = ({ readonly subject: string } | { readonly kind: string }) & { readonly after?: readonly [string, string] }
+const after = z.exactOptional(z.tuple([subject, key]))
+export const readParams: z.ZodType<ReadParams> = z.union([z.object({ subject, after }), z.object({ kind: z.string().max(64), after })])
+export interface ReadResult {
+  readonly subjects: readonly SentSubject[]
+  readonly hasMore: boolean
+}
+export const readResult: z.ZodType<ReadResult> = z.object({ subjects: z.array(sentSubject), hasMore: z.boolean() })
+
+/** `records.compare`: the sum of the buckets that both keep. With `isAsking` the called keeper sends what it has more, too. */
+export interface CompareParams {
+  readonly sum: number
+  readonly floors: Readonly<Record<string, number>>
+  readonly isAsking: boolean
+}
+export const compareParams: z.ZodType<CompareParams> = z.object({
+  sum: bytes,
+  floors: z.record(z.string().max(64), bytes),
+  isAsking: z.boolean(),
+})
+/** The sum of each bucket there; left out where the two agree. */
+export interface CompareResult {
+  readonly sums?: readonly number[]
+}
+export const compareResult: z.ZodType<CompareResult> = z.object({ sums: z.exactOptional(z.array(bytes).length(BUCKETS)) })
+
+/** `records.sums`: the sums of these subjects there, in the same order. */
+export interface SumsParams {
+  readonly subjects: readonly string[]
+}
+export const sumsParams: z.ZodType<SumsParams> = z.object({ subjects: z.array(subject) })
+export const sumsResult: z.ZodType<readonly number[]> = z.array(bytes)

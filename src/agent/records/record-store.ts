@@ -1,0 +1,230 @@
+/**
+ * The records that lie on this node: in memory, and in a log on the disk. It knows nothing of other nodes.
+ *
+ * Subjects are spread over 256 buckets. Each subject and each bucket has a sum of its records' hashes, so two nodes find where they differ
+ * without listing what they hold. A kind that outgrows its room gets a floor: subjects that were last written before it are dropped. Nodes tell
+ * each other their floors, or each would keep sending what the other has dropped. docs/specs/17-records.md §2.
+ */
+import { hash } from 'node:crypto'
+import { crc32 } from 'node:zlib'
+import { RecordLog } from '../contents/record-log.ts'
+import { fail } from '../errors.ts'
+import { kindNamed, kindNameOf } from './kinds.ts'
+import { isNewer, sizeOf } from './record.ts'
+import type { HeldRecord, Subject } from './record.ts'
+
+export const BUCKETS = 256
+
+/** Sums wrap around here, so that they stay exact as numbers. */
+const SUM_RANGE = 2 ** 48
+/** A kind that is over its limit is cut to this share of it, so that the next cut is far away. */
+const CUT_TO = 0.9
+/** Records in one line of the log, when that is rewritten. */
+const MAX_RECORDS_A_LINE = 16
+
+type Line =
+  | { t: 'put'; subject: string; records: HeldRecord[] }
+  | { t: 'drop'; subject: string }
+  | { t: 'floor'; kind: string; stamp: number }
+
+interface Held {
+  readonly records: Map<string, HeldRecord>
+  sum: number
+  bytes: number
+  /** The highest of its records' stamps. */
+  stamp: number
+  pins: number
+}
+
+interface Shelf {
+  readonly subjects: Map<string, Held>
+  bytes: number
+  floor: number
+  /** Pinned subjects may fill the room; then the next cut waits until this much is held. */
+  nextCutBytes: number
+}
+
+export class RecordStore {
+  readonly #shelves = new Map<string, Shelf>()
+  readonly #sums = new Float64Array(BUCKETS)
+  readonly #maxBytes: (kind: string) => number
+  #log!: RecordLog
+
+  private constructor(maxBytes: (kind: string) => number) {
+    this.#maxBytes = maxBytes
+  }
+
+  /** Opens or creates the log at a path. Errors: data-dir-unusable, no-space. */
+  static async open(path: string, maxBytes: (kind: string) => number = (kind) => kindNamed(kind).maxBytes): Promise<RecordStore> {
+    const store = new RecordStore(maxBytes)
+    store.#log = await RecordLog.open(path, (line) => store.#replay(line as Line))
+    store.#log.keepShort(() => store.#lines(), store.#bytes)
+    return store
+  }
+
+  get isEmpty(): boolean {
+    return this.#bytes === 0
+  }
+
+  get(subject: string): Subject | undefined {
+    return this.#held(subject)?.records
+  }
+
+  /** The subjects of one kind, or of all. */
+  *subjects(kind?: string): Generator<string> {
+    for (const [name, shelf] of this.#shelves) if (kind === undefined || name === kind) yield* shelf.subjects.keys()
+  }
+
+  isPinned(subject: string): boolean {
+    return (this.#held(subject)?.pins ?? 0) > 0
+  }
+
+  /** 0 for a subject that is not here. */
+  sumOf(subject: string): number {
+    return this.#held(subject)?.sum ?? 0
+  }
+
+  sumOfBucket(bucket: number): number {
+    return this.#sums[bucket] ?? 0
+  }
+
+  get floors(): Record<string, number> {
+    return Object.fromEntries([...this.#shelves].filter(([, { floor }]) => floor > 0).map(([kind, { floor }]) => [kind, floor]))
+  }
+
+  /** Drops the subjects of a kind that are not pinned and were last written before a stamp. */
+  async raiseFloor(kind: string, stamp: number): Promise<void> {
+    if (kindNameOf(`${kind}/`) !== kind || stamp <= this.#shelf(kind).floor) return
+    await this.#write({ t: 'floor', kind, stamp })
+  }
+
+  /**
+   * Takes the records that are newer than those here, at once. Resolves when they outlive the process, with whether there were any.
+   * Errors: overloaded, no-space, data-dir-unusable.
+   */
+  async put(subject: string, records: readonly HeldRecord[]): Promise<boolean> {
+    const kind = kindNameOf(subject)
+    const shelf = this.#shelf(kind)
+    const known = shelf.subjects.get(subject)?.records
+    const newer = records.filter((record) => !known?.has(record.key) || isNewer(record, known.get(record.key)!))
+    if (newer.length === 0) return false
+    if (known === undefined && newer.every(({ stamp, isPinned }) => stamp < shelf.floor && isPinned !== true)) return false
+    if (known === undefined && shelf.bytes > 2 * this.#maxBytes(kind))
+      throw fail('overloaded', { reason: `it keeps ${shelf.subjects.size} subjects of records like ${subject.slice(0, 100)} already` })
+    const written = this.#write({ t: 'put', subject, records: newer })
+    await Promise.all([written, this.#cut(kind, shelf)])
+    return true
+  }
+
+  /** Forgets a subject that other nodes keep. */
+  async drop(subject: string): Promise<void> {
+    if (this.#held(subject) !== undefined) await this.#write({ t: 'drop', subject })
+  }
+
+  /** Resolves when all that was put outlives the machine. */
+  sync(): Promise<void> {
+    return this.#log.sync()
+  }
+
+  close(): Promise<void> {
+    return this.#log.close()
+  }
+
+  get #bytes(): number {
+    let bytes = 0
+    for (const shelf of this.#shelves.values()) bytes += shelf.bytes
+    return bytes
+  }
+
+  #held(subject: string): Held | undefined {
+    return this.#shelves.get(kindNameOf(subject))?.subjects.get(subject)
+  }
+
+  #shelf(kind: string): Shelf {
+    const shelf = this.#shelves.get(kind) ?? { subjects: new Map(), bytes: 0, floor: 0, nextCutBytes: this.#maxBytes(kind) }
+    this.#shelves.set(kind, shelf)
+    return shelf
+  }
+
+  async #cut(kind: string, shelf: Shelf): Promise<void> {
+    if (shelf.bytes <= shelf.nextCutBytes) return
+    const maxBytes = this.#maxBytes(kind)
+    const oldestFirst = [...shelf.subjects.values()].filter(({ pins }) => pins === 0).toSorted((a, b) => a.stamp - b.stamp)
+    let [bytes, floor] = [shelf.bytes, 0]
+    for (const held of oldestFirst) {
+      if (bytes <= CUT_TO * maxBytes) break
+      bytes -= held.bytes
+      floor = held.stamp + 1
+    }
+    shelf.nextCutBytes = Math.max(maxBytes, bytes + (1 - CUT_TO) * maxBytes)
+    if (floor > 0) await this.#write({ t: 'floor', kind, stamp: floor })
+  }
+
+  #write(line: Line): Promise<void> {
+    this.#replay(line)
+    return this.#log.append(line)
+  }
+
+  #replay(line: Line): void {
+    if (line.t === 'put') for (const record of line.records) this.#set(line.subject, record)
+    else if (line.t === 'drop') this.#delete(line.subject)
+    else if (line.t === 'floor') {
+      const shelf = this.#shelf(line.kind)
+      shelf.floor = Math.max(shelf.floor, line.stamp)
+      for (const [subject, { pins, stamp }] of shelf.subjects) if (pins === 0 && stamp < shelf.floor) this.#delete(subject)
+    }
+  }
+
+  #set(subject: string, record: HeldRecord): void {
+    const shelf = this.#shelf(kindNameOf(subject))
+    let held = shelf.subjects.get(subject)
+    if (held === undefined) shelf.subjects.set(subject, (held = { records: new Map(), sum: 0, bytes: 0, stamp: 0, pins: 0 }))
+    const before = held.records.get(record.key)
+    // A log that was rewritten while records came has some of them twice.
+    if (before !== undefined && !isNewer(record, before)) return
+    const sum = hashOf(subject, record) - (before === undefined ? 0 : hashOf(subject, before))
+    const bytes = sizeOf(record) - (before === undefined ? -subject.length : sizeOf(before))
+    held.records.set(record.key, record)
+    held.sum = addSums(held.sum, sum)
+    held.bytes += bytes
+    held.stamp = Math.max(held.stamp, record.stamp)
+    held.pins += Number(record.isPinned === true) - Number(before?.isPinned === true)
+    this.#count(subject, shelf, sum, bytes)
+  }
+
+  #delete(subject: string): void {
+    const shelf = this.#shelf(kindNameOf(subject))
+    const held = shelf.subjects.get(subject)
+    if (held === undefined) return
+    shelf.subjects.delete(subject)
+    this.#count(subject, shelf, -held.sum, -held.bytes)
+  }
+
+  #count(subject: string, shelf: Shelf, sum: number, bytes: number): void {
+    const bucket = bucketOf(subject)
+    this.#sums[bucket] = addSums(this.#sums[bucket]!, sum)
+    shelf.bytes += bytes
+  }
+
+  *#lines(): Generator<Line> {
+    for (const [kind, { floor, subjects }] of this.#shelves) {
+      if (floor > 0) yield { t: 'floor', kind, stamp: floor }
+      for (const [subject, held] of subjects) {
+        const records = [...held.records.values()]
+        while (records.length > 0) yield { t: 'put', subject, records: records.splice(0, MAX_RECORDS_A_LINE) }
+      }
+    }
+  }
+}
+
+export function bucketOf(subject: string): number {
+  return crc32(subject) % BUCKETS
+}
+
+export function addSums(a: number, b: number): number {
+  return (a + b + SUM_RANGE) % SUM_RANGE
+}
+
+function hashOf(subject: string, { key, term, by, stamp, value }: HeldRecord): number {
+  return parseInt(hash('sha256', `${subject}\n${key}\n${term}\n${by}\n${stamp}\n${value}`).slice(0, 12), 16)
+}

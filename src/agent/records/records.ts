@@ -1,0 +1,278 @@
+/**
+ * Records with copies: the front door of this room. docs/specs/17-records.md.
+ *
+ * A write goes to this node's own log and to the subject's three keepers, and is answered when two nodes have it on their disks. A read asks the
+ * keepers and takes the newest of each record. There is no leader and no log of operations: the newer record wins. A subject that needs one
+ * writer at a time is written in terms, as in Paxos (Lamport, "Paxos Made Simple", 2001): a keeper that has seen a higher term refuses lower ones.
+ */
+import { setMaxListeners } from 'node:events'
+import type { Clock } from '../clock.ts'
+import type { Calls, ServiceLog } from '../contents/calls.ts'
+import type { SteadyTime } from '../contents/steady-time.ts'
+import { asPolycastError, fail } from '../errors.ts'
+import { KeeperCalls } from './keeper-calls.ts'
+import { Keepers } from './keepers.ts'
+import { OWNER_KEY } from './kinds.ts'
+import type { KindName } from './kinds.ts'
+import { Mending } from './mending.ts'
+import { MAX_NAME_CHARACTERS, MAX_RECORD_BYTES, writeResult } from './record-messages.ts'
+import { bytesInCall, pagesOf } from './record-pages.ts'
+import { serveRecords } from './record-server.ts'
+import { RecordStore } from './record-store.ts'
+import { ballotOf, compareBallots, isNewer, valueOf } from './record.ts'
+import type { Ballot, HeldRecord, Subject } from './record.ts'
+
+export interface RecordsParts {
+  readonly calls: Calls
+  readonly clock: Clock
+  readonly time: SteadyTime
+  readonly log: ServiceLog
+  readonly isSecured: boolean
+}
+
+/** One record to write. */
+export interface Change {
+  readonly key: string
+  /** Anything that JSON can hold; undefined removes the record. */
+  readonly value: unknown
+  readonly isPinned?: boolean
+}
+
+/** Which members a read or write goes to, and when it has heard enough of them. */
+export interface Reach {
+  /** Members that get it beside the keepers. */
+  readonly also?: readonly string[]
+  /** Called with the nodes that have answered so far, this one among them. */
+  readonly isEnough?: (names: readonly string[]) => boolean
+}
+
+export interface WriteOptions extends Reach {
+  /** 0 by default. */
+  readonly term?: number
+}
+
+export interface Written {
+  /** The nodes that have it on their disks by now, this one first. */
+  readonly by: readonly string[]
+  /** Another node writes the subject now, and this write has lost. */
+  readonly overruledBy?: Ballot
+}
+
+export interface Read {
+  readonly records: Subject
+  /** The nodes that have answered, this one first. */
+  readonly from: readonly string[]
+}
+
+export class Records {
+  readonly keepers: Keepers
+  readonly #parts: RecordsParts
+  readonly #store: RecordStore
+  readonly #keeperCalls: KeeperCalls
+  readonly #mending: Mending
+  readonly #listeners = new Set<(subject: string) => void>()
+  readonly #closing = new AbortController()
+  readonly #unwatch: () => void
+
+  private constructor(parts: RecordsParts, store: RecordStore) {
+    const { calls, clock, isSecured } = parts
+    const closing = this.#closing.signal
+    // Each call under way listens to it.
+    setMaxListeners(0, closing)
+    const keepers = new Keepers(calls, clock, !isSecured)
+    const take = (subject: string, records: readonly HeldRecord[]): Promise<void> => this.#take(subject, records)
+    this.keepers = keepers
+    this.#parts = parts
+    this.#store = store
+    this.#keeperCalls = new KeeperCalls({ ...parts, keepers, closing })
+    this.#mending = new Mending({ ...parts, store, keepers, keeperCalls: this.#keeperCalls, take, closing })
+    serveRecords({ ...parts, store, mending: this.#mending, take })
+    this.#unwatch = calls.onChange((member) => {
+      keepers.changed(member.name)
+      this.#mending.memberChanged(member)
+    })
+  }
+
+  /** Opens the log at a path, and declares the calls. Errors: data-dir-unusable, no-space. */
+  static async open(path: string, parts: RecordsParts): Promise<Records> {
+    return new Records(parts, await RecordStore.open(path))
+  }
+
+  /** Levels this node with the other keepers; to be called once the members are known. Resolves after that round, and never rejects. */
+  mend(): Promise<void> {
+    return this.#mending.run()
+  }
+
+  /** The copy of a subject that lies here. */
+  held(subject: string): Subject | undefined {
+    return this.#store.get(subject)
+  }
+
+  /** The subjects of a kind that lie here. */
+  subjects(kind: KindName): Iterable<string> {
+    return this.#store.subjects(kind)
+  }
+
+  isPinned(subject: string): boolean {
+    return this.#store.isPinned(subject)
+  }
+
+  /** Calls back when a subject changes here; the function returned ends it. */
+  onChange(listener: (subject: string) => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /**
+   * Writes records of one subject. Resolves when two nodes have them, or as many as `isEnough` asks for, or when nobody else answers. Keepers
+   * that have missed them get them later. Errors: those of this node's disk, overloaded, bad-request for a record that is too long.
+   */
+  async write(subject: string, changes: readonly Change[], options: WriteOptions = {}): Promise<Written> {
+    const { calls, clock, time } = this.#parts
+    const { term = 0, isEnough = (names) => names.length >= 2 } = options
+    const held = this.#store.get(subject)
+    const highest = ballotOf(held)
+    if (compareBallots({ term, by: calls.selfName }, highest) < 0) return { by: [], overruledBy: highest }
+    const records = changes.map(({ key, value, isPinned }): HeldRecord => {
+      const stamp = Math.max(Math.floor(clock.now()), (held?.get(key)?.stamp ?? 0) + 1)
+      const text = value === undefined ? '' : JSON.stringify(value)
+      return { key, value: text, by: calls.selfName, term, stamp, at: time.now(), ...(isPinned === true ? { isPinned } : {}) }
+    })
+    mustFit(subject, records)
+    const here = this.#take(subject, records).then(() => this.#store.sync())
+    const sum = this.#store.sumOf(subject)
+    let overruledBy: Ballot | undefined
+    let equalCopies = 0
+    const { enough, all } = this.#askKeepers(
+      subject,
+      { ...options, isEnough: (names) => overruledBy !== undefined || isEnough(names) },
+      async (name, owner) => {
+        for (const [page] of pagesOf([[subject, records]], time.now())) {
+          const answer = await this.#keeperCalls.call(name, 'records.write', page, writeResult, owner)
+          if ('overruledBy' in answer) overruledBy = answer.overruledBy
+          else if (answer.sum === sum && this.keepers.of(subject).some((keeper) => keeper.name === name)) equalCopies++
+        }
+      },
+    )
+    void all.then((isWhole) => this.#written(subject, isWhole, sum === this.#store.sumOf(subject) ? equalCopies : 0))
+    const [by] = await Promise.all([enough, here])
+    return overruledBy === undefined ? { by } : { by: [], overruledBy }
+  }
+
+  /** The newest of each record of a subject. Resolves when all keepers have answered or failed, or earlier by `isEnough`. Never rejects. */
+  async read(subject: string, reach: Reach = {}): Promise<Read> {
+    const records = new Map(this.#store.get(subject))
+    const from = await this.#askKeepers(subject, reach, async (name, owner) => {
+      const found = (await this.#keeperCalls.read(name, { subject }, owner)).get(subject) ?? []
+      merge(records, found)
+      // On a full disk the copy here stays behind; the answer is right all the same.
+      if (this.#store.get(subject) !== undefined) await this.#take(subject, found).catch(() => undefined)
+    }).enough
+    return { records: new Map(records), from }
+  }
+
+  /** All subjects of a kind, from every keeper that answers. Never rejects. */
+  async list(kind: KindName): Promise<{ readonly subjects: ReadonlyMap<string, Subject>; readonly from: readonly string[] }> {
+    const { selfName } = this.#parts.calls
+    const subjects = new Map([...this.#store.subjects(kind)].map((subject) => [subject, new Map(this.#store.get(subject))]))
+    const from = [selfName]
+    const others = this.keepers.all().filter(({ name }) => name !== selfName)
+    await Promise.allSettled(
+      others.map(async ({ name }) => {
+        for (const [subject, found] of await this.#keeperCalls.read(name, { kind })) {
+          if (!subjects.has(subject)) subjects.set(subject, new Map())
+          merge(subjects.get(subject)!, found)
+        }
+        from.push(name)
+      }),
+    )
+    return { subjects, from }
+  }
+
+  /** Takes records that were written elsewhere, and passes them on to their keepers. Errors: as `write`. */
+  async adopt(subject: string, records: readonly HeldRecord[]): Promise<void> {
+    mustFit(subject, records)
+    await this.#take(subject, records)
+    this.#mending.soon()
+  }
+
+  async close(): Promise<void> {
+    this.#unwatch()
+    this.#closing.abort()
+    await this.#mending.close()
+    await this.#store.close()
+  }
+
+  async #take(subject: string, records: readonly HeldRecord[]): Promise<void> {
+    const before = this.#store.sumOf(subject)
+    const written = this.#store.put(subject, records)
+    if (this.#store.sumOf(subject) !== before) {
+      this.#mending.later()
+      for (const listener of this.#listeners) listener(subject)
+    }
+    await written
+  }
+
+  /** After a write: a node that is no keeper need not hold what all keepers have. */
+  #written(subject: string, isWhole: boolean, equalCopies: number): void {
+    if (this.#closing.signal.aborted) return
+    const keepers = this.keepers.of(subject)
+    const isKept = this.#store.isPinned(subject) || keepers.some(({ name }) => name === this.#parts.calls.selfName)
+    if (!isWhole) this.#mending.soon()
+    // On a full disk the subject stays, and a later round drops it.
+    else if (!isKept && keepers.length > 0 && equalCopies >= keepers.length) this.#store.drop(subject).catch(() => undefined)
+  }
+
+  /**
+   * Asks the keepers of a subject at once. A member that turns out to keep no records is replaced by the next one. `enough` gives those that
+   * have answered by then; `all` gives whether everybody has.
+   */
+  #askKeepers(
+    subject: string,
+    { also = [], isEnough = () => false }: Reach,
+    ask: (name: string, owner: string | undefined) => Promise<void>,
+  ): { enough: Promise<string[]>; all: Promise<boolean> } {
+    const { calls, log } = this.#parts
+    const owner = valueOf(this.#store.get(subject)?.get(OWNER_KEY))
+    const asked = new Set([calls.selfName])
+    const answered = [calls.selfName]
+    let isWhole = true
+    let end: (names: string[]) => void = () => undefined
+    const enough = new Promise<string[]>((resolve) => {
+      end = resolve
+    })
+    const askNew = async (): Promise<void> => {
+      const names = [...new Set([...this.keepers.of(subject).map(({ name }) => name), ...also])].filter((name) => !asked.has(name))
+      for (const name of names) asked.add(name)
+      await Promise.all(names.map(askOne))
+    }
+    const askOne = async (name: string): Promise<void> => {
+      try {
+        await ask(name, typeof owner === 'string' ? owner : undefined)
+        answered.push(name)
+        if (isEnough(answered)) end([...answered])
+      } catch (error) {
+        if (this.#closing.signal.aborted) return
+        log.debug({ member: name, subject, reason: asPolycastError(error).message }, 'a keeper of records did not answer')
+        if (this.keepers.of(subject).some((keeper) => keeper.name === name)) isWhole = false
+        else await askNew()
+      }
+    }
+    if (isEnough(answered)) end([...answered])
+    const all = askNew().then(() => {
+      end(answered)
+      return isWhole
+    })
+    return { enough, all }
+  }
+}
+
+function merge(into: Map<string, HeldRecord>, records: readonly HeldRecord[]): void {
+  for (const record of records) if (!into.has(record.key) || isNewer(record, into.get(record.key)!)) into.set(record.key, record)
+}
+
+function mustFit(subject: string, records: readonly HeldRecord[]): void {
+  const isTooLong = (record: HeldRecord): boolean => record.key.length > MAX_NAME_CHARACTERS || bytesInCall(record) > MAX_RECORD_BYTES
+  if (subject.length > MAX_NAME_CHARACTERS || records.some(isTooLong))
+    throw fail('bad-request', { reason: `a record of ${subject.slice(0, 100)} is too long to be copied` })
+}
