@@ -21,6 +21,7 @@ const PEER_COMMANDS = {
   'avahi-browse': 'avahi-utils',
   'avahi-publish': 'avahi-utils',
   'dbus-daemon': 'dbus-daemon',
+  etcd: 'etcd-server',
   skopeo: 'skopeo',
   containerd: 'containerd',
   dockerd: 'docker.io',

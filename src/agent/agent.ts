@@ -25,6 +25,7 @@ import type { MulticastReach } from './deliveries/outbound.ts'
 import { Doctor } from './doctor/doctor.ts'
 import { asPolycastError, fail, fromErrno } from './errors.ts'
 import type { PolycastError } from './errors.ts'
+import { decisionsOf } from './etcd/lazy-decisions.ts'
 import { GossipClient } from './gossip/client.ts'
 import { parseHandler } from './gossip/handler-spec.ts'
 import { asMember } from './gossip/gossip-member.ts'
@@ -112,6 +113,7 @@ class RunningAgent implements Agent {
   readonly #destRoots: string[]
   readonly #metrics: LazyMetrics
   readonly #startedAt: number = Date.now()
+  readonly #closing = new AbortController()
   /** Of a node in a secured cluster. */
   #access: AgentAccess | undefined
   #dataPlane: AgentDataPlane | undefined
@@ -287,6 +289,7 @@ class RunningAgent implements Agent {
     const { log } = this.#options
     const config = this.#config
     this.#readiness = { status: 'not-ready', reason: 'it is shutting down' }
+    this.#closing.abort()
     let timer: NodeJS.Timeout | undefined
     const late = new Promise<'late'>((resolve) => {
       timer = setTimeout(resolve, config.shutdownTimeoutMs, 'late')
@@ -406,6 +409,7 @@ class RunningAgent implements Agent {
       multicast,
       acquainted: this.#acquainted,
       guard: this.#access?.orders,
+      decisions: decisionsOf(config, this.#closing.signal),
       observer: {
         receipt: ({ status, error }) => {
           this.#metrics.count(({ receipts }) => receipts.inc({ result: status === 'done' ? 'done' : (error?.code ?? status) }))

@@ -615,6 +615,24 @@ export const ERRORS = {
     isRetryable: true,
   },
 
+  // The catalog: etcd, moved names, export and import.
+  'catalog-unreachable': {
+    message: 'No endpoint of etcd answers: {reason}.',
+    advice:
+      'Check it with: etcdctl endpoint health. A change that was under way may have been made or not: look before you repeat it. Plain deliveries work without etcd.',
+    status: 503,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'catalog-refused': {
+    message: 'etcd at {address} refuses the request: {reason}.',
+    advice:
+      'The user of the option catalog-user-file must be allowed to read and write below the prefix. A full etcd shows in: etcdctl alarm list',
+    status: 502,
+    exitCode: 1,
+    isRetryable: false,
+  },
+
   // Container engines and their configuration.
   'engine-not-found': {
     message: 'There is no {engine} {looked}.',

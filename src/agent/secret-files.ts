@@ -6,7 +6,13 @@ const READ_BY_OTHERS = 0o004
 
 /** Warns of files with keys that every user of the machine can read. */
 export async function tellOpenSecrets(config: AgentConfig, log: { warn(fields: object, message: string): void }): Promise<void> {
-  for (const path of [config.encryptKeyFile, config.serfRpcAuthKeyFile, config.preheatKeyFile]) {
+  for (const path of [
+    config.encryptKeyFile,
+    config.serfRpcAuthKeyFile,
+    config.preheatKeyFile,
+    config.catalogKeyFile,
+    config.catalogUserFile,
+  ]) {
     // Where it is missing, the one who reads it says so.
     const found = path === '' ? undefined : await stat(path).catch(() => undefined)
     if (found !== undefined && (found.mode & READ_BY_OTHERS) !== 0)

@@ -11,6 +11,7 @@ import { isIP } from 'node:net'
 import { join, resolve } from 'node:path'
 import { patternProblem } from '../../core/live/names.ts'
 import { parseAddress, parseListenAddress } from '../addresses.ts'
+import { EMBEDDED, parseEtcdAddress } from '../etcd/etcd-address.ts'
 import { parseHandler } from '../gossip/handler-spec.ts'
 import { tagsProblem } from '../membership/member.ts'
 import { parseProxy } from '../sources/proxy.ts'
@@ -98,6 +99,8 @@ function readerOf(row: OptionRow, start: PathStart): Read<unknown> {
       return orNone(row, path(start))
     case 'proxy':
       return orNone(row, parsed(parseProxy))
+    case 'catalog':
+      return then(text, (given) => (given.toLowerCase() === EMBEDDED ? EMBEDDED : parsed(parseEtcdAddress)(given)))
     case 'host-list':
       return list(
         only(

@@ -23,6 +23,8 @@ export interface KindValues {
   readonly path: string
   /** The URL of a proxy; its user and password are never shown. */
   readonly proxy: string
+  /** `embedded`, or the address of etcd. */
+  readonly catalog: string
   readonly 'host-list': readonly string[]
   readonly 'pattern-list': readonly string[]
   readonly 'origin-list': readonly string[]
@@ -48,6 +50,7 @@ export type Group =
   | 'Images'
   | 'Topics and streams'
   | 'Deliveries'
+  | 'Catalog'
   | 'Logs'
 
 /** A default that depends on the machine or on another option; `resolve.ts` computes it, this says it in words. */

@@ -3,6 +3,7 @@
  * docs/reference/configuration.md all come from it.
  */
 
+import { CATALOG_OPTIONS } from './options-catalog.ts'
 import { DISCOVERY_OPTIONS } from './options-discovery.ts'
 import { GOSSIP_OPTIONS } from './options-gossip.ts'
 import { IMAGE_OPTIONS } from './options-images.ts'
@@ -19,6 +20,7 @@ export const OPTIONS: typeof NODE_OPTIONS &
   typeof DISCOVERY_OPTIONS &
   typeof GOSSIP_OPTIONS &
   typeof TRANSFER_OPTIONS &
+  typeof CATALOG_OPTIONS &
   typeof SOURCE_OPTIONS &
   typeof IMAGE_OPTIONS &
   typeof LIVE_OPTIONS &
@@ -28,6 +30,7 @@ export const OPTIONS: typeof NODE_OPTIONS &
   ...DISCOVERY_OPTIONS,
   ...GOSSIP_OPTIONS,
   ...TRANSFER_OPTIONS,
+  ...CATALOG_OPTIONS,
   ...SOURCE_OPTIONS,
   ...IMAGE_OPTIONS,
   ...LIVE_OPTIONS,

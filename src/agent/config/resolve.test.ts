@@ -57,6 +57,14 @@ test('every row is whole: unique names, a default that its own schema takes, bou
   }
 })
 
+test('the catalog is embedded or in etcd, and a password in its address is refused unseen', () => {
+  assert.equal(resolve({ flags: { catalog: 'Embedded' } }).config.catalog, 'embedded')
+  assert.equal(resolve({ yaml: 'catalog: etcd://e1,e2/a' }).config.catalog, 'etcd://e1,e2/a')
+  refusal({ flags: { catalog: 'etcd://me:se/cret@e1' } }, 'config-invalid', /^(?!.*cret).*catalog-user-file/)
+  refusal({ flags: { catalog: 'etcd://e1', 'catalog-ca-file': 'ca.pem' } }, 'config-invalid', /write etcds:/)
+  refusal({ flags: { catalog: 'etcds://e1', 'catalog-cert-file': 'own.pem' } }, 'config-invalid', /go together/)
+})
+
 test('without any source the defaults hold, computed ones from the machine', () => {
   const { config, origins } = resolve()
   assert.equal(config.name, 'build-7')

@@ -147,7 +147,7 @@ function invalid(name: OptionName, value: RawValue, where: string, reason: strin
             .map(([key, one]) => `${key}=${one}`)
             .join(',')
   const { key, kind } = optionRow(name)
-  const safe = kind === 'proxy' ? withoutUser(shown) : shown
+  const safe = kind === 'proxy' ? withoutUser(shown) : kind === 'catalog' ? shown.replace(/.*@/s, '…@') : shown
   return fail('config-invalid', { key, value: `"${safe.slice(0, 200)}"`, where, reason })
 }
 
@@ -219,6 +219,10 @@ function checkTogether(config: AgentConfig, where: (name: OptionName) => string,
   const preheatHost = parseListenAddress(config.preheatBind)?.host ?? 'localhost'
   if (!config.isInsecure && config.preheatKeyFile === '' && !isLoopback(preheatHost) && preheatHost !== 'localhost')
     throw refuse('preheatBind', 'everybody who reaches it could order images; name a file with a token by preheat-key-file')
+  for (const name of ['catalogCaFile', 'catalogCertFile', 'catalogKeyFile'] as const)
+    if (config[name] !== '' && /^etcd:/i.test(config.catalog)) throw refuse(name, 'etcd:// is without TLS; write etcds:// in catalog')
+  if ((config.catalogCertFile === '') !== (config.catalogKeyFile === ''))
+    throw refuse(config.catalogKeyFile === '' ? 'catalogCertFile' : 'catalogKeyFile', 'catalog-cert-file and catalog-key-file go together')
   if (isUnspecified(config.advertise)) throw refuse('advertise', 'the other members need one address to connect to')
   if (config.gossipPort !== 0 && config.gossipPort === config.swarmPort) throw refuse('swarmPort', 'it is the gossip-port already')
   if (

@@ -14,6 +14,7 @@ import type { OrderGuard } from '../access/order-guard.ts'
 import { refuseSecrets } from '../access/own-secrets.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, serialiseError } from '../errors.ts'
+import type { Decisions } from '../etcd/decisions.ts'
 import type { Placing } from '../data-plane/placing.ts'
 import { nativePath } from '../native-path.ts'
 import { LayerDifferences } from '../layers/layer-differences.ts'
@@ -157,6 +158,8 @@ export interface DeliveriesOptions {
   acquainted?: Promise<void>
   /** Who may order what, in a secured cluster. */
   guard?: OrderGuard | undefined
+  /** Those of etcd, where the option catalog names one. */
+  decisions?: Decisions | undefined
 }
 
 const DEFAULT_CALL_TIMEOUT_MS = 10_000

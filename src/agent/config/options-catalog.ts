@@ -1,0 +1,54 @@
+/** Options of where moved names and the drivers of rolling deliveries are decided. */
+
+/** Rows of the group Catalog. */
+export const CATALOG_OPTIONS = {
+  catalog: {
+    group: 'Catalog',
+    key: 'catalog',
+    kind: 'catalog',
+    default: 'embedded',
+    placeholder: 'WHERE',
+    summary: 'embedded, or etcd://HOST:PORT[,HOST:PORT…][/PREFIX]; etcds:// for TLS',
+    doc: 'Where moved names are kept, and where the driver of a rolling delivery is decided. embedded needs nothing but the agents. With etcd (3.4 or newer) each of these decisions is exact, and fails while etcd is down; the agent starts and plain deliveries work without it. The port is 2379 if none is given. The prefix is /polycast/CLUSTER by default, so clusters of different names stay apart. Give all agents of a cluster the same value. docs/operating/catalog.md tells more.',
+  },
+  catalogCaFile: {
+    group: 'Catalog',
+    key: 'catalog-ca-file',
+    kind: 'path',
+    default: '',
+    emptyIsNone: true,
+    placeholder: 'FILE',
+    summary: "certificate of etcd's authority",
+    doc: 'The certificates in PEM of the authorities that etcds:// endpoints must have theirs from. Without it the authorities that Node brings count, and NODE_EXTRA_CA_CERTS. A file that changes is read again.',
+  },
+  catalogCertFile: {
+    group: 'Catalog',
+    key: 'catalog-cert-file',
+    kind: 'path',
+    default: '',
+    emptyIsNone: true,
+    placeholder: 'FILE',
+    summary: 'client certificate for etcd',
+    doc: "The certificate in PEM that this agent shows to an etcd that runs with --client-cert-auth. Where etcd's authentication is on as well, the certificate must have no common name (CN), and catalog-user-file names the user. A file that changes is read again.",
+  },
+  catalogKeyFile: {
+    group: 'Catalog',
+    key: 'catalog-key-file',
+    kind: 'path',
+    default: '',
+    emptyIsNone: true,
+    placeholder: 'FILE',
+    summary: 'key of that certificate',
+    doc: 'The private key of catalog-cert-file, in PEM and without a passphrase.',
+  },
+  catalogUserFile: {
+    group: 'Catalog',
+    key: 'catalog-user-file',
+    kind: 'path',
+    default: '',
+    emptyIsNone: true,
+    placeholder: 'FILE',
+    summary: 'file with USER:PASSWORD for etcd',
+    doc: 'A file with one line, USER:PASSWORD. The user needs to read and write below the prefix. The file is read at each login, so a new password needs no restart. Without etcds:// the password crosses the network in the clear.',
+  },
+} as const
