@@ -47,6 +47,7 @@ import type { SerfRpcServer } from './serf-rpc/server.ts'
 import { OwnDirectory } from './own-directory.ts'
 import type { OwnTags } from './own-tags.ts'
 import { ReachRelay } from './multicast/reach-relay.ts'
+import { ShellHooks } from './releases/hooks.ts'
 import { tellOpenSecrets } from './secret-files.ts'
 import type { TrustMaterial } from './trust/material.ts'
 import { prepareTrust } from './trust/prepare-trust.ts'
@@ -114,6 +115,11 @@ class RunningAgent implements Agent {
   readonly #metrics: LazyMetrics
   readonly #startedAt: number = Date.now()
   readonly #closing = new AbortController()
+  readonly #hooks: ShellHooks = new ShellHooks(() => ({
+    hooks: this.#config.hooks,
+    timeoutMs: this.#config.hookTimeoutMs,
+    environment: this.#commandEnvironment,
+  }))
   /** Of a node in a secured cluster. */
   #access: AgentAccess | undefined
   #dataPlane: AgentDataPlane | undefined
@@ -295,6 +301,7 @@ class RunningAgent implements Agent {
       timer = setTimeout(resolve, config.shutdownTimeoutMs, 'late')
     })
     const steps: [what: string, step: () => Promise<unknown> | undefined][] = [
+      ['hooks', () => this.#hooks.close()],
       ['mirror of images', () => this.#images?.close(config.shutdownTimeoutMs / 2)],
       ['event handlers', () => this.#handlers?.close()],
       ['Serf RPC', () => this.#serfRpc?.close()],
@@ -404,6 +411,7 @@ class RunningAgent implements Agent {
       membership,
       log: this.#log('deliveries'),
       destRoots: this.#destRoots,
+      hooks: this.#hooks,
       timeoutMs: config.deliveryTimeoutMs,
       callTimeoutMs: config.callTimeoutMs,
       multicast,
@@ -425,6 +433,11 @@ class RunningAgent implements Agent {
     return this.#deliveries
   }
 
+  /** For handlers and hooks: a command that calls `polycast` speaks with this very node. */
+  get #commandEnvironment(): Record<string, string | undefined> {
+    return { ...process.env, POLYCAST_API: `http://${this.info.addresses.http}` }
+  }
+
   #startHandlers(gossip: GossipClient): void {
     const config = this.#config
     // The table of options has checked them: what is no handler did not come this far.
@@ -436,8 +449,7 @@ class RunningAgent implements Agent {
       ...settings,
       gossip,
       clock: systemClock,
-      // So that a command may call `polycast` and speak with this very node.
-      environment: { ...process.env, POLYCAST_API: `http://${this.info.addresses.http}` },
+      environment: this.#commandEnvironment,
       run: runScript,
       log: this.#log('gossip'),
       onCall: (result) => {

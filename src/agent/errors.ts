@@ -267,6 +267,51 @@ export const ERRORS = {
     isRetryable: false,
   },
 
+  // Releases: a folder per content, a link to the one in use, and hooks.
+  'release-in-the-way': {
+    message: '{path} is {found}, and releases need {wanted} of that name.',
+    advice: 'Nothing was changed there. Move it away, or give another --dest.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'release-missing': {
+    message: 'The folder with the content {id} is not below {path}/releases any more, so the node cannot switch to it.',
+    advice: 'Somebody removed it, or too many later releases were waiting there. Send the release again.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'release-history-unreadable': {
+    message: 'The history of releases {path} cannot be used: {reason}.',
+    advice:
+      'Mend that, or remove the file. Without it the earlier deliveries cannot be undone, and their folders stay until you remove them.',
+    status: 500,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'undo-impossible': {
+    message: 'The delivery {id} cannot be undone at {path}: {reason}.',
+    advice: '{hint}',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'hook-unknown': {
+    message: 'This agent has no hook {name}; its hooks: {known}.',
+    advice: 'Add it to the option hooks of the receiving agent (--hook NAME=COMMAND). SIGHUP makes an agent read its file again.',
+    status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'hook-failed': {
+    message: 'The hook {name} {problem}; {outcome}.',
+    advice: 'The receipt has the end of its output. Mend the release or the hook, then send it again.',
+    status: 502,
+    exitCode: 1,
+    isRetryable: false,
+  },
+
   // Paths on the machine that sends.
   'path-not-found': {
     message: 'There is no file or directory {path}.',

@@ -11,7 +11,8 @@ import { pathFromBytes } from '../core/lib/path-bytes.ts'
 import { errnoName, notWritable, OutputFailure } from './failures.ts'
 import { nativePath, realPath } from './native-path.ts'
 
-const O_PATH = 0o10000000
+/** Linux's flag for opening a name without reading it; Node has no constant for it. */
+export const O_PATH = 0o10000000
 const { O_DIRECTORY, O_NOFOLLOW } = fs.constants
 
 /** A path as node:fs takes it. */

@@ -48,6 +48,12 @@ export const ROOMS: readonly Room[] = [
     mayNotImport: ['src/agent/topics', 'src/agent/streams', 'src/agent/http'],
     mayUsePackages: true,
   },
+  {
+    folder: 'src/agent/releases',
+    mayImport: [CORE, 'src/outputs', 'src/agent'],
+    mayNotImport: ['src/agent/deliveries', 'src/agent/http'],
+    mayUsePackages: true,
+  },
   { folder: 'src/engines', mayImport: [CORE, 'src/outputs'], mayUsePackages: true },
   { folder: 'src/agent', mayImport: [CORE, 'src/outputs'], mayUsePackages: true },
   {

@@ -14,6 +14,7 @@ import { parseAddress, parseListenAddress } from '../addresses.ts'
 import { EMBEDDED, parseEtcdAddress } from '../etcd/etcd-address.ts'
 import { parseHandler } from '../gossip/handler-spec.ts'
 import { tagsProblem } from '../membership/member.ts'
+import { parseHook } from '../releases/hook-spec.ts'
 import { parseProxy } from '../sources/proxy.ts'
 import { formatBytes, formatDuration, formatRate, parseBytes, parseDuration, parseRate } from './units.ts'
 import type { OptionRow } from './option.ts'
@@ -119,6 +120,8 @@ function readerOf(row: OptionRow, start: PathStart): Read<unknown> {
       return tags
     case 'handler-list':
       return handlers
+    case 'hook-list':
+      return hooks
   }
 }
 
@@ -200,9 +203,26 @@ function orNone(row: OptionRow, read: Read<string>): Read<string> {
 }
 
 /** A list, or a text with a line for each (the environment): commands hold commas of their own. */
-function handlers(given: unknown): string[] | Refusal {
+function commands(given: unknown, parse: (given: string) => unknown): string[] | Refusal {
   const split = typeof given === 'string' ? given.split('\n').filter((line) => line.trim() !== '') : given
-  return items(split, parsed(parseHandler), 100)
+  return items(split, parsed(parse), 100)
+}
+
+function handlers(given: unknown): string[] | Refusal {
+  return commands(given, parseHandler)
+}
+
+/** Commands with names; the file may also have them as a map. */
+function hooks(given: unknown): string[] | Refusal {
+  const isMap = typeof given === 'object' && given !== null && !Array.isArray(given)
+  const names = new Set<string>()
+  return commands(isMap ? Object.entries(given).map((entry) => entry.join('=')) : given, (one) => {
+    const hook = parseHook(one)
+    if (typeof hook === 'string') return hook
+    if (names.has(hook.name)) return `the hook ${hook.name} is given twice`
+    names.add(hook.name)
+    return hook
+  })
 }
 
 /** A list from a list, or from a text with commas (the environment). */

@@ -31,6 +31,8 @@ export interface KindValues {
   readonly 'path-list': readonly string[]
   readonly tags: Readonly<Record<string, string>>
   readonly 'handler-list': readonly string[]
+  /** Each NAME=COMMAND. */
+  readonly 'hook-list': readonly string[]
 }
 
 /** How an option is written and checked. */

@@ -311,6 +311,22 @@ test('the printed configuration says where each value comes from and can be used
   assert.deepEqual(resolve({ yaml: printed }).config, resolved.config)
 })
 
+test('hooks: from flags, lines, a list or a map; each is checked', () => {
+  const hooks = ['restart-app=A=1 /opt/restart, now', 'check=/opt/check']
+  assert.deepEqual(resolve({ flags: { hook: hooks } }).config.hooks, hooks)
+  assert.deepEqual(resolve({ environment: { POLYCAST_HOOKS: hooks.join('\r\n\r\n') } }).config.hooks, hooks)
+  assert.deepEqual(resolve({ yaml: `hook:\n  - ${hooks.join('\n  - ')}\n` }).config.hooks, hooks)
+  const resolved = resolve({ yaml: 'hooks:\n  restart-app: A=1 /opt/restart, now\n  check: |\n    cd /opt\n    ./check\n' })
+  assert.deepEqual(resolved.config.hooks, [hooks[0], 'check=cd /opt\n./check'])
+  assert.deepEqual(resolve({ yaml: printConfig(resolved) }).config, resolved.config)
+  refusal({ flags: { hook: ['/opt/a'] } }, 'config-invalid', /a hook is NAME=COMMAND/)
+  refusal({ flags: { hook: ['/opt/a --now=1'] } }, 'config-invalid', /a hook is NAME=COMMAND/)
+  refusal({ flags: { hook: ['a='] } }, 'config-invalid', /a command is missing/)
+  refusal({ flags: { hook: ['a=x', 'a = y'] } }, 'config-invalid', /the hook a is given twice/)
+  // An agent that a hook starts has the hook's variables.
+  assert.deepEqual(resolve({ environment: { POLYCAST_PATH: '/srv/app', POLYCAST_ACTION: 'deliver' } }).config, resolve({}).config)
+})
+
 test('event handlers: from flags, a list or lines; each is checked', () => {
   const handlers = ['member-join,user:deploy=/opt/a, b', '/opt/all']
   assert.deepEqual(resolve({ flags: { 'event-handler': handlers } }).config.eventHandlers, handlers)

@@ -9,6 +9,7 @@ import { dirname, join } from 'node:path'
 import { fail } from '../errors.ts'
 import { isHandlerVariable } from '../gossip/handler-call.ts'
 import { isSeedBy, tagsProblem } from '../membership/member.ts'
+import { isHookVariable } from '../releases/hook-spec.ts'
 import { formatAddress, isLoopback, isUnspecified, parseListenAddress } from '../addresses.ts'
 import { formatValue, readValue, Refusal, withoutUser } from './kinds.ts'
 import { nearest } from './nearest.ts'
@@ -103,8 +104,8 @@ function gather(sources: ConfigSources): Map<OptionName, Given> {
   for (const [variable, value] of Object.entries(sources.environment)) {
     if (!variable.startsWith('POLYCAST_') || value === undefined || Object.hasOwn(RESERVED_ENVIRONMENT, variable)) continue
     const name = byVariable.get(variable)
-    // An agent that an event handler starts, and a service link, are given variables that are not meant for it.
-    if (name === undefined && (isServiceLink(variable, value) || isHandlerVariable(variable))) continue
+    // An agent that an event handler or a hook starts, and a service link, are given variables that are not meant for it.
+    if (name === undefined && (isServiceLink(variable, value) || isHandlerVariable(variable) || isHookVariable(variable))) continue
     if (name === undefined) throw unknown(variable, 'environment', [...byVariable.keys(), ...Object.keys(RESERVED_ENVIRONMENT)])
     given.set(name, { raw: value, origin: { source: 'environment', where: variable }, baseDirectory })
   }

@@ -20,6 +20,7 @@ import { nativePath } from '../native-path.ts'
 import { LayerDifferences } from '../layers/layer-differences.ts'
 import type { Membership } from '../membership/membership.ts'
 import { Records } from '../records/records.ts'
+import type { Hooks } from '../releases/hooks.ts'
 import { Blobs } from '../contents/blobs.ts'
 import { BlobRegister } from '../contents/blob-register.ts'
 import type { BlobSupply } from '../contents/blob-supply.ts'
@@ -142,6 +143,8 @@ export interface DeliveriesOptions {
   uptime?: Uptime
   /** Directories below which deliveries may be written here; relative destinations are below the first. Default: `files` in the data directory. */
   destRoots?: readonly string[]
+  /** The commands that releases may ask for; by default there are none. */
+  hooks?: Hooks
   /** For orders that name none; 0, the default, is no limit. */
   timeoutMs?: number
   /** How long another member may take to answer a call. Default: 10 s. */

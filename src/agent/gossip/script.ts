@@ -2,7 +2,8 @@
  * A command that a shell runs, within bounds: its output is kept up to a length, it has a time, and it ends with all that it started.
  *
  * The shell leads a process group of its own, so that what it started can be ended with it. A run is over when its output is closed: a
- * process that it leaves behind with that output open belongs to it, and is ended with it when the time is over.
+ * process that it leaves behind with that output open belongs to it, and is ended with it when the time is over. With `mayStartDaemons`
+ * the run is over when the shell ends, and such a process lives on.
  */
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
@@ -14,6 +15,8 @@ export const MAX_OUTPUT_BYTES: number = 8192
 const MAX_COMPLAINT_BYTES = 1024
 /** For ending after SIGTERM; then comes SIGKILL. */
 const END_GRACE_MS = 1000
+/** How long output is still read after the shell has ended, where a daemon keeps it open. */
+const LAST_OUTPUT_MS = 100
 
 /** What is run. */
 export interface ScriptRun {
@@ -27,6 +30,8 @@ export interface ScriptRun {
   readonly timeoutMs: number
   /** Ends it early. */
   readonly signal: AbortSignal
+  /** Processes that outlive the shell are left alone, and are not waited for. */
+  readonly mayStartDaemons?: boolean
 }
 
 /** How it ended. */
@@ -40,12 +45,14 @@ export interface ScriptEnd {
   readonly reason: string
   /** Of a command that ended by itself. */
   readonly exitCode?: number
+  /** The signal that ended the shell. */
+  readonly killedBy?: string
   /** How its standard error began. */
   readonly complaint: string
 }
 
 /** Runs a command to its end. Never rejects. */
-export function runScript({ script, environment, input, timeoutMs, signal }: ScriptRun): Promise<ScriptEnd> {
+export function runScript({ script, environment, input, timeoutMs, signal, mayStartDaemons = false }: ScriptRun): Promise<ScriptEnd> {
   return new Promise((resolve) => {
     const tail = new Tail()
     let ended: 'timed-out' | 'stopped' | undefined
@@ -65,6 +72,8 @@ export function runScript({ script, environment, input, timeoutMs, signal }: Scr
       clearTimeout(timer)
       timer = setTimeout(() => {
         endGroup(child, 'SIGKILL')
+        // A process that has left the group, or belongs to another user, may hold the output for ever.
+        if (mayStartDaemons) finishSoon()
       }, END_GRACE_MS)
     }
     const stop = (): void => {
@@ -94,9 +103,14 @@ export function runScript({ script, environment, input, timeoutMs, signal }: Scr
     child.on('error', (error) => {
       failure = error.message
     })
-    child.on('close', (code, killedBy) => {
+    let isFinished = false
+    const finish = (code: number | null, killedBy: string | null): void => {
+      if (isFinished) return
+      isFinished = true
       clearTimeout(timer)
       signal.removeEventListener('abort', stop)
+      if (mayStartDaemons && ended !== undefined) endGroup(child, 'SIGKILL')
+      if (mayStartDaemons) handOverOutput(child)
       failure ??= killedBy !== null ? `it was ended by ${killedBy}` : code === 0 ? undefined : `its exit code is ${code}`
       const result = ended ?? (failure === undefined ? 'done' : 'failed')
       resolve({
@@ -105,14 +119,42 @@ export function runScript({ script, environment, input, timeoutMs, signal }: Scr
         isCut: tail.isCut,
         reason: ended === undefined ? (failure ?? '') : REASONS[ended],
         ...(code === null || ended !== undefined ? {} : { exitCode: code }),
+        ...(killedBy === null ? {} : { killedBy }),
         complaint: complaint.toString('utf8'),
       })
+    }
+    const finishSoon = (): void => {
+      clearTimeout(timer)
+      signal.removeEventListener('abort', stop)
+      // An immediate runs after the pipes were polled, however late the timer fires.
+      timer = setTimeout(() => setImmediate(() => finish(child.exitCode, child.signalCode)), LAST_OUTPUT_MS)
+    }
+    child.on('close', finish)
+    child.on('exit', () => {
+      if (mayStartDaemons && ended === undefined) finishSoon()
     })
     if (signal.aborted) stop()
   })
 }
 
 const REASONS = { 'timed-out': 'its time was over', stopped: 'the agent stops' }
+
+/**
+ * Gives output that is still open to a `cat` of its own, which throws it away. A daemon that wrote to a closed pipe would die of SIGPIPE,
+ * at the latest when the agent ends.
+ */
+function handOverOutput({ stdout, stderr }: ChildProcess): void {
+  for (const stream of [stdout, stderr]) {
+    if (!stream?.readable) continue
+    try {
+      const reader = spawn('/bin/sh', ['-c', 'exec cat'], { cwd: '/', detached: true, stdio: [stream, 'ignore', 'ignore'] })
+      reader.on('error', () => undefined).unref()
+    } catch {
+      // No process can be started now. The daemon finds its output closed.
+    }
+    stream.destroy()
+  }
+}
 
 function endGroup({ pid }: ChildProcess, signal: NodeJS.Signals): void {
   if (pid === undefined) return

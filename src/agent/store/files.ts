@@ -109,10 +109,10 @@ export async function syncDirectory(path: string): Promise<void> {
 }
 
 /** Replaces a file by `bytes` so that at every moment, also of a power loss, it is the old one or the new one whole. */
-export async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
+export async function replaceFile(path: string, bytes: Uint8Array, mode?: number): Promise<void> {
   const aside = `${path}.new-${randomName()}`
   try {
-    const fd = await openFile(aside, 'wx')
+    const fd = await openFile(aside, 'wx', mode)
     try {
       await writeFully(fd, [bytes], 0)
       await syncFile(fd)

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { Worker } from 'node:worker_threads'
+import { temporaryDirectory } from '../../outputs/testing/sample-source.ts'
+import { Bed } from './testing/bed.ts'
+
+test('a reader that opens current/version without pause never fails during 1,000 switches', async (context) => {
+  const bed = new Bed(temporaryDirectory(context))
+  await bed.deliver('v0')
+  await bed.deliver('v1')
+  const stop = new Int32Array(new SharedArrayBuffer(4))
+  const reader = new Worker(join(import.meta.dirname, 'testing', 'reader.worker.js'), {
+    workerData: { path: bed.at('current/version'), stop },
+  })
+  context.after(() => reader.terminate())
+  await once(reader, 'message')
+  for (let count = 0; count < 1000; count++) await bed.switchTo(`v${count % 2}`, { deliveryId: `switch ${count}` })
+  Atomics.store(stop, 0, 1)
+  const [seen] = (await once(reader, 'message')) as [Record<string, number>]
+  context.diagnostic(JSON.stringify(seen))
+  assert.deepEqual(Object.keys(seen).toSorted(), ['v0', 'v1'])
+  assert.equal(bed.calls.length, 1002)
+})
