@@ -412,6 +412,11 @@ class RunningAgent implements Agent {
       log: this.#log('deliveries'),
       destRoots: this.#destRoots,
       hooks: this.#hooks,
+      apiPlace: () => ({
+        host: isLoopback(config.httpBind) ? config.httpBind : 'member',
+        port: this.#http?.port ?? config.httpPort,
+        isTls: this.#access !== undefined && !isLoopback(config.httpBind),
+      }),
       timeoutMs: config.deliveryTimeoutMs,
       callTimeoutMs: config.callTimeoutMs,
       multicast,

@@ -441,7 +441,7 @@ export const ERRORS = {
   },
   'member-outdated': {
     message:
-      'The agent of {name} is an older version, which does not know the options that this order has for rights, owners, times or deletion.',
+      'The agent of {name} is an older version, which does not know the options that this order has: for rights, owners, times, deletion, releases, hooks or batches.',
     advice: 'Bring its agent up to date, or send without these options.',
     status: 409,
     exitCode: 1,
@@ -611,10 +611,33 @@ export const ERRORS = {
 
   // Deliveries and transfers.
   'delivery-not-found': {
-    message: 'There is no delivery {id} on this node.',
-    advice: "Deliveries are kept by the node where they were ordered; ask that node's agent (--api).",
+    message: 'There is no delivery {id}.',
+    advice:
+      'polycast deliveries ls lists those of the cluster. A get, and a delivery of version 0.1, is known only to the node where it was ordered (--api).',
     status: 404,
     exitCode: 1,
+    isRetryable: false,
+  },
+  'delivery-moved': {
+    message: 'The delivery {id} is driven by {driver} now.',
+    advice: 'Give the command again.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'delivery-undecided': {
+    message: 'The delivery {id} waits: {reason}.',
+    advice:
+      'It goes on when they answer. If a node is dead, and not only cut off: polycast deliveries resume {id}; add --force where more than half of them are.',
+    status: 503,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'delivery-paused': {
+    message: 'The delivery has paused: {failed} of {members} members have failed, and {allowed} may: {names}.',
+    advice: 'polycast deliveries resume {id} goes on with the other members. polycast undo {id} takes a release back.',
+    status: 409,
+    exitCode: 3,
     isRetryable: false,
   },
   'order-refused': {

@@ -130,6 +130,6 @@ function isLost(error: unknown): boolean {
   return error instanceof ConnectionLost || (error instanceof Failure && error.body.code === 'shutting-down')
 }
 
-function isAway(error: unknown): boolean {
+export function isAway(error: unknown): boolean {
   return isLost(error) || (error instanceof Failure && error.body.code === 'api-unreachable')
 }

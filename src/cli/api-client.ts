@@ -26,11 +26,14 @@ export class ConnectionLost extends Failure {}
 /** An agent's API. */
 export class ApiClient {
   readonly url: string
+  /** The one that the user gave; an agent's own token is for that agent alone. */
+  readonly #givenToken: string | undefined
   #token: string | undefined
   #end: AbortSignal | undefined
 
   private constructor(url: string, token: string | undefined) {
     this.url = url
+    this.#givenToken = token
     this.#token = token
   }
 
@@ -46,6 +49,11 @@ export class ApiClient {
     if (shown !== '' && parsed.protocol === 'http:' && !isOwnHost(parsed.hostname))
       throw await failure('usage', { reason: `The token would go to another machine in plain text; write --api https://${parsed.host}.` })
     return new ApiClient(parsed.origin, shown === '' ? undefined : shown)
+  }
+
+  /** Another agent's API. Errors: usage. */
+  other(url: string): Promise<ApiClient> {
+    return ApiClient.at(url, this.#givenToken)
   }
 
   /** Requests from now on end with a signal, where they bring none of their own. */

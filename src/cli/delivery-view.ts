@@ -1,17 +1,26 @@
 /** A delivery as the command line shows it: a line per member redrawn on a terminal, a line per receipt elsewhere, a summary at the end. */
-import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt } from '../agent/deliveries/delivery-info.ts'
+import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo } from '../agent/deliveries/delivery-info.ts'
 import type { Context } from './context.ts'
 import { explain } from './failure.ts'
 import { count, formatBytes, formatDuration, formatRate, printable } from './format.ts'
 import { bar, percent } from './live-lines.ts'
 import { TransferPace } from '../core/lib/transfer-pace.ts'
 
+const STATE_WORDS: Partial<Record<DeliveryMember['state'], string>> = {
+  waiting: 'not reached yet',
+  ready: 'waits for its turn',
+  switching: 'switching',
+}
+
 /** The view of one delivery. */
 export class DeliveryView {
   readonly #context: Context
   readonly #members = new Map<string, DeliveryMember>()
   readonly #paces = new Map<string, TransferPace>()
-  readonly #receiptLine: (receipt: Receipt) => string
+  #receiptLine: (receipt: Receipt) => string
+  /** The last lines about batches and notices: each is said once. */
+  #rolloutLine = ''
+  #noticeLine = ''
   #totalBytes: number | undefined
   #sentBytes = 0
 
@@ -33,6 +42,7 @@ export class DeliveryView {
       case 'progress':
         this.#totalBytes = event.totalBytes ?? this.#totalBytes
         this.#sentBytes = event.sentBytes
+        this.#tellNews(event)
         for (const member of event.members) {
           this.#members.set(member.name, { ...this.#members.get(member.name), ...member })
           this.#paceOf(member.name).note(member.haveBytes, performance.now())
@@ -61,7 +71,18 @@ export class DeliveryView {
   #take(delivery: DeliveryInfo): void {
     this.#totalBytes = delivery.totalBytes
     this.#sentBytes = delivery.sentBytes
+    this.#receiptLine = receiptLines(this.#context.isVerbose, delivery)
+    this.#tellNews(delivery)
     for (const member of delivery.members) this.#members.set(member.name, member)
+  }
+
+  #tellNews({ rollout, notice }: Pick<DeliveryInfo, 'rollout' | 'notice'>): void {
+    // Batches pass faster than they are told; the receipts show them.
+    const paused = rollout?.pausedBy === 'operator' ? `polycast: ${rolloutLine(rollout)}` : ''
+    const said = noticeLine(notice)
+    this.#context.note((paused === this.#rolloutLine ? '' : paused) + (said === this.#noticeLine ? '' : said))
+    this.#rolloutLine = paused
+    this.#noticeLine = said
   }
 
   #paceOf(name: string): TransferPace {
@@ -89,7 +110,7 @@ export class DeliveryView {
     const lines = open
       .toSorted((a, b) => a.haveBytes - b.haveBytes || (a.name < b.name ? -1 : 1))
       .map((member) => {
-        const what = member.state === 'waiting' ? 'not reached yet' : `${formatBytes(member.haveBytes)}${this.#paceText(member.name)}`
+        const what = STATE_WORDS[member.state] ?? `${formatBytes(member.haveBytes)}${this.#paceText(member.name)}`
         return `  ${printable(member.name).padEnd(width)}  ${bar(member.haveBytes, total)} ${percent(member.haveBytes, total)}  ${what}`
       })
     return [`${done} of ${count(this.#members.size, 'member')} ended, ${formatBytes(this.#sentBytes)} sent from here`, ...lines]
@@ -100,14 +121,40 @@ export class DeliveryView {
 const MAX_EXPLAINED = 3
 
 /** Makes a line of each receipt. */
-export function receiptLines(isVerbose: boolean): (receipt: Receipt) => string {
+export function receiptLines(isVerbose: boolean, { undoes }: Pick<DeliveryInfo, 'undoes'> = {}): (receipt: Receipt) => string {
   const counts = new Map<string, number>()
   return (receipt) => {
     const { code = '' } = receipt.error ?? {}
     const before = counts.get(code) ?? 0
     counts.set(code, before + 1)
-    return receiptLine(receipt, isVerbose || before < MAX_EXPLAINED)
+    const isExplained = isVerbose || before < MAX_EXPLAINED
+    const line = undoes !== undefined && receipt.status === 'done' ? undoLine(receipt) : receiptLine(receipt, isExplained)
+    return line + (isVerbose || (isExplained && receipt.status !== 'done') ? hookLines(receipt) : '')
   }
+}
+
+function undoLine({ member, path, previousPath }: Receipt): string {
+  const what = previousPath === undefined ? 'unchanged' : 'switched back'
+  return `${printable(member)}: done  ${what}${path === undefined ? '' : `  ${printable(path)}`}\n`
+}
+
+/** The output of its hooks, indented. */
+function hookLines({ hook, rollbackHook }: Receipt): string {
+  const outputs = [hook?.output ?? '', rollbackHook?.problem === undefined ? '' : rollbackHook.output]
+  return outputs
+    .flatMap((output) => output.split(/\r?\n/).filter((line) => line.trim() !== ''))
+    .map((line) => `    | ${printable(line.replaceAll('\t', '  '))}\n`)
+    .join('')
+}
+
+export function rolloutLine(rollout: RolloutInfo | undefined): string {
+  if (rollout === undefined) return ''
+  const paused = rollout.pausedBy === undefined ? '' : '; paused until polycast deliveries resume'
+  return `batches of ${printable(rollout.batches.join(', '))}: ${rollout.begun} begun${paused}\n`
+}
+
+export function noticeLine(notice: string | undefined): string {
+  return notice === undefined ? '' : `polycast: ${printable(notice)}\n`
 }
 
 function receiptLine(receipt: Receipt, isExplained: boolean): string {
@@ -149,5 +196,9 @@ export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
   const content = delivery.contentId === undefined ? '' : `content ${delivery.contentId}\n`
   const ids = isVerbose ? `delivery ${delivery.id}\n${content}` : ''
   const here = leftOut === undefined ? '' : `${printable(leftOut)}: not included, as the order was given here; --here includes it\n`
-  return `${here}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${formatBytes(totalBytes)}${time}${sent}\n${ids}`
+  if (delivery.undoes !== undefined)
+    return `${printable(delivery.name)} is taken back on ${done} of ${count(members.length, 'member')}${time}\n${ids}`
+  const standing =
+    delivery.state === 'standing' ? `members that come later get it too, until: polycast deliveries cancel ${delivery.id}\n` : ''
+  return `${here}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${formatBytes(totalBytes)}${time}${sent}\n${standing}${ids}`
 }

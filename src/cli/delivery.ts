@@ -1,23 +1,19 @@
-/** `polycast delivery`: the deliveries ordered at a node. */
+/** `polycast deliveries`: the commands that look at deliveries. */
 import type { DeliveryMember, TransferInfo } from '../agent/deliveries/delivery-info.ts'
-import type { DeliveryList } from '../agent/http/api.ts'
 import { Context } from './context.ts'
 import type { CommonOptions } from './context.ts'
-import { receiptLines, summary, warningLines } from './delivery-view.ts'
+import { noticeLine, receiptLines, rolloutLine, summary, warningLines } from './delivery-view.ts'
 import { explain } from './failure.ts'
 import { formatBytes, formatDuration, formatTable, formatTime, printable } from './format.ts'
 import { percent } from './live-lines.ts'
-import { cancelNamed, findDelivery } from './named.ts'
+import { findDelivery, listOf } from './named.ts'
 import { follow } from './send.ts'
 
-/** `delivery ls`. */
-export async function listDeliveries(options: CommonOptions): Promise<number> {
+/** `deliveries ls`. */
+export async function listDeliveries(options: CommonOptions & { readonly here?: boolean }): Promise<number> {
   const context = await Context.open(options)
   // An agent of an earlier version does not tell what is being transferred.
-  const { deliveries, transfers = [] } = await context.api.json<Partial<DeliveryList> & Pick<DeliveryList, 'deliveries'>>(
-    'GET',
-    '/v1/deliveries',
-  )
+  const { deliveries, transfers = [] } = await listOf(context, options.here === true ? 'node' : 'cluster')
   if (context.isJson) context.printJson({ deliveries, transfers })
   else {
     const rows = deliveries.map((delivery) => [
@@ -27,9 +23,10 @@ export async function listDeliveries(options: CommonOptions): Promise<number> {
       delivery.totalBytes === undefined ? '' : formatBytes(delivery.totalBytes),
       formatTime(delivery.createdAt),
       delivery.selector,
-      delivery.source,
+      delivery.undoes === undefined ? delivery.source : `undo of ${delivery.undoes}`,
+      delivery.origin ?? '',
     ])
-    context.print(formatTable(['DELIVERY', 'STATE', '>DONE', '>SIZE', 'ORDERED', 'TO', 'SOURCE'], rows))
+    context.print(formatTable(['DELIVERY', 'STATE', '>DONE', '>SIZE', 'ORDERED', 'TO', 'SOURCE', 'FROM'], rows))
     if (transfers.length > 0) context.print(`\nBeing transferred now:\n${transferTable(transfers)}`)
   }
   context.close()
@@ -60,31 +57,34 @@ function rateText(bytesPerSec: number): string {
   return bytesPerSec === 0 ? '' : `${formatBytes(bytesPerSec)}/s`
 }
 
-/** `delivery show`; the exit code is that which `send` had. */
+/** `deliveries show`; the exit code is that which `send` had. */
 export async function showDelivery(given: string | undefined, options: CommonOptions): Promise<number> {
   const context = await Context.open(options)
   const delivery = await findDelivery(context, given)
   context.close()
-  const exitCode = delivery.state === 'running' || delivery.state === 'done' ? 0 : (delivery.error?.exitCode ?? 3)
+  const exitCode = delivery.error?.exitCode ?? (delivery.endedAt === undefined || delivery.state === 'done' ? 0 : 3)
   if (context.isJson) {
     context.printJson(delivery)
     return exitCode
   }
   const limit = delivery.rateBytesPerSec === undefined ? '' : `, at most ${formatBytes(delivery.rateBytesPerSec)}/s from each machine`
-  context.print(`${printable(delivery.source)} to ${printable(delivery.selector)}: ${delivery.state}${limit}\n`)
+  const what = delivery.undoes === undefined ? delivery.source : `undo of ${delivery.undoes}`
+  const driver = delivery.driver === undefined ? '' : `; ${delivery.driver} has taken it over from ${delivery.origin}`
+  context.print(`${printable(what)} to ${printable(delivery.selector)}: ${delivery.state}${limit}${printable(driver)}\n`)
+  if (delivery.endedAt === undefined) context.print(rolloutLine(delivery.rollout))
   // What is missing is what one looks for.
   const isDone = ({ receipt }: DeliveryMember): number => (receipt?.status === 'done' ? 1 : 0)
-  const receiptLine = receiptLines(context.isVerbose)
+  const receiptLine = receiptLines(context.isVerbose, delivery)
   for (const { name, state, haveBytes, receipt } of delivery.members.toSorted((a, b) => isDone(a) - isDone(b))) {
     context.print(receipt === undefined ? `${printable(name)}: ${state}, has ${formatBytes(haveBytes)}\n` : receiptLine(receipt))
   }
-  context.note(warningLines(delivery))
+  context.note(warningLines(delivery) + noticeLine(delivery.notice))
   context.print(summary(delivery, context.isVerbose))
   if (delivery.error !== undefined) context.note(explain(delivery.error))
   return exitCode
 }
 
-/** `delivery follow`: like `send`, for a delivery that goes on already. */
+/** `deliveries follow`: like `send`, for a delivery that goes on already. */
 export async function followDelivery(given: string | undefined, options: CommonOptions): Promise<number> {
   const context = await Context.open(options)
   try {
@@ -92,14 +92,4 @@ export async function followDelivery(given: string | undefined, options: CommonO
   } finally {
     context.close()
   }
-}
-
-/** `delivery cancel`. */
-export async function cancelDelivery(given: string, options: CommonOptions): Promise<number> {
-  const context = await Context.open(options)
-  const delivery = await cancelNamed(context, given)
-  context.close()
-  if (context.isJson) context.printJson(delivery)
-  else context.print(`${delivery.state}\n${summary(delivery, context.isVerbose)}`)
-  return 0
 }

@@ -6,24 +6,56 @@ import type { Context } from './context.ts'
 import { Failure, failure } from './failure.ts'
 import { shortId } from './format.ts'
 
-/** A delivery by its id, else the last one of that name; without either the last one of all. Errors: delivery-not-found. */
+/** An agent of an earlier version does not tell what is being transferred. */
+type Listing = Partial<DeliveryList> & Pick<DeliveryList, 'deliveries'>
+
+/** The deliveries that were ordered at the node, or in its cluster. An agent of version 0.1 gives its own either way. */
+export function listOf({ api }: Context, scope: 'node' | 'cluster'): Promise<Listing> {
+  const own = (): Promise<Listing> => api.json('GET', '/v1/deliveries')
+  return scope === 'node' ? own() : orElse(api.json<Listing>('GET', '/v1/deliveries?scope=cluster'), 'bad-request', own)
+}
+
+/**
+ * A delivery by its id, else the last one of that name; without either the last one of all. Those that were ordered at this node come first:
+ * a script that sends and then looks means its own. Errors: delivery-not-found.
+ */
 export async function findDelivery(context: Context, given: string | undefined): Promise<DeliveryInfo> {
-  const last = async (): Promise<DeliveryInfo | undefined> => (await named(context, given)).at(-1)
+  const last = async (): Promise<DeliveryInfo | undefined> => {
+    const own = (await named(context, given, 'node')).at(-1)
+    if (own === undefined) return (await named(context, given, 'cluster')).at(-1)
+    // An heir may be further with it.
+    return own.endedAt === undefined ? context.api.json('GET', deliveryPath(own.id)) : own
+  }
   if (given !== undefined) return orElse(context.api.json('GET', deliveryPath(given)), 'delivery-not-found', last)
   const found = await last()
   if (found === undefined) throw await failure('delivery-not-found', { id: 'at all' })
   return found
 }
 
-/** Ends a delivery by its id, else the only one of that name that runs. Errors: delivery-not-found, usage. */
-export async function cancelNamed(context: Context, given: string): Promise<DeliveryInfo> {
-  const cancel = (id: string): Promise<DeliveryInfo> => context.api.json('DELETE', deliveryPath(id))
-  return orElse(cancel(given), 'delivery-not-found', async () => {
-    const [running, ...others] = (await named(context, given)).filter(({ state }) => state === 'running')
-    if (running === undefined) return undefined
-    if (others.length === 0) return cancel(running.id)
-    const ids = [running, ...others].map(({ id }) => id)
+/** Does something to a delivery by its id, else to the only one of that name that has not ended. Errors: delivery-not-found, usage. */
+export function withNamed(context: Context, given: string, act: (id: string) => Promise<DeliveryInfo>): Promise<DeliveryInfo> {
+  return orElse(act(given), 'delivery-not-found', async () => {
+    const running = async (scope: 'node' | 'cluster'): Promise<string[]> =>
+      (await named(context, given, scope)).filter(({ endedAt }) => endedAt === undefined).map(({ id }) => id)
+    const own = await running('node')
+    const ids = own.length > 0 ? own : await running('cluster')
+    if (ids.length <= 1) return ids[0] === undefined ? undefined : act(ids[0])
     throw await failure('usage', { reason: `${ids.length} deliveries that run are called ${given}: give one of ${ids.join(', ')}.` })
+  })
+}
+
+/** Does something to a delivery by its id, else to the last release of that name that is not undone yet. Errors: delivery-not-found, usage. */
+export function withRelease(context: Context, given: string, act: (id: string) => Promise<DeliveryInfo>): Promise<DeliveryInfo> {
+  return orElse(act(given), 'delivery-not-found', async () => {
+    const all = await named(context, given, 'cluster')
+    const undone = new Set(all.filter(({ state }) => state === 'done').map(({ undoes }) => undoes))
+    const releases = all.filter(({ id, isRelease, undoes }) => isRelease === true && undoes === undefined && !undone.has(id))
+    const last = releases.at(-1)
+    const other = releases.findLast(({ selector, dest }) => selector !== last?.selector || dest !== last.dest)
+    if (last === undefined || other === undefined) return last && act(last.id)
+    throw await failure('usage', {
+      reason: `Releases called ${given} went to several places: give an id, such as ${last.id} or ${other.id}.`,
+    })
   })
 }
 
@@ -57,8 +89,8 @@ async function contentsNamed(api: Context['api'], given: string): Promise<Conten
   return contents.filter(({ name }) => name === given).toSorted((a, b) => b.usedAt - a.usedAt)
 }
 
-async function named({ api }: Context, name: string | undefined): Promise<DeliveryInfo[]> {
-  const { deliveries } = await api.json<DeliveryList>('GET', '/v1/deliveries')
+async function named(context: Context, name: string | undefined, scope: 'node' | 'cluster'): Promise<DeliveryInfo[]> {
+  const { deliveries } = await listOf(context, scope)
   return name === undefined ? deliveries : deliveries.filter((delivery) => delivery.name === name)
 }
 

@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs'
 import { Command } from 'commander'
 import { collect, common, SELECTOR_HELP, verbose } from './command.ts'
 import type { Exit } from './command.ts'
+import { addDeliveries, BATCH_HELP, MAX_FAILED_HELP } from './program-deliveries.ts'
 import { addCluster, addMessages } from './program-gossip.ts'
 import { addImages } from './program-image.ts'
 import { addStreams, addTopics } from './program-live.ts'
@@ -25,7 +26,7 @@ export async function createProgram(exit: Exit, withAgent: boolean): Promise<Com
   addGet(program, exit)
   addSend(program, exit)
   addContent(program, exit)
-  addDelivery(program, exit)
+  addDeliveries(program, exit)
   addImages(program, exit)
   addCluster(program, exit)
   addMessages(program, exit)
@@ -84,6 +85,12 @@ function addSend(program: Command, exit: Exit): void {
     .option('--times', 'what is written has the time of change that it has here')
     .option('--delete', 'a directory loses everything there that the source lacks, not only files of earlier deliveries')
     .option('--replace', 'a directory there gives way to the new one in one step, with everything in it')
+    .option('--release', 'members write it to a folder below DEST/releases, and switch the link DEST/current to it')
+    .option('--keep <count>', 'releases that stay on each member; 3 by default')
+    .option('--then <hook>', "run this command of each member's own configuration once the content is in place")
+    .option('--batch <sizes>', BATCH_HELP)
+    .option('--max-failed <count>', MAX_FAILED_HELP)
+    .option('--standing', 'members that join later get it too, until it is cancelled or replaced')
     .option('--name <name>', 'what the content is called')
     .option('--fresh', FRESH_HELP)
     .option('--stale-if-error', STALE_HELP)
@@ -93,7 +100,7 @@ function addSend(program: Command, exit: Exit): void {
     .option('--detach', 'print the id of the delivery and leave it running')
     .addHelpText(
       'after',
-      '\nExit code: 0 all have it, 3 some or none, 1 the source failed. Ctrl-C cancels the delivery.' +
+      '\nExit code: 0 all have it, 3 some or none, or it has paused, 1 the source failed. Ctrl-C cancels the delivery.' +
         '\nOf a directory, what is deleted while it is read, and sockets, pipes and devices, are left out and named; that is no failure.',
     )
     .action(async (source: string, options: { to: string }) => {
@@ -134,34 +141,6 @@ function addContent(program: Command, exit: Exit): void {
     async (ids: string[], options: object) => {
       const { verifyContents } = await import('./content.ts')
       exit(await verifyContents(ids, options))
-    },
-  )
-}
-
-const WHICH = 'its id, the name of what was sent, or the last one'
-
-function addDelivery(program: Command, exit: Exit): void {
-  const delivery = program.command('delivery').description('the deliveries ordered at this node')
-  common(delivery.command('ls').description('list them, and all that is being transferred')).action(async (options: object) => {
-    const { listDeliveries } = await import('./delivery.ts')
-    exit(await listDeliveries(options))
-  })
-  verbose(common(delivery.command('show [delivery]').description(`show one with its receipts: ${WHICH}`))).action(
-    async (id: string | undefined, options: object) => {
-      const { showDelivery } = await import('./delivery.ts')
-      exit(await showDelivery(id, options))
-    },
-  )
-  verbose(common(delivery.command('follow [delivery]').description(`watch one to its end: ${WHICH}`))).action(
-    async (id: string | undefined, options: object) => {
-      const { followDelivery } = await import('./delivery.ts')
-      exit(await followDelivery(id, options))
-    },
-  )
-  verbose(common(delivery.command('cancel <delivery>').description('end one, by its id or name; members that have it keep it'))).action(
-    async (id: string, options: object) => {
-      const { cancelDelivery } = await import('./delivery.ts')
-      exit(await cancelDelivery(id, options))
     },
   )
 }

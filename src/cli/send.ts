@@ -10,6 +10,7 @@ import { bytesPerSecond, milliseconds } from './duration.ts'
 import { absolutePath, isThere } from './exact-paths.ts'
 import { Failure, failure, INTERRUPTED } from './failure.ts'
 import { deliveryPath } from './named.ts'
+import { OtherAgents } from './other-agents.ts'
 import { sourceFields } from './source-flags.ts'
 import type { SourceFlags } from './source-flags.ts'
 
@@ -30,6 +31,12 @@ export interface SendOptions extends CommonOptions, SourceFlags {
   readonly times?: boolean
   readonly delete?: boolean
   readonly replace?: boolean
+  readonly release?: boolean
+  readonly keep?: string
+  readonly then?: string
+  readonly batch?: string
+  readonly maxFailed?: string
+  readonly standing?: boolean
 }
 
 /** Runs the command; gives its exit code. */
@@ -48,20 +55,21 @@ export async function send(source: string, options: SendOptions): Promise<number
 }
 
 /**
- * Shows a delivery to its end, over restarts of the agent; gives the exit code. With an `order` it is given first, and the first Ctrl-C
+ * Shows a delivery to its end, over restarts of the agent and at another one; gives the exit code. With an `order` it is given first, and the first Ctrl-C
  * cancels it; without one Ctrl-C only ends the watching.
  */
 export async function follow(context: Context, id: string, order?: SendOrder): Promise<number> {
   const { api, interrupted } = context
   const path = deliveryPath(id)
-  const words = { hope: 'The delivery goes on then.', advice: `The delivery goes on when it is back: polycast delivery follow ${id}` }
+  const words = { hope: 'The delivery goes on then.', advice: `The delivery goes on when it is back: polycast deliveries follow ${id}` }
   const absence = new Absence(context, words)
   const watching = new AbortController()
   const { signal } = watching
+  const agents = new OtherAgents(context, id, signal)
   const events = eventsToTheEnd<DeliveryEvent>(
     {
       ...(order === undefined ? {} : { give: () => api.lines('POST', '/v1/deliveries', { body: order, signal }) }),
-      watch: () => api.lines('GET', `${path}/events`, { signal }),
+      watch: () => agents.events(),
     },
     absence,
     signal,
@@ -70,11 +78,12 @@ export async function follow(context: Context, id: string, order?: SendOrder): P
   const begun = new Promise<void>((settle) => {
     begin = settle
   })
+  void begun.then(() => agents.learn())
   const stop = async (): Promise<typeof INTERRUPTED> => {
     if (order === undefined) return INTERRUPTED
     context.note(`polycast: cancelling the delivery ${id}; press Ctrl-C once more to let it go on without watching\n`)
-    const advice = `The delivery is not cancelled, and goes on when it is back: polycast delivery cancel ${id}`
-    const cancel = (): Promise<unknown> => absence.outlast(() => api.json<DeliveryInfo>('DELETE', path), advice)
+    const advice = `The delivery is not cancelled, and goes on when it is back: polycast deliveries cancel ${id}`
+    const cancel = (): Promise<unknown> => absence.outlast(() => agents.api.json<DeliveryInfo>('DELETE', path), advice)
     await cancel().catch(async (error: unknown) => {
       if (!(error instanceof Failure) || error.body.code !== 'delivery-not-found') throw error
       // An agent of version 0.1 knows no order that it is still opening.
@@ -138,9 +147,25 @@ async function order(source: string, options: SendOptions): Promise<SendOrder> {
     ...(options.name === undefined ? {} : { name: options.name }),
     ...(options.mkdir === true ? { createDirectories: true } : {}),
     ...(options.here === true ? { here: true } : {}),
+    ...(await stepFields(options)),
     ...(await sourceFields(options)),
     ...(options.id === undefined ? {} : { id: options.id }),
     ...(Object.keys(placing).length === 0 ? {} : { placing }),
+  }
+}
+
+async function stepFields({ release, keep, then: hook, batch, maxFailed, standing }: SendOptions): Promise<Partial<SendOrder>> {
+  if (keep !== undefined && (!/^\d{1,4}$/.test(keep) || Number(keep) < 2 || Number(keep) > 1000))
+    throw await failure('usage', {
+      reason: `--keep ${keep} is not a number from 2 to 1000: the release in use and the one before it always stay.`,
+    })
+  return {
+    ...(release === true ? { release } : {}),
+    ...(keep === undefined ? {} : { keep: Number(keep) }),
+    ...(hook === undefined ? {} : { hook }),
+    ...(batch === undefined ? {} : { batch }),
+    ...(maxFailed === undefined ? {} : { maxFailed }),
+    ...(standing === true ? { standing } : {}),
   }
 }
 

@@ -29,6 +29,8 @@ interface OwnCredential extends Credential {
 /** A signature is good for so long: a machine that was off may still get what was ordered meanwhile. */
 const MAX_AGE_MS = 30 * 86_400_000
 const DAY_MS = 86_400_000
+/** A signed command is good for so long, or it could be given again much later. Clocks may differ by minutes. */
+const MAX_COMMAND_AGE_MS = 15 * 60_000
 
 const ORDER_ELSEWHERE =
   'A seed makes such a token by polycast token create --role deliver. The option orders-from of a machine decides whether it takes orders from members that are no seeds.'
@@ -68,12 +70,8 @@ export class OrderGuard {
    * where the signer is limited to some. Errors: order-refused.
    */
   check(words: OrderWords, signature: OrderSignature | undefined, self: Member): readonly string[] | undefined {
-    if (signature === undefined) throw refusal(self, `${words.origin} has not signed it`, `Bring the agent of ${words.origin} up to date.`)
-    const certificate = signerOf(words, signature)
-    if (certificate === undefined) throw refusal(self, 'it is not what was signed', `Find out what runs on ${words.origin}, which gave it.`)
-    const identity = this.#peers.examine(certificate, signature.at, bridgesOf(signature))
-    if (identity instanceof Error)
-      throw refusal(self, identity.message.replace(/^The/, 'the').replace(/\.$/, ''), identity.advice, identity)
+    mustBeSigned(words, signature, self)
+    const identity = this.#signer(words, signature, self)
     const ageMs = this.#options.now() - signature.at
     if (ageMs > MAX_AGE_MS) throw refusal(self, `it was signed ${Math.floor(ageMs / DAY_MS)} days ago`, 'Give the order again.')
     if (!isReceiver(parseSelector(signature.selector), self, words.origin, signature.here))
@@ -89,12 +87,46 @@ export class OrderGuard {
     return identity.destinations
   }
 
+  /**
+   * Refuses a command, such as a cancel, from somebody who may not steer that order. Seeds and the role admin may steer all. A token may steer
+   * what was ordered with it, and a member what was ordered at it or is driven by it. Errors: order-refused.
+   */
+  checkCommand(
+    words: OrderWords,
+    signature: OrderSignature | undefined,
+    self: Member,
+    order: { origin: string; signed: OrderSignature | undefined },
+  ): void {
+    mustBeSigned(words, signature, self)
+    const identity = this.#signer(words, signature, self)
+    if (Math.abs(this.#options.now() - signature.at) > MAX_COMMAND_AGE_MS)
+      throw refusal(self, `it was not signed just now, by the clock of this machine`, `Set the clocks of ${self.name} and ${words.origin}.`)
+    const { name, role } = identity
+    if (role === 'node' || role === 'seed') {
+      if (name !== order.origin || name !== words.origin) this.#checkMember(identity, words.origin, self)
+    } else if (role !== 'admin' && signature.certificate !== order.signed?.certificate)
+      throw refusal(self, `${name} has not ordered this delivery`, 'Take the token that has, or one with the role admin.')
+  }
+
+  #signer(words: OrderWords, signature: OrderSignature, self: Member): Identity {
+    const certificate = signerOf(words, signature)
+    if (certificate === undefined) throw refusal(self, 'it is not what was signed', `Find out what runs on ${words.origin}, which gave it.`)
+    const identity = this.#peers.examine(certificate, signature.at, bridgesOf(signature))
+    if (identity instanceof Error)
+      throw refusal(self, identity.message.replace(/^The/, 'the').replace(/\.$/, ''), identity.advice, identity)
+    return identity
+  }
+
   /** A seed issues certificates, so nothing that it orders could be kept from it. Any other node speaks for itself alone, unless this one takes more. */
   #checkMember({ name, role }: Identity, origin: string, self: Member): void {
     if (name !== origin) throw refusal(self, `${origin} gives it, and ${name} has signed it`, `Find out what runs on ${origin}.`)
     if (role === 'seed' || name === self.name || this.#options.takesFromMembers()) return
     throw refusal(self, `${name} is no seed: order it at one, or with a token (POLYCAST_TOKEN)`, ORDER_ELSEWHERE)
   }
+}
+
+function mustBeSigned({ origin }: OrderWords, signature: OrderSignature | undefined, self: Member): asserts signature is OrderSignature {
+  if (signature === undefined) throw refusal(self, `${origin} has not signed it`, `Bring the agent of ${origin} up to date.`)
 }
 
 /** Refuses what somebody with a token may not order to a member. */

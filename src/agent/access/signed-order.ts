@@ -10,7 +10,7 @@ import type { Credential } from './access-token.ts'
 
 /** What the order says in any cluster. */
 export interface OrderWords {
-  readonly kind: 'delivery' | 'image'
+  readonly kind: 'delivery' | 'image' | 'command'
   readonly id: string
   /** The node that gives it to the others. */
   readonly origin: string
@@ -18,6 +18,8 @@ export interface OrderWords {
   readonly dest: string
   readonly createDirectories: boolean
   readonly placing?: Placing | undefined
+  /** Hook, release and batches: a flat object. */
+  readonly steps?: object | undefined
 }
 
 /** What else is signed. */
@@ -66,9 +68,11 @@ export function bridgesOf({ bridges = [] }: OrderSignature): X509Certificate[] {
 }
 
 function textOf(words: OrderWords, { selector, here = false, content = '' }: OrderTerms, at: number): Buffer {
-  const { kind, id, origin, name, dest, createDirectories, placing = {} } = words
-  const placed = Object.entries(placing).toSorted(([a], [b]) => (a < b ? -1 : 1))
-  return Buffer.from(
-    JSON.stringify(['polycast order 1', kind, id, origin, name, dest, createDirectories, placed, selector, here, content, at]),
-  )
+  const { kind, id, origin, name, dest, createDirectories, placing = {}, steps } = words
+  const fields = ['polycast order 1', kind, id, origin, name, dest, createDirectories, pairsOf(placing), selector, here, content, at]
+  return Buffer.from(JSON.stringify(steps === undefined ? fields : [...fields, pairsOf(steps)]))
+}
+
+function pairsOf(fields: object): [string, unknown][] {
+  return Object.entries(fields).toSorted(([a], [b]) => (a < b ? -1 : 1))
 }

@@ -14,6 +14,8 @@ export const UNTOLD_FACTOR = 2
 const DEFAULT_RECEIPTS = 100_000
 /** An order with more members is written as several records. */
 const MAX_MEMBERS_A_RECORD = 5000
+/** The same where receipts hold the output of hooks. */
+const MAX_OUTPUTS_A_RECORD = 200
 
 export class CatalogState {
   readonly names: Map<string, KnownName> = new Map()
@@ -124,6 +126,30 @@ export class CatalogState {
           else order.untold = untold
         })
         return
+      case 'order-member-gone':
+        change(this.orders, record.id, (order) => {
+          if (record.member in order.members) this.#receipts--
+          Reflect.deleteProperty(order.members, record.member)
+        })
+        return
+      case 'order-rollout':
+        change(this.orders, record.id, (order) => {
+          order.rollout = record.rollout
+        })
+        return
+      case 'order-through':
+        change(this.orders, record.id, (order) => {
+          order.standing = 'through'
+        })
+        return
+      case 'order-moved':
+        this.#forget(record.id)
+        return
+      case 'inbound-driver':
+        change(this.inbounds, record.id, (inbound) => {
+          inbound.driver = record.driver
+        })
+        return
       case 'inbound':
         this.inbounds.set(record.inbound.id, { ...record.inbound })
         return
@@ -214,9 +240,9 @@ export class CatalogState {
 }
 
 /** An order as it is now. */
-function* recordsOf(order: OrderRecord): Generator<CatalogRecord> {
+export function* recordsOf(order: OrderRecord): Generator<CatalogRecord> {
   const names = Object.keys(order.members)
-  if (names.length <= MAX_MEMBERS_A_RECORD) return yield { t: 'order', order }
+  if (names.length <= (order.steps?.hook === undefined ? MAX_MEMBERS_A_RECORD : MAX_OUTPUTS_A_RECORD)) return yield { t: 'order', order }
   const { ended, untold, members, ...rest } = order
   yield { t: 'order', order: { ...rest, members: {} } }
   for (const member of names) {

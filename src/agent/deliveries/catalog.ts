@@ -12,8 +12,11 @@ import type { OrderSignature } from '../access/signed-order.ts'
 import type { Ticket } from '../data-plane/data-plane.ts'
 import type { FileAttributes, Placing } from '../data-plane/placing.ts'
 import type { ErrorBody } from '../errors.ts'
-import { CatalogState, UNTOLD_FACTOR } from './catalog-state.ts'
+import { CatalogState, recordsOf, UNTOLD_FACTOR } from './catalog-state.ts'
 import type { GetResult, Receipt } from './delivery-info.ts'
+import type { Lead } from './heirs/lead.ts'
+import type { Rollout } from './rolling/batches.ts'
+import type { Steps } from './rolling/steps.ts'
 import type { KnownContents, KnownName, KnownRecord } from '../contents/known-contents.ts'
 import { RecordLog } from '../contents/record-log.ts'
 import type { RecordedSource } from '../contents/source-name.ts'
@@ -21,7 +24,7 @@ import type { TimeMark } from '../contents/steady-time.ts'
 import type { WrittenRecord } from './write-order.ts'
 import type { WrittenPlaces } from './written-places.ts'
 
-/** A delivery ordered on this node. */
+/** A delivery that was ordered on this node, or that it has inherited. */
 export interface OrderRecord {
   id: string
   source: RecordedSource
@@ -63,6 +66,14 @@ export interface OrderRecord {
   totalBytes?: number
   /** How long a file was when it was ordered: shown until it has been read. */
   expectedBytes?: number
+  /** Left out where the order has no copies: version 0.1 has taken it, or its id was another order's. */
+  lead?: Lead
+  /** The tracker of this attempt's ticket is an earlier driver, which is gone or has lost the content. */
+  orphanedAttempt?: number
+  steps?: Steps
+  rollout?: Rollout
+  /** It goes on for members that come later. `through`: all that were there at first have a receipt. */
+  standing?: 'beginning' | 'through'
   /** Name to receipt; null as long as there is none. */
   members: Record<string, Receipt | null>
   /** `sentBytes`: what this node itself had sent by then. */
@@ -71,10 +82,16 @@ export interface OrderRecord {
   untold?: string[]
 }
 
+/** The part of an order from which it is shown. */
+export type ShownOrder = Omit<OrderRecord, 'ticket' | 'isTracker' | 'attempt' | 'createDirectories'>
+
 /** A delivery that this node receives. */
 export interface InboundRecord {
   id: string
   origin: { name: string; address: string }
+  /** The node that drives it, where that has changed. */
+  driver?: { name: string; address: string; term: number }
+  steps?: Steps
   ticket: Ticket
   attempt: number
   name: string
@@ -132,7 +149,12 @@ export type CatalogRecord =
   | { t: 'order-again'; id: string; member: string }
   | { t: 'order-ended'; id: string; at: number; isCancelled: boolean; sentBytes: number; error?: ErrorBody; untold?: string[] }
   | { t: 'order-told'; id: string; member: string }
+  | { t: 'order-member-gone'; id: string; member: string }
+  | { t: 'order-rollout'; id: string; rollout: Rollout }
+  | { t: 'order-through'; id: string }
+  | { t: 'order-moved'; id: string }
   | { t: 'inbound'; inbound: InboundRecord }
+  | { t: 'inbound-driver'; id: string; driver: NonNullable<InboundRecord['driver']> }
   | { t: 'inbound-placing'; id: string }
   | { t: 'inbound-receipt'; id: string; receipt: Receipt; endedAt?: number }
   | { t: 'inbound-acknowledged'; id: string }
@@ -168,6 +190,7 @@ const MAX_ORDER_HEAD = 180
 export class Catalog implements KnownContents {
   readonly #log: RecordLog
   readonly #state: CatalogState
+  #onOrderChange: (id: string, member?: string) => void = () => undefined
 
   private constructor(log: RecordLog, state: CatalogState) {
     this.#log = log
@@ -244,7 +267,20 @@ export class Catalog implements KnownContents {
   /** Applies a change at once and writes it; resolves when it outlives the process. `sync` makes it outlive the machine. */
   record(record: CatalogRecord): Promise<void> {
     this.#state.apply(record)
+    if (record.t === 'order-receipt') this.#onOrderChange(record.id, record.receipt.member)
+    else if ('member' in record && record.t !== 'order-told') this.#onOrderChange(record.id, record.member)
+    else if (record.t.startsWith('order-') && 'id' in record) this.#onOrderChange(record.id)
     return this.#log.append(record)
+  }
+
+  /** Records a whole order, in place of one with its id. It may have more receipts than one record holds. */
+  async put(order: OrderRecord): Promise<void> {
+    await Promise.all([...recordsOf(order)].map((record) => this.record(record)))
+  }
+
+  /** Tells one listener of each change to an order, with the member that it is about. */
+  onOrderChange(listener: (id: string, member?: string) => void): void {
+    this.#onOrderChange = listener
   }
 
   /** Resolves when everything recorded so far outlives the machine. */

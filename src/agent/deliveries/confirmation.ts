@@ -5,20 +5,23 @@
  * Where the origin cannot be reached for a while, this node goes by what it knows. An order with a deadline stands until then. One without
  * a deadline stands where this process has had it from the origin itself: then only the origin is gone. Where it was taken up again after a
  * restart, nobody knows, and a file that comes weeks later does more harm than one that lacks: it waits for its origin, and is given up in the end.
- * docs/specs/03-deliveries.md §5.
+ * An heir answers in the origin's place. A rolling delivery is never written without its driver's word. docs/specs/03-deliveries.md §5.
  */
 import type { Clock } from '../clock.ts'
 import { asPolycastError, deserialiseError, fail, isPolycastError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
 import type { Calls, ServiceLog } from '../contents/calls.ts'
-import type { InboundRecord } from './catalog.ts'
-import { confirmResult, standingResult } from './messages.ts'
+import type { Catalog, InboundRecord } from './catalog.ts'
+import { driverOf } from './heirs/followed-driver.ts'
+import type { Driver } from './heirs/followed-driver.ts'
+import { confirmResult, readyResult, standingResult } from './messages.ts'
 import type { ConfirmResult } from './messages.ts'
 import { pause } from '../contents/pause.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
 
 interface Parts {
   readonly calls: Calls
+  readonly catalog: Catalog
   readonly clock: Clock
   readonly time: SteadyTime
   readonly log: ServiceLog
@@ -33,6 +36,8 @@ const FRESH_MS = 1_000
 const UNANSWERED_MS = 10_000
 const RETRY_FIRST_MS = 250
 const RETRY_MOST_MS = 30_000
+/** A receiver that waits for its turn is called. It asks this often all the same, for its driver may have forgotten it. */
+const ASK_FOR_TURN_MS = 120_000
 /** An order that nobody confirms for so long is given up. */
 const GIVE_UP_MS = 7 * 24 * 3_600_000
 
@@ -43,6 +48,8 @@ export class Confirmation {
   /** When the origin last said in the life of this process that the order stands. */
   #heardAt: number | undefined
   #givenAt: number
+  /** Aborted and replaced with each offer. */
+  #called = new AbortController()
 
   constructor(parts: Parts, record: InboundRecord, isResumed: boolean) {
     this.#parts = parts
@@ -56,9 +63,37 @@ export class Confirmation {
     return this.#givenAt
   }
 
-  /** The origin has said, unasked, that the order stands. */
+  /** The node that drives the delivery now. */
+  get driver(): Driver {
+    return driverOf(this.#parts.catalog.inbounds.get(this.#record.id) ?? this.#record)
+  }
+
+  /** The driver has said, unasked, that the order stands. */
   heard(): void {
     this.#heardAt = this.#parts.time.now()
+    this.#called.abort()
+    this.#called = new AbortController()
+  }
+
+  /** Tells the driver that the content is here, and waits until it is this node's turn; gives why the order does not stand. Errors: cancelled. */
+  async awaitTurn(signal: AbortSignal): Promise<PolycastError | undefined> {
+    const { calls, clock, time, callTimeoutMs: timeoutMs } = this.#parts
+    const { id, attempt } = this.#record
+    let answeredAt = time.now()
+    for (let delayMs = RETRY_FIRST_MS; !signal.aborted; delayMs = Math.min(delayMs * 2, RETRY_MOST_MS)) {
+      const [called, driver] = [this.#called.signal, this.driver]
+      const answer = await calls.call(driver, 'delivery.ready', { id, attempt }, readyResult, { timeoutMs, signal }).catch(asPolycastError)
+      if (isPolycastError(answer, 'delivery-not-found')) return forgotten(driver, answer)
+      // An earlier driver's word does not count, even where it comes late.
+      const word = answer instanceof Error || driver.term !== this.driver.term ? undefined : answer
+      if (word?.state === 'over') return deserialiseError(word.error)
+      if (word?.state === 'standing') return void (this.#heardAt = time.now())
+      if (word !== undefined) [answeredAt, delayMs] = [time.now(), RETRY_FIRST_MS]
+      if (time.now() - answeredAt >= GIVE_UP_MS)
+        return fail('cancelled', { reason: `${driver.name}, which drove it, was not there to give this machine its turn` })
+      await pause(clock, word === undefined ? delayMs : ASK_FOR_TURN_MS, AbortSignal.any([signal, called]))
+    }
+    throw fail('cancelled', { reason: 'while it waited for its turn' })
   }
 
   /** Asks once after a restart, so that nothing is fetched that is not wanted any more; gives why the order does not stand. */
@@ -73,6 +108,7 @@ export class Confirmation {
     if (isFresh && this.#heardAt !== undefined && time.now() - this.#heardAt < FRESH_MS) return undefined
     const startedAt = time.now()
     for (let delayMs = RETRY_FIRST_MS; ; delayMs = Math.min(delayMs * 2, RETRY_MOST_MS)) {
+      const called = this.#called.signal
       try {
         return await this.#ask(signal)
       } catch (error) {
@@ -87,7 +123,7 @@ export class Confirmation {
             'waiting for the origin of a delivery to confirm it',
           )
       }
-      await pause(clock, delayMs, AbortSignal.any([signal, woken()]))
+      await pause(clock, delayMs, AbortSignal.any([signal, called, woken()]))
       if (signal.aborted) throw fail('cancelled', { reason: 'while its origin was asked' })
     }
   }
@@ -95,21 +131,25 @@ export class Confirmation {
   /** Rejects where the origin does not answer. */
   async #ask(signal: AbortSignal): Promise<PolycastError | undefined> {
     const { calls, callTimeoutMs } = this.#parts
-    const { id, origin } = this.#record
+    const { id } = this.#record
+    const { driver } = this
     const options = { timeoutMs: callTimeoutMs, signal }
     let answer: ConfirmResult | undefined
     try {
-      answer = await calls.call(origin, 'delivery.confirm', { id }, confirmResult, options)
+      answer = await calls.call(driver, 'delivery.confirm', { id }, confirmResult, options)
     } catch (error) {
-      if (isPolycastError(error, 'delivery-not-found'))
-        return fail('cancelled', { reason: `${origin.name} does not know the delivery any more` }, error)
+      if (isPolycastError(error, 'delivery-not-found')) return forgotten(driver, error)
       if (!isPolycastError(error, 'bad-request')) throw error
       // An earlier version knows the other call, one that has only just started neither.
-      await calls.call(origin, 'delivery.ask', { id }, standingResult, options)
+      await calls.call(driver, 'delivery.ask', { id }, standingResult, options)
     }
     if (answer?.state === 'over') return deserialiseError(answer.error)
-    this.heard()
+    this.#heardAt = this.#parts.time.now()
     if (answer !== undefined) this.#givenAt = Math.min(this.#givenAt, this.#parts.time.now() - answer.ageMs)
     return undefined
   }
+}
+
+function forgotten({ name }: Driver, cause: unknown): PolycastError {
+  return fail('cancelled', { reason: `${name} does not know the delivery any more` }, cause)
 }

@@ -227,7 +227,7 @@ test('an owner that dies during a delivery is replaced by the next seed', async 
   const bed = await Bed.open(t, ['n1', 'n2', 'n3', 'seed1', 'seed2'])
   const source = bed.cluster.source(URL_A, randomBytes(8 * KIB), new Promise(() => undefined))
   const delivery = await bed.of('n1').send({ source: URL_A, selector: 'role=web', dest: 'a' })
-  const owner = /^n1>(\w+) content\.open$/.exec(bed.cluster.calls[0] ?? '')?.[1] ?? ''
+  const owner = /^n1>(\w+) content\.open$/m.exec(bed.cluster.calls.join('\n'))?.[1] ?? ''
   await until(() => ['n2', 'n3'].every((name) => [...bed.node(name).disk.contents.values()].some((content) => content.have.size === 3)))
   bed.cluster.source(URL_A, source.bytes)
   bed.crash(owner)

@@ -20,6 +20,7 @@ import { nativePath } from '../native-path.ts'
 import { LayerDifferences } from '../layers/layer-differences.ts'
 import type { Membership } from '../membership/membership.ts'
 import { Records } from '../records/records.ts'
+import { ShellHooks } from '../releases/hooks.ts'
 import type { Hooks } from '../releases/hooks.ts'
 import { Blobs } from '../contents/blobs.ts'
 import { BlobRegister } from '../contents/blob-register.ts'
@@ -36,9 +37,18 @@ import { sourceText } from './get-run.ts'
 import { Gets } from './gets.ts'
 import type { Get, GetOrder } from './gets.ts'
 import { transfersOf } from './going.ts'
-import { newId } from './ids.ts'
+import { ClusterDeliveries } from './heirs/cluster-deliveries.ts'
+import type { ApiPlace } from './heirs/lead-messages.ts'
+import { isOwn } from './heirs/lead.ts'
+import { OrderCopies } from './heirs/order-copies.ts'
+import { ReceiverSteps } from './rolling/receiver-steps.ts'
+import { stepsOf } from './rolling/steps.ts'
+import type { StepWishes } from './rolling/steps.ts'
+import { mustBeUndoable, undoOf } from './rolling/undo.ts'
+import type { UndoOrder } from './rolling/undo.ts'
+import { isMadeId, newId } from './ids.ts'
 import { Inbounds } from './inbound.ts'
-import { askParams, progressParams, receiptParams } from './messages.ts'
+import { askParams, progressParams, readyParams, receiptParams } from './messages.ts'
 import type { ReceiptParams } from './messages.ts'
 import { Openings } from '../contents/openings.ts'
 import { mayHaveBy } from './may-have.ts'
@@ -62,7 +72,7 @@ import { UrlReadings } from '../contents/url-readings.ts'
 import { WriteOrder } from './write-order.ts'
 
 /** An order to bring a content to the members of a selector. */
-export interface SendOrder {
+export interface SendOrder extends StepWishes {
   /** An absolute path of this machine, a URL, or a content id. */
   source: string
   selector: string
@@ -88,6 +98,8 @@ export interface SendOrder {
   placing?: Placing
   /** This node is a receiver too where its tags match; else only where the selector says its name. */
   here?: boolean
+  /** It goes on after the last receipt: members that come later get it, too. */
+  standing?: boolean
   /** The same id again gives the same delivery. */
   id?: string
 }
@@ -123,6 +135,12 @@ interface Giving {
   readonly giver: OrderGiver | undefined
 }
 
+/** All that a new order starts with. */
+interface Beginning extends Pick<Giving, 'abort' | 'giver'> {
+  readonly source: SourceName
+  readonly supply: Supply
+}
+
 /** What is read from the disk, or needed for that, before the service is made. */
 interface Opened {
   readonly catalog: Catalog
@@ -145,6 +163,8 @@ export interface DeliveriesOptions {
   destRoots?: readonly string[]
   /** The commands that releases may ask for; by default there are none. */
   hooks?: Hooks
+  /** Where this node's HTTP API listens: a command whose agent dies goes on at another one. */
+  apiPlace?: () => ApiPlace
   /** For orders that name none; 0, the default, is no limit. */
   timeoutMs?: number
   /** How long another member may take to answer a call. Default: 10 s. */
@@ -169,6 +189,8 @@ const DEFAULT_CALL_TIMEOUT_MS = 10_000
 const DEFAULT_GRACE_MS = 30_000
 const NO_OBSERVER: DeliveryObserver = { receipt: () => undefined, ended: () => undefined }
 const NO_MULTICAST: MulticastReach = { minReceivers: Infinity, isReached: () => false, wanted: () => undefined }
+const NO_HOOKS: Hooks = new ShellHooks(() => ({ hooks: [], timeoutMs: 0, environment: {} }))
+const NO_COPY = 'No other node has taken a copy of this order yet. Until one does, only this node can go on with it.'
 const DEFAULT_MAX_INBOUND = 256
 /** Deliveries ordered here that may run at the same time. */
 const MAX_OUTBOUND = 1_000
@@ -188,6 +210,9 @@ export class Deliveries {
   readonly #catalog: Catalog
   /** The records that have copies on other nodes. */
   readonly records: Records
+  /** The deliveries of all nodes. */
+  readonly cluster: ClusterDeliveries
+  readonly #copies: OrderCopies
   /** Calls to members, and the steady time: topics and streams use them, too. */
   readonly calls: Calls
   readonly time: SteadyTime
@@ -270,6 +295,7 @@ export class Deliveries {
       log,
       transfers,
       writeOrder: new WriteOrder(catalog, time),
+      steps: new ReceiverSteps({ dataPlane, hooks: options.hooks ?? NO_HOOKS, log }),
       destRoots,
       guard: options.guard,
       maxInbound: options.maxInbound ?? DEFAULT_MAX_INBOUND,
@@ -277,7 +303,23 @@ export class Deliveries {
     })
     this.#rates = new SupplyRates({ dataPlane, calls, clock, log, callTimeoutMs })
     this.#recalls = new Recalls({ catalog, calls, clock, time, log, callTimeoutMs })
+    const { guard, decisions, apiPlace, graceMs = DEFAULT_GRACE_MS } = options
+    const copies = new OrderCopies({ catalog, records, calls, clock, time, log, guard, decisions })
+    this.#copies = copies
+    this.cluster = new ClusterDeliveries({
+      ...{ catalog, records, copies, calls, clock, time, log, guard, graceMs, callTimeoutMs, apiPlace },
+      closing: closing.signal,
+      running: (id) => this.#running.get(id),
+      drive: (order) => this.#resumed(order).start(),
+      stepDown: (id) => {
+        const outbound = this.#running.get(id)
+        this.#running.delete(id)
+        outbound?.stepDown(this.cluster.watch(outbound.info()))
+      },
+    })
     this.#outboundParts = {
+      copies,
+      doubt: (id) => this.cluster.heirs.doubt(id),
       dataPlane,
       catalog,
       calls,
@@ -287,14 +329,22 @@ export class Deliveries {
       supplies: this.#supplies,
       rates: this.#rates,
       recalls: this.#recalls,
-      graceMs: options.graceMs ?? DEFAULT_GRACE_MS,
+      graceMs,
       callTimeoutMs,
       observer: options.observer ?? NO_OBSERVER,
       multicast: options.multicast ?? NO_MULTICAST,
       guard: options.guard,
     }
     calls.handle('delivery.receipt', receiptParams, (params, from) => this.#serveReceipt(params, from.name))
-    calls.handle('delivery.confirm', askParams, ({ id }, from) => Promise.resolve(this.#recalls.standingOf(id, from.name)))
+    calls.handle('delivery.confirm', askParams, async ({ id }, from) => {
+      await this.#mustAnswerFor(id)
+      return this.#recalls.standingOf(id, from.name)
+    })
+    calls.handle('delivery.ready', readyParams, async ({ id, attempt }, from) => {
+      await this.#mustAnswerFor(id)
+      const answer = this.#running.get(id)?.ready(from.name, attempt) ?? this.#recalls.standingOf(id, from.name)
+      return this.#running.has(id) || answer.state === 'over' ? answer : { state: 'waiting' }
+    })
     calls.handle('delivery.progress', progressParams, ({ id, haveBytes }, from) => {
       this.#running.get(id)?.progress(from.name, haveBytes)
       return Promise.resolve({})
@@ -319,11 +369,14 @@ export class Deliveries {
   /** Goes on with the deliveries and gets that the last end of this process interrupted, and answers calls from now on. Errors: dest-not-writable. */
   async start(): Promise<void> {
     await this.#inbounds.resume()
-    for (const outbound of this.#interrupted.splice(0)) outbound.start()
+    for (const outbound of this.#interrupted.splice(0)) void this.#goOnWith(outbound)
     this.#gets.resume()
     this.#recalls.start()
     this.calls.answer()
-    void this.#acquainted.then(() => this.records.mend())
+    void this.#acquainted.then(() => {
+      this.cluster.heirs.start()
+      return this.records.mend()
+    })
   }
 
   /**
@@ -340,6 +393,38 @@ export class Deliveries {
     const delivery = this.#send({ ...order, id }, { abort, isKept, ageMs, giver }).finally(() => this.#opening.delete(id))
     this.#opening.set(id, { delivery, order, createdAt: this.#clock.now(), abort, giver })
     return delivery
+  }
+
+  /**
+   * The same order again at another node: the delivery that has its id there. Undefined where this node is to take the order.
+   * Ids that `newId` has made are new, and cost no question.
+   */
+  async findSame(order: SendOrder): Promise<DeliveryInfo | undefined> {
+    const { id } = order
+    if (id === undefined || isMadeId(id) || this.find(id) !== undefined || this.#opening.has(id)) return undefined
+    const known = await this.cluster.find(id).catch(() => undefined) // No keeper answers: then the order gets no copies either.
+    return known !== undefined && isSameTarget(known, order) ? known : undefined
+  }
+
+  /** Takes a release back, and ends it first where it still runs. Errors: delivery-not-found, usage, order-refused, overloaded. */
+  async undo(id: string, order: UndoOrder, giver?: OrderGiver): Promise<Delivery> {
+    const before = await this.cluster.show(id)
+    mustBeUndoable(before, order)
+    const release = before.endedAt === undefined ? await this.cluster.command(id, 'cancel', giver) : before
+    this.#mustHaveRoom()
+    const createdAt = this.#clock.now()
+    const timeoutMs = order.timeoutMs ?? this.#timeoutMs
+    const record: OrderRecord = {
+      id: newId('undo', createdAt),
+      createdAt,
+      givenAt: this.#nextGivenAt(),
+      timeoutMs,
+      ...undoOf(release, order),
+    }
+    const members = Object.keys(record.members).flatMap((name) => this.calls.member(name) ?? [])
+    if (giver !== undefined) this.#outboundParts.guard?.checkGiver(giver, members)
+    const supply: Supply = { ticket: record.ticket, isTracker: false, sealed: Promise.resolve(undefined) }
+    return this.#begin(record, { source: { kind: 'id', id }, supply, abort: new AbortController(), giver })
   }
 
   /** Gives up an order whose source is still being opened: nobody has heard of it yet. Undefined where there is none. */
@@ -364,7 +449,7 @@ export class Deliveries {
     return signer !== certificate.raw.toString('base64')
   }
 
-  /** A delivery ordered on this node. */
+  /** A delivery that this node drives, or knows the end of. */
   find(id: string): Delivery | undefined {
     const running = this.#running.get(id)
     if (running !== undefined) return running
@@ -374,7 +459,8 @@ export class Deliveries {
 
   /** The deliveries ordered on this node, oldest first. */
   list(): DeliveryInfo[] {
-    return [...this.#catalog.orders.values()].map((order) => this.#running.get(order.id)?.info() ?? infoOf(order))
+    const own = [...this.#catalog.orders.values()].filter((order) => isOwn(order, this.calls.selfName))
+    return own.map((order) => this.#running.get(order.id)?.info() ?? infoOf(order))
   }
 
   /** All that goes to or from other nodes at the moment, whoever ordered it. */
@@ -421,6 +507,8 @@ export class Deliveries {
   async close(): Promise<void> {
     this.#closing.abort()
     for (const outbound of this.#running.values()) outbound.interrupt()
+    this.#copies.close()
+    const heirs = this.cluster.heirs.close()
     await Promise.all(
       [
         this.#gets.close(),
@@ -432,6 +520,7 @@ export class Deliveries {
     await this.#layers.close()
     await this.#blobs.close()
     await this.records.close()
+    await heirs
     this.calls.close()
     this.#rates.close()
     this.#endMarking()
@@ -443,8 +532,9 @@ export class Deliveries {
   async #send(order: SendOrder & { id: string }, { abort, isKept, ageMs, giver }: Giving): Promise<Delivery> {
     const { id } = order
     const { guard } = this.#outboundParts
-    if (this.#closing.signal.aborted) throw fail('shutting-down', {})
-    if (this.#running.size >= MAX_OUTBOUND) throw fail('overloaded', { reason: `${this.#running.size} deliveries run already` })
+    this.#mustHaveRoom()
+    const steps = stepsOf(order)
+    const isStanding = order.standing === true
     const [createdAt, givenAt] = [this.#clock.now(), this.#nextGivenAt()]
     const selector = parseSelector(order.selector)
     const { self } = this.calls
@@ -453,10 +543,11 @@ export class Deliveries {
     )
     // Known to be down: they get a receipt that says so, and the delivery if they come back before its end.
     const down = this.calls.others().filter((member) => member.status === 'dead' && isReceiver(selector, member, this.calls.selfName))
-    const timeoutMs = order.timeoutMs ?? this.#timeoutMs
+    const timeoutMs = order.timeoutMs ?? (isStanding ? 0 : this.#timeoutMs)
     const awaited = this.#awaited(namesOf(selector), selector.terms.size)
     // Where the order has a time, a machine that is named may still come.
-    if (live.length === 0 && (timeoutMs === 0 || awaited.length === 0)) throw fail('selector-empty', { selector: order.selector })
+    if (live.length === 0 && !isStanding && (timeoutMs === 0 || awaited.length === 0))
+      throw fail('selector-empty', { selector: order.selector })
     if (giver !== undefined) guard?.checkGiver(giver, live)
     const names = new Set([...[...live, ...down].map((member) => member.name), ...awaited])
     const source = parseSendSource(order.source, order.headers, order.sourceKey)
@@ -484,17 +575,45 @@ export class Deliveries {
       warnings: supply.warnings ?? [],
       ...(order.here === true ? { here: true } : {}),
       ...(!names.has(self.name) && isReceiver(selector, self, self.name, true) ? { leftOut: self.name } : {}),
+      ...steps,
+      ...(isStanding ? { standing: 'beginning' } : {}),
       attempt: 0,
       members: Object.fromEntries([...names].map((name) => [name, null])),
     }
+    const outbound = await this.#begin(record, { source, supply, abort, giver })
+    const problems = isStanding ? await this.cluster.replaceStanding(record, giver) : []
+    if (problems.length > 0) outbound.notify(problems.join(' '))
+    return outbound
+  }
+
+  /** Errors: shutting-down, overloaded. */
+  #mustHaveRoom(): void {
+    if (this.#closing.signal.aborted) throw fail('shutting-down', {})
+    if (this.#running.size >= MAX_OUTBOUND) throw fail('overloaded', { reason: `${this.#running.size} deliveries run already` })
+  }
+
+  /** Writes a new order down and starts it. Resolves when two nodes have it, or no other one answers. */
+  async #begin(given: OrderRecord, { source, supply, abort, giver }: Beginning): Promise<Outbound> {
+    const { guard } = this.#outboundParts
+    const { id } = given
+    const isTaken = !isMadeId(id) && (await this.cluster.find(id).catch(() => undefined)) !== undefined // Without keepers nobody knows.
+    const record = isTaken ? given : await this.#copies.lead(given)
+    if (abort.signal.aborted) throw fail('cancelled', { reason: 'before it was written down' })
+    if (this.#closing.signal.aborted) throw fail('shutting-down', {})
     if (giver !== undefined && guard !== undefined) record.signed = guard.sign(wordsOf(record, this.calls.selfName), termsOf(record), giver)
     const written = this.#catalog.record({ t: 'order', order: record })
     // The catalog's own record is the one that changes with what is recorded.
     const outbound = new Outbound(this.#outboundParts, this.#catalog.orders.get(id) ?? record, source, abort)
     this.#keep(outbound)
+    const copied = this.#copies.copyAll(record)
     outbound.start(supply)
     await written
     await this.#catalog.sync()
+    if (isTaken)
+      outbound.notify(
+        `Another delivery in the cluster has the id ${id}. So only this node knows this one, and no other would go on with it.`,
+      )
+    else if ((await copied).by.length < 2 && record.lead!.voters.length > 1) outbound.notify(NO_COPY)
     return outbound
   }
 
@@ -549,32 +668,46 @@ export class Deliveries {
     return termCount === 1 ? names : []
   }
 
-  /** Who asks for a delivery while the agent starts is to find it. */
+  /** A client that asks for a delivery while the agent starts is to find it. */
   #findInterrupted(): void {
-    for (const order of this.#catalog.orders.values()) {
-      if (order.ended !== undefined) continue
-      const outbound = new Outbound(this.#outboundParts, order, undefined, new AbortController())
-      this.#keep(outbound)
-      this.#interrupted.push(outbound)
-    }
+    for (const order of this.#catalog.orders.values()) if (order.ended === undefined) this.#interrupted.push(this.#resumed(order))
+  }
+
+  /** An heir may have taken it over, or ended it, while this node was away. */
+  async #goOnWith(outbound: Outbound): Promise<void> {
+    const order = this.#catalog.orders.get(outbound.id)
+    if (order?.lead !== undefined) await this.#acquainted
+    if (order?.lead === undefined || (await this.cluster.heirs.stillDrives(order))) outbound.start()
+  }
+
+  #resumed(order: OrderRecord): Outbound {
+    const outbound = new Outbound(this.#outboundParts, order, undefined, new AbortController())
+    this.#keep(outbound)
+    return outbound
   }
 
   #keep(outbound: Outbound): void {
     this.#running.set(outbound.id, outbound)
     void outbound.ended.then(() => {
+      if (this.#running.get(outbound.id) !== outbound) return
       this.#running.delete(outbound.id)
       const { state } = outbound.info()
-      if (state !== 'running') this.#ended[state]++
+      if (state in this.#ended) this.#ended[state as 'done']++
     })
+  }
+
+  /** A receiver is to wait for the heir of a delivery that this node has lost or given up. Errors: delivery-moved. */
+  async #mustAnswerFor(id: string): Promise<void> {
+    if (this.find(id) !== undefined) return
+    await this.#acquainted
+    if (await this.cluster.runsElsewhere(id)) throw fail('delivery-moved', { id, driver: 'another node' })
   }
 
   async #sameOrder(known: Delivery | Promise<Delivery>, order: SendOrder, id: string): Promise<Delivery> {
     const delivery = await known
     const info = delivery.info()
-    const text = sourceText({ source: withoutHeaders(parseSendSource(order.source)) })
     const other = `the id ${id} belongs to another delivery, of ${info.source} to ${info.selector}`
-    if (info.source !== text || info.selector !== order.selector || info.dest !== (order.dest ?? ''))
-      throw fail('bad-request', { reason: other })
+    if (!isSameTarget(info, order)) throw fail('bad-request', { reason: other })
     const { placing = {}, name, createDirectories, rateBytesPerSec = 0 } = this.#catalog.orders.get(id) ?? {}
     if ((order.rateBytesPerSec ?? 0) !== rateBytesPerSec) throw fail('bad-request', { reason: `${other}, at another rate` })
     const isSame = (order.name ?? name) === name && (order.createDirectories === true) === createDirectories
@@ -583,6 +716,7 @@ export class Deliveries {
   }
 
   async #serveReceipt({ id, attempt, receipt }: ReceiptParams, member: string): Promise<object> {
+    await this.#mustAnswerFor(id)
     const order = this.#catalog.orders.get(id)
     if (order === undefined || !Object.hasOwn(order.members, member)) throw fail('delivery-not-found', { id })
     // Whose receipt it is says the connection, not the message.
@@ -594,6 +728,15 @@ export class Deliveries {
     await this.#catalog.sync()
     return {}
   }
+}
+
+/** Whether an order brings the same source to the same place in the same steps. */
+function isSameTarget(info: DeliveryInfo, order: SendOrder): boolean {
+  const source = sourceText({ source: withoutHeaders(parseSendSource(order.source)) })
+  const { rollout } = stepsOf(order)
+  const asked = [source, order.selector, order.dest ?? '', order.release === true, order.hook, order.standing === true]
+  const given = [info.source, info.selector, info.dest, info.isRelease === true, info.hook, info.isStanding === true]
+  return isDeepStrictEqual([...asked, rollout?.batches, rollout?.maxFailed], [...given, info.rollout?.batches, info.rollout?.maxFailed])
 }
 
 /** Refuses what cannot be meant. */

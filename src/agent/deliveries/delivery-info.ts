@@ -1,6 +1,8 @@
 /** What the HTTP API, the CLI and the catalog say of deliveries and gets. Plain data: no behaviour, safe to show (no credential is in it). */
 import type { PlacedFiles } from '../data-plane/placing.ts'
 import type { ErrorBody } from '../errors.ts'
+import type { HookResult } from '../releases/hooks.ts'
+import type { Rollout } from './rolling/batches.ts'
 
 /** How a delivery ended for one member. */
 export interface Receipt {
@@ -22,17 +24,31 @@ export interface Receipt {
   reusedBytes: number
   /** What became of the files of its destination; not told by members of earlier versions. */
   files?: PlacedFiles
+  /** Of a release: the folder that was in use before. */
+  previousPath?: string
+  /** The command that ran once the content was in place. */
+  hook?: HookResult
+  /** The same command again, after it had failed and the member had switched back. */
+  rollbackHook?: HookResult
   /** From the order's arrival at the member to its receipt. */
   durationMs: number
   /** Milliseconds since 1970. */
   at: number
 }
 
+/**
+ * `waiting`: not reached yet; `receiving`: it took the order; `ended`: there is a receipt. In a rolling delivery also `ready`: it has the
+ * content, and waits for its turn; `switching`: it is its turn.
+ */
+export const MEMBER_STATES = ['waiting', 'receiving', 'ready', 'switching', 'ended'] as const
+
+/** How far a rolling delivery has come. */
+export type RolloutInfo = Pick<Rollout, 'batches' | 'maxFailed' | 'begun' | 'pausedBy'>
+
 /** What is known of one member of a delivery. */
 export interface DeliveryMember {
   name: string
-  /** `waiting`: not reached yet; `receiving`: it took the order; `ended`: there is a receipt. */
-  state: 'waiting' | 'receiving' | 'ended'
+  state: (typeof MEMBER_STATES)[number]
   haveBytes: number
   receipt?: Receipt
 }
@@ -40,8 +56,24 @@ export interface DeliveryMember {
 /** One order to bring a content to the members of a selector. */
 export interface DeliveryInfo {
   id: string
-  /** `partial`: ended, and at least one member has it and one doesn't; `failed`: ended, and none has it. */
-  state: 'running' | 'done' | 'partial' | 'failed' | 'cancelled'
+  /**
+   * `partial`: ended, and at least one member has it and one doesn't; `failed`: ended, and none has it. `paused`: a rolling delivery begins no
+   * further batch. `standing`: all members have a receipt, and it goes on for those that come later.
+   */
+  state: 'running' | 'paused' | 'standing' | 'done' | 'partial' | 'failed' | 'cancelled'
+  /** The node that it was ordered at; not told of deliveries without copies. */
+  origin?: string
+  /** The node that drives it, where that is another one. */
+  driver?: string
+  /** A sentence for a person: why it does not go on, or that it has no copy. */
+  notice?: string
+  isRelease?: boolean
+  /** The command that each member runs. */
+  hook?: string
+  /** The delivery that this one takes back. */
+  undoes?: string
+  rollout?: RolloutInfo
+  isStanding?: boolean
   /** As it was ordered: a path, a URL or a content id. */
   source: string
   name: string
@@ -94,6 +126,8 @@ export type DeliveryEvent =
       id: string
       totalBytes?: number
       sentBytes: number
+      rollout?: RolloutInfo
+      notice?: string
       members: { name: string; state: DeliveryMember['state']; haveBytes: number }[]
     }
   | { event: 'receipt'; id: string; receipt: Receipt }

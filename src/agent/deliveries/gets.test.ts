@@ -66,7 +66,7 @@ test('an owner that dies during the transfer is replaced by the next', async (t)
   const source = bed.cluster.source(URL_A, randomBytes(10 * KIB), new Promise(() => undefined))
   const get = bed.of('n1').get({ source: URL_A })
   await until(() => get.info().haveBytes === 4 * KIB)
-  const owner = bed.cluster.calls[0]?.slice('n1>'.length).split(' ')[0] ?? ''
+  const owner = /^n1>(\w+) content\.open$/m.exec(bed.cluster.calls.join('\n'))?.[1] ?? ''
   bed.cluster.source(URL_A, source.bytes)
   bed.crash(owner)
   bed.cluster.setStatus(owner, 'dead')

@@ -11,10 +11,13 @@ import type { Catalog, InboundRecord } from './catalog.ts'
 import { Confirmation } from './confirmation.ts'
 import type { Receipt } from './delivery-info.ts'
 import { resolveWithin } from './destination.ts'
+import type { PlacedFiles } from '../data-plane/placing.ts'
+import type { ReleasePlace } from '../releases/releases.ts'
+import type { Outcome, ReceiverSteps } from './rolling/receiver-steps.ts'
 import { wordsOf } from './order-words.ts'
 import { nothing } from '../contents/messages.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
-import type { TransferHold, TransferResult, Transfers } from '../contents/transfers.ts'
+import type { TransferHold, Transfers } from '../contents/transfers.ts'
 import type { GivenOrder, WriteOrder } from './write-order.ts'
 
 export interface InboundRunParts {
@@ -26,6 +29,7 @@ export interface InboundRunParts {
   readonly log: ServiceLog
   readonly transfers: Transfers
   readonly writeOrder: WriteOrder
+  readonly steps: ReceiverSteps
   /** Directories below which deliveries may be written; relative destinations are below the first. */
   readonly destRoots: readonly string[]
   readonly callTimeoutMs: number
@@ -54,6 +58,8 @@ export class InboundRun {
   #isPlacing: boolean
   /** The destination as it was when this began; it is looked at again before anything is written. */
   #path: string | undefined
+  /** Of a release that has its folder, and is not switched to yet. */
+  #staged: ReleasePlace | undefined
   #progress: TransferProgress = { haveBytes: 0, totalBytes: undefined, receivedBytes: 0, multicastBytes: 0, reusedBytes: 0, peers: 0 }
 
   /** `isResumed`: it was taken up again after a restart. */
@@ -123,19 +129,25 @@ export class InboundRun {
     // First of all: what a restart has interrupted may be most of a content, which the store would give up for others.
     const endDelivery = dataPlane.beginDelivery(ticket.swarmId, rateBytesPerSec)
     try {
-      const receipt = await this.#receive()
-      log.info(
-        { delivery: id, origin: origin.name, path: receipt.path, receivedBytes: receipt.receivedBytes, reusedBytes: receipt.reusedBytes },
-        'received a delivery',
-      )
+      const receipt = await (this.#record.steps?.undoes === undefined ? this.#receive() : this.#undo())
+      if (receipt.error !== undefined)
+        log.warn({ delivery: id, origin: origin.name, reason: receipt.error.message }, 'a delivery failed here')
+      else
+        log.info(
+          { delivery: id, origin: origin.name, path: receipt.path, receivedBytes: receipt.receivedBytes, reusedBytes: receipt.reusedBytes },
+          'received a delivery',
+        )
       return receipt
     } catch (raw) {
       if (this.#abort.signal.aborted && this.#why === undefined) return undefined
+      // Hooks are ended first when the agent stops.
+      if (this.#isPlacing && this.#record.steps !== undefined && isPolycastError(raw, 'shutting-down')) return undefined
       const error = this.#why ?? asPolycastError(raw)
       log.warn(
         { delivery: id, origin: origin.name, code: error.code, reason: error.message, ...(error.code === 'internal' ? { err: raw } : {}) },
         'a delivery failed here',
       )
+      await this.#abandon()
       return this.#receipt({ status: 'failed', error: serialiseError(error), totalBytes: this.#progress.totalBytes ?? 0 })
     } finally {
       endDelivery()
@@ -152,6 +164,40 @@ export class InboundRun {
         this.#cancel(fail('delivery-timeout', { timeoutMs: deadline - receivedAt, have: haveBytes, total: totalBytes ?? 'unknown' }))
       }),
     )
+  }
+
+  /** A release that is not switched to leaves no folder behind, also where an earlier process has staged it. */
+  async #abandon(): Promise<void> {
+    const { destRoots, steps } = this.#parts
+    const record = this.#record
+    if (record.steps?.isRelease !== true || record.steps.undoes !== undefined) return
+    // Without a destination nothing was staged.
+    const place =
+      this.#staged ?? (await resolveWithin(destRoots, { ...record, createDirectories: false }, record.within).catch(() => undefined))
+    if (place !== undefined) await steps.abandon(record, place)
+  }
+
+  /** An undo is not compared with other orders by its time: the history of the destination says whether it can be done. */
+  async #undo(): Promise<Receipt> {
+    const { destRoots, writeOrder, steps } = this.#parts
+    const { signal } = this.#abort
+    const place = await resolveWithin(destRoots, this.#record, this.#record.within)
+    if (!this.#isPlacing) this.#mustStand(await this.#askToWrite(true))
+    const endTurn = await writeOrder.take(place.path, signal)
+    try {
+      if (!this.#isPlacing) this.#mustBeAllowed()
+      await this.#beginPlacing()
+      return this.#receipt({ totalBytes: 0, ...(await steps.undo(this.#record, place)) })
+    } finally {
+      endTurn()
+    }
+  }
+
+  /** Gives why the order does not stand. `isFresh`: what the driver said a moment ago will do. */
+  async #askToWrite(isFresh: boolean): Promise<PolycastError | undefined> {
+    const { signal } = this.#abort
+    const why = this.#record.steps?.isBatched === true ? await this.#confirmation.awaitTurn(signal) : undefined
+    return why ?? this.#confirmation.ask(signal, isFresh)
   }
 
   async #receive(): Promise<Receipt> {
@@ -191,19 +237,27 @@ export class InboundRun {
     const writes = writeOrder.writes
     const { receivedBytes, multicastBytes, reusedBytes } = result
     this.#progress = { ...this.#progress, receivedBytes, multicastBytes, reusedBytes }
-    const { path, roots } = await resolveWithin(destRoots, this.#record, this.#record.within)
-    if (!this.#isPlacing) this.#mustStand(await this.#confirmation.ask(signal, !writeOrder.isContested(path, this.#order)))
-    const endTurn = await writeOrder.take(path, signal)
+    const place = await resolveWithin(destRoots, this.#record, this.#record.within)
+    const staged = this.#record.steps?.isRelease === true ? await this.#stage(result.contentId, place) : undefined
+    if (!this.#isPlacing) this.#mustStand(await this.#askToWrite(!writeOrder.isContested(place.path, this.#order)))
+    const endTurn = await writeOrder.take(place.path, signal)
     try {
       // A delivered file may be the only copy, and another order may have replaced it meanwhile.
-      const mayBeGone = !isLast && writeOrder.writes !== writes
+      const mayBeGone = !isLast && staged === undefined && writeOrder.writes !== writes
       if (mayBeGone && (await dataPlane.content(result.contentId))?.state !== 'complete') return undefined
       if (!this.#isPlacing) this.#mustBeAllowed(result.contentId)
       await this.#noteReceivers(result.contentId)
-      return await this.#place(result, path, roots)
+      return this.#receipt({ totalBytes: result.totalBytes, ...staged, ...(await this.#place(result.contentId, place)) })
     } finally {
       endTurn()
     }
+  }
+
+  /** The bytes of a release are written before its turn, so that the turn is only the switch. */
+  #stage(contentId: string, place: ReleasePlace): Promise<Pick<Receipt, 'files'>> {
+    if (!this.#isPlacing) this.#mustBeAllowed(contentId)
+    this.#staged = place
+    return this.#parts.steps.stage(this.#record, place, contentId, (path) => this.#write(contentId, { ...place, path }, []))
   }
 
   /** Ends this where the origin says that the order does not stand. */
@@ -234,19 +288,37 @@ export class InboundRun {
   }
 
   /** Writes the content to its destination, unless a newer order has been there. From its beginning on it is not given up any more. */
-  async #place({ contentId, totalBytes }: TransferResult, path: string, roots: readonly string[]): Promise<Receipt> {
-    const { dataPlane, catalog, writeOrder } = this.#parts
+  async #place(contentId: string, place: ReleasePlace): Promise<Outcome> {
+    const { writeOrder, steps } = this.#parts
+    const { path } = place
     const newer = writeOrder.newerAt(path, this.#order)
     if (newer !== undefined) {
       if (newer.path !== path || newer.contentId !== contentId) throw writeOrder.superseded(newer)
-      return this.#receipt({ status: 'done', contentId, path, totalBytes })
+      await this.#abandon()
+      return { status: 'done', contentId, path }
     }
+    await this.#beginPlacing()
+    if (this.#record.steps?.isRelease === true) {
+      const outcome = await steps.switchTo(this.#record, place, contentId)
+      if (outcome.status === 'done') await writeOrder.wrote(path, contentId, this.#order)
+      return outcome
+    }
+    const files = await this.#write(contentId, place, writeOrder.newerInside(path, this.#order))
+    await writeOrder.wrote(path, contentId, this.#order)
+    return { contentId, path, ...(files === undefined ? {} : { files }), ...(await steps.runHook(this.#record, path, contentId)) }
+  }
+
+  async #beginPlacing(): Promise<void> {
+    const { catalog } = this.#parts
     if (this.#abort.signal.aborted) throw fail('cancelled', { reason: 'before it was written' })
     this.#isPlacing = true
     await catalog.record({ t: 'inbound-placing', id: this.#record.id })
     await catalog.sync()
+  }
+
+  /** `spared`: paths inside that newer orders have written. */
+  async #write(contentId: string, { path, roots }: ReleasePlace, spared: readonly string[]): Promise<PlacedFiles | undefined> {
     const { attributes, placing } = this.#record
-    const spared = writeOrder.newerInside(path, this.#order)
     const request = {
       overwrite: true,
       roots,
@@ -254,13 +326,12 @@ export class InboundRun {
       ...(attributes === undefined ? {} : { attributes }),
       ...(placing === undefined ? {} : { placing }),
     }
-    const { files } = await dataPlane.output(contentId, path, request).catch((error: unknown) => {
+    const { files } = await this.#parts.dataPlane.output(contentId, path, request).catch((error: unknown) => {
       // Also where the process is about to end: only what its end itself breaks off is taken up again.
       if (!isPolycastError(error, 'shutting-down')) this.#why = asPolycastError(error)
       throw error
     })
-    await writeOrder.wrote(path, contentId, this.#order)
-    return this.#receipt({ status: 'done', contentId, path, totalBytes, ...(files === undefined ? {} : { files }) })
+    return files
   }
 
   #receipt(how: Pick<Receipt, 'status' | 'totalBytes'> & Partial<Receipt>): Receipt {
@@ -280,12 +351,15 @@ export class InboundRun {
 
   #progressToOrigin(): Throttle | undefined {
     const { calls, clock, log } = this.#parts
-    const { id, origin, progressMs } = this.#record
+    const { id, progressMs } = this.#record
     if (progressMs === 0) return undefined
     return new Throttle(clock, progressMs, () => {
       const params = { id, haveBytes: this.#progress.haveBytes }
       calls
-        .call(origin, 'delivery.progress', params, nothing, { timeoutMs: this.#parts.callTimeoutMs, signal: this.#abort.signal })
+        .call(this.#confirmation.driver, 'delivery.progress', params, nothing, {
+          timeoutMs: this.#parts.callTimeoutMs,
+          signal: this.#abort.signal,
+        })
         .catch((error: unknown) => {
           log.debug({ delivery: id, reason: asPolycastError(error).message }, 'the origin was not told the progress')
         })

@@ -7,16 +7,18 @@
  */
 import { mkdir } from 'node:fs/promises'
 import { asPolycastError, deserialiseError, fail, fromErrno, isPolycastError } from '../errors.ts'
-import type { ErrorBody } from '../errors.ts'
 import { isLive } from '../contents/calls.ts'
 import type { InboundRecord } from './catalog.ts'
 import { pause } from '../contents/pause.ts'
 import { checkCanBeWritten, isInside, resolveWithin } from './destination.ts'
+import type { Caller } from '../data-plane/data-plane.ts'
+import { driverOf, newDriver, originOf } from './heirs/followed-driver.ts'
+import type { ToldLead } from './heirs/lead.ts'
 import { InboundRun } from './inbound-run.ts'
 import type { InboundRunParts } from './inbound-run.ts'
 import { nothing } from '../contents/messages.ts'
 import { askParams, cancelParams, offerParams } from './messages.ts'
-import type { CancelResult, OfferParams, StandingResult } from './messages.ts'
+import type { CancelParams, CancelResult, OfferParams, StandingResult } from './messages.ts'
 import { wordsOf } from './order-words.ts'
 
 interface Parts extends Omit<InboundRunParts, 'woken'> {
@@ -49,10 +51,10 @@ export class Inbounds {
 
   constructor(parts: Parts) {
     this.#parts = { ...parts, woken: () => this.#woken.signal }
-    for (const method of ['delivery.offer', 'delivery.place'])
+    for (const method of ['delivery.offer', 'delivery.place', 'delivery.roll'])
       parts.calls.handle(method, offerParams, (params, from) => this.#serveOffer(params, from))
-    parts.calls.handle('delivery.ask', askParams, ({ id }, from) => Promise.resolve(this.#standing(id, from.name)))
-    parts.calls.handle('delivery.cancel', cancelParams, ({ id, error }, from) => this.#serveCancel(id, error, from.name))
+    parts.calls.handle('delivery.ask', askParams, ({ id, lead }, from) => Promise.resolve(this.#standing(id, this.#follow(id, from, lead))))
+    parts.calls.handle('delivery.cancel', cancelParams, (params, from) => this.#serveCancel(params, from))
     this.#unwatch = parts.calls.onChange((member) => {
       if (!isLive(member)) return
       this.#woken.abort()
@@ -93,37 +95,60 @@ export class Inbounds {
     await Promise.allSettled([...running.map((run) => run.ended), ...this.#reporting.values()])
   }
 
-  async #serveOffer(params: OfferParams, from: { name: string; address: string }): Promise<StandingResult> {
-    const { calls, catalog, time, guard } = this.#parts
+  /** Gives the origin that a caller speaks for, and from now on tells it what it would tell that. Errors: delivery-moved, not-a-seed. */
+  #follow(id: string, from: Caller, lead: ToldLead | undefined): string {
+    const { catalog, guard, log } = this.#parts
+    const origin = originOf(from, lead, guard !== undefined)
+    const record = catalog.inbounds.get(id)
+    const driver = record?.origin.name === origin ? newDriver(record, from, lead) : undefined
+    if (driver === undefined) return origin
+    catalog.record({ t: 'inbound-driver', id, driver }).catch((error: unknown) => {
+      log.error(
+        { delivery: id, reason: asPolycastError(error).message },
+        'the catalog cannot be written; a restart would not know the heir of a delivery',
+      )
+    })
+    return origin
+  }
+
+  async #serveOffer(params: OfferParams, from: Caller): Promise<StandingResult> {
+    const { calls, catalog, time, guard, steps } = this.#parts
     if (this.#closing.signal.aborted) throw fail('shutting-down', {})
+    const origin = this.#follow(params.id, from, params.lead)
     const known = catalog.inbounds.get(params.id)
-    if (known !== undefined && known.origin.name !== from.name)
+    if (known !== undefined && known.origin.name !== origin)
       throw fail('bad-request', { reason: `the delivery ${params.id} belongs to another node` })
     const isOutdated = known !== undefined && known.attempt < (params.anewFrom ?? 0)
-    const mayBeginAgain = known?.receipt === undefined || known.receipt.status !== 'done' || isOutdated
+    const mayBeginAgain =
+      known?.receipt === undefined || (known.receipt.status !== 'done' && known.receipt.hook === undefined) || isOutdated
     const run = this.#running.get(params.id)
     run?.confirmed()
     const isPlacing = run?.isPlacing === true
     if (known !== undefined && (params.attempt <= known.attempt || isPlacing || !mayBeginAgain)) {
-      return this.#standing(params.id, from.name)
+      return this.#standing(params.id, origin)
     }
     if (known === undefined && this.#running.size >= this.#parts.maxInbound)
       throw fail('overloaded', { reason: `it receives ${this.#running.size} deliveries already` })
-    const within = guard?.check(wordsOf(params, from.name), params.signed, calls.self)
+    const within = guard?.check(wordsOf(params, origin), params.signed, calls.self)
     // A destination that can't be is refused before anything is fetched.
-    const { path: destination } = await resolveWithin(this.#parts.destRoots, params, within).catch((error: unknown) => {
+    const place = await resolveWithin(this.#parts.destRoots, params, within).catch((error: unknown) => {
       if (!isPolycastError(error, 'dest-missing-directory') || !this.#isBeingDelivered(params)) throw error
       // It is offered again until the directory is there, or will not come.
       throw fail('overloaded', { reason: 'the directory that it goes into is still being delivered' }, error)
     })
-    await checkCanBeWritten(destination, params.isTree, params.placing)
+    if (params.steps?.isRelease !== true) await checkCanBeWritten(place.path, params.isTree, params.placing)
+    if (params.steps !== undefined) await steps.check(params.steps, place)
     const meanwhile = catalog.inbounds.get(params.id)
-    if (meanwhile !== known) return this.#standing(params.id, from.name)
-    if (this.#calledOff.has(keyOf(params.id, from.name))) throw fail('cancelled', { reason: 'before it was offered' })
+    if (meanwhile !== known) return this.#standing(params.id, origin)
+    // Another driver may have called meanwhile.
+    this.#follow(params.id, from, params.lead)
+    if (this.#calledOff.has(keyOf(params.id, origin))) throw fail('cancelled', { reason: 'before it was offered' })
     const now = time.now()
     const record: InboundRecord = {
       id: params.id,
-      origin: { name: from.name, address: from.address },
+      origin: known?.origin ?? { name: origin, address: from.address },
+      ...(params.lead === undefined ? {} : { driver: { name: from.name, address: from.address, term: params.lead.term } }),
+      ...(params.steps === undefined ? {} : { steps: params.steps }),
       ticket: params.ticket,
       attempt: params.attempt,
       name: params.name,
@@ -143,10 +168,17 @@ export class Inbounds {
     const before = this.#running.get(params.id)
     this.#running.delete(params.id)
     before?.interrupt()
+    this.#callOffUndone(record)
     const written = catalog.record({ t: 'inbound', inbound: record })
     this.#start(record, false)
     await written
     return { state: 'running' }
+  }
+
+  /** A release that still waits for its turn here must not switch after its undo. */
+  #callOffUndone({ steps, dest, name }: InboundRecord): void {
+    const undone = this.#parts.catalog.inbounds.get(steps?.undoes ?? '')
+    if (undone?.dest === dest && undone.name === name) this.#running.get(undone.id)?.callOff(fail('cancelled', { reason: 'it was undone' }))
   }
 
   /** Whether a directory is on its way that a destination is in. */
@@ -165,8 +197,9 @@ export class Inbounds {
   }
 
   /** The answer says how it ended here: what was being put into place is there. */
-  async #serveCancel(id: string, error: ErrorBody, from: string): Promise<CancelResult> {
+  async #serveCancel({ id, error, lead }: CancelParams, caller: Caller): Promise<CancelResult> {
     const { catalog } = this.#parts
+    const from = this.#follow(id, caller, lead)
     const record = catalog.inbounds.get(id)
     if (record === undefined) {
       this.#calledOff.add(keyOf(id, from))
@@ -233,7 +266,7 @@ export class Inbounds {
       const woken = AbortSignal.any([this.#woken.signal, this.#closing.signal])
       try {
         const params = { id, attempt: record.attempt, receipt: record.receipt }
-        await calls.call(record.origin, 'delivery.receipt', params, nothing, {
+        await calls.call(driverOf(record), 'delivery.receipt', params, nothing, {
           timeoutMs: this.#parts.callTimeoutMs,
           signal: this.#closing.signal,
         })

@@ -8,18 +8,42 @@ import type { Ticket } from '../data-plane/data-plane.ts'
 import type { FileAttributes, PlacedFiles, Placing } from '../data-plane/placing.ts'
 import type { ErrorBody } from '../errors.ts'
 import { bytes, errorBody, hex, nodeName, ticket, time } from '../contents/messages.ts'
+import type { HookResult } from '../releases/hooks.ts'
 import type { Receipt } from './delivery-info.ts'
+import type { ToldLead } from './heirs/lead.ts'
+import type { Steps } from './rolling/steps.ts'
 
-const deliveryId = z.string().min(1).max(128)
+export const deliveryId: z.ZodType<string> = z.string().min(1).max(128)
 const path = z.string().max(4096)
 
-const placing: z.ZodType<Placing> = z.object({
+export const placing: z.ZodType<Placing> = z.object({
   mode: z.exactOptional(z.string().regex(/^[0-7]{3,4}$/)),
   owner: z.exactOptional(z.string().min(1).max(256)),
   group: z.exactOptional(z.string().min(1).max(256)),
   times: z.exactOptional(z.boolean()),
   delete: z.exactOptional(z.boolean()),
   replace: z.exactOptional(z.boolean()),
+})
+
+export const fileAttributes: z.ZodType<FileAttributes> = z.object({ mode: z.number().int().min(0).max(0o777), modifiedAtMs: time })
+
+export const steps: z.ZodType<Steps> = z.object({
+  isRelease: z.exactOptional(z.literal(true)),
+  keep: z.exactOptional(z.int().min(1).max(1000)),
+  hook: z.exactOptional(z.string().min(1).max(128)),
+  isBatched: z.exactOptional(z.literal(true)),
+  undoes: z.exactOptional(deliveryId),
+})
+
+const toldLead: z.ZodType<ToldLead> = z.object({ origin: nodeName, term: z.int().min(1) })
+
+const hookResult: z.ZodType<HookResult> = z.object({
+  name: z.string().max(128),
+  exitCode: z.exactOptional(z.int()),
+  signal: z.exactOptional(z.string().max(32)),
+  output: z.string().max(8192),
+  durationMs: time,
+  problem: z.exactOptional(z.string().max(8192)),
 })
 
 const placedFiles: z.ZodType<PlacedFiles> = z.object({ written: bytes, unchanged: bytes, removed: bytes, changedHere: bytes })
@@ -46,6 +70,9 @@ export const receipt: z.ZodType<Receipt> = z.object({
   multicastBytes: z.exactOptional(bytes),
   reusedBytes: bytes,
   files: z.exactOptional(placedFiles),
+  previousPath: z.exactOptional(path),
+  hook: z.exactOptional(hookResult),
+  rollbackHook: z.exactOptional(hookResult),
   durationMs: time,
   at: time,
 })
@@ -68,9 +95,12 @@ export const limitParams: z.ZodType<LimitParams> = z.object({
 /**
  * `delivery.offer`: orders the called node to receive a delivery; the same offer again changes nothing and tells how far it is.
  * `delivery.place` is the same for an order with `placing`, which the agents of version 0.1 would leave out: they don't know the call.
+ * `delivery.roll` is the same for an order with `steps`.
  */
 export interface OfferParams {
   id: string
+  lead?: ToldLead
+  steps?: Steps
   ticket: Ticket
   /** A higher one than before replaces the ticket and starts a failed receiver again. */
   attempt: number
@@ -97,6 +127,8 @@ export interface OfferParams {
 }
 export const offerParams: z.ZodType<OfferParams> = z.object({
   id: deliveryId,
+  lead: z.exactOptional(toldLead),
+  steps: z.exactOptional(steps),
   ticket,
   attempt: z.number().int().min(0).max(1_000_000),
   anewFrom: z.exactOptional(z.number().int().min(0).max(1_000_000)),
@@ -104,7 +136,7 @@ export const offerParams: z.ZodType<OfferParams> = z.object({
   dest: path,
   createDirectories: z.boolean(),
   isTree: z.exactOptional(z.boolean()),
-  attributes: z.exactOptional(z.object({ mode: z.number().int().min(0).max(0o777), modifiedAtMs: time })),
+  attributes: z.exactOptional(fileAttributes),
   placing: z.exactOptional(placing),
   order: z.exactOptional(z.object({ series: z.string().min(1).max(64), number: bytes, ageMs: time })),
   remainingMs: z.exactOptional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
@@ -124,8 +156,9 @@ export const standingResult: z.ZodType<StandingResult> = z.discriminatedUnion('s
 /** `delivery.ask`: how the called node stands with a delivery; `delivery.confirm` takes the same. */
 export interface AskParams {
   id: string
+  lead?: ToldLead
 }
-export const askParams: z.ZodType<AskParams> = z.object({ id: deliveryId })
+export const askParams: z.ZodType<AskParams> = z.object({ id: deliveryId, lead: z.exactOptional(toldLead) })
 
 /** `delivery.confirm`: a receiver asks the origin whether an order still stands; earlier versions do not know the call. */
 export type ConfirmResult = { state: 'standing'; ageMs: number } | { state: 'over'; error: ErrorBody }
@@ -133,6 +166,15 @@ export const confirmResult: z.ZodType<ConfirmResult> = z.discriminatedUnion('sta
   z.object({ state: z.literal('standing'), ageMs: time }),
   z.object({ state: z.literal('over'), error: errorBody }),
 ])
+
+/** `delivery.ready`: a receiver has the content of a rolling delivery, and asks whether it is its turn. `standing` says that it is. */
+export interface ReadyParams {
+  id: string
+  attempt: number
+}
+export const readyParams: z.ZodType<ReadyParams> = z.object({ id: deliveryId, attempt: bytes })
+export type ReadyResult = ConfirmResult | { state: 'waiting' }
+export const readyResult: z.ZodType<ReadyResult> = z.union([confirmResult, z.object({ state: z.literal('waiting') })])
 
 /** `delivery.receipt`: tells the origin how it ended; the answer acknowledges it. */
 export interface ReceiptParams {
@@ -154,8 +196,9 @@ export const progressParams: z.ZodType<ProgressParams> = z.object({ id: delivery
 export interface CancelParams {
   id: string
   error: ErrorBody
+  lead?: ToldLead
 }
-export const cancelParams: z.ZodType<CancelParams> = z.object({ id: deliveryId, error: errorBody })
+export const cancelParams: z.ZodType<CancelParams> = z.object({ id: deliveryId, error: errorBody, lead: z.exactOptional(toldLead) })
 export interface CancelResult {
   /** How it ended there: it may have been too late. Earlier versions do not say. */
   receipt?: Receipt

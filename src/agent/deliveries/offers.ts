@@ -7,6 +7,7 @@ import { isUnknownCall } from '../contents/calls.ts'
 import type { Calls, ServiceLog } from '../contents/calls.ts'
 import type { Catalog, OrderRecord } from './catalog.ts'
 import type { Receipt } from './delivery-info.ts'
+import { toldLead } from './heirs/lead.ts'
 import { Limiter } from './limiter.ts'
 import { standingResult } from './messages.ts'
 import { termsOf, wordsOf } from './order-words.ts'
@@ -64,7 +65,9 @@ export interface OfferingDelivery {
   refused(receiver: Receiver, error: PolycastError): void
   /** The receiver's port has not answered for long; true where it has got its receipt for that. */
   unreached(receiver: Receiver, error: PolycastError): boolean
-  /** One that was unreached answers again. */
+  /** The receiver follows another driver. */
+  moved(): void
+  /** One that was unreached answers again, or one that had the content has lost its disk. */
   answers(receiver: Receiver): void
 }
 
@@ -85,6 +88,18 @@ export class Offers {
     receiver.wake.abort()
     receiver.wake = new AbortController()
     if (!receiver.isOffering && this.#delivery.supply() !== undefined) void this.#offer(receiver)
+  }
+
+  /** Asks a receiver that has the content whether it still knows of that: it may be a new machine of the same name. */
+  async recheck(receiver: Receiver): Promise<void> {
+    const standing = await this.#limiter.run(() => this.#ask(receiver)).catch(() => undefined) // It is asked again when it changes.
+    if (standing?.state === 'unknown') this.#delivery.answers(receiver)
+  }
+
+  #ask(receiver: Receiver): Promise<StandingResult> {
+    const { order, signal } = this.#delivery
+    const { calls, callTimeoutMs: timeoutMs } = this.#parts
+    return calls.call(receiver, 'delivery.ask', { id: order.id, ...toldLead(order) }, standingResult, { timeoutMs, signal })
   }
 
   async #offer(receiver: Receiver): Promise<void> {
@@ -116,13 +131,16 @@ export class Offers {
         if (!wake.signal.aborted) return
       } catch (error) {
         if (!delivery.isWanting(receiver)) return
+        if (isPolycastError(error, 'delivery-moved')) delivery.moved()
         // A node that has just started may answer before it knows what an offer is.
         const isEarly = isPolycastError(error, 'bad-request') && ++misunderstood < MAX_MISUNDERSTOOD
         unreachedSince = isPolycastError(error, 'member-unreachable') ? (unreachedSince ?? calledAt) : undefined
         const isUnreached = unreachedSince !== undefined && this.#parts.time.now() - unreachedSince >= UNREACHED_MS
         if (isUnreached && delivery.unreached(receiver, asPolycastError(error))) return void this.#lookFor(receiver)
         if (!isEarly && !isPassing(error))
-          throw isUnknownCall(error, 'delivery.place') ? fail('member-outdated', { name: receiver.name }) : error
+          throw isUnknownCall(error, methodOf(delivery.order)) && methodOf(delivery.order) !== 'delivery.offer'
+            ? fail('member-outdated', { name: receiver.name })
+            : error
         log.debug(
           { delivery: delivery.order.id, member: receiver.name, reason: asPolycastError(error).message },
           'a member did not take the offer; trying again',
@@ -135,13 +153,12 @@ export class Offers {
 
   /** Tries now and then whether an unreached receiver answers, as long as others still receive. */
   async #lookFor(receiver: Receiver): Promise<void> {
-    const { order, signal } = this.#delivery
-    const { calls, clock, callTimeoutMs: timeoutMs } = this.#parts
+    const { signal } = this.#delivery
     for (;;) {
-      await pause(clock, LOOK_AGAIN_MS, signal)
+      await pause(this.#parts.clock, LOOK_AGAIN_MS, signal)
       if (signal.aborted) return
       try {
-        await calls.call(receiver, 'delivery.ask', { id: order.id }, standingResult, { timeoutMs, signal })
+        await this.#ask(receiver)
         return this.#delivery.answers(receiver)
       } catch {
         // It has its receipt; nothing more is to be said.
@@ -156,14 +173,17 @@ export class Offers {
     await this.#delivery.supplyWritten()
     const supply = this.#delivery.supply()
     if (supply === undefined || supply instanceof Error) {
-      const standing = await calls.call(receiver, 'delivery.ask', { id: order.id }, standingResult, options)
+      const standing = await this.#ask(receiver)
       if (standing.state === 'unknown') throw supply ?? fail('content-not-found', { id: order.ticket.swarmId, where: 'on any live member' })
       return standing
     }
     const leftMs = remainingMs(order, time)
+    const { series, number } = order.lead ?? { series: catalog.series, number: givenAtOf(order) }
     const signed = order.signed ?? guard?.sign(wordsOf(order, calls.selfName), termsOf(order))
     const params: OfferParams = {
       id: order.id,
+      ...toldLead(order),
+      ...(order.steps === undefined ? {} : { steps: order.steps }),
       ticket:
         supply.isTracker && this.#delivery.isToBeInvited(receiver)
           ? { ...supply.ticket, multicastWaitMs: MULTICAST_WAIT_MS }
@@ -176,7 +196,7 @@ export class Offers {
       ...(order.isTree === undefined ? {} : { isTree: order.isTree }),
       ...(order.attributes === undefined ? {} : { attributes: order.attributes }),
       ...(order.placing === undefined ? {} : { placing: order.placing }),
-      order: { series: catalog.series, number: givenAtOf(order), ageMs: Math.max(0, time.now() - givenAtOf(order)) },
+      order: { series, number, ageMs: Math.max(0, time.now() - givenAtOf(order)) },
       ...(leftMs === undefined ? {} : { remainingMs: leftMs }),
       ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
       progressMs: supply.isTracker ? 0 : RECEIVER_PROGRESS_MS,
@@ -184,13 +204,16 @@ export class Offers {
     }
     // To a name that nobody has, nothing is on its way.
     if (calls.member(receiver.name) !== undefined) receiver.mayRun = true
-    // To replace whole directories is all that version 0.1 does.
-    const isNew = Object.keys(order.placing ?? {}).some((option) => option !== 'replace')
-    const method = isNew ? 'delivery.place' : 'delivery.offer'
-    const standing = await calls.call(receiver, method, params, standingResult, options)
+    const standing = await calls.call(receiver, methodOf(order), params, standingResult, options)
     if (standing.state === 'unknown') throw fail('internal', { reason: 'a member does not know the offer that it was just made' })
     return standing
   }
+}
+
+/** An agent that would leave out a part of the order does not know its call. To replace whole directories is all that version 0.1 does. */
+function methodOf({ steps, placing = {} }: OrderRecord): string {
+  if (steps !== undefined) return 'delivery.roll'
+  return Object.keys(placing).some((option) => option !== 'replace') ? 'delivery.place' : 'delivery.offer'
 }
 
 /** Time left for a delivery; undefined where there is no limit. */
@@ -200,5 +223,5 @@ function remainingMs(order: OrderRecord, time: SteadyTime): number | undefined {
 
 /** Whether the same offer may be taken a little later. */
 function isPassing(error: unknown): error is PolycastError {
-  return isPolycastError(error, 'member-unreachable') || isPolycastError(error, 'shutting-down') || isPolycastError(error, 'overloaded')
+  return (['member-unreachable', 'shutting-down', 'overloaded', 'delivery-moved'] as const).some((code) => isPolycastError(error, code))
 }

@@ -4,10 +4,17 @@ import type { OrderRecord } from './catalog.ts'
 
 /** The same at the origin and at each receiver. */
 export function wordsOf(
-  { id, name, dest, createDirectories, placing }: Pick<OrderRecord, 'id' | 'name' | 'dest' | 'createDirectories' | 'placing'>,
+  {
+    id,
+    name,
+    dest,
+    createDirectories,
+    placing,
+    steps,
+  }: Pick<OrderRecord, 'id' | 'name' | 'dest' | 'createDirectories' | 'placing' | 'steps'>,
   origin: string,
 ): OrderWords {
-  return { kind: 'delivery', id, origin, name, dest, createDirectories, placing }
+  return { kind: 'delivery', id, origin, name, dest, createDirectories, placing, steps }
 }
 
 /** At the origin. */

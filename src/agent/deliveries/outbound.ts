@@ -5,7 +5,8 @@
  * over. One that is down, or not there yet, is waited for until then; where the order has no time, until it has left or its
  * time of grace is over. One that comes to life before the end is offered it (again). A receiver whose transfer stalled is
  * offered a renewed ticket. After a restart of this node the delivery goes on from the catalog;
- * where its content is lost, it asks the receivers how they stand and tells the truth.
+ * where its content is lost, it asks the receivers how they stand and tells the truth. An heir goes on in the same way (heirs/).
+ * A rolling delivery calls its receivers in batches (rolling/), and a standing one goes on after the last receipt.
  */
 import type { OrderGuard } from '../access/order-guard.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
@@ -17,11 +18,30 @@ import { isLive } from '../contents/calls.ts'
 import type { Catalog, OrderRecord } from './catalog.ts'
 import type { Clock } from '../clock.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from './delivery-info.ts'
+import { Absences } from './absences.ts'
+import { Followers } from './followers.ts'
+import type { OrderCopies } from './heirs/order-copies.ts'
+import type { WatchedDelivery } from './heirs/watched-delivery.ts'
+import type { ReadyResult } from './messages.ts'
+import { Turns } from './rolling/turns.ts'
 import { Offers } from './offers.ts'
 import type { Recalls } from './recalls.ts'
-import { givenAtOf, infoOf, newReceiver, partialError, receiptFor, shownTotal, tellSoFar } from './receivers.ts'
+import {
+  givenAtOf,
+  infoOf,
+  isAbsent,
+  isHelpedByTicket,
+  lastEventOf,
+  newReceiver,
+  partialError,
+  progressOf,
+  receiptFor,
+  shownRollout,
+  shownTotal,
+  tellSoFar,
+} from './receivers.ts'
 import type { Receiver } from './receivers.ts'
-import { isReceiver, namesOf, parseSelector } from './selector.ts'
+import { isReceiver, parseSelector } from './selector.ts'
 import type { Selector } from './selector.ts'
 import type { SourceName } from '../contents/source-name.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
@@ -40,6 +60,9 @@ export interface OutboundParts {
   readonly supplies: Supplies
   readonly rates: SupplyRates
   readonly recalls: Recalls
+  readonly copies: OrderCopies
+  /** A receiver says that another node drives the delivery. */
+  readonly doubt: (id: string) => void
   /** How long a member may be dead, or not there at all, before its receipt says unreachable, where the order itself has no time. */
   readonly graceMs: number
   readonly callTimeoutMs: number
@@ -65,19 +88,6 @@ export interface DeliveryObserver {
 }
 
 const PROGRESS_EVENT_MS = 200
-/**
- * Why a receiver failed that another ticket may help. `path-changed`: the source here is read again. `content-not-found`: this node was killed before
- * what it had read lay on the disk, and its receivers were back at it before it had read the source again. `source-forbidden` and
- * `source-not-found`: the source was read by the signed URL of another order, which has expired.
- */
-const HELPED_BY_TICKET: ReadonlySet<string | undefined> = new Set([
-  'transfer-stalled',
-  'member-unreachable',
-  'path-changed',
-  'content-not-found',
-  'source-forbidden',
-  'source-not-found',
-])
 
 /** A delivery that runs. */
 export class Outbound {
@@ -89,14 +99,23 @@ export class Outbound {
   readonly #order: OrderRecord
   readonly #selector: Selector
   readonly #receivers = new Map<string, Receiver>()
-  readonly #listeners = new Set<(event: DeliveryEvent) => void>()
+  readonly #followers = new Followers()
+  readonly #absences: Absences
+  /** Of a rolling delivery. */
+  readonly #turns: Turns | undefined
   readonly #supply: SupplyLine
   readonly #offers: Offers
   readonly #abort: AbortController
   readonly #throttle: Throttle
   readonly #cleanups: (() => void)[] = []
   #hasEnded = false
+  #hasBegun = false
   #last: DeliveryEvent | undefined
+  #notice: string | undefined
+  /** The delivery as it goes on after this has stepped down. */
+  #watched: WatchedDelivery | undefined
+  /** The end of a rolling delivery has to be decided like a step; this is so once that was asked for. */
+  #isEnding = false
   #resolveEnded: () => void = () => undefined
   #endReading: (error?: PolycastError) => void = () => undefined
 
@@ -120,6 +139,19 @@ export class Outbound {
     this.#throttle = new Throttle(parts.clock, PROGRESS_EVENT_MS, () => {
       this.#tellProgress()
     })
+    this.#absences = new Absences(parts, order, this.#selector, (receiver, receipt) => this.#settle(receiver, receipt))
+    this.#turns =
+      order.rollout &&
+      new Turns(parts, {
+        order,
+        receivers: this.#receivers,
+        signal: abort.signal,
+        call: (receiver) => {
+          this.#setState(receiver, 'switching')
+          this.#offerAgain(receiver)
+        },
+        changed: (hindrance) => this.#turnsChanged(hindrance),
+      })
     this.#supply = new SupplyLine(parts, {
       order,
       source,
@@ -151,7 +183,7 @@ export class Outbound {
       isWanting: (receiver) => this.#isWanting(receiver),
       isToBeInvited: (receiver) => this.#isToBeInvited(receiver),
       taken: (receiver) => {
-        this.#taken(receiver)
+        if (receiver.state === 'waiting') this.#setState(receiver, 'receiving')
       },
       ended: (attempt, receipt) => {
         this.receipt(attempt, receipt)
@@ -161,12 +193,13 @@ export class Outbound {
         this.#settle(receiver, this.#receiptFor(receiver, 'failed', error))
       },
       unreached: (receiver, error) => {
-        const receipt = this.#unreached(receiver, error)
+        const receipt = this.#absences.unreachedReceiptOf(receiver, error)
         if (receipt !== undefined) this.#settle(receiver, receipt)
         return receipt !== undefined
       },
+      moved: () => parts.doubt(order.id),
       answers: (receiver) => {
-        if (receiver.receipt !== undefined && isAbsent(receiver.receipt)) this.#offerAgain(receiver)
+        if (receiver.receipt !== undefined && receiver.receipt.status !== 'failed') this.#offerAgain(receiver)
       },
     })
     for (const [name, receipt] of Object.entries(order.members)) {
@@ -182,16 +215,30 @@ export class Outbound {
   }
 
   info(): DeliveryInfo {
-    return infoOf(this.#order, this.#receivers, this.#supply.sentBytes)
+    return this.#watched?.info() ?? { ...infoOf(this.#order, this.#receivers, this.#supply.sentBytes), ...this.#shownNotice }
+  }
+
+  /** Whether its next step waits for nodes that do not answer. */
+  get isHeldUp(): boolean {
+    return this.#turns?.isDecided === false && this.#notice !== undefined
+  }
+
+  /** Says something to those who look at it. */
+  notify(notice: string | undefined): void {
+    this.#notice = notice
+    this.#throttle.poke()
   }
 
   /** Calls back with `started` and the receipts so far at once, and then with what happens; the function returned ends it. */
   follow(listener: (event: DeliveryEvent) => void): () => void {
-    tellSoFar(this.info(), listener)
+    if (this.#watched !== undefined) return this.#watched.follow(listener)
+    const delivery = this.info()
+    tellSoFar(delivery, listener)
     // One that ended meanwhile has nothing more to tell than that.
-    if (this.#last !== undefined) listener(this.#last)
-    else this.#listeners.add(listener)
-    return () => this.#listeners.delete(listener)
+    const last = this.#last ?? (this.#hasEnded ? undefined : lastEventOf(delivery))
+    if (last === undefined) return this.#followers.add(listener)
+    listener(last)
+    return () => undefined
   }
 
   /** Begins with a supply, or, after a restart, by opening it again. */
@@ -199,7 +246,7 @@ export class Outbound {
     const { time, calls } = this.#parts
     // Cancelled while the agent was starting.
     if (this.#hasEnded) return
-    if (this.#hasTime) {
+    if (this.#order.timeoutMs > 0) {
       const timeOut = (): void => {
         this.#timeOut()
       }
@@ -214,17 +261,58 @@ export class Outbound {
     for (const member of calls.live()) this.#include(member)
     if (this.#receivers.size >= this.#parts.multicast.minReceivers) this.#parts.multicast.wanted()
     for (const receiver of this.#receivers.values()) {
-      if (this.#isLive(receiver)) continue
-      if (supply !== undefined && this.#isLongGone(receiver)) this.#settle(receiver, this.#absenceReceipt(receiver))
-      else this.#startGrace(receiver)
+      if (!this.#absences.isLive(receiver)) this.#absences.isMissing(receiver, supply !== undefined)
+      else if (this.#order.standing !== undefined) this.#memberChanged(calls.member(receiver.name)!)
     }
+    this.#hasBegun = true
     if (supply !== undefined) this.#offerAll()
     else {
       void this.#supply.reopen().then(() => {
         this.#offerAll()
+        this.#rescue()
       })
     }
-    this.#endIfAllHaveReceipts()
+    this.#goOn()
+  }
+
+  /** No further batch begins. Errors: usage. */
+  async pause(): Promise<void> {
+    if (this.#turns === undefined || this.#order.standing === 'through')
+      throw fail('usage', { reason: `The delivery ${this.id} does not go in batches, so nothing can be paused; it can be cancelled.` })
+    await this.#turns.pause()
+  }
+
+  /** The next batch may begin. A delivery that is not paused goes on as it does. */
+  async resume(): Promise<void> {
+    await this.#turns?.resume()
+  }
+
+  /** A receiver has the content of a rolling delivery, and asks whether it is its turn. */
+  ready(member: string, attempt: number): ReadyResult {
+    const standing = this.#parts.recalls.standingOf(this.id, member)
+    const receiver = this.#receivers.get(member)
+    if (standing.state === 'over' || receiver === undefined) return standing
+    if (receiver.receipt?.status === 'done') return standing
+    if (receiver.receipt !== undefined || attempt < (this.#order.anewFrom ?? 0)) {
+      this.#offerAgain(receiver)
+      return { state: 'waiting' }
+    }
+    const isTurn = this.#order.standing === 'through' || this.#turns?.isTurnOf(member) === true
+    receiver.haveBytes = this.#order.totalBytes ?? receiver.haveBytes
+    this.#setState(receiver, isTurn ? 'switching' : 'ready')
+    this.#goOn()
+    return isTurn ? standing : { state: 'waiting' }
+  }
+
+  /** Stops without ending, for another node drives it. Its followers go on with `watched`. */
+  stepDown(watched: WatchedDelivery): void {
+    if (this.#hasEnded) return
+    this.#hasEnded = true
+    this.#endReading()
+    this.#watched = watched
+    this.#followers.handOver((listener) => watched.followOn(listener))
+    this.#cleanUp()
+    this.#resolveEnded()
   }
 
   /** Ends it: receivers without a receipt are told to give up. */
@@ -253,7 +341,7 @@ export class Outbound {
       if (receipt.status === 'done') this.#note(this.#parts.catalog.record({ t: 'order-receipt', id: this.id, receipt }))
       return
     }
-    const isStall = receipt.status === 'failed' && HELPED_BY_TICKET.has(receipt.error?.code)
+    const isStall = isHelpedByTicket(receipt)
     const { anewFrom = 0, contentId } = this.#order
     const isOutdated = attempt < anewFrom && receipt.contentId !== contentId
     if (attempt < this.#order.attempt && (receipt.status !== 'done' || isOutdated)) {
@@ -268,18 +356,19 @@ export class Outbound {
   /** A receiver's progress. */
   progress(member: string, haveBytes: number): void {
     const receiver = this.#receivers.get(member)
-    if (receiver === undefined || receiver.state === 'ended' || receiver.haveBytes === haveBytes) return
+    if ((receiver?.state !== 'waiting' && receiver?.state !== 'receiving') || receiver.haveBytes === haveBytes) return
     receiver.haveBytes = haveBytes
-    receiver.state = 'receiving'
-    receiver.isChanged = true
-    this.#throttle.poke()
+    this.#setState(receiver, 'receiving')
   }
 
   /** Makes a member a receiver if the selector means it. */
   #include(member: Member): Receiver | undefined {
     const { catalog, calls } = this.#parts
+    const { origin = calls.selfName } = this.#order.lead ?? {}
     const known = this.#receivers.get(member.name)
-    if (known !== undefined || !isReceiver(this.#selector, member, calls.selfName, this.#order.here)) return known
+    // An undo is for those who got the release.
+    if (known !== undefined || this.#order.steps?.undoes !== undefined) return known
+    if (!isReceiver(this.#selector, member, origin, this.#order.here)) return undefined
     const receiver = newReceiver(member.name)
     this.#receivers.set(member.name, receiver)
     this.#note(catalog.record({ t: 'order-member', id: this.id, member: member.name }))
@@ -296,56 +385,30 @@ export class Outbound {
       receiver.endGrace = undefined
       const wasGivenUp = receiver.receipt !== undefined && isAbsent(receiver.receipt)
       if (wasGivenUp || (receiver.receipt === undefined && member.status === 'alive')) this.#offerAgain(receiver)
-      return
+      if (this.#order.standing === undefined) return this.#goOn()
+      if (receiver.receipt?.status === 'done') void this.#offers.recheck(receiver)
+      else this.#rescue()
+      return this.#goOn()
     }
+    if (this.#parts.calls.addressOf(member) === this.#order.ticket.trackers[0]) this.#rescue()
     const receiver = this.#receivers.get(member.name)
-    if (receiver === undefined || receiver.receipt !== undefined) return
-    // A machine that reboots leaves in order, and is waited for like one that vanished.
-    if (member.status === 'left' && !this.#hasTime) this.#settle(receiver, this.#absenceReceipt(receiver))
-    else this.#startGrace(receiver)
+    if (receiver !== undefined && this.#order.standing === 'through') this.#forget(receiver)
+    else if (receiver !== undefined && receiver.receipt === undefined) this.#absences.hasGone(receiver, member)
+    this.#goOn()
   }
 
-  /** Whether the order says how long its receivers are waited for. */
-  get #hasTime(): boolean {
-    return this.#order.timeoutMs > 0
+  /** A standing order lists the members that are there: machines of an auto-scaling group come and go by the thousand. */
+  #forget(receiver: Receiver): void {
+    receiver.endGrace?.()
+    receiver.wake.abort()
+    this.#receivers.delete(receiver.name)
+    this.#note(this.#parts.catalog.record({ t: 'order-member-gone', id: this.id, member: receiver.name }))
   }
 
-  #startGrace(receiver: Receiver): void {
-    if (this.#hasTime || receiver.receipt !== undefined || receiver.endGrace !== undefined) return
-    receiver.endGrace = this.#parts.clock.schedule(this.#parts.graceMs, () => {
-      receiver.endGrace = undefined
-      if (this.#hasEnded || receiver.receipt !== undefined || this.#isLive(receiver)) return
-      this.#settle(receiver, this.#absenceReceipt(receiver))
-    })
-  }
-
-  /** A member that was down before the order, and that the order does not name, is not waited for. */
-  #isLongGone({ name }: Receiver): boolean {
-    const { calls, graceMs } = this.#parts
-    return calls.member(name)?.status === 'dead' && !namesOf(this.#selector).includes(name) && calls.goneForMs(name) >= graceMs
-  }
-
-  /** The receipt of a member that is not there. */
-  #absenceReceipt(receiver: Receiver): Receipt {
-    const member = this.#parts.calls.member(receiver.name)
-    if (member?.status === 'left') return this.#receiptFor(receiver, 'left', fail('member-left', { name: member.name }))
-    const address = member === undefined ? receiver.name : this.#whereabouts(member)
-    const reason = member === undefined ? 'no member has that name' : 'it is dead'
-    return this.#receiptFor(receiver, 'unreachable', fail('member-unreachable', { address, reason }))
-  }
-
-  #whereabouts(member: Member): string {
-    return `${member.name} (${this.#parts.calls.addressOf(member)})`
-  }
-
-  /** The receipt of a member that is there, and whose port for deliveries does not answer; undefined where the membership has lost it, too. */
-  #unreached(receiver: Receiver, error: PolycastError): Receipt | undefined {
-    const { calls } = this.#parts
-    const member = calls.member(receiver.name)
-    if (member === undefined || !isLive(member)) return undefined
-    const address = this.#whereabouts(member)
-    const reason = `it is alive, and its TCP port for deliveries does not answer (${String(error.params['reason'] ?? error.message)})`
-    return this.#receiptFor(receiver, 'unreachable', fail('member-unreachable', { address, reason }, error))
+  #rescue(): void {
+    if (this.#hasEnded) return
+    for (const { receipt, state } of this.#receivers.values())
+      if (receipt === undefined && state !== 'ready' && state !== 'switching') return void this.#supply.rescue()
   }
 
   #offerAll(): void {
@@ -365,7 +428,7 @@ export class Outbound {
   }
 
   #isWanting(receiver: Receiver): boolean {
-    return !this.#hasEnded && receiver.receipt === undefined
+    return !this.#hasEnded && receiver.receipt === undefined && this.#receivers.get(receiver.name) === receiver
   }
 
   #isToBeInvited({ name }: Receiver): boolean {
@@ -376,8 +439,8 @@ export class Outbound {
     return reached >= multicast.minReceivers
   }
 
-  #taken(receiver: Receiver): void {
-    receiver.state = 'receiving'
+  #setState(receiver: Receiver, state: Receiver['state']): void {
+    receiver.state = state
     receiver.isChanged = true
     this.#throttle.poke()
   }
@@ -408,7 +471,7 @@ export class Outbound {
   #timeOut(): void {
     const { timeoutMs, totalBytes } = this.#order
     void this.#stop((receiver) => {
-      if (!this.#isLive(receiver)) return this.#absenceReceipt(receiver)
+      if (!this.#absences.isLive(receiver)) return this.#absences.receiptOf(receiver)
       const error = fail('delivery-timeout', { timeoutMs, have: receiver.haveBytes, total: totalBytes ?? 'unknown' })
       return this.#receiptFor(receiver, 'failed', error)
     }, false)
@@ -423,7 +486,8 @@ export class Outbound {
     const open = [...this.#receivers.values()].filter((receiver) => receiver.receipt === undefined)
     for (const receiver of open) this.#write(receiver, receiptFor(receiver))
     await this.#recordEnd(isCancelled, error ?? partialError(this.#order), this.#untold())
-    await this.#parts.recalls.ended(this.#order)
+    // An heir must not go on with what was called off.
+    await Promise.all([this.#parts.recalls.ended(this.#order), this.#parts.copies.flush(this.id)])
     for (const receiver of open) receiver.receipt = this.#order.members[receiver.name] ?? receiver.receipt
     if (open.some(({ receipt }) => receipt?.status === 'done')) {
       const rest = partialError(this.#order)
@@ -438,10 +502,14 @@ export class Outbound {
   }
 
   #settle(receiver: Receiver, receipt: Receipt): void {
-    if (this.#hasEnded) return
+    if (this.#hasEnded || this.#receivers.get(receiver.name) !== receiver) return
+    if (this.#order.standing === 'through' && !this.#absences.isLive(receiver)) return this.#forget(receiver)
     this.#write(receiver, receipt)
     this.#tellReceipt(receipt)
-    this.#endIfAllHaveReceipts()
+    if (receipt.status === 'done' && this.#order.standing !== undefined) this.#supply.served()
+    // This member can give the content to the others.
+    if (receipt.status === 'done') this.#rescue()
+    this.#goOn()
   }
 
   #write(receiver: Receiver, receipt: Receipt): void {
@@ -463,12 +531,38 @@ export class Outbound {
     this.#tell({ event: 'receipt', id: this.id, receipt })
   }
 
-  #endIfAllHaveReceipts(): void {
-    if (this.#hasEnded) return
-    for (const receiver of this.#receivers.values()) if (receiver.receipt === undefined) return
-    void this.#recordEnd(false, partialError(this.#order), this.#untold())
+  /** Begins the next batch, or ends the delivery if all have their receipts. */
+  #goOn(): void {
+    if (this.#hasEnded || !this.#hasBegun || this.#order.standing === 'through') return
+    for (const { receipt } of this.#receivers.values()) {
+      if (receipt !== undefined) continue
+      this.#isEnding = false
+      return this.#turns?.step()
+    }
+    if (this.#turns !== undefined && !this.#isEnding && [...this.#receivers.values()].some(({ receipt }) => isAbsent(receipt!))) {
+      // This node may be the one that is cut off.
+      this.#isEnding = true
+      this.#turns.confirm()
+    }
+    if (this.#isEnding && this.#turns?.isDecided === false) return
+    if (this.#order.standing !== undefined) return this.#beginToStand()
+    void this.#recordEnd(false, partialError(this.#order), this.#untold()).then(() => this.#parts.copies.flush(this.id))
     void this.#parts.recalls.ended(this.#order)
     this.#announceEnd()
+  }
+
+  #beginToStand(): void {
+    this.#note(this.#parts.catalog.record({ t: 'order-through', id: this.id }))
+    this.#followers.tell(lastEventOf(this.info())!)
+  }
+
+  #turnsChanged(hindrance: string | undefined): void {
+    if (hindrance !== undefined && this.#notice !== hindrance)
+      this.#parts.log.warn({ delivery: this.id, reason: hindrance }, 'a rolling delivery waits')
+    this.notify(hindrance)
+    if (hindrance !== undefined) return
+    if (this.#isEnding) return this.#goOn()
+    if (this.#order.rollout?.pausedBy === 'failures') this.#followers.tell(lastEventOf(this.info())!)
   }
 
   /** Receivers that may still carry it out. */
@@ -522,23 +616,19 @@ export class Outbound {
     if (this.#hasEnded) return
     const changed = [...this.#receivers.values()].filter((receiver) => receiver.isChanged)
     for (const receiver of changed) receiver.isChanged = false
-    this.#tell({
-      event: 'progress',
-      id: this.id,
-      sentBytes: this.#supply.sentBytes,
-      ...shownTotal(this.#order),
-      members: changed.map(({ name, state, haveBytes }) => ({ name, state, haveBytes })),
-    })
+    const { sentBytes } = this.#supply
+    this.#tell(
+      progressOf({ id: this.id, sentBytes, ...shownTotal(this.#order), ...shownRollout(this.#order), ...this.#shownNotice }, changed),
+    )
   }
 
   #tell(event: DeliveryEvent): void {
     if (event.event === 'done' || event.event === 'error') this.#last = event
-    for (const listener of [...this.#listeners]) listener(event)
+    this.#followers.tell(event)
   }
 
-  #isLive(receiver: Receiver): boolean {
-    const member = this.#parts.calls.member(receiver.name)
-    return member !== undefined && isLive(member)
+  get #shownNotice(): { notice?: string } {
+    return this.#notice === undefined || this.#order.ended !== undefined ? {} : { notice: this.#notice }
   }
 
   #note(written: Promise<void>): void {
@@ -549,9 +639,4 @@ export class Outbound {
       )
     })
   }
-}
-
-/** Whether a receipt says only that the member was not there. */
-function isAbsent({ status }: Receipt): boolean {
-  return status === 'left' || status === 'unreachable'
 }

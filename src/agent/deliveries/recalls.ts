@@ -5,12 +5,13 @@
  * A delivery with a time needs no telling once that is over: its receivers know their deadline. docs/specs/03-deliveries.md §5.
  */
 import type { Clock } from '../clock.ts'
-import { asPolycastError, fail, serialiseError } from '../errors.ts'
+import { asPolycastError, fail, isPolycastError, serialiseError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
 import type { Calls, ServiceLog } from '../contents/calls.ts'
 import { isLive } from '../contents/calls.ts'
 import type { Catalog, OrderRecord } from './catalog.ts'
 import type { Receipt } from './delivery-info.ts'
+import { toldLead } from './heirs/lead.ts'
 import { cancelResult } from './messages.ts'
 import type { ConfirmResult } from './messages.ts'
 import { pause } from '../contents/pause.ts'
@@ -106,11 +107,19 @@ export class Recalls {
       const { id } = order
       try {
         const error = serialiseError(this.#why(order, member))
-        const { receipt } = await calls.call(known, 'delivery.cancel', { id, error }, cancelResult, { timeoutMs: callTimeoutMs, signal })
+        const { receipt } = await calls.call(known, 'delivery.cancel', { id, error, ...toldLead(order) }, cancelResult, {
+          timeoutMs: callTimeoutMs,
+          signal,
+        })
         await this.#told(id, member, receipt)
         delayMs = RETRY_FIRST_MS
       } catch (error) {
         if (signal.aborted) return
+        if (isPolycastError(error, 'delivery-moved')) {
+          // On a full disk the catalog in memory has it all the same.
+          await this.#told(id, member, undefined).catch(() => undefined)
+          continue
+        }
         log.debug(
           { delivery: id, member, reason: asPolycastError(error).message },
           'a member was not told that a delivery has ended; trying again',

@@ -1,8 +1,9 @@
 /** The receivers of one delivery as its origin sees them, and what they come to: plain bookkeeping, without calls or timers. */
 import { fail, serialiseError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
-import type { OrderRecord } from './catalog.ts'
-import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt } from './delivery-info.ts'
+import type { OrderRecord, ShownOrder } from './catalog.ts'
+import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo } from './delivery-info.ts'
+import { allowedFailures } from './rolling/batches.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
 
 /** What the receipts of an order to several members come from, whatever it brings them. */
@@ -66,8 +67,31 @@ export function receiptFor(
   }
 }
 
+/** Whether a receipt says only that the member was not there. */
+export function isAbsent({ status }: Receipt): boolean {
+  return status === 'left' || status === 'unreachable'
+}
+
+/**
+ * Why a receiver failed that another ticket may help. `path-changed`: the source here is read again. `content-not-found`: this node was killed before
+ * what it had read lay on the disk, and its receivers were back at it before it had read the source again. `source-forbidden` and
+ * `source-not-found`: the source was read by the signed URL of another order, which has expired.
+ */
+const HELPED_BY_TICKET: ReadonlySet<string | undefined> = new Set([
+  'transfer-stalled',
+  'member-unreachable',
+  'path-changed',
+  'content-not-found',
+  'source-forbidden',
+  'source-not-found',
+])
+
+export function isHelpedByTicket({ status, error }: Receipt): boolean {
+  return status === 'failed' && HELPED_BY_TICKET.has(error?.code)
+}
+
 /** The state of a delivery that has ended, or of one that runs. */
-export function stateOf(order: ReceivedOrder): DeliveryInfo['state'] {
+export function stateOf(order: ReceivedOrder): Exclude<DeliveryInfo['state'], 'paused' | 'standing'> {
   if (order.ended === undefined) return 'running'
   if (order.ended.isCancelled) return 'cancelled'
   const receipts = Object.values(order.members)
@@ -101,19 +125,25 @@ function shorten(names: readonly string[]): string {
 }
 
 /** How long its content is, as far as can be told by now. */
-export function shownTotal({ totalBytes, expectedBytes, ended }: OrderRecord): { totalBytes?: number } {
+export function shownTotal({ totalBytes, expectedBytes, ended }: ShownOrder): { totalBytes?: number } {
   const bytes = totalBytes ?? (ended === undefined ? expectedBytes : undefined)
   return bytes === undefined ? {} : { totalBytes: bytes }
 }
 
 /** What is shown of a delivery; `live` and `sentBytes` while it runs. */
-export function infoOf(order: OrderRecord, live?: ReadonlyMap<string, Receiver>, sentBytes = 0): DeliveryInfo {
-  const state = stateOf(order)
-  const error = state === 'done' || state === 'running' ? undefined : order.ended?.error
-  const { source } = order
+export function infoOf(order: ShownOrder, live?: ReadonlyMap<string, Receiver>, sentBytes = 0): DeliveryInfo {
+  const { state, error } = outcomeOf(order)
+  const { source, lead, steps = {} } = order
   return {
     id: order.id,
     state,
+    ...(lead === undefined ? {} : { origin: lead.origin }),
+    ...(lead === undefined || lead.driver === lead.origin ? {} : { driver: lead.driver }),
+    ...(steps.isRelease === true ? { isRelease: true } : {}),
+    ...(steps.hook === undefined ? {} : { hook: steps.hook }),
+    ...(steps.undoes === undefined ? {} : { undoes: steps.undoes }),
+    ...shownRollout(order),
+    ...(order.standing === undefined ? {} : { isStanding: true }),
     source: source.kind === 'path' ? source.path : source.kind === 'url' ? source.url : source.id,
     name: order.name,
     ...(order.contentId === undefined ? {} : { contentId: order.contentId }),
@@ -128,7 +158,50 @@ export function infoOf(order: OrderRecord, live?: ReadonlyMap<string, Receiver>,
     ...(order.warnings === undefined || order.warnings.length === 0 ? {} : { warnings: order.warnings }),
     ...(order.leftOut === undefined ? {} : { leftOut: order.leftOut }),
     ...(error === undefined ? {} : { error }),
-    members: Object.entries(order.members).map(([name, receipt]) => memberOf(name, live?.get(name), receipt ?? undefined)),
+    members: Object.keys(order.members)
+      .toSorted()
+      .map((name) => memberOf(name, live?.get(name), order.members[name] ?? undefined)),
+  }
+}
+
+export function shownRollout({ rollout, ended }: ShownOrder): { rollout?: RolloutInfo } {
+  if (rollout === undefined) return {}
+  const { batches, maxFailed, begun, pausedBy } = rollout
+  return { rollout: { batches, maxFailed, begun, ...(pausedBy === undefined || ended !== undefined ? {} : { pausedBy }) } }
+}
+
+function outcomeOf(order: ShownOrder): Pick<DeliveryInfo, 'state'> & { error?: DeliveryInfo['error'] | undefined } {
+  const { id, ended, rollout, standing, members } = order
+  if (ended !== undefined) return { state: stateOf(order), error: stateOf(order) === 'done' ? undefined : ended.error }
+  const failed = Object.entries(members).filter(([, receipt]) => receipt !== null && receipt.status !== 'done')
+  const partial =
+    standing === 'through' || rollout?.pausedBy === 'failures' ? partialError({ ...order, members: Object.fromEntries(failed) }) : undefined
+  const counts = { failed: failed.length, members: Object.keys(members).length, names: partial?.params['names'] ?? 'none any more' }
+  if (standing === 'through') return { state: 'standing', error: partial && serialiseError(fail('delivery-partial', counts)) }
+  if (rollout?.pausedBy !== 'failures') return { state: rollout?.pausedBy === undefined ? 'running' : 'paused' }
+  const allowed = allowedFailures(rollout, counts.members)
+  return { state: 'paused', error: serialiseError(fail('delivery-paused', { ...counts, id, allowed })) }
+}
+
+/** The event with which following ends; undefined while it goes on. A command does not wait for a delivery that its failures have paused. */
+export function lastEventOf(delivery: DeliveryInfo): DeliveryEvent | undefined {
+  const { state, error } = delivery
+  if (error !== undefined) return { event: 'error', error, delivery }
+  return state === 'running' || state === 'paused' ? undefined : { event: 'done', delivery }
+}
+
+export function progressOf(
+  { id, sentBytes, totalBytes, rollout, notice }: Pick<DeliveryInfo, 'id' | 'sentBytes' | 'totalBytes' | 'rollout' | 'notice'>,
+  changed: readonly Omit<DeliveryMember, 'receipt'>[],
+): DeliveryEvent {
+  return {
+    event: 'progress',
+    id,
+    sentBytes,
+    ...(totalBytes === undefined ? {} : { totalBytes }),
+    ...(rollout === undefined ? {} : { rollout }),
+    ...(notice === undefined ? {} : { notice }),
+    members: changed.map(({ name, state, haveBytes }) => ({ name, state, haveBytes })),
   }
 }
 

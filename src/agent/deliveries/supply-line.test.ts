@@ -15,9 +15,11 @@ function open(): { line: SupplyLine; use: (swarmId: string) => Listener } {
     },
   }
   const parts = { dataPlane, rates: { begin: () => () => undefined } } as unknown as ConstructorParameters<typeof SupplyLine>[0]
-  const delivery = { signal: new AbortController().signal, progress: () => undefined } as unknown as ConstructorParameters<
-    typeof SupplyLine
-  >[1]
+  const delivery = {
+    order: { attempt: 0 },
+    signal: new AbortController().signal,
+    progress: () => undefined,
+  } as unknown as ConstructorParameters<typeof SupplyLine>[1]
   const line = new SupplyLine(parts, delivery)
   return {
     line,

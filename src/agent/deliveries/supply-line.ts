@@ -3,7 +3,7 @@ import type { Clock } from '../clock.ts'
 import type { DataPlane, SwarmPeerProgress } from '../data-plane/data-plane.ts'
 import { asPolycastError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
-import type { ServiceLog } from '../contents/calls.ts'
+import type { Calls, ServiceLog } from '../contents/calls.ts'
 import type { Catalog, OrderRecord } from './catalog.ts'
 import { pause } from '../contents/pause.ts'
 import type { Sealed } from '../contents/publications.ts'
@@ -15,6 +15,7 @@ import { isRefusal } from '../contents/url-readings.ts'
 interface Parts {
   readonly dataPlane: DataPlane
   readonly catalog: Catalog
+  readonly calls: Calls
   readonly clock: Clock
   readonly log: ServiceLog
   readonly supplies: Supplies
@@ -54,6 +55,8 @@ export class SupplyLine {
   #renewal: Promise<void> | undefined
   #written: Promise<void> = Promise.resolve()
   #readings = 1
+  /** Renewals are counted from this attempt on. */
+  #firstAttempt: number
   #unwatch: (() => void) | undefined
   #endRate: (() => void) | undefined
   /** What its tracker counts, and what others counted before it: of another swarm, or of this one before its session ended. */
@@ -64,6 +67,8 @@ export class SupplyLine {
   constructor(parts: Parts, delivery: SuppliedDelivery) {
     this.#parts = parts
     this.#delivery = delivery
+    const { lead, standing, attempt } = delivery.order
+    this.#firstAttempt = standing !== undefined || (lead?.term ?? 1) > 1 ? attempt : 0
   }
 
   /** What to offer; an error where the content is lost here; undefined while that isn't known. */
@@ -78,7 +83,28 @@ export class SupplyLine {
 
   /** Whether a receiver that stalled may be helped by another ticket. */
   get isRenewable(): boolean {
-    return this.#error === undefined && this.#delivery.order.attempt < MAX_ATTEMPTS
+    return this.#error === undefined && this.#delivery.order.attempt - this.#firstAttempt < MAX_ATTEMPTS
+  }
+
+  /** A standing order has served a member. It may go on for years, so only renewals in a row count. */
+  served(): void {
+    this.#firstAttempt = this.#delivery.order.attempt
+  }
+
+  /** Looks for another ticket if the tracker of this one is gone, so that no receiver has to stall first. Never rejects. */
+  async rescue(): Promise<void> {
+    const { order, signal } = this.#delivery
+    if (this.#current?.isTracker !== false || !this.isRenewable || order.steps?.undoes !== undefined) return
+    const { calls } = this.#parts
+    const isThere = calls.live().some((member) => calls.addressOf(member) === order.ticket.trackers[0])
+    if (isThere && order.orphanedAttempt !== order.attempt) return
+    try {
+      await this.#renewOnce(0)
+      if (!signal.aborted) this.#delivery.renewed()
+    } catch (error) {
+      // The receivers may still complete it among themselves.
+      this.#parts.log.debug({ delivery: order.id, reason: asPolycastError(error).message }, 'no other tracker for a delivery yet')
+    }
   }
 
   /** Bytes that this node sent for the delivery, as its tracker counted. */
@@ -131,10 +157,7 @@ export class SupplyLine {
 
   /** Finds a ticket for receivers that stalled; many that stall at once share one renewal. Rejects when nobody has the content. */
   renew(): Promise<void> {
-    this.#renewal ??= this.#renew().finally(() => {
-      this.#renewal = undefined
-    })
-    return this.#renewal
+    return this.#renewOnce(RENEW_FIRST_MS * 2 ** (this.#delivery.order.attempt - this.#firstAttempt))
   }
 
   /** Ends the watching, and lifts the rate of the delivery. */
@@ -169,12 +192,19 @@ export class SupplyLine {
     this.#countedBytes = sentBytes
   }
 
-  async #renew(): Promise<void> {
+  #renewOnce(delayMs: number): Promise<void> {
+    this.#renewal ??= this.#renew(delayMs).finally(() => {
+      this.#renewal = undefined
+    })
+    return this.#renewal
+  }
+
+  async #renew(delayMs: number): Promise<void> {
     const { order, source, signal } = this.#delivery
     const before = this.#current
     // Still being opened: what comes of that is offered to all.
     if (before === undefined) return
-    await pause(this.#parts.clock, RENEW_FIRST_MS * 2 ** order.attempt, signal)
+    if (delayMs > 0) await pause(this.#parts.clock, delayMs, signal)
     const supply = await this.#parts.supplies.renew(order, before, source, signal)
     if (signal.aborted) return
     await this.#replace(supply, true)

@@ -8,6 +8,7 @@ import { fail, isPolycastError } from '../errors.ts'
 import type { Calls } from '../contents/calls.ts'
 import { isLive } from '../contents/calls.ts'
 import type { OrderRecord } from './catalog.ts'
+import { isOwn } from './heirs/lead.ts'
 import type { Openings } from '../contents/openings.ts'
 import type { Publication, Publications, Sealed } from '../contents/publications.ts'
 import { loggable } from '../contents/source-name.ts'
@@ -128,11 +129,15 @@ export class Supplies {
   async #openAgain(order: OrderRecord, source: SourceName, options: SupplyOptions): Promise<Supply> {
     const { contentId } = order
     if (source.kind === 'id') return this.open(source, options)
-    if (contentId !== undefined) {
+    // A tracker elsewhere may have died after the end of its reading, and before it told this node.
+    const id = contentId ?? (order.isTracker ? undefined : order.ticket.swarmId)
+    // The same path on an heir's machine is another file.
+    const isOutOfReach = source.kind === 'path' && !isOwn(order, this.#parts.calls.selfName)
+    if (id !== undefined || isOutOfReach) {
       try {
-        return await this.open({ kind: 'id', id: contentId }, { ...options, isWhole: true })
+        return await this.open({ kind: 'id', id: id ?? order.ticket.swarmId }, { ...options, isWhole: true })
       } catch (error) {
-        if (!isPolycastError(error, 'content-not-found')) throw error
+        if (isOutOfReach || !isPolycastError(error, 'content-not-found')) throw error
       }
     }
     const supply = await this.open(source, options)

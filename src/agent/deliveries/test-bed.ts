@@ -6,6 +6,8 @@ import { join } from 'node:path'
 import type { OrderGuard } from '../access/order-guard.ts'
 import type { Clock } from '../clock.ts'
 import { isPolycastError } from '../errors.ts'
+import type { Decisions } from '../etcd/decisions.ts'
+import { ShellHooks } from '../releases/hooks.ts'
 import { ManualClock } from '../manual-clock.ts'
 import type { ServiceLog } from '../contents/calls.ts'
 import { Deliveries } from './deliveries.ts'
@@ -34,6 +36,10 @@ export class Bed {
   readonly guards: Map<string, OrderGuard> = new Map()
   /** By how much the clock of a node is set wrong, ms. */
   readonly clockError: Map<string, number> = new Map()
+  /** The hooks of each node, as `NAME=COMMAND`. */
+  readonly hooks: Map<string, string[]> = new Map()
+  /** In place of etcd, for nodes that start from now on. */
+  decisions: Decisions | undefined
   readonly #crashed: Deliveries[] = []
 
   constructor(directory: string) {
@@ -73,6 +79,8 @@ export class Bed {
       clock,
       uptime: { boot: 'the same', now: () => this.clock.now() },
       guard: this.guards.get(name),
+      decisions: this.decisions,
+      hooks: new ShellHooks(() => ({ hooks: this.hooks.get(name) ?? [], timeoutMs: 60_000, environment: process.env })),
       multicast: { minReceivers: 2, isReached: (member) => this.reached.has(member), wanted: () => undefined },
     })
     this.services.set(name, service)
@@ -81,6 +89,14 @@ export class Bed {
     await service.start()
     this.cluster.announce(node)
     return service
+  }
+
+  /** Starts a node that has crashed again, without anything that it had. */
+  async startEmpty(name: string): Promise<void> {
+    const { tags } = this.node(name).membership.self
+    this.cluster.disks.delete(name)
+    await rm(join(this.directory, name), { recursive: true, force: true, maxRetries: 5 })
+    await this.start(name, tags)
   }
 
   /** kill -9; what it had written stays. */

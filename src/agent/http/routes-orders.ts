@@ -1,5 +1,7 @@
 /** Routes of orders: deliveries to members, gets to this node. */
 import type { IncomingMessage } from 'node:http'
+import { z } from 'zod'
+import type { UndoOrder } from '../deliveries/rolling/undo.ts'
 import { fail } from '../errors.ts'
 import type { Delivery, SendOrder } from '../deliveries/deliveries.ts'
 import type { Get, GetOrder } from '../deliveries/gets.ts'
@@ -7,10 +9,12 @@ import { parseSendSource } from '../contents/source-name.ts'
 import { replyQuery, replyWith } from './order-reply.ts'
 import type { ReplyQuery } from './order-reply.ts'
 import { json, lines, route } from './route.ts'
-import type { Route, RouteRequest } from './route.ts'
-import { deliveryEvent, deliveryInfo, deliveryList, getEvent, getInfo, getList, getOrder, sendOrder } from './schemas.ts'
+import type { Command } from '../deliveries/heirs/lead-messages.ts'
+import type { Route, RouteReply, RouteRequest } from './route.ts'
+import { deliveryEvent, deliveryInfo, deliveryList, getEvent, getInfo, getList, getOrder, sendOrder, undoOrder } from './schemas.ts'
 
 const CANCELLED_HERE = 'it was cancelled through the API'
+const DELIVERY_ID = { id: 'the id of a delivery, wherever it was ordered' }
 const LEFT = 'its client left before it was told the id'
 
 /** How long ago an order was given, in a header so that agents which don't know it pass it over. */
@@ -57,6 +61,8 @@ export const ORDER_ROUTES: readonly Route[] = [
       // Else whoever may deliver something could have any file of this machine that its agent can read.
       if (role !== 'admin' && isRemote && parseSendSource(request.body.source).kind === 'path')
         throw fail('request-refused', { reason: 'files of a machine are sent from there, except with the role admin' })
+      const same = await request.parts.deliveries.findSame(request.body)
+      if (same !== undefined) return replyWith(request, request.parts.deliveries.cluster.watch(same), () => undefined)
       const isDetached = request.query.reply === 'start'
       const delivery = await request.parts.deliveries.send(request.body, isDetached, ageOf(request.raw), request.caller.giver)
       if (isDetached) await untilRead(request, delivery)
@@ -64,20 +70,28 @@ export const ORDER_ROUTES: readonly Route[] = [
       return replyWith(request, delivery, () => undefined)
     },
   }),
-  route({
+  route<{ scope: 'node' | 'cluster' }>({
     method: 'GET',
     path: '/v1/deliveries',
     operationId: 'listDeliveries',
     role: 'read',
     tag: 'deliveries',
-    summary: 'The deliveries ordered at this node, and all that is being transferred there',
+    summary: 'The deliveries ordered at this node or in the cluster, and all that is being transferred on this node',
+    query: z.strictObject({
+      scope: z
+        .enum(['node', 'cluster'])
+        .default('node')
+        .describe('node: those ordered here; cluster: those of all nodes, the same at each'),
+    }),
     responses: {
       200: json('All that run, and the last ones that ended; and what goes to or from other nodes at the moment.', deliveryList),
     },
-    errors: [],
-    handle: async ({ parts }) => {
+    errors: ['member-unreachable'],
+    handle: async ({ parts, query }) => {
       const transfers = await parts.deliveries.transfers()
-      return { status: 200, json: { deliveries: parts.deliveries.list(), transfers } }
+      if (query.scope === 'cluster') await parts.acquainted()
+      const deliveries = query.scope === 'cluster' ? await parts.deliveries.cluster.list() : parts.deliveries.list()
+      return { status: 200, json: { deliveries, transfers } }
     },
   }),
   route({
@@ -87,10 +101,10 @@ export const ORDER_ROUTES: readonly Route[] = [
     role: 'read',
     tag: 'deliveries',
     summary: 'One delivery with its receipts',
-    pathParams: { id: 'the id of a delivery ordered at this node' },
+    pathParams: DELIVERY_ID,
     responses: { 200: json('The delivery as it is now.', deliveryInfo) },
     errors: ['delivery-not-found'],
-    handle: (request) => Promise.resolve({ status: 200, json: deliveryOf(request).info() }),
+    handle: async (request) => ({ status: 200, json: (await deliveryOf(request)).info() }),
   }),
   route({
     method: 'GET',
@@ -99,10 +113,10 @@ export const ORDER_ROUTES: readonly Route[] = [
     role: 'read',
     tag: 'deliveries',
     summary: 'Follow a delivery to its end',
-    pathParams: { id: 'the id of a delivery ordered at this node' },
+    pathParams: DELIVERY_ID,
     responses: { 200: lines('How it stands, the receipts so far, and what happens from now on, to the end.', deliveryEvent) },
     errors: ['delivery-not-found'],
-    handle: (request) => replyWith({ ...request, query: { reply: 'stream' } }, deliveryOf(request), () => undefined),
+    handle: async (request) => replyWith({ ...request, query: { reply: 'stream' } }, await deliveryOf(request), () => undefined),
   }),
   route({
     method: 'DELETE',
@@ -113,7 +127,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     summary: 'Cancel a delivery',
     description:
       'Members that have it keep it; the others are told to give up, and keep what arrived for a later delivery. One that has ended stays as it is. One whose source has not answered yet is forgotten. With the role deliver, only deliveries that were ordered with the same token.',
-    pathParams: { id: 'the id of a delivery ordered at this node' },
+    pathParams: DELIVERY_ID,
     responses: { 200: json('The delivery as it ended.', deliveryInfo) },
     errors: ['delivery-not-found'],
     async handle(request) {
@@ -123,11 +137,74 @@ export const ORDER_ROUTES: readonly Route[] = [
         throw fail('role-too-small', { name: giver.identity.name, role: giver.identity.role, needed: 'admin' })
       const givenUp = request.parts.deliveries.giveUp(id)
       if (givenUp !== undefined) return { status: 200, json: givenUp }
-      const delivery = deliveryOf(request)
-      delivery.cancel(CANCELLED_HERE)
-      await delivery.ended
-      return { status: 200, json: delivery.info() }
+      return steer(request, 'cancel')
     },
+  }),
+  route({
+    method: 'POST',
+    path: '/v1/deliveries/{id}/pause',
+    operationId: 'pauseDelivery',
+    role: 'deliver',
+    tag: 'deliveries',
+    summary: 'Begin no further batch of a rolling delivery',
+    description: 'The batch that has begun goes to its end, and bytes go on to all members.',
+    pathParams: DELIVERY_ID,
+    responses: { 200: json('The delivery as it is now.', deliveryInfo) },
+    errors: ['delivery-not-found', 'delivery-undecided', 'order-refused', 'usage'],
+    handle: (request) => steer(request, 'pause'),
+  }),
+  route<{ force: 'true' | 'false' }>({
+    method: 'POST',
+    path: '/v1/deliveries/{id}/resume',
+    operationId: 'resumeDelivery',
+    role: 'deliver',
+    tag: 'deliveries',
+    summary: 'Go on with a delivery that has paused, or that has no driver',
+    description: 'Members that have failed stay as they are, and the next failure pauses it again.',
+    pathParams: DELIVERY_ID,
+    query: z.strictObject({
+      force: z.enum(['true', 'false']).default('false').describe('also where more than half of the nodes that decide on it are gone'),
+    }),
+    responses: { 200: json('The delivery as it is now.', deliveryInfo) },
+    errors: ['delivery-not-found', 'delivery-undecided', 'order-refused', 'usage'],
+    handle: (request) => steer(request, request.query.force === 'true' ? 'force' : 'resume'),
+  }),
+  route<ReplyQuery, UndoOrder>({
+    method: 'POST',
+    path: '/v1/deliveries/{id}/undo',
+    operationId: 'undoDelivery',
+    role: 'deliver',
+    needsMembers: true,
+    tag: 'deliveries',
+    summary: 'Take a release back',
+    description:
+      'Cancels the release where it still runs. Then each member that has switched to it switches back and runs its hook. No content is sent. The undo is a delivery of its own, and is answered as one.',
+    pathParams: DELIVERY_ID,
+    query: replyQuery,
+    body: undoOrder,
+    responses: {
+      200: lines('What happens, to the end; with reply=end the undo.', deliveryEvent, deliveryInfo),
+      202: json('With reply=start: the undo as it began.', deliveryInfo),
+    },
+    errors: ['delivery-not-found', 'delivery-partial', 'order-refused', 'usage'],
+    async handle(request) {
+      const undo = await request.parts.deliveries.undo(request.path['id'] ?? '', request.body, request.caller.giver)
+      return replyWith(request, undo, () => undefined)
+    },
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/deliveries/{id}/apis',
+    operationId: 'listDeliveryApis',
+    role: 'read',
+    tag: 'deliveries',
+    summary: 'Other agents at which a delivery can be followed if this one dies',
+    pathParams: DELIVERY_ID,
+    responses: {
+      200: json('The APIs of its keepers, as far as they can be reached from this machine.', z.object({ apis: z.array(z.string()) })),
+    },
+    errors: [],
+    handle: async ({ parts, path }) => ({ status: 200, json: { apis: await parts.deliveries.cluster.apisOf(path['id'] ?? '') } }),
   }),
   route<ReplyQuery, GetOrder>({
     method: 'POST',
@@ -232,11 +309,17 @@ function ageOf({ headers }: IncomingMessage): number {
   return typeof age === 'string' && /^\d{1,9}$/.test(age) ? Number(age) : 0
 }
 
-function deliveryOf({ parts, path }: RouteRequest<never, never> | RouteRequest): Delivery {
+async function deliveryOf({ parts, path }: RouteRequest<never, never> | RouteRequest): Promise<Pick<Delivery, 'info' | 'follow'>> {
+  const { deliveries } = parts
   const id = path['id'] ?? ''
-  const delivery = parts.deliveries.find(id)
-  if (delivery === undefined) throw fail('delivery-not-found', { id })
-  return delivery
+  if (deliveries.find(id) === undefined) await parts.acquainted()
+  return deliveries.find(id) ?? deliveries.cluster.watch(await deliveries.cluster.show(id))
+}
+
+async function steer({ parts, path, caller }: RouteRequest<never, never> | RouteRequest, command: Command): Promise<RouteReply> {
+  const id = path['id'] ?? ''
+  if (parts.deliveries.find(id) === undefined) await parts.acquainted()
+  return { status: 200, json: await parts.deliveries.cluster.command(id, command, caller.giver) }
 }
 
 function getOf({ parts, path }: RouteRequest<never, never> | RouteRequest): Get {

@@ -5,6 +5,10 @@
  * change alone. What clients send has strict schemas: a misspelt key is an error. What the agent sends may grow.
  */
 import { z } from 'zod'
+import { MEMBER_STATES } from '../deliveries/delivery-info.ts'
+import type { RolloutInfo } from '../deliveries/delivery-info.ts'
+import type { UndoOrder } from '../deliveries/rolling/undo.ts'
+import type { HookResult } from '../releases/hooks.ts'
 import type { ContentInfo } from '../data-plane/data-plane.ts'
 import type { PlacedFiles, Placing } from '../data-plane/placing.ts'
 import type { SendOrder } from '../deliveries/deliveries.ts'
@@ -157,6 +161,32 @@ const placedFiles: z.ZodType<PlacedFiles> = named<PlacedFiles>()(
   }),
 )
 
+const hookResult: z.ZodType<HookResult> = named<HookResult>()(
+  'HookResult',
+  'How a command ended that ran on a member. `rollbackHook` is its second run, after it had failed and the member had switched back.',
+  z.object({
+    name: text,
+    exitCode: optional(z.int()),
+    signal: optional(text),
+    output: text.describe('the last 4 KiB of standard output and standard error'),
+    durationMs: milliseconds,
+    problem: optional(text.describe('set exactly when it failed')),
+  }),
+)
+
+const rolloutInfo: z.ZodType<RolloutInfo> = named<RolloutInfo>()(
+  'Rollout',
+  'How far a rolling delivery has come.',
+  z.object({
+    batches: z.array(text).readonly().describe('their sizes; the last one repeats'),
+    maxFailed: text,
+    begun: z.int().describe('batches that were begun'),
+    pausedBy: optional(z.enum(['failures', 'operator'])),
+  }),
+)
+
+const notice = text.describe('a sentence for a person: why it does not go on, or that it has no copy')
+
 export const receipt: z.ZodType<Receipt> = named<Receipt>()(
   'Receipt',
   'How a delivery ended for one member.',
@@ -171,12 +201,17 @@ export const receipt: z.ZodType<Receipt> = named<Receipt>()(
     multicastBytes: optional(bytes.describe('of receivedBytes: by multicast')),
     reusedBytes: bytes,
     files: optional(placedFiles),
+    previousPath: optional(text.describe('of a release: the folder that was in use before')),
+    hook: optional(hookResult),
+    rollbackHook: optional(hookResult),
     durationMs: milliseconds,
     at: time,
   }),
 )
 
-const memberState = z.enum(['waiting', 'receiving', 'ended'])
+const memberState = z
+  .enum(MEMBER_STATES)
+  .describe('`ready` and `switching` only in a rolling delivery: it waits for its turn; it is its turn')
 
 const deliveryMember: z.ZodType<DeliveryMember> = named<DeliveryMember>()(
   'DeliveryMember',
@@ -189,7 +224,17 @@ export const deliveryInfo: z.ZodType<DeliveryInfo> = named<DeliveryInfo>()(
   'One order to bring a content to the members of a selector.',
   z.object({
     id: text,
-    state: z.enum(['running', 'done', 'partial', 'failed', 'cancelled']),
+    state: z
+      .enum(['running', 'paused', 'standing', 'done', 'partial', 'failed', 'cancelled'])
+      .describe('`paused` only with batches; `standing` only for a standing order whose first members all have receipts'),
+    origin: optional(text.describe('the node that it was ordered at')),
+    driver: optional(text.describe('the node that drives it, where that is another one')),
+    notice: optional(notice),
+    isRelease: optional(z.boolean()),
+    hook: optional(text.describe('the command that each member runs')),
+    undoes: optional(text.describe('the delivery that this one takes back')),
+    rollout: optional(rolloutInfo),
+    isStanding: optional(z.boolean()),
     source: text,
     name: text,
     contentId: optional(text),
@@ -233,7 +278,7 @@ const transferInfo: z.ZodType<TransferInfo> = named<TransferInfo>()(
 
 export const deliveryList: z.ZodType<DeliveryList> = named<DeliveryList>()(
   'DeliveryList',
-  'The deliveries ordered at this node, oldest first, and what is being transferred.',
+  'Deliveries, oldest first, and what is being transferred on this node.',
   z.object({ deliveries: z.array(deliveryInfo), transfers: z.array(transferInfo) }),
 )
 
@@ -247,6 +292,8 @@ export const deliveryEvent: z.ZodType<DeliveryEvent> = named<DeliveryEvent>()(
       id: text,
       totalBytes: optional(bytes),
       sentBytes: bytes,
+      rollout: optional(rolloutInfo),
+      notice: optional(notice),
       members: z.array(z.object({ name: text, state: memberState, haveBytes: bytes })).describe('those that changed'),
     }),
     z.object({ event: z.literal('receipt'), id: text, receipt }),
@@ -274,6 +321,16 @@ export const orderId: z.ZodType<string> = z
   .regex(/^[A-Za-z0-9._-]{1,128}$/)
   .describe('an id of your own: the same id again gives the same order')
 
+const batch = text.max(1024).describe('sizes of the batches in which members switch, such as 1,10%,100%; the last one repeats')
+const maxFailed = text.max(16).describe('with more failed members than this number or share, no further batch begins; 0 by default')
+const timeoutMs = z.int().min(0).max(Number.MAX_SAFE_INTEGER).describe('0 is no limit; by default what the agent is configured to')
+
+export const undoOrder: z.ZodType<UndoOrder> = named<UndoOrder>()(
+  'UndoOrder',
+  'An order to take a release back; by default on all members at once.',
+  z.strictObject({ batch: optional(batch), maxFailed: optional(maxFailed), timeoutMs: optional(timeoutMs) }),
+)
+
 export const sendOrder: z.ZodType<SendOrder> = named<SendOrder>()(
   'SendOrder',
   'An order to deliver.',
@@ -282,7 +339,7 @@ export const sendOrder: z.ZodType<SendOrder> = named<SendOrder>()(
     selector: text.min(1).max(65_536).describe('all, or tags and names: role=web,zone=eu'),
     dest: optional(text.max(4096).describe('path below a root that the receivers allow; the name of the content by default')),
     createDirectories: optional(z.boolean().describe('create directories of the destination that are missing')),
-    timeoutMs: optional(z.int().min(0).max(Number.MAX_SAFE_INTEGER).describe('0 is no limit; by default what the agent is configured to')),
+    timeoutMs: optional(timeoutMs),
     rateBytesPerSec: optional(rateBytesPerSec),
     name: optional(text.min(1).max(255).describe('what the content is called; by default its base name')),
     headers: optional(headers),
@@ -291,6 +348,14 @@ export const sendOrder: z.ZodType<SendOrder> = named<SendOrder>()(
     sourceKey: optional(sourceKey),
     placing: optional(placing),
     here: optional(z.boolean().describe('this node is a receiver too where the selector means it')),
+    release: optional(
+      z.boolean().describe('each content gets a folder below `dest`/releases, and the link `dest`/current is switched to it'),
+    ),
+    keep: optional(z.int().min(2).max(1000).describe('releases that stay on each member; 3 by default')),
+    hook: optional(text.min(1).max(128).describe("the name of a command in each member's configuration, run once the content is in place")),
+    batch: optional(batch),
+    maxFailed: optional(maxFailed),
+    standing: optional(z.boolean().describe('members that come later get it too, until it is cancelled or a newer one replaces it')),
     id: optional(orderId),
   }),
 )

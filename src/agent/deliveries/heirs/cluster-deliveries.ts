@@ -1,0 +1,138 @@
+/** The deliveries of the whole cluster, as any node shows and steers them. It joins the parts of this folder. */
+import { isLoopback, formatAddress } from '../../addresses.ts'
+import type { OrderGiver } from '../../access/api-access.ts'
+import type { OrderGuard } from '../../access/order-guard.ts'
+import type { Clock } from '../../clock.ts'
+import type { Calls, ServiceLog } from '../../contents/calls.ts'
+import { nothing } from '../../contents/messages.ts'
+import type { SteadyTime } from '../../contents/steady-time.ts'
+import { fail } from '../../errors.ts'
+import type { Records } from '../../records/records.ts'
+import type { Catalog, OrderRecord } from '../catalog.ts'
+import type { DeliveryInfo } from '../delivery-info.ts'
+import type { Outbound } from '../outbound.ts'
+import { infoOf } from '../receivers.ts'
+import { Commands } from './commands.ts'
+import { Heirs } from './heirs.ts'
+import { subjectOf } from './lead.ts'
+import { apiResult } from './lead-messages.ts'
+import type { ApiPlace, Command } from './lead-messages.ts'
+import { Lookup } from './lookup.ts'
+import type { OrderCopies } from './order-copies.ts'
+import { Showing } from './showing.ts'
+import { WatchedDelivery } from './watched-delivery.ts'
+
+interface Parts {
+  readonly catalog: Catalog
+  readonly records: Records
+  readonly copies: OrderCopies
+  readonly calls: Calls
+  readonly clock: Clock
+  readonly time: SteadyTime
+  readonly log: ServiceLog
+  readonly guard?: OrderGuard | undefined
+  readonly graceMs: number
+  readonly callTimeoutMs: number
+  readonly closing: AbortSignal
+  /** Where this node's HTTP API listens. */
+  readonly apiPlace?: (() => ApiPlace) | undefined
+  readonly running: (id: string) => Outbound | undefined
+  readonly drive: (order: OrderRecord) => void
+  readonly stepDown: (id: string) => void
+}
+
+export class ClusterDeliveries {
+  readonly heirs: Heirs
+  readonly #parts: Parts
+  readonly #lookup: Lookup
+  readonly #commands: Commands
+
+  constructor(parts: Parts) {
+    const { calls, guard, apiPlace } = parts
+    this.#parts = parts
+    this.heirs = new Heirs(parts)
+    const showing = new Showing({
+      ...parts,
+      isSecured: guard !== undefined,
+      driven: (id) => this.#here(id),
+      hindranceOf: (id) => this.heirs.hindranceOf(id),
+    })
+    this.#lookup = new Lookup({ ...parts, showing })
+    this.#commands = new Commands({ ...parts, heirs: this.heirs, lookup: this.#lookup })
+    if (apiPlace !== undefined) calls.handle('node.api', nothing, () => Promise.resolve(apiPlace()))
+  }
+
+  /** Oldest first. Errors: member-unreachable. */
+  async list(): Promise<DeliveryInfo[]> {
+    const listed = await this.#lookup.list()
+    const ids = new Set(listed.map(({ id }) => id))
+    // Orders of version 0.1 have no copies.
+    const alone = [...this.#parts.catalog.orders.values()].filter(({ id, lead }) => lead === undefined && !ids.has(id))
+    return [...alone.flatMap(({ id }) => this.#here(id) ?? []), ...listed].toSorted((a, b) => a.createdAt - b.createdAt)
+  }
+
+  /** Errors: member-unreachable. */
+  async find(id: string): Promise<DeliveryInfo | undefined> {
+    return this.#here(id) ?? this.#lookup.show(id)
+  }
+
+  /** Errors: delivery-not-found, member-unreachable. */
+  async show(id: string): Promise<DeliveryInfo> {
+    const info = await this.find(id)
+    if (info === undefined) throw fail('delivery-not-found', { id })
+    return info
+  }
+
+  /** Follows a delivery on from how it has stood, wherever it is driven. */
+  watch(info: DeliveryInfo): WatchedDelivery {
+    return new WatchedDelivery({ ...this.#parts, here: (id) => this.#here(id), show: (id) => this.find(id) }, info)
+  }
+
+  /** Gives the delivery as it stands afterwards. Errors: as `Commands.give`. */
+  async command(id: string, command: Command, giver?: OrderGiver): Promise<DeliveryInfo> {
+    await this.#commands.give(id, command, giver)
+    return this.show(id)
+  }
+
+  /** Whether another node drives a delivery, or will. Never rejects. */
+  async runsElsewhere(id: string): Promise<boolean> {
+    // Where no keeper answers, nobody can say that it is over.
+    return this.#lookup.find(id).then(
+      (found) => found?.isRunning === true,
+      () => true,
+    )
+  }
+
+  /** Ends the standing orders that a new one replaces. Gives a sentence for each that goes on. */
+  async replaceStanding({ id, selector, dest, name }: OrderRecord, giver?: OrderGiver): Promise<string[]> {
+    const targetOf = (order: { dest: string; name: string }): string =>
+      order.dest === '' || order.dest.endsWith('/') ? order.dest + order.name : order.dest
+    const running = await this.#lookup.list({ isRunningOnly: true }).catch(() => []) // No keeper answers; that is said already.
+    const older = running.filter(
+      (one) => one.isStanding === true && one.id !== id && one.selector === selector && targetOf(one) === targetOf({ dest, name }),
+    )
+    const ends = await Promise.allSettled(older.map((one) => this.#commands.give(one.id, 'cancel', giver)))
+    return older
+      .filter((_, index) => ends[index]!.status === 'rejected')
+      .map((one) => `The older standing order ${one.id} could not be ended.`)
+  }
+
+  /** The HTTP APIs of a delivery's keepers, as far as this machine can reach them. */
+  async apisOf(id: string): Promise<string[]> {
+    const { calls, records, callTimeoutMs: timeoutMs, closing: signal } = this.#parts
+    const others = records.keepers.of(subjectOf(id)).filter(({ name }) => name !== calls.selfName)
+    const urls = others.map(async (member) => {
+      const place = await calls.call(member, 'node.api', {}, apiResult, { timeoutMs, signal }).catch(() => undefined) // Then it is no help.
+      const isNear = place !== undefined && isLoopback(place.host) && isLoopback(member.address)
+      if (place === undefined || (place.host !== 'member' && !isNear)) return []
+      return [`${place.isTls ? 'https' : 'http'}://${formatAddress(isNear ? place.host : member.address, place.port)}`]
+    })
+    return (await Promise.all(urls)).flat()
+  }
+
+  /** A delivery that this node drives, or knows the end of. */
+  #here(id: string): DeliveryInfo | undefined {
+    const order = this.#parts.catalog.orders.get(id)
+    return this.#parts.running(id)?.info() ?? (order?.ended === undefined ? undefined : infoOf(order))
+  }
+}

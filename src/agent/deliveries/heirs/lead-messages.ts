@@ -1,0 +1,90 @@
+/** The calls by which any node shows and steers a delivery that another one drives (docs/specs/17-records.md §8). */
+import { z } from 'zod'
+import type { OrderSignature } from '../../access/signed-order.ts'
+import { bytes, nodeName } from '../../contents/messages.ts'
+import type { ShownOrder } from '../catalog.ts'
+import type { DeliveryMember } from '../delivery-info.ts'
+import { MEMBER_STATES } from '../delivery-info.ts'
+import { deliveryId, orderSignature, receipt } from '../messages.ts'
+import { shownOrder } from './order-records.ts'
+
+/** `delivery.drives`: whether the called node drives a delivery, or has driven it to its end. */
+export const drivesResult: z.ZodType<{ drives: boolean }> = z.object({ drives: z.boolean() })
+
+/** How new one node's copy of a delivery is. */
+export interface Listed {
+  readonly id: string
+  readonly term: number
+  /** The node that drives it. */
+  readonly by: string
+  /** Of the order's own record, and the highest of all its records. */
+  readonly orderStamp: number
+  readonly stamp: number
+  readonly isRunning: boolean
+}
+
+/** `deliveries.index`: the running and the last deliveries of which the called node has a copy; with `id` that one alone. */
+export const indexParams: z.ZodType<{ id?: string }> = z.object({ id: z.exactOptional(deliveryId) })
+export const indexResult: z.ZodType<readonly Listed[]> = z.array(
+  z.object({ id: deliveryId, term: bytes, by: z.string().max(255), orderStamp: bytes, stamp: bytes, isRunning: z.boolean() }),
+)
+
+/** `deliveries.show`: as many of these as fit into an answer. Of the first one, the members up to the name `after` are left out. */
+export interface ShowParams {
+  readonly ids: readonly string[]
+  readonly after?: string
+}
+export const showParams: z.ZodType<ShowParams> = z.object({ ids: z.array(deliveryId).max(1000), after: z.exactOptional(nodeName) })
+
+/** A delivery as one node knows it. */
+export interface Shown {
+  readonly order: Omit<ShownOrder, 'members'>
+  /** By name. */
+  readonly members: DeliveryMember[]
+  readonly sentBytes: number
+  readonly notice?: string
+}
+export interface ShowResult {
+  /** One for each id that was looked at; null for an unknown one. */
+  readonly shown: (Shown | null)[]
+  /** The last one has more members. */
+  readonly isCut: boolean
+}
+const member: z.ZodType<DeliveryMember> = z.object({
+  name: nodeName,
+  state: z.enum(MEMBER_STATES),
+  haveBytes: bytes,
+  receipt: z.exactOptional(receipt),
+})
+export const showResult: z.ZodType<ShowResult> = z.object({
+  shown: z.array(
+    z.object({ order: shownOrder, members: z.array(member), sentBytes: bytes, notice: z.exactOptional(z.string().max(8192)) }).nullable(),
+  ),
+  isCut: z.boolean(),
+})
+
+export type Command = 'cancel' | 'pause' | 'resume' | 'force'
+
+/** `delivery.command`: a person's word to the driver. With `mayTakeOver` a keeper makes itself the driver for it. */
+export interface CommandParams {
+  readonly id: string
+  readonly command: Command
+  readonly mayTakeOver: boolean
+  /** In a secured cluster. */
+  readonly signed?: OrderSignature
+}
+export const commandParams: z.ZodType<CommandParams> = z.object({
+  id: deliveryId,
+  command: z.enum(['cancel', 'pause', 'resume', 'force']),
+  mayTakeOver: z.boolean(),
+  signed: z.exactOptional(orderSignature),
+})
+
+/** `node.api`: where the called node's HTTP API listens. The host is that of the member, so that no node can name another machine. */
+export interface ApiPlace {
+  readonly port: number
+  readonly isTls: boolean
+  /** `member`: at the member's address. Else at this loopback address, which only its own machine reaches. */
+  readonly host: string
+}
+export const apiResult: z.ZodType<ApiPlace> = z.object({ port: z.int().min(1).max(65_535), isTls: z.boolean(), host: z.string().max(64) })

@@ -1,0 +1,141 @@
+/**
+ * Finds deliveries anywhere in the cluster, so that every node gives the same answer. docs/specs/17-records.md §8.
+ *
+ * The keepers say which copies they have. An ended delivery is read from the newest copy. A running one is read from its driver, which alone
+ * knows the progress; without a driver the copy will do.
+ */
+import type { z } from 'zod'
+import { isLive } from '../../contents/calls.ts'
+import type { Calls } from '../../contents/calls.ts'
+import { fail } from '../../errors.ts'
+import { compareBallots } from '../../records/record.ts'
+import type { Records } from '../../records/records.ts'
+import type { OrderRecord } from '../catalog.ts'
+import type { DeliveryInfo } from '../delivery-info.ts'
+import { infoOf } from '../receivers.ts'
+import { subjectOf } from './lead.ts'
+import { indexResult, showResult } from './lead-messages.ts'
+import type { Listed, Shown, ShowParams } from './lead-messages.ts'
+import { latest } from './showing.ts'
+import type { Showing } from './showing.ts'
+
+interface Parts {
+  readonly calls: Calls
+  readonly records: Records
+  readonly showing: Showing
+  readonly closing: AbortSignal
+}
+
+/** The newest copy of a delivery, and the nodes that have one: the best first. */
+export interface Found extends Listed {
+  readonly holders: readonly string[]
+}
+
+/** A node that takes longer is left out of the answer. */
+const CALL_TIMEOUT_MS = 3_000
+const MAX_IDS_A_CALL = 1_000
+
+export class Lookup {
+  readonly #parts: Parts
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** The running deliveries of the cluster, and the last ones that have ended. Errors: member-unreachable, where no keeper answers. */
+  async list(options: { isRunningOnly?: boolean } = {}): Promise<DeliveryInfo[]> {
+    const found = latest(await this.#index(undefined)).filter(({ isRunning }) => isRunning || options.isRunningOnly !== true)
+    return this.#read(found)
+  }
+
+  /** Errors: as `list`. */
+  async find(id: string): Promise<Found | undefined> {
+    return (await this.#index(id)).find((found) => found.id === id)
+  }
+
+  /** Errors: as `list`. */
+  async show(id: string): Promise<DeliveryInfo | undefined> {
+    const found = await this.find(id)
+    return found && (await this.#read([found]))[0]
+  }
+
+  async #index(id: string | undefined): Promise<Found[]> {
+    const { calls, records, showing } = this.#parts
+    const others = records.keepers.all().filter(({ name }) => name !== calls.selfName)
+    const ask = async (name: string): Promise<[string, readonly Listed[]]> => [
+      name,
+      await this.#call(name, 'deliveries.index', { id }, indexResult),
+    ]
+    const answers = await Promise.allSettled(others.map(({ name }) => ask(name)))
+    const lists = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))
+    const isKeeper = (id === undefined ? records.keepers.all() : records.keepers.of(subjectOf(id))).some(
+      ({ name }) => name === calls.selfName,
+    )
+    const own = showing.index(id)
+    if (lists.length === 0 && others.length > 0 && !isKeeper && (id === undefined || own.length === 0))
+      throw fail('member-unreachable', {
+        address: others.map(({ name }) => name).join(', '),
+        reason: 'none of these keepers of deliveries answers',
+      })
+    const copies = new Map<string, (Listed & { holder: string })[]>()
+    for (const [holder, list] of [[calls.selfName, own] as const, ...lists])
+      for (const listed of list) copies.set(listed.id, [...(copies.get(listed.id) ?? []), { ...listed, holder }])
+    return [...copies.values()].map((all) => {
+      const newestFirst = all.toSorted((a, b) => compareBallots(b, a) || b.orderStamp - a.orderStamp || b.stamp - a.stamp)
+      return { ...newestFirst[0]!, holders: newestFirst.map(({ holder }) => holder) }
+    })
+  }
+
+  /** Reads each from the first of its nodes that gives it. */
+  async #read(all: readonly Found[]): Promise<DeliveryInfo[]> {
+    const { calls } = this.#parts
+    const isThere = (name: string): boolean => calls.member(name) !== undefined && isLive(calls.member(name)!)
+    const open = new Map(
+      all.map(({ id, by, isRunning, holders }) => [id, [...new Set([...(isRunning && isThere(by) ? [by] : []), ...holders])]]),
+    )
+    const infos: DeliveryInfo[] = []
+    while (open.size > 0) {
+      const byNode = new Map<string, string[]>()
+      for (const [id, names] of open) {
+        const name = names.shift()
+        if (name === undefined) open.delete(id)
+        else byNode.set(name, [...(byNode.get(name) ?? []), id])
+      }
+      const readAt = async (name: string, ids: string[]): Promise<void> => {
+        for await (const shown of this.#shownAt(name, ids)) if (open.delete(shown.order.id)) infos.push(infoOfShown(shown))
+      }
+      // The next of its nodes is asked for what one does not give.
+      await Promise.allSettled([...byNode].map(([name, ids]) => readAt(name, ids)))
+    }
+    return infos.toSorted((a, b) => a.createdAt - b.createdAt || (a.id < b.id ? -1 : 1))
+  }
+
+  async *#shownAt(name: string, ids: readonly string[]): AsyncGenerator<Shown> {
+    const { calls, showing } = this.#parts
+    let begun: Shown | undefined
+    for (let next = 0; next < ids.length;) {
+      const after = begun?.members.at(-1)?.name
+      const params: ShowParams = { ids: ids.slice(next, next + MAX_IDS_A_CALL), ...(after === undefined ? {} : { after }) }
+      const { shown, isCut } =
+        name === calls.selfName ? showing.show(params) : await this.#call(name, 'deliveries.show', params, showResult)
+      const [first, ...others] = shown
+      if (first === undefined || (after !== undefined && (first?.members.at(-1)?.name ?? '') <= after)) return
+      // The order as the first page has it: an end that came later would lack the receipts that came with it.
+      const whole = [begun === undefined || first === null ? first : { ...begun, members: [...begun.members, ...first.members] }, ...others]
+      begun = isCut ? (whole.pop() ?? undefined) : undefined
+      if (isCut && (begun?.members.length ?? 0) === 0) return
+      for (const one of whole) if (one !== null && one.order.id === ids[next + whole.indexOf(one)]) yield one
+      next += whole.length
+    }
+  }
+
+  #call<T>(name: string, method: string, params: unknown, result: z.ZodType<T>): Promise<T> {
+    return this.#parts.calls.call({ name }, method, params, result, { timeoutMs: CALL_TIMEOUT_MS, signal: this.#parts.closing })
+  }
+}
+
+function infoOfShown({ order, members, sentBytes, notice }: Shown): DeliveryInfo {
+  const receipts = Object.create(null) as OrderRecord['members']
+  for (const { name, receipt } of members) receipts[name] = receipt ?? null
+  return { ...infoOf({ ...order, members: receipts }, undefined, sentBytes), members, ...(notice === undefined ? {} : { notice }) }
+}

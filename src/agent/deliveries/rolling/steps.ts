@@ -1,0 +1,48 @@
+/** The steps of an order: all that its receivers do beyond writing the content. docs/specs/18-releases.md §1. */
+import { fail } from '../../errors.ts'
+import { newRollout } from './batches.ts'
+import type { Rollout } from './batches.ts'
+
+/** Receivers are told these, and in a secured cluster they are signed. */
+export interface Steps {
+  /** The destination holds a folder for each release, and the link `current`. */
+  readonly isRelease?: true
+  /** Releases that stay there. */
+  readonly keep?: number
+  /** The name of a command in the receiver's own configuration. */
+  readonly hook?: string
+  /** The receiver fetches at once, and writes or switches only when it is its turn. */
+  readonly isBatched?: true
+  /** The release that is taken back, by the id of its delivery. Nothing is fetched. */
+  readonly undoes?: string
+}
+
+/** The same as an order asks for it. */
+export interface StepWishes {
+  /** Each content gets a folder below `dest`/releases, and `dest`/current is switched to it. */
+  release?: boolean
+  /** Releases that stay on each member; 3 by default. */
+  keep?: number
+  /** A command of each member's own configuration, run once the content is in place. */
+  hook?: string
+  /** Sizes of the batches in which members switch, such as `1,10%,100%`. */
+  batch?: string
+  /** With more failed members than this number or share, no further batch begins; 0 by default. */
+  maxFailed?: string
+}
+
+/** Errors: usage. */
+export function stepsOf({ release, keep, hook, batch, maxFailed }: StepWishes, undoes?: string): { steps?: Steps; rollout?: Rollout } {
+  if (maxFailed !== undefined && batch === undefined)
+    throw fail('usage', { reason: 'A limit of failures needs batches: without them all members switch at once.' })
+  if (keep !== undefined && release !== true) throw fail('usage', { reason: 'The number of releases to keep is for a release.' })
+  const steps: Steps = {
+    ...(release === true ? { isRelease: true } : {}),
+    ...(keep === undefined ? {} : { keep }),
+    ...(hook === undefined ? {} : { hook }),
+    ...(batch === undefined ? {} : { isBatched: true }),
+    ...(undoes === undefined ? {} : { undoes }),
+  }
+  if (Object.keys(steps).length === 0) return {}
+  return batch === undefined ? { steps } : { steps, rollout: newRollout(batch, maxFailed) }
+}

@@ -1,0 +1,160 @@
+/**
+ * Gives the members of one rolling delivery their turns. batches.ts says who is next; this makes each step durable before anybody acts on it.
+ *
+ * A step counts once half of the order's voters have it, or etcd has. An heir needs more than half, so it always learns of the last step, and a
+ * driver that was cut off can make no further one. docs/specs/17-records.md §8.
+ */
+import type { Clock } from '../../clock.ts'
+import { isLive } from '../../contents/calls.ts'
+import type { Calls } from '../../contents/calls.ts'
+import { pause } from '../../contents/pause.ts'
+import { asPolycastError } from '../../errors.ts'
+import type { Catalog, OrderRecord } from '../catalog.ts'
+import type { OrderCopies } from '../heirs/order-copies.ts'
+import type { Receiver } from '../receivers.ts'
+import { nextStep, resumed } from './batches.ts'
+import type { Rollout, Standing } from './batches.ts'
+
+interface Parts {
+  readonly catalog: Catalog
+  readonly calls: Calls
+  readonly clock: Clock
+  readonly copies: OrderCopies
+}
+
+/** The delivery that rolls. */
+export interface RollingDelivery {
+  readonly order: OrderRecord
+  readonly receivers: ReadonlyMap<string, Receiver>
+  /** Aborts when the delivery ends here. */
+  readonly signal: AbortSignal
+  /** It is this receiver's turn. */
+  call(receiver: Receiver): void
+  /** A step counts now, or is held up: then `hindrance` says by what. */
+  changed(hindrance?: string): void
+}
+
+const RETRY_FIRST_MS = 250
+const MAX_RETRY_MS = 5_000
+/** So that web2 has its turn before web10. */
+const BY_NAME = new Intl.Collator('en', { numeric: true })
+
+export class Turns {
+  readonly #parts: Parts
+  readonly #delivery: RollingDelivery
+  /** The last step that is known to count. After a restart the catalog may have one that never did. */
+  #decided: Rollout | undefined
+  #turn: ReadonlySet<string> = new Set()
+  #inOrder: readonly string[] = []
+  #isWorking = false
+  #woken = new AbortController()
+  readonly #waiting: (() => void)[] = []
+
+  constructor(parts: Parts, delivery: RollingDelivery) {
+    this.#parts = parts
+    this.#delivery = delivery
+  }
+
+  /** Whether the present step counts. */
+  get isDecided(): boolean {
+    return this.#decided === this.#rollout
+  }
+
+  isTurnOf(name: string): boolean {
+    return this.#turn.has(name)
+  }
+
+  /** Takes the next step if it is due. To be called whenever a receiver has changed. */
+  step(): void {
+    this.#woken.abort()
+    if (this.#isWorking) return
+    this.#isWorking = true
+    // Later, so that the many changes of one moment are looked at once.
+    queueMicrotask(() => void this.#work())
+  }
+
+  /** Makes the present step count once more: only a driver that still may drive can end a delivery without its silent members. */
+  confirm(): void {
+    this.#decided = undefined
+    this.step()
+  }
+
+  /** No further batch begins. Resolves when that counts, or is held up. */
+  pause(): Promise<void> {
+    return this.#change({ ...this.#rollout, pausedBy: this.#rollout.pausedBy ?? 'operator' })
+  }
+
+  resume(): Promise<void> {
+    return this.#change(resumed(this.#rollout, this.#standings()))
+  }
+
+  get #rollout(): Rollout {
+    return this.#delivery.order.rollout!
+  }
+
+  #change(rollout: Rollout): Promise<void> {
+    this.#record(rollout)
+    this.step()
+    return new Promise((resolve) => this.#waiting.push(resolve))
+  }
+
+  #record(rollout: Rollout): void {
+    // The copies are written by `decide`, and a disk that is full fails there, too.
+    this.#parts.catalog.record({ t: 'order-rollout', id: this.#delivery.order.id, rollout }).catch(() => undefined)
+  }
+
+  async #work(): Promise<void> {
+    const { signal } = this.#delivery
+    for (let delayMs = RETRY_FIRST_MS; !signal.aborted;) {
+      if (this.isDecided) {
+        const next = nextStep(this.#rollout, this.#standings())
+        if (next === undefined) break
+        this.#record(next)
+      }
+      const isDecided = await this.#decide()
+      if (!isDecided || this.isDecided) for (const resolve of this.#waiting.splice(0)) resolve()
+      delayMs = isDecided ? RETRY_FIRST_MS : Math.min(2 * delayMs, MAX_RETRY_MS)
+      this.#woken = new AbortController()
+      if (!isDecided) await pause(this.#parts.clock, delayMs, AbortSignal.any([signal, this.#woken.signal]))
+    }
+    for (const resolve of this.#waiting.splice(0)) resolve()
+    this.#isWorking = false
+  }
+
+  async #decide(): Promise<boolean> {
+    const delivery = this.#delivery
+    const rollout = this.#rollout
+    try {
+      await this.#parts.catalog.sync()
+      await this.#parts.copies.decide(delivery.order)
+    } catch (error) {
+      const { message, advice } = asPolycastError(error)
+      if (!delivery.signal.aborted) delivery.changed(`${message} ${advice}`)
+      return false
+    }
+    if (delivery.signal.aborted) return true
+    const before = this.#turn
+    this.#decided = rollout
+    this.#turn = new Set(rollout.turn)
+    for (const name of rollout.turn) {
+      const receiver = delivery.receivers.get(name)
+      if (receiver !== undefined && receiver.receipt === undefined && !before.has(name)) delivery.call(receiver)
+    }
+    delivery.changed()
+    return true
+  }
+
+  #standings(): Map<string, Standing> {
+    const { receivers } = this.#delivery
+    if (this.#inOrder.length !== receivers.size || !this.#inOrder.every((name) => receivers.has(name)))
+      this.#inOrder = [...receivers.keys()].toSorted(BY_NAME.compare)
+    return new Map(this.#inOrder.map((name) => [name, this.#standingOf(receivers.get(name)!)]))
+  }
+
+  #standingOf({ name, receipt, state }: Receiver): Standing {
+    if (receipt !== undefined) return receipt.status === 'done' ? 'done' : 'failed'
+    const member = this.#parts.calls.member(name)
+    if (member === undefined || !isLive(member)) return 'silent'
+    return state === 'ready' || state === 'switching' ? 'ready' : 'fetching'
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * The order that takes a release back. It is a delivery like any other, with receipts, heirs and a signature, but it has nothing to fetch.
+ * Each member finds in its own history what it has to do. docs/specs/18-releases.md §3.
+ */
+import type { Ticket } from '../../data-plane/data-plane.ts'
+import { fail } from '../../errors.ts'
+import type { OrderRecord } from '../catalog.ts'
+import type { DeliveryInfo, DeliveryMember } from '../delivery-info.ts'
+import { stepsOf } from './steps.ts'
+import type { StepWishes } from './steps.ts'
+
+/** An order to take a release back. */
+export interface UndoOrder extends Pick<StepWishes, 'batch' | 'maxFailed'> {
+  /** 0 is no limit. */
+  timeoutMs?: number
+}
+
+/** Every offer has a ticket. Nobody uses this one. */
+const NO_TICKET: Ticket = { swarmId: '0'.repeat(64), trackers: ['none'], name: '' }
+
+/** Errors: usage. */
+export function mustBeUndoable({ id, isRelease, undoes }: DeliveryInfo, order: UndoOrder): void {
+  if (undoes !== undefined) throw fail('usage', { reason: `${id} is an undo itself. To go forward again, send the release again.` })
+  if (isRelease !== true)
+    throw fail('usage', { reason: `${id} is no release, so its members have nothing to go back to. Send the earlier version.` })
+  stepsOf(order)
+}
+
+/** The undo of a release that has ended. Errors: usage. */
+export function undoOf(release: DeliveryInfo, order: UndoOrder): Omit<OrderRecord, 'id' | 'createdAt' | 'timeoutMs'> {
+  const { id, name, selector, dest, hook, contentId = NO_TICKET.swarmId } = release
+  const names = release.members.filter(mayHaveSwitched).map((member) => member.name)
+  if (names.length === 0) throw fail('usage', { reason: `No member has switched to ${id}, so there is nothing to undo.` })
+  return {
+    source: { kind: 'id', id: contentId },
+    name,
+    selector,
+    dest,
+    createDirectories: false,
+    ticket: NO_TICKET,
+    isTracker: false,
+    attempt: 0,
+    here: true,
+    ...stepsOf({ ...order, release: true, ...(hook === undefined ? {} : { hook }) }, id),
+    members: Object.fromEntries(names.map((member) => [member, null])),
+  }
+}
+
+/** A member that has told why it failed runs the old release. Of one that was called off or lost, only the member itself knows. */
+function mayHaveSwitched({ receipt }: DeliveryMember): boolean {
+  return receipt?.status !== 'failed' || receipt.error?.code === 'cancelled' || receipt.error?.code === 'delivery-timeout'
+}
