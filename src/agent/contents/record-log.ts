@@ -265,7 +265,8 @@ function replayPiece(content: Buffer, onText: (text: Buffer) => void): { offset:
   while (offset + HEADER_BYTES <= content.length) {
     const bodyBytes = content.readUInt32BE(offset)
     const end = offset + HEADER_BYTES + bodyBytes
-    if (bodyBytes > MAX_RECORD_BYTES) return { offset, isTorn: true }
+    // After a loss of power a file may end with zeros, and the checksum of nothing is 0.
+    if (bodyBytes === 0 || bodyBytes > MAX_RECORD_BYTES) return { offset, isTorn: true }
     if (end > content.length) break
     const body = content.subarray(offset + HEADER_BYTES, end)
     if (crc32(body) !== content.readUInt32BE(offset + 4)) return { offset, isTorn: true }

@@ -37,7 +37,9 @@ export class KeeperCalls {
     try {
       return await calls.call({ name }, method, params, result, options)
     } catch (error) {
-      if (isUnknownCall(error, method) || (isPolycastError(error, 'not-a-seed') && error.params['name'] === name)) keepers.passOver(name)
+      if (isUnknownCall(error, method)) keepers.passOver(name)
+      else if (isPolycastError(error, 'not-a-seed'))
+        for (const one of [name, calls.selfName]) if (error.params['name'] === one) keepers.passOver(one)
       throw error
     }
   }
@@ -53,7 +55,7 @@ export class KeeperCalls {
         found.set(subject, [...(found.get(subject) ?? []), ...arrived(records, this.#parts.time.now())])
         params = { ...what, after: [subject, records.at(-1)?.key ?? ''] }
       }
-      if (!hasMore) break
+      if (!hasMore || subjects.length === 0) break
     }
     return found
   }

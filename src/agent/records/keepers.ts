@@ -50,6 +50,22 @@ export class Keepers {
     return this.ofBucket(bucketOf(subject))
   }
 
+  isKeeper(name: string, subject: string): boolean {
+    return this.of(subject).some((keeper) => keeper.name === name)
+  }
+
+  /** Whether these members are more than half of a subject's keepers. */
+  areMost(names: readonly string[], subject: string): boolean {
+    const keepers = this.of(subject)
+    return 2 * keepers.filter(({ name }) => names.includes(name)).length > keepers.length
+  }
+
+  /** Whether a node may drop its copy of a subject that these members have: they are all its keepers, and two at least. */
+  areAll(names: ReadonlySet<string>, subject: string): boolean {
+    const keepers = this.of(subject)
+    return keepers.length >= 2 && keepers.every(({ name }) => names.has(name))
+  }
+
   ofBucket(bucket: number): readonly Member[] {
     const { members, byBucket } = this.#current()
     let keepers = byBucket.get(bucket)
@@ -67,8 +83,9 @@ export class Keepers {
     this.#pool = undefined
   }
 
-  /** A member has shown that it keeps no records. */
+  /** A member has shown that it keeps no records. It may be this node. */
   passOver(name: string): void {
+    if (this.#unable.has(name)) return
     this.#unable.add(name)
     this.#pool = undefined
   }
@@ -80,7 +97,7 @@ export class Keepers {
     const isLearning = now - this.#startedAt < LEARNING_MS
     const isAble = ({ name, swarmPort }: Member): boolean =>
       swarmPort > 0 && !this.#unable.has(name) && (isLearning || calls.agentVersion(name) !== undefined)
-    const able = [calls.self, ...calls.live().filter(isAble)]
+    const able = [...(this.#unable.has(calls.selfName) ? [] : [calls.self]), ...calls.live().filter(isAble)]
     const members = able.filter(({ isSeed }) => isSeed)
     if (this.#hasStandIns && members.length < COPIES) {
       const others = able.filter(({ isSeed }) => !isSeed)

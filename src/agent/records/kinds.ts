@@ -3,7 +3,7 @@
 const MIB = 1024 * 1024
 
 export interface Kind {
-  /** Beyond this the oldest subjects that are not pinned are dropped. Beyond twice this, new subjects are refused. */
+  /** Beyond this the oldest subjects that are not pinned are dropped. Beyond twice this new subjects are refused, beyond three times all growth. */
   readonly maxBytes: number
   /** Seeds may do everything. `read`: other members may read. `own`: a member may read and write the subjects that name it as their owner. */
   readonly forMembers: 'nothing' | 'read' | 'own'
@@ -28,6 +28,11 @@ export const OWNER_KEY = 'owner'
 export function kindNameOf(subject: string): string {
   const name = subject.slice(0, Math.max(0, subject.indexOf('/')))
   return Object.hasOwn(KINDS, name) ? name : ''
+}
+
+/** The record that names the owner comes first: a keeper takes no page of a member's subject before it knows that. */
+export function ownerFirst<T extends { readonly key: string }>(records: Iterable<T>): T[] {
+  return [...records].toSorted((a, b) => Number(b.key === OWNER_KEY) - Number(a.key === OWNER_KEY))
 }
 
 export function kindNamed(name: string): Kind {

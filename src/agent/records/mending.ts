@@ -9,13 +9,13 @@
 import type { Clock } from '../clock.ts'
 import { isLive } from '../contents/calls.ts'
 import type { Calls, ServiceLog } from '../contents/calls.ts'
-import { nothing } from '../contents/messages.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
 import { asPolycastError } from '../errors.ts'
 import type { Member } from '../membership/member.ts'
 import type { KeeperCalls } from './keeper-calls.ts'
 import type { Keepers } from './keepers.ts'
-import { compareResult, sumsResult } from './record-messages.ts'
+import { ownerFirst } from './kinds.ts'
+import { compareResult, copyResult, sumsResult } from './record-messages.ts'
 import type { CompareParams, CompareResult } from './record-messages.ts'
 import { pagesOf } from './record-pages.ts'
 import { addSums, bucketOf, BUCKETS } from './record-store.ts'
@@ -34,14 +34,25 @@ interface Parts {
   readonly closing: AbortSignal
 }
 
+/** A subject that lies here and that other nodes keep. */
+interface Foreign {
+  readonly subject: string
+  /** At the beginning of the round. */
+  readonly sum: number
+  /** The keepers that have all of it. */
+  readonly holders: Set<string>
+}
+
 /** A round follows this soon on a new keeper, or on a write that a keeper has missed. */
 const SOON_MS = 1_000
 /** Copies of a keeper that is gone are replaced after this time: a restart takes less, and should not move all records. */
 const SETTLED_MS = 15_000
+/** A round follows this long on a change: its writer may have died before all keepers had it. */
+const AFTER_CHANGE_MS = 30_000
 const ROUND_EVERY_MS = 10 * 60_000
 const MAX_RETRY_MS = 60_000
-/** Subjects whose sums are asked for in one call. */
-const MAX_SUMS = 200
+/** Subjects whose sums are asked for in one call: so many of the longest names fit. */
+const MAX_SUMS = 160
 
 export class Mending {
   readonly #parts: Parts
@@ -66,14 +77,18 @@ export class Mending {
     return this.#running
   }
 
+  async idle(): Promise<void> {
+    await this.#running
+  }
+
   /** A keeper may lack something. */
   soon(): void {
     this.#plan(SOON_MS)
   }
 
-  /** This node holds records now, so it takes part in the regular rounds. */
+  /** A record has changed here. */
   later(): void {
-    this.#plan(ROUND_EVERY_MS)
+    this.#plan(AFTER_CHANGE_MS)
   }
 
   memberChanged(member: Member): void {
@@ -127,7 +142,7 @@ export class Mending {
       this.#isWantedAgain = false
       const isWhole = await this.#round()
       this.#retryMs = isWhole ? SOON_MS : Math.min(2 * this.#retryMs, MAX_RETRY_MS)
-      if (!store.isEmpty) this.#plan(isWhole ? ROUND_EVERY_MS : this.#retryMs)
+      if (!store.isEmpty || !isWhole) this.#plan(isWhole ? ROUND_EVERY_MS : this.#retryMs)
     }
     this.#running = undefined
   }
@@ -138,25 +153,26 @@ export class Mending {
     const pool = keepers.all()
     this.#pool = namesOf(pool)
     const others = pool.filter(({ name }) => name !== calls.selfName)
-    const foreign = new Map([...store.subjects()].filter((one) => !this.#keeps(calls.selfName, bucketOf(one))).map((one) => [one, 0]))
-    const sums = new Map([...foreign.keys()].map((subject) => [subject, store.sumOf(subject)]))
-    let isWhole = others.length > 0 || store.isEmpty
+    const foreign = [...store.subjects()]
+      .filter((subject) => !keepers.isKeeper(calls.selfName, subject))
+      .map((subject): Foreign => ({ subject, sum: store.sumOf(subject), holders: new Set() }))
+    let isWhole = true
     for (const { name } of others) {
       try {
         if (others.length < pool.length) await this.#levelWith(name)
-        for (const subject of await this.#handOver(name, [...foreign.keys()])) foreign.set(subject, foreign.get(subject)! + 1)
+        await this.#handOver(name, foreign)
       } catch (error) {
         isWhole = false
         log.debug({ member: name, reason: asPolycastError(error).message }, 'a keeper of records did not answer; trying again later')
       }
     }
     if (isWhole && others.length > 0) this.#isAsking = false
-    for (const [subject, copies] of foreign) {
-      const isSafe = copies > 0 && copies >= keepers.of(subject).length && store.sumOf(subject) === sums.get(subject)
-      // On a full disk it stays in the log, and is dropped again after the next start.
-      if (isSafe && !store.isPinned(subject)) await store.drop(subject).catch(() => undefined)
-    }
-    return isWhole || others.length === 0
+    const handedOver = foreign.filter(
+      ({ subject, sum, holders }) => keepers.areAll(holders, subject) && store.sumOf(subject) === sum && !store.isPinned(subject),
+    )
+    // On a full disk they stay in the log, and are dropped again after the next start.
+    await Promise.allSettled(handedOver.map(({ subject }) => store.drop(subject)))
+    return isWhole
   }
 
   /** Sends another keeper what it lacks of the buckets that both keep. */
@@ -174,30 +190,37 @@ export class Mending {
     )
   }
 
-  /** Sends a keeper the subjects that are its matter and not this node's. Gives those that it has now. */
-  async #handOver(name: string, foreign: readonly string[]): Promise<string[]> {
-    const { store, keeperCalls, take } = this.#parts
-    const subjects = foreign.filter((subject) => this.#keeps(name, bucketOf(subject)))
-    for (const subject of await this.#send(name, subjects)) {
-      // A pinned subject stays here, so this node has to hear that the pin is gone.
-      if (store.isPinned(subject)) await take(subject, (await keeperCalls.read(name, { subject })).get(subject) ?? [])
-    }
-    return subjects
+  /** Sends a keeper the subjects that are its matter and not this node's, and notes which of them it has now. */
+  async #handOver(name: string, foreign: readonly Foreign[]): Promise<void> {
+    const { store, keepers, keeperCalls, take } = this.#parts
+    const its = foreign.filter(({ subject }) => keepers.isKeeper(name, subject))
+    const { sent, refused } = await this.#send(
+      name,
+      its.map(({ subject }) => subject),
+    )
+    for (const { subject, holders } of its) if (!refused.has(subject)) holders.add(name)
+    // A pinned subject stays here, so this node has to hear that the pin is gone.
+    for (const subject of sent.filter((one) => store.isPinned(one) && !refused.has(one)))
+      await take(subject, (await keeperCalls.read(name, { subject })).get(subject) ?? [])
   }
 
-  /** Sends those of the subjects that the keeper has otherwise, and gives them. */
-  async #send(name: string, subjects: readonly string[]): Promise<string[]> {
+  /** Sends those of the subjects that the keeper has otherwise. */
+  async #send(name: string, subjects: readonly string[]): Promise<{ sent: string[]; refused: Set<string> }> {
     const { store, keeperCalls, time } = this.#parts
     const sent: string[] = []
+    const refused = new Set<string>()
     for (let start = 0; start < subjects.length; start += MAX_SUMS) {
       const asked = subjects.slice(start, start + MAX_SUMS)
       const sums = await keeperCalls.call(name, 'records.sums', { subjects: asked }, sumsResult)
       const different = asked.filter((subject, index) => sums[index] !== store.sumOf(subject))
-      const held = different.map((subject) => [subject, [...(store.get(subject)?.values() ?? [])]] as const)
-      for (const page of pagesOf(held, time.now())) await keeperCalls.call(name, 'records.copy', { subjects: page }, nothing)
+      const held = different.map((subject) => [subject, ownerFirst(store.get(subject)?.values() ?? [])] as const)
+      for (const page of pagesOf(held, time.now())) {
+        const answer = await keeperCalls.call(name, 'records.copy', { subjects: page }, copyResult)
+        for (const subject of answer.refused ?? []) refused.add(subject)
+      }
       sent.push(...different)
     }
-    return sent
+    return { sent, refused }
   }
 
   #sumWith(name: string): number {

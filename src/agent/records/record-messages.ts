@@ -37,15 +37,24 @@ const sentSubject: z.ZodType<SentSubject> = z.object({ subject, records: z.array
 
 /** `records.write`: a writer's own records. The answer comes when they are on the disk. */
 export const writeParams: z.ZodType<SentSubject> = sentSubject
-/** With `overruledBy` nothing was taken. Else `sum` is that of the subject there. */
-export type WriteResult = { readonly sum: number } | { readonly overruledBy: Ballot }
-export const writeResult: z.ZodType<WriteResult> = z.union([z.object({ sum: bytes }), z.object({ overruledBy: ballot })])
+/** `sum` is that of the subject there. With `overruledBy` or `floor` nothing was taken: the term, or the stamps, are too low. */
+export type WriteResult = { readonly sum: number } | { readonly overruledBy: Ballot } | { readonly floor: number }
+export const writeResult: z.ZodType<WriteResult> = z.union([
+  z.object({ sum: bytes }),
+  z.object({ overruledBy: ballot }),
+  z.object({ floor: bytes }),
+])
 
 /** `records.copy`: records that the called keeper may lack, whoever wrote them. */
 export interface CopyParams {
   readonly subjects: readonly SentSubject[]
 }
 export const copyParams: z.ZodType<CopyParams> = z.object({ subjects: z.array(sentSubject) })
+/** The subjects that the keeper has no room for, or that the caller may not write. It has taken the others. */
+export interface CopyResult {
+  readonly refused?: readonly string[]
+}
+export const copyResult: z.ZodType<CopyResult> = z.object({ refused: z.exactOptional(z.array(subject)) })
 
 /** `records.read`: one subject, or all of a kind. `after` is the subject and key at which the page before has ended. */
 export type ReadParams = ({ readonly subject: string } | { readonly kind: string }) & { readonly after?: readonly [string, string] }

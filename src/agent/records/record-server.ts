@@ -2,11 +2,12 @@
 import type { Calls } from '../contents/calls.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
 import type { Caller } from '../data-plane/data-plane.ts'
-import { fail } from '../errors.ts'
+import { fail, isPolycastError } from '../errors.ts'
+import type { Keepers } from './keepers.ts'
 import { kindNamed, kindNameOf, OWNER_KEY } from './kinds.ts'
 import type { Mending } from './mending.ts'
 import { compareParams, copyParams, readParams, sumsParams, writeParams } from './record-messages.ts'
-import type { ReadParams, ReadResult, SentSubject, WriteResult } from './record-messages.ts'
+import type { CopyParams, CopyResult, ReadParams, ReadResult, SentSubject, WriteResult } from './record-messages.ts'
 import { arrived, pagesOf } from './record-pages.ts'
 import type { RecordStore } from './record-store.ts'
 import { ballotOf, compareBallots, valueOf } from './record.ts'
@@ -16,6 +17,7 @@ interface Parts {
   readonly calls: Calls
   readonly time: SteadyTime
   readonly store: RecordStore
+  readonly keepers: Keepers
   readonly mending: Mending
   readonly isSecured: boolean
   /** Puts records of other nodes into the store. */
@@ -23,35 +25,58 @@ interface Parts {
 }
 
 export function serveRecords(parts: Parts): void {
-  const { calls, store, mending, time, take } = parts
+  const { calls, store, mending } = parts
   calls.handle('records.write', writeParams, (params, from) => write(parts, params, from))
   calls.handle('records.read', readParams, (params, from) => Promise.resolve(read(parts, params, from)))
-  calls.handle('records.copy', copyParams, async ({ subjects }, from) => {
-    for (const { subject, records } of subjects) mustBeAllowed(parts, from, subject, records)
-    await Promise.all(subjects.map(({ subject, records }) => take(subject, arrived(records, time.now()))))
+  calls.handle('records.copy', copyParams, (params, from) => copy(parts, params, from))
+  calls.handle('records.sums', sumsParams, async ({ subjects }, from) => {
+    const sums = subjects.map((subject) => (mayRead(parts, from, subject) ? store.sumOf(subject) : 0))
+    // The caller may drop its copy on this answer.
     await store.sync()
-    return {}
+    return sums
   })
-  calls.handle('records.sums', sumsParams, ({ subjects }) => Promise.resolve(subjects.map((subject) => store.sumOf(subject))))
   calls.handle('records.compare', compareParams, (params, from) => {
-    mustBeAllowed(parts, from, '')
+    if (!isTrusted(parts, from)) throw refusal(from)
     return mending.compared(from.name, params)
   })
 }
 
 async function write(parts: Parts, { subject, records }: SentSubject, from: Caller): Promise<WriteResult> {
   const { store, time, take } = parts
-  mustBeAllowed(parts, from, subject, records)
+  if (!mayWrite(parts, from, subject, records)) throw refusal(from)
   const highest = ballotOf(store.get(subject))
   if (records.some((record) => compareBallots(record, highest) < 0)) return { overruledBy: highest }
   await take(subject, arrived(records, time.now()))
+  const sum = store.sumOf(subject)
+  if (store.get(subject) === undefined && records.length > 0) return { floor: store.floorOf(subject) }
   await store.sync()
-  return { sum: store.sumOf(subject) }
+  return { sum }
+}
+
+/** A subject that is refused must not keep the others of its page out. */
+async function copy(parts: Parts, { subjects }: CopyParams, from: Caller): Promise<CopyResult> {
+  const { store, time, take } = parts
+  const refused: string[] = []
+  await Promise.all(
+    subjects.map(async ({ subject, records }) => {
+      try {
+        if (mayWrite(parts, from, subject, records)) await take(subject, arrived(records, time.now()))
+        else refused.push(subject)
+      } catch (error) {
+        if (!isPolycastError(error, 'overloaded')) throw error
+        refused.push(subject)
+      }
+    }),
+  )
+  await store.sync()
+  return refused.length === 0 ? {} : { refused }
 }
 
 function read(parts: Parts, params: ReadParams, from: Caller): ReadResult {
   const { store, time } = parts
-  mustBeAllowed(parts, from, 'subject' in params ? params.subject : `${params.kind}/`)
+  const isAllowed =
+    'subject' in params ? mayRead(parts, from, params.subject) : isTrusted(parts, from) || kindNamed(params.kind).forMembers === 'read'
+  if (!isAllowed) throw refusal(from)
   const [lastSubject, lastKey] = params.after ?? ['', '']
   const names = 'subject' in params ? [params.subject] : [...store.subjects(params.kind)].filter((name) => name >= lastSubject).toSorted()
   function* inOrder(): Generator<[string, HeldRecord[]]> {
@@ -64,14 +89,29 @@ function read(parts: Parts, params: ReadParams, from: Caller): ReadResult {
   return { subjects, hasMore: next !== undefined }
 }
 
-/** Refuses to let a caller read a subject, or write these records to it. Errors: not-a-seed. */
-function mustBeAllowed({ store, isSecured }: Parts, from: Caller, subject: string, written?: readonly VersionedRecord[]): void {
-  if (!isSecured || from.hasSeedRole === true) return
+function isTrusted({ isSecured }: Parts, from: Caller): boolean {
+  return !isSecured || from.hasSeedRole === true
+}
+
+function mayRead(parts: Parts, from: Caller, subject: string): boolean {
   const { forMembers } = kindNamed(kindNameOf(subject))
-  if (forMembers === 'read' && written === undefined) return
+  if (isTrusted(parts, from) || forMembers === 'read') return true
+  const held = parts.store.get(subject)
+  return forMembers === 'own' && (held === undefined || valueOf(held.get(OWNER_KEY)) === from.name)
+}
+
+function mayWrite(parts: Parts, from: Caller, subject: string, written: readonly VersionedRecord[]): boolean {
+  if (isTrusted(parts, from)) return true
+  const { calls, store, keepers } = parts
+  if (kindNamed(kindNameOf(subject)).forMembers !== 'own') return false
+  const owners = written.filter(({ key }) => key === OWNER_KEY)
+  if (owners.some((record) => valueOf(record) !== from.name)) return false
   const held = store.get(subject)
-  if (forMembers === 'own' && held === undefined && written === undefined && !subject.endsWith('/')) return
-  const owners = [held?.get(OWNER_KEY), ...(written ?? []).filter(({ key }) => key === OWNER_KEY)].filter((record) => record !== undefined)
-  const isOwner = owners.length > 0 && owners.every((record) => valueOf(record) === from.name)
-  if (forMembers !== 'own' || !isOwner) throw fail('not-a-seed', { name: from.name })
+  if (held !== undefined) return valueOf(held.get(OWNER_KEY)) === from.name
+  // Only a keeper knows that a subject is new. Any other node would carry a false claim to the keepers, with the rights of a seed.
+  return owners.length > 0 && keepers.isKeeper(calls.selfName, subject)
+}
+
+function refusal({ name }: Caller): Error {
+  return fail('not-a-seed', { name })
 }

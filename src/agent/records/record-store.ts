@@ -10,7 +10,7 @@ import { crc32 } from 'node:zlib'
 import { RecordLog } from '../contents/record-log.ts'
 import { fail } from '../errors.ts'
 import { kindNamed, kindNameOf } from './kinds.ts'
-import { isNewer, sizeOf } from './record.ts'
+import { highestStamp, isNewer, sizeOf, stampAfter } from './record.ts'
 import type { HeldRecord, Subject } from './record.ts'
 
 export const BUCKETS = 256
@@ -19,8 +19,8 @@ export const BUCKETS = 256
 const SUM_RANGE = 2 ** 48
 /** A kind that is over its limit is cut to this share of it, so that the next cut is far away. */
 const CUT_TO = 0.9
-/** Records in one line of the log, when that is rewritten. */
-const MAX_RECORDS_A_LINE = 16
+/** A line of the log ends after records of this size, so that the longest record still fits behind them. */
+const LINE_BYTES = 1024 * 1024
 
 type Line =
   | { t: 'put'; subject: string; records: HeldRecord[] }
@@ -48,6 +48,8 @@ export class RecordStore {
   readonly #shelves = new Map<string, Shelf>()
   readonly #sums = new Float64Array(BUCKETS)
   readonly #maxBytes: (kind: string) => number
+  /** Subjects that are in memory and that the disk has refused. */
+  readonly #unwritten = new Set<string>()
   #log!: RecordLog
 
   private constructor(maxBytes: (kind: string) => number) {
@@ -92,6 +94,11 @@ export class RecordStore {
     return Object.fromEntries([...this.#shelves].filter(([, { floor }]) => floor > 0).map(([kind, { floor }]) => [kind, floor]))
   }
 
+  /** Records of a new subject need this stamp at least, unless they are pinned. */
+  floorOf(subject: string): number {
+    return this.#shelves.get(kindNameOf(subject))?.floor ?? 0
+  }
+
   /** Drops the subjects of a kind that are not pinned and were last written before a stamp. */
   async raiseFloor(kind: string, stamp: number): Promise<void> {
     if (kindNameOf(`${kind}/`) !== kind || stamp <= this.#shelf(kind).floor) return
@@ -109,10 +116,14 @@ export class RecordStore {
     const newer = records.filter((record) => !known?.has(record.key) || isNewer(record, known.get(record.key)!))
     if (newer.length === 0) return false
     if (known === undefined && newer.every(({ stamp, isPinned }) => stamp < shelf.floor && isPinned !== true)) return false
-    if (known === undefined && shelf.bytes > 2 * this.#maxBytes(kind))
+    const growth = newer.reduce((sum, record) => sum + sizeOf(record) - (known?.has(record.key) ? sizeOf(known.get(record.key)!) : 0), 0)
+    if (growth > 0 && shelf.bytes > (known === undefined ? 2 : 3) * this.#maxBytes(kind))
       throw fail('overloaded', { reason: `it keeps ${shelf.subjects.size} subjects of records like ${subject.slice(0, 100)} already` })
-    const written = this.#write({ t: 'put', subject, records: newer })
-    await Promise.all([written, this.#cut(kind, shelf)])
+    const written = [...linesOf(subject, newer)].map((line) => this.#write(line))
+    const { pins, stamp } = shelf.subjects.get(subject)!
+    // Only its pin has kept it above the floor. Other keepers would refuse it in every round.
+    if (pins === 0 && stamp < shelf.floor) written.push(this.drop(subject))
+    await Promise.all([...written, this.#cut(kind, shelf)])
     return true
   }
 
@@ -121,9 +132,16 @@ export class RecordStore {
     if (this.#held(subject) !== undefined) await this.#write({ t: 'drop', subject })
   }
 
-  /** Resolves when all that was put outlives the machine. */
-  sync(): Promise<void> {
-    return this.#log.sync()
+  /** Resolves when all that is held outlives the machine. Writes again what a full disk has refused. Errors: no-space, data-dir-unusable. */
+  async sync(): Promise<void> {
+    await this.#log.sync()
+    if (this.#unwritten.size === 0) return
+    const writeAgain = async (subject: string): Promise<void> => {
+      await Promise.all([...linesOf(subject, this.get(subject)?.values() ?? [])].map((line) => this.#log.append(line)))
+      this.#unwritten.delete(subject)
+    }
+    await Promise.all([...this.#unwritten].map(writeAgain))
+    await this.#log.sync()
   }
 
   close(): Promise<void> {
@@ -154,7 +172,7 @@ export class RecordStore {
     for (const held of oldestFirst) {
       if (bytes <= CUT_TO * maxBytes) break
       bytes -= held.bytes
-      floor = held.stamp + 1
+      floor = stampAfter(held.stamp)
     }
     shelf.nextCutBytes = Math.max(maxBytes, bytes + (1 - CUT_TO) * maxBytes)
     if (floor > 0) await this.#write({ t: 'floor', kind, stamp: floor })
@@ -162,7 +180,10 @@ export class RecordStore {
 
   #write(line: Line): Promise<void> {
     this.#replay(line)
-    return this.#log.append(line)
+    return this.#log.append(line).catch((error: unknown) => {
+      if (line.t === 'put') this.#unwritten.add(line.subject)
+      throw error
+    })
   }
 
   #replay(line: Line): void {
@@ -188,6 +209,8 @@ export class RecordStore {
     held.sum = addSums(held.sum, sum)
     held.bytes += bytes
     held.stamp = Math.max(held.stamp, record.stamp)
+    // A higher term may bring a lower stamp. All keepers have to drop the subject at the same floor, whichever record came first.
+    if (before !== undefined && before.stamp > record.stamp) held.stamp = highestStamp(held.records.values())
     held.pins += Number(record.isPinned === true) - Number(before?.isPinned === true)
     this.#count(subject, shelf, sum, bytes)
   }
@@ -209,10 +232,7 @@ export class RecordStore {
   *#lines(): Generator<Line> {
     for (const [kind, { floor, subjects }] of this.#shelves) {
       if (floor > 0) yield { t: 'floor', kind, stamp: floor }
-      for (const [subject, held] of subjects) {
-        const records = [...held.records.values()]
-        while (records.length > 0) yield { t: 'put', subject, records: records.splice(0, MAX_RECORDS_A_LINE) }
-      }
+      for (const [subject, held] of subjects) yield* linesOf(subject, [...held.records.values()])
     }
   }
 }
@@ -223,6 +243,20 @@ export function bucketOf(subject: string): number {
 
 export function addSums(a: number, b: number): number {
   return (a + b + SUM_RANGE) % SUM_RANGE
+}
+
+function* linesOf(subject: string, all: Iterable<HeldRecord>): Generator<Line> {
+  let records: HeldRecord[] = []
+  let bytes = 0
+  for (const record of all) {
+    records.push(record)
+    bytes += sizeOf(record)
+    if (bytes < LINE_BYTES) continue
+    yield { t: 'put', subject, records }
+    records = []
+    bytes = 0
+  }
+  if (records.length > 0) yield { t: 'put', subject, records }
 }
 
 function hashOf(subject: string, { key, term, by, stamp, value }: HeldRecord): number {

@@ -51,6 +51,17 @@ export function ballotOf(subject: Subject | undefined): Ballot {
   return highest
 }
 
+export function highestStamp(records: Iterable<VersionedRecord>): number {
+  let highest = 0
+  for (const { stamp } of records) highest = Math.max(highest, stamp)
+  return highest
+}
+
+/** The next stamp. It never leaves the range that calls can carry. */
+export function stampAfter(stamp: number): number {
+  return Math.min(stamp + 1, Number.MAX_SAFE_INTEGER)
+}
+
 /** The value of a record. Undefined where there is no record, it was removed, or it is no JSON. Another node may have written it: check it. */
 export function valueOf(record: VersionedRecord | undefined): unknown {
   if (record === undefined || record.value === '') return undefined

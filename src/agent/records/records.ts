@@ -10,16 +10,17 @@ import type { Clock } from '../clock.ts'
 import type { Calls, ServiceLog } from '../contents/calls.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
 import { asPolycastError, fail } from '../errors.ts'
+import { remember } from '../remember.ts'
 import { KeeperCalls } from './keeper-calls.ts'
 import { Keepers } from './keepers.ts'
-import { OWNER_KEY } from './kinds.ts'
+import { OWNER_KEY, ownerFirst } from './kinds.ts'
 import type { KindName } from './kinds.ts'
 import { Mending } from './mending.ts'
 import { MAX_NAME_CHARACTERS, MAX_RECORD_BYTES, writeResult } from './record-messages.ts'
 import { bytesInCall, pagesOf } from './record-pages.ts'
 import { serveRecords } from './record-server.ts'
 import { RecordStore } from './record-store.ts'
-import { ballotOf, compareBallots, isNewer, valueOf } from './record.ts'
+import { ballotOf, compareBallots, highestStamp, isNewer, stampAfter, valueOf } from './record.ts'
 import type { Ballot, HeldRecord, Subject } from './record.ts'
 
 export interface RecordsParts {
@@ -44,6 +45,8 @@ export interface Reach {
   readonly also?: readonly string[]
   /** Called with the nodes that have answered so far, this one among them. */
   readonly isEnough?: (names: readonly string[]) => boolean
+  /** After this time those that have answered are enough. By default each call has its own limit. */
+  readonly withinMs?: number
 }
 
 export interface WriteOptions extends Reach {
@@ -64,6 +67,9 @@ export interface Read {
   readonly from: readonly string[]
 }
 
+/** Subjects whose last stamp is remembered. */
+const MAX_SEEN = 10_000
+
 export class Records {
   readonly keepers: Keepers
   readonly #parts: RecordsParts
@@ -71,6 +77,8 @@ export class Records {
   readonly #keeperCalls: KeeperCalls
   readonly #mending: Mending
   readonly #listeners = new Set<(subject: string) => void>()
+  /** The highest stamp that this node has read or written, by subject. It may hold no copy, and its next write has to be newer all the same. */
+  readonly #seenStamps = new Map<string, number>()
   readonly #closing = new AbortController()
   readonly #unwatch: () => void
 
@@ -86,7 +94,7 @@ export class Records {
     this.#store = store
     this.#keeperCalls = new KeeperCalls({ ...parts, keepers, closing })
     this.#mending = new Mending({ ...parts, store, keepers, keeperCalls: this.#keeperCalls, take, closing })
-    serveRecords({ ...parts, store, mending: this.#mending, take })
+    serveRecords({ ...parts, store, keepers, mending: this.#mending, take })
     this.#unwatch = calls.onChange((member) => {
       keepers.changed(member.name)
       this.#mending.memberChanged(member)
@@ -101,6 +109,11 @@ export class Records {
   /** Levels this node with the other keepers; to be called once the members are known. Resolves after that round, and never rejects. */
   mend(): Promise<void> {
     return this.#mending.run()
+  }
+
+  /** Resolves when no round of mending runs. */
+  idle(): Promise<void> {
+    return this.#mending.idle()
   }
 
   /** The copy of a subject that lies here. */
@@ -128,35 +141,12 @@ export class Records {
    * that have missed them get them later. Errors: those of this node's disk, overloaded, bad-request for a record that is too long.
    */
   async write(subject: string, changes: readonly Change[], options: WriteOptions = {}): Promise<Written> {
-    const { calls, clock, time } = this.#parts
-    const { term = 0, isEnough = (names) => names.length >= 2 } = options
-    const held = this.#store.get(subject)
-    const highest = ballotOf(held)
-    if (compareBallots({ term, by: calls.selfName }, highest) < 0) return { by: [], overruledBy: highest }
-    const records = changes.map(({ key, value, isPinned }): HeldRecord => {
-      const stamp = Math.max(Math.floor(clock.now()), (held?.get(key)?.stamp ?? 0) + 1)
-      const text = value === undefined ? '' : JSON.stringify(value)
-      return { key, value: text, by: calls.selfName, term, stamp, at: time.now(), ...(isPinned === true ? { isPinned } : {}) }
-    })
-    mustFit(subject, records)
-    const here = this.#take(subject, records).then(() => this.#store.sync())
-    const sum = this.#store.sumOf(subject)
-    let overruledBy: Ballot | undefined
-    let equalCopies = 0
-    const { enough, all } = this.#askKeepers(
-      subject,
-      { ...options, isEnough: (names) => overruledBy !== undefined || isEnough(names) },
-      async (name, owner) => {
-        for (const [page] of pagesOf([[subject, records]], time.now())) {
-          const answer = await this.#keeperCalls.call(name, 'records.write', page, writeResult, owner)
-          if ('overruledBy' in answer) overruledBy = answer.overruledBy
-          else if (answer.sum === sum && this.keepers.of(subject).some((keeper) => keeper.name === name)) equalCopies++
-        }
-      },
-    )
-    void all.then((isWhole) => this.#written(subject, isWhole, sum === this.#store.sumOf(subject) ? equalCopies : 0))
-    const [by] = await Promise.all([enough, here])
-    return overruledBy === undefined ? { by } : { by: [], overruledBy }
+    const { floor, ...written } = await this.#write(subject, changes, options)
+    if (floor === 0) return written
+    // This node's clock is behind the floor of the keepers.
+    this.#saw(subject, floor)
+    const { floor: _floor, ...again } = await this.#write(subject, changes, options)
+    return again
   }
 
   /** The newest of each record of a subject. Resolves when all keepers have answered or failed, or earlier by `isEnough`. Never rejects. */
@@ -165,6 +155,7 @@ export class Records {
     const from = await this.#askKeepers(subject, reach, async (name, owner) => {
       const found = (await this.#keeperCalls.read(name, { subject }, owner)).get(subject) ?? []
       merge(records, found)
+      if (found.length > 0) this.#saw(subject, highestStamp(found))
       // On a full disk the copy here stays behind; the answer is right all the same.
       if (this.#store.get(subject) !== undefined) await this.#take(subject, found).catch(() => undefined)
     }).enough
@@ -194,6 +185,7 @@ export class Records {
     mustFit(subject, records)
     await this.#take(subject, records)
     this.#mending.soon()
+    await this.#store.sync()
   }
 
   async close(): Promise<void> {
@@ -201,6 +193,56 @@ export class Records {
     this.#closing.abort()
     await this.#mending.close()
     await this.#store.close()
+  }
+
+  /** `floor` is above 0 where too few have taken the records because of their stamps. */
+  async #write(subject: string, changes: readonly Change[], options: WriteOptions): Promise<Written & { floor: number }> {
+    const { calls, time } = this.#parts
+    const { term = 0, isEnough = (names) => names.length >= 2 } = options
+    const highest = ballotOf(this.#store.get(subject))
+    if (compareBallots({ term, by: calls.selfName }, highest) < 0) return { by: [], overruledBy: highest, floor: 0 }
+    const records = this.#stamped(subject, changes, term)
+    const here = this.#take(subject, records).then(() => this.#store.sync())
+    const sum = this.#store.sumOf(subject)
+    let overruledBy: Ballot | undefined
+    let floor = 0
+    const equal = new Set<string>()
+    const { enough, all } = this.#askKeepers(
+      subject,
+      { ...options, isEnough: (names) => overruledBy !== undefined || isEnough(names) },
+      async (name, owner) => {
+        for (const [page] of pagesOf([[subject, records]], time.now())) {
+          const answer = await this.#keeperCalls.call(name, 'records.write', page, writeResult, owner)
+          if ('overruledBy' in answer) overruledBy = answer.overruledBy
+          else if ('floor' in answer) {
+            floor = Math.max(floor, answer.floor)
+            throw fail('overloaded', { reason: 'it has dropped records that are as old as these' })
+          } else if (answer.sum === sum) equal.add(name)
+        }
+      },
+    )
+    void all.then((isWhole) => this.#written(subject, isWhole, sum === this.#store.sumOf(subject) ? equal : new Set()))
+    const [by] = await Promise.all([enough, here])
+    return overruledBy === undefined ? { by, floor: isEnough(by) ? 0 : floor } : { by: [], overruledBy, floor: 0 }
+  }
+
+  /** The changes as records that are newer than all that this node knows of their keys. Of two changes of one key the last counts. */
+  #stamped(subject: string, changes: readonly Change[], term: number): HeldRecord[] {
+    const { calls, clock, time } = this.#parts
+    const held = this.#store.get(subject)
+    const least = Math.max(Math.floor(clock.now()), this.#store.floorOf(subject), stampAfter(this.#seenStamps.get(subject) ?? 0))
+    const records = ownerFirst(new Map(changes.map((change) => [change.key, change])).values()).map(({ key, value, isPinned }) => {
+      const stamp = Math.max(least, stampAfter(held?.get(key)?.stamp ?? 0))
+      const text = value === undefined ? '' : JSON.stringify(value)
+      return { key, value: text, by: calls.selfName, term, stamp, at: time.now(), ...(isPinned === true ? { isPinned } : {}) }
+    })
+    mustFit(subject, records)
+    this.#saw(subject, highestStamp(records))
+    return records
+  }
+
+  #saw(subject: string, stamp: number): void {
+    remember(this.#seenStamps, subject, Math.max(stamp, this.#seenStamps.get(subject) ?? 0), MAX_SEEN)
   }
 
   async #take(subject: string, records: readonly HeldRecord[]): Promise<void> {
@@ -214,13 +256,11 @@ export class Records {
   }
 
   /** After a write: a node that is no keeper need not hold what all keepers have. */
-  #written(subject: string, isWhole: boolean, equalCopies: number): void {
+  #written(subject: string, isWhole: boolean, holders: ReadonlySet<string>): void {
     if (this.#closing.signal.aborted) return
-    const keepers = this.keepers.of(subject)
-    const isKept = this.#store.isPinned(subject) || keepers.some(({ name }) => name === this.#parts.calls.selfName)
     if (!isWhole) this.#mending.soon()
     // On a full disk the subject stays, and a later round drops it.
-    else if (!isKept && keepers.length > 0 && equalCopies >= keepers.length) this.#store.drop(subject).catch(() => undefined)
+    else if (this.keepers.areAll(holders, subject) && !this.#store.isPinned(subject)) this.#store.drop(subject).catch(() => undefined)
   }
 
   /**
@@ -229,10 +269,10 @@ export class Records {
    */
   #askKeepers(
     subject: string,
-    { also = [], isEnough = () => false }: Reach,
+    { also = [], isEnough = () => false, withinMs }: Reach,
     ask: (name: string, owner: string | undefined) => Promise<void>,
   ): { enough: Promise<string[]>; all: Promise<boolean> } {
-    const { calls, log } = this.#parts
+    const { calls, clock, log } = this.#parts
     const owner = valueOf(this.#store.get(subject)?.get(OWNER_KEY))
     const asked = new Set([calls.selfName])
     const answered = [calls.selfName]
@@ -254,12 +294,14 @@ export class Records {
       } catch (error) {
         if (this.#closing.signal.aborted) return
         log.debug({ member: name, subject, reason: asPolycastError(error).message }, 'a keeper of records did not answer')
-        if (this.keepers.of(subject).some((keeper) => keeper.name === name)) isWhole = false
+        if (this.keepers.isKeeper(name, subject)) isWhole = false
         else await askNew()
       }
     }
     if (isEnough(answered)) end([...answered])
+    const cancel = withinMs === undefined ? undefined : clock.schedule(withinMs, () => end([...answered]))
     const all = askNew().then(() => {
+      cancel?.()
       end(answered)
       return isWhole
     })
@@ -273,6 +315,7 @@ function merge(into: Map<string, HeldRecord>, records: readonly HeldRecord[]): v
 
 function mustFit(subject: string, records: readonly HeldRecord[]): void {
   const isTooLong = (record: HeldRecord): boolean => record.key.length > MAX_NAME_CHARACTERS || bytesInCall(record) > MAX_RECORD_BYTES
+  if (subject === '') throw fail('bad-request', { reason: 'a record needs a subject' })
   if (subject.length > MAX_NAME_CHARACTERS || records.some(isTooLong))
     throw fail('bad-request', { reason: `a record of ${subject.slice(0, 100)} is too long to be copied` })
 }
