@@ -67,6 +67,7 @@ async function run(context: Context, source: string, options: GetOptions): Promi
       continue
     }
     context.live.clear()
+    if (!context.isJson || isToStdout) for (const warning of event.result.warnings ?? []) context.note(`polycast: ${printable(warning)}\n`)
     if (arriving !== undefined) {
       await arriving.finish(event.result.contentId, event.result.totalBytes)
       return 0

@@ -21,6 +21,8 @@ export interface Acquired {
   readonly receivedBytes: number
   readonly reusedBytes: number
   readonly from: 'store' | 'source' | 'cluster'
+  /** For whoever gave the order: a sentence each. */
+  readonly warnings?: readonly string[]
 }
 
 /** How an acquisition is to go. */
@@ -109,7 +111,9 @@ export class Acquisitions {
     const read = async (): Promise<Acquired> => {
       const opened = await this.#openings.url(source, { isFresh, mayBeStale, since, avoid, signal })
       try {
-        return await (opened.publication === undefined ? this.#fetch(opened, options) : this.#ownPublication(opened.publication, options))
+        const { publication, warnings = [] } = opened
+        const acquired = await (publication === undefined ? this.#fetch(opened, options) : this.#ownPublication(publication, options))
+        return warnings.length === 0 ? acquired : { ...acquired, warnings }
       } catch (error) {
         // It was read by the URL of another order, whose signature has ended on the way: this one's may still hold.
         if (!isRefusal(error) || ++broken === MAX_BROKEN) throw error

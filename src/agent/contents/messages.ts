@@ -39,6 +39,9 @@ export const ticket: z.ZodType<Ticket> = z.object({
   pass: z.exactOptional(z.string().max(64)),
 })
 
+/** Members that one call asks an owner to pass over. */
+export const MAX_AVOIDED = 16
+
 /** `content.open`: lets the caller fetch a content. An owner that doesn't have the URL's content begins to fetch it; an id that isn't here gives null. */
 export interface OpenParams {
   url?: string
@@ -51,7 +54,11 @@ export interface OpenParams {
   staleIfError?: boolean
   /** How long ago the order was given, ms: what the source answered since then serves it. */
   ageMs?: number
+  /** Members that have failed to give the URL's content to the caller. */
+  avoid?: string[]
   id?: string
+  /** A seed asks for the id as the owner of a URL whose source has named this content. */
+  isForSource?: boolean
 }
 export const openParams: z.ZodType<OpenParams> = z.object({
   url: z.exactOptional(z.string().max(8192)),
@@ -60,7 +67,9 @@ export const openParams: z.ZodType<OpenParams> = z.object({
   key: z.exactOptional(z.string().max(8192)),
   staleIfError: z.exactOptional(z.boolean()),
   ageMs: z.exactOptional(time),
+  avoid: z.exactOptional(z.array(nodeName).max(MAX_AVOIDED)),
   id: z.exactOptional(idText),
+  isForSource: z.exactOptional(z.boolean()),
 })
 export interface OpenResult {
   ticket: Ticket
@@ -71,6 +80,10 @@ export interface OpenResult {
   isCurrent?: boolean
   /** It is not for every member: the caller is not to give it to others by its id. */
   isPrivate?: boolean
+  /** The member whose ticket this is, where the owner of the URL does not have the content itself. */
+  holder?: string
+  /** For whoever gave the order: a sentence each. */
+  warnings?: readonly string[]
 }
 export const openResult: z.ZodType<OpenResult | null> = z.nullable(
   z.object({
@@ -79,6 +92,8 @@ export const openResult: z.ZodType<OpenResult | null> = z.nullable(
     totalBytes: z.exactOptional(bytes),
     isCurrent: z.exactOptional(z.boolean()),
     isPrivate: z.exactOptional(z.boolean()),
+    holder: z.exactOptional(nodeName),
+    warnings: z.exactOptional(z.array(z.string().max(20_000)).max(16)),
   }),
 )
 

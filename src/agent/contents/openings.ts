@@ -3,15 +3,19 @@
  *
  * A URL has one owner among the live seeds, chosen by rendezvous hashing: it alone reads the source, for everybody. An owner
  * that can't be reached is passed over for the next in order; where there is no seed the node reads the source itself. A
- * content id is asked for among all members, seeds first, in parallel, and the first that has it is taken.
+ * content id is asked for among all members, seeds first, in parallel, and the first that has it is taken. An owner that does not
+ * have the current content of a URL looks for it in the same way, and answers with the ticket of the member that holds it.
  */
-import type { Ticket } from '../data-plane/data-plane.ts'
+import type { Caller, Ticket } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
 import type { Callee, Calls, ServiceLog } from './calls.ts'
 import type { Clock } from '../clock.ts'
+import type { Member } from '../membership/member.ts'
+import { remember } from '../remember.ts'
+import { isLive } from './calls.ts'
 import { pause } from './pause.ts'
-import { openParams, openResult, sealedParams, sealedResult } from './messages.ts'
+import { MAX_AVOIDED, openParams, openResult, sealedParams, sealedResult } from './messages.ts'
 import type { OpenParams, OpenResult, SealedResult } from './messages.ts'
 import type { Publication, Publications, Sealed } from './publications.ts'
 import { rendezvousOrder } from './rendezvous.ts'
@@ -19,7 +23,8 @@ import { keyOf, loggable } from './source-name.ts'
 import type { UrlSource } from './source-name.ts'
 import type { SteadyTime } from './steady-time.ts'
 import type { Transfers } from './transfers.ts'
-import type { Freshness, UrlReadings } from './url-readings.ts'
+import { staleWarning } from './url-readings.ts'
+import type { FindHolder, Freshness, UrlContent, UrlReadings } from './url-readings.ts'
 
 /** From whom a content may be fetched. */
 export interface Opened {
@@ -31,6 +36,25 @@ export interface Opened {
   readonly publication: Publication | undefined
   /** It is not for every member. */
   readonly isPrivate?: boolean
+  /** For whoever gave the order: a sentence each. */
+  readonly warnings?: readonly string[] | undefined
+}
+
+/** A search for a member that holds a content. */
+interface Search {
+  readonly found: Promise<Opened | undefined>
+  isOver: boolean
+}
+
+interface IdOptions {
+  readonly avoid: ReadonlySet<string>
+  /** Only a member that has all of it will do. */
+  readonly isWhole?: boolean
+  /** This node asks as the owner of a URL, and hands the ticket on. */
+  readonly isForSource?: boolean
+  /** Whom to ask; by default all live members, seeds first. */
+  readonly among?: readonly Member[]
+  readonly signal: AbortSignal
 }
 
 /**
@@ -41,6 +65,10 @@ const OPEN_URL_TIMEOUT_MS = 3_600_000
 const OPEN_ID_TIMEOUT_MS = 5_000
 /** Members asked for an id at the same time. */
 const MAX_ASKED_AT_ONCE = 64
+/** After so many members have failed to give a URL's content to one order, the source is read again. */
+const MAX_FAILED_HOLDERS = 4
+/** Contents of URLs whose last holder is remembered. */
+const MAX_HOLDERS = 1024
 /** `content.sealed` answers after this time at the latest. */
 const SEALED_WAIT_MS = 12_000
 const SEALED_TIMEOUT_MS = 40_000
@@ -59,6 +87,8 @@ export class Openings {
   readonly #transfers: Transfers
   readonly #closing: AbortSignal
   readonly #mayHave: MayHave | undefined
+  /** By content: the last search for a member that holds it. Later ones wait for it and ask that member first, so that not each asks all. */
+  readonly #searches = new Map<string, Search>()
 
   constructor(parts: {
     calls: Calls
@@ -80,7 +110,7 @@ export class Openings {
     this.#transfers = parts.transfers
     this.#closing = parts.closing
     this.#mayHave = parts.mayHave
-    this.#calls.handle('content.open', openParams, (params, from) => this.#serveOpen(params, from.name))
+    this.#calls.handle('content.open', openParams, (params, from) => this.#serveOpen(params, from))
     this.#calls.handle('content.sealed', sealedParams, ({ swarmId }) => this.#serveSealed(swarmId))
   }
 
@@ -95,7 +125,7 @@ export class Openings {
       if (owner.name === this.#calls.selfName) break
       try {
         const answer = await this.#askOwner(owner, source, options)
-        if (answer !== null) return openedAt(owner, answer)
+        if (answer !== null) return await this.#fromOwner(owner, answer)
       } catch (error) {
         if (!isOwnersFault(error)) return await this.#lastOf(source, options, error)
         this.#log.warn(
@@ -105,13 +135,20 @@ export class Openings {
       }
       avoid.add(owner.name)
     }
-    const publication = await this.#readings.publish(source, options)
-    return { ticket: publication.ticket, known: publication.known, owner: undefined, publication }
+    try {
+      const content = await this.#readings.publish(source, options, this.#holderBeside(avoid))
+      if (content.holder === undefined) return openedHere(content)
+      const { holder, warnings } = content
+      return { ...openedAt({ name: holder }, answerOf(content)), isPrivate: this.#readings.isPrivate(source), warnings }
+    } catch (error) {
+      return this.#lastOf(source, options, error)
+    }
   }
 
   /** Asks the members who has a content, or with `isWhole` who has all of it; undefined if none of those that answer does. Errors: cancelled, content-ambiguous. */
-  async id(id: string, options: { avoid: ReadonlySet<string>; isWhole?: boolean; signal: AbortSignal }): Promise<Opened | undefined> {
-    const members = this.#calls.live().filter((member) => !options.avoid.has(member.name))
+  async id(id: string, options: IdOptions): Promise<Opened | undefined> {
+    const members = (options.among ?? this.#calls.live()).filter((member) => !options.avoid.has(member.name))
+    const params: OpenParams = options.isForSource === true ? { id, isForSource: true } : { id }
     const asked = [...members.filter((member) => member.isSeed), ...members.filter((member) => !member.isSeed)].values()
     const abort = new AbortController()
     const stop = (): void => {
@@ -127,12 +164,14 @@ export class Openings {
       for (const member of asked) {
         if (abort.signal.aborted) return
         try {
-          const answer = await this.#calls.call(member, 'content.open', { id }, openResult, {
+          const answer = await this.#calls.call(member, 'content.open', params, openResult, {
             timeoutMs: OPEN_ID_TIMEOUT_MS,
             signal: abort.signal,
           })
           if (answer === null || !(answer.ticket.swarmId.startsWith(id) || answer.contentId?.startsWith(id) === true)) continue
           if (options.isWhole === true && answer.contentId === undefined) continue
+          // Receivers verify by the ticket alone, so it must be the content's own.
+          if (options.isForSource === true && answer.ticket.swarmId !== id) continue
           take(openedAt(member, answer))
           stop()
         } catch (error) {
@@ -180,7 +219,44 @@ export class Openings {
     return undefined
   }
 
-  async #askOwner(owner: Callee, source: UrlSource, options: Freshness & { signal: AbortSignal }): Promise<OpenResult | null> {
+  /** An owner's answer. The member that it names may be this node. */
+  async #fromOwner(owner: Callee, answer: OpenResult): Promise<Opened> {
+    const { holder, contentId = '', ticket, warnings } = answer
+    const info = holder === this.#calls.selfName ? await this.#publications.complete(contentId) : undefined
+    if (info !== undefined) return openedHere({ ...this.#publications.ofContent({ ...info, name: ticket.name }), warnings })
+    return { ...openedAt(holder === undefined ? owner : { name: holder }, answer), warnings }
+  }
+
+  #holderBeside(avoid: ReadonlySet<string>): FindHolder {
+    return async (contentId) => {
+      const failed = [...avoid].flatMap((name) => this.#calls.member(name) ?? []).filter(isLive)
+      if (failed.length >= MAX_FAILED_HOLDERS) return undefined
+      const search: Search = { found: this.#search(contentId, avoid, this.#searches.get(contentId)), isOver: false }
+      remember(this.#searches, contentId, search, MAX_HOLDERS)
+      const found = await search.found
+      search.isOver = true
+      return found?.owner === undefined ? undefined : { name: found.owner.name, ticket: found.ticket }
+    }
+  }
+
+  async #search(id: string, avoid: ReadonlySet<string>, before: Search | undefined): Promise<Opened | undefined> {
+    const options = { avoid, isWhole: true, isForSource: true, signal: this.#closing }
+    const isShared = before?.isOver === false
+    const earlier = await before?.found
+    if (isShared && earlier === undefined) return undefined
+    const last = this.#calls.member(earlier?.owner?.name ?? '')
+    try {
+      return (last && isLive(last) ? await this.id(id, { ...options, among: [last] }) : undefined) ?? (await this.id(id, options))
+    } catch {
+      return undefined // This node shuts down, or a member says nonsense about a whole id: the source is still there to be read.
+    }
+  }
+
+  async #askOwner(
+    owner: Callee,
+    source: UrlSource,
+    options: Freshness & { avoid: ReadonlySet<string>; signal: AbortSignal },
+  ): Promise<OpenResult | null> {
     const { url, headers, key } = source
     const params: OpenParams = {
       url,
@@ -189,6 +265,7 @@ export class Openings {
       ...(options.isFresh ? { fresh: true } : {}),
       ...(options.mayBeStale ? { staleIfError: true } : {}),
       ageMs: Math.max(0, this.#time.now() - options.since),
+      ...(options.avoid.size === 0 ? {} : { avoid: [...options.avoid].slice(-MAX_AVOIDED) }),
     }
     const ask = (asked: OpenParams): Promise<OpenResult | null> =>
       this.#calls.call(owner, 'content.open', asked, openResult, { timeoutMs: OPEN_URL_TIMEOUT_MS, signal: options.signal })
@@ -201,28 +278,40 @@ export class Openings {
   /** The last content of a source that the owner can't reach, where that will do and is known here or there. */
   async #lastOf(source: UrlSource, options: Freshness & { signal: AbortSignal }, error: unknown): Promise<Opened> {
     if (!options.mayBeStale || !isPolycastError(error, 'source-failed')) throw error
-    const publication = await this.#readings.last(source)
-    if (publication !== undefined) return { ticket: publication.ticket, known: publication.known, owner: undefined, publication }
     const id = this.#readings.lastId(source)
-    const opened = id === undefined ? undefined : await this.id(id, { avoid: new Set(), signal: options.signal })
+    if (id === undefined) throw error
+    const warnings = [staleWarning(error)]
+    const info = await this.#publications.complete(id)
+    if (info !== undefined) return openedHere({ ...this.#publications.ofContent(info), warnings })
+    const opened = await this.id(id, { avoid: new Set(), signal: options.signal })
     if (opened === undefined) throw error
-    return opened
+    return { ...opened, warnings }
   }
 
-  async #serveOpen(params: OpenParams, caller: string): Promise<OpenResult | null> {
+  async #serveOpen(params: OpenParams, { name: caller, hasSeedRole }: Caller): Promise<OpenResult | null> {
     if (params.url !== undefined) {
       // Another node has no business with this machine's files.
       if (!/^https?:\/\//i.test(params.url))
         throw fail('source-unsupported', { url: loggable(params.url), reason: 'a seed fetches http: and https: for others, nothing else' })
       const { url, headers = {}, key, fresh: isFresh = false, staleIfError: mayBeStale = false, ageMs = 0 } = params
       const source: UrlSource = { kind: 'url', url, headers, ...(key === undefined ? {} : { key }) }
-      const publication = await this.#readings.publish(source, { isFresh, mayBeStale, since: this.#time.now() - ageMs })
-      const isPrivate = this.#readings.proved(source, publication, caller)
-      return { ...answerOf(publication), isCurrent: true, ...(isPrivate ? { isPrivate } : {}) }
+      const freshness = { isFresh, mayBeStale, since: this.#time.now() - ageMs }
+      const content = await this.#readings.publish(source, freshness, this.#holderBeside(new Set(params.avoid)))
+      const isPrivate = this.#readings.proved(source, content, caller)
+      const { holder, warnings = [] } = content
+      return {
+        ...answerOf(content),
+        isCurrent: true,
+        ...(isPrivate ? { isPrivate } : {}),
+        ...(holder === undefined ? {} : { holder }),
+        ...(warnings.length === 0 ? {} : { warnings }),
+      }
     }
     if (params.id === undefined) throw fail('bad-request', { reason: 'content.open needs a url or an id' })
     const found = await this.#held(params.id)
-    const access = found && this.#mayHave?.(found, params.id, caller)
+    const own = found && this.#mayHave?.(found, params.id, caller)
+    // The owner of a URL has asked the source for the member that it hands the ticket to.
+    const access = own === 'no' && params.isForSource === true && hasSeedRole === true ? 'private' : own
     // A member that may not have it gets the answer for a content that is not here.
     if (found === null || access === 'no') return null
     if (access === 'open' && (await this.#isForImages(found.ticket.swarmId))) return null
@@ -280,6 +369,11 @@ function openedAt(owner: Callee, answer: OpenResult): Opened {
   const { ticket, contentId, totalBytes } = answer
   const known = contentId === undefined || totalBytes === undefined ? undefined : { contentId, totalBytes }
   return { ticket, known, owner, publication: undefined, isPrivate: answer.isPrivate === true }
+}
+
+function openedHere(publication: UrlContent): Opened {
+  const { ticket, known, warnings } = publication
+  return { ticket, known, owner: undefined, publication, warnings }
 }
 
 function answerOf({ ticket, known }: Publication): OpenResult {

@@ -6,18 +6,23 @@
  * that come together the first asks, and those that come meanwhile share the next answer. Nothing is taken unasked because it is young
  * enough; that is what RFC 9111 allows a cache, and who delivers a new version can't wait for the old one to age.
  *
- * Who asks with other headers may be entitled to other bytes and is kept apart. Which content a URL stood for is remembered: in the
- * catalog where no headers were needed, else in memory only, under a key that can't be turned back into them.
+ * An order with other headers may be entitled to other bytes and is kept apart. The content of a URL is remembered in two places: on this
+ * node (in the catalog, or with headers in memory only), and as a record on the keepers (source-records.ts). By that record a node that never
+ * had the content asks the source only whether it has changed, and then names a member that holds it.
  */
 import { createHmac, randomBytes } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '../clock.ts'
 import { asPolycastError, fail, isPolycastError } from '../errors.ts'
+import type { PolycastError } from '../errors.ts'
+import type { Ticket } from '../data-plane/data-plane.ts'
 import type { ServiceLog } from './calls.ts'
 import type { KnownContents, KnownName } from './known-contents.ts'
 import type { Publication, Publications, Sealed } from './publications.ts'
 import { unsignedUrl } from './source-key.ts'
 import { keyOf, loggable } from './source-name.ts'
 import type { UrlSource } from './source-name.ts'
+import type { SourceIdentity, SourceRecord, SourceRecords } from './source-records.ts'
 import type { SteadyTime } from './steady-time.ts'
 
 /** How new a URL's content has to be. */
@@ -30,13 +35,29 @@ export interface Freshness {
   readonly since: number
 }
 
+/** The content of a URL: published from here, or by the member that holds it. */
+export interface UrlContent extends Publication {
+  readonly holder?: string
+}
+
+/** Looks for a member that has all of a content. Never rejects. */
+export type FindHolder = (contentId: string) => Promise<{ readonly name: string; readonly ticket: Ticket } | undefined>
+
+/** One order's question to a source. */
+interface Question {
+  readonly source: UrlSource
+  readonly key: string
+  readonly isFresh: boolean
+  readonly findHolder: FindHolder
+}
+
 /** A source that was asked. */
 interface Reading {
   readonly url: string
   readonly isFresh: boolean
   readonly askedAt: number
   /** Resolves once the source has answered. */
-  readonly publication: Promise<Publication>
+  readonly publication: Promise<UrlContent>
   state: 'asked' | 'reading' | 'read'
   /** What it gave, once it was read to its end. */
   contentId?: string
@@ -51,6 +72,7 @@ const KEEP_MS = 60_000
 export class UrlReadings {
   readonly #publications: Publications
   readonly #known: KnownContents
+  readonly #records: SourceRecords | undefined
   readonly #clock: Clock
   readonly #time: SteadyTime
   readonly #log: ServiceLog
@@ -64,6 +86,7 @@ export class UrlReadings {
   constructor(parts: {
     publications: Publications
     known: KnownContents
+    records?: SourceRecords
     clock: Clock
     time: SteadyTime
     log: ServiceLog
@@ -72,25 +95,27 @@ export class UrlReadings {
     this.#mustProve = parts.mustProve === true
     this.#publications = parts.publications
     this.#known = parts.known
+    this.#records = parts.records
     this.#clock = parts.clock
     this.#time = parts.time
     this.#log = parts.log
   }
 
-  /** Publishes from here what a URL stands for. Errors: source-…. */
-  async publish(source: UrlSource, freshness: Freshness): Promise<Publication> {
+  /** The content that a URL stands for, from here or from a member that holds it. Errors: source-…. */
+  async publish(source: UrlSource, freshness: Freshness, findHolder: FindHolder): Promise<UrlContent> {
+    const question = { source, key: this.#key(source), isFresh: freshness.isFresh, findHolder }
     try {
-      return await this.#current(source, freshness)
+      return await this.#current(question, freshness.since)
     } catch (error) {
       if (!isPolycastError(error, 'source-failed')) throw error
-      // Without the source nobody can tell whether another signature holds.
-      const last = this.#mustProve && unsignedUrl(source.url) !== source.url ? undefined : await this.last(source)
+      const last = await this.#lastForAll(question)
       if (last === undefined) throw error
       const { url = '', reason = '' } = error.params
       if (!freshness.mayBeStale) {
+        const where = last.holder === undefined ? 'here' : `on ${last.holder}`
         throw fail(
           'source-failed',
-          { url, reason: `${reason}; the last content that it gave is still here: --stale-if-error takes it` },
+          { url, reason: `${reason}; the last content that it gave is still ${where}: --stale-if-error takes it` },
           error,
         )
       }
@@ -98,15 +123,20 @@ export class UrlReadings {
         { source: loggable(source.url), reason, content: last.known?.contentId },
         'a source cannot be reached; giving its last content',
       )
-      return last
+      return { ...last, warnings: [staleWarning(error)] }
     }
   }
 
   /** A member has opened a source that is not for everybody: from now on it may have the content by its id, too. False for other sources. */
   proved(source: UrlSource, { sealed }: Publication, member: string): boolean {
-    if (!this.#mustProve || isOpen(source)) return false
+    if (!this.isPrivate(source)) return false
     sealed.then(({ contentId }) => this.#known.record({ t: 'given', contentId, to: `name=${member}` })).catch(() => undefined) // Then it has it by the URL alone.
     return true
+  }
+
+  /** Whether the content of a source is kept from members that have not shown access to it. */
+  isPrivate(source: UrlSource): boolean {
+    return this.#mustProve && !isOpen(source)
   }
 
   /** From now on only members that a delivery names, or that have shown access at the source, get this content by its id. */
@@ -114,16 +144,9 @@ export class UrlReadings {
     return this.#known.record({ t: 'given', contentId, to: '' })
   }
 
-  /** The last content that a URL is known to have stood for, if it is complete here. */
-  async last(source: UrlSource): Promise<Publication | undefined> {
-    const contentId = this.lastId(source)
-    const info = contentId === undefined ? undefined : await this.#publications.complete(contentId)
-    return info === undefined ? undefined : this.#publications.ofContent(info)
-  }
-
-  /** Its id, wherever the content is. */
+  /** The id of the last content that this node knows a URL to have stood for. None for a source that has to answer for each asker. */
   lastId(source: UrlSource): string | undefined {
-    return this.#nameOf(this.#key(source))?.contentId
+    return isOpen(source) ? this.#nameOf(this.#key(source))?.contentId : undefined
   }
 
   /** Remembers what a URL stands for. */
@@ -133,16 +156,26 @@ export class UrlReadings {
     if (this.#nameOf(key)?.contentId !== contentId) await this.#remember(key, { contentId })
   }
 
-  async #current(source: UrlSource, freshness: Freshness): Promise<Publication> {
-    const key = this.#key(source)
+  /** The last content of a source that cannot be reached. Only the source can tell whether headers or a signature hold, so these get none. */
+  async #lastForAll({ source, key, findHolder }: Question): Promise<UrlContent | undefined> {
+    if (!isOpen(source)) return undefined
+    const record = await this.#records?.find(this.#identity(source))
+    // A signed URL has the same key as the bare one, which the source may refuse.
+    if (record !== undefined) return record.isOpen ? this.#wherever(record, findHolder) : undefined
+    const contentId = this.#mustProve ? undefined : this.#nameOf(key)?.contentId
+    return contentId === undefined ? undefined : this.#here(contentId)
+  }
+
+  async #current(question: Question, since: number): Promise<UrlContent> {
+    const { source, key, isFresh } = question
     const refused = new Set<Reading>()
     for (;;) {
       const last = this.#readings.get(key)
-      if (last === undefined || refused.has(last)) return this.#read(source, key, freshness.isFresh)
-      if (last.askedAt >= freshness.since && (last.isFresh || !freshness.isFresh)) {
+      if (last === undefined || refused.has(last)) return this.#read(question)
+      if (last.askedAt >= since && (last.isFresh || !isFresh)) {
         try {
-          const shared = await this.#readThen(last)
-          if (shared === undefined) return await this.#read(source, key, freshness.isFresh)
+          const shared = await (last.contentId === undefined ? last.publication : this.#again(last, question))
+          if (shared === undefined) return await this.#read(question)
           return this.#mustProve && last.url !== source.url ? await this.#proven(source, key, shared) : shared
         } catch (error) {
           // Another URL of the same object may have another signature, which still holds.
@@ -152,47 +185,57 @@ export class UrlReadings {
       } else if (last.state === 'asked') {
         // The next answer serves all that wait for it.
         await last.publication.catch(() => undefined)
-      } else return this.#read(source, key, freshness.isFresh)
+      } else return this.#read(question)
     }
   }
 
   /** Asks the source by another URL of the same object whether it still gives what was read: that is small where it names versions, else it is read again. */
-  async #proven({ url, headers }: UrlSource, key: string, shared: Publication): Promise<Publication> {
+  async #proven({ url, headers }: UrlSource, key: string, shared: UrlContent): Promise<UrlContent> {
     return (await this.#publications.url(url, headers, shared.version ?? this.#nameOf(key)?.version)) ?? shared
   }
 
-  /** What a reading gave, or gives; undefined where the store has lost it since. */
-  async #readThen({ contentId, publication }: Reading): Promise<Publication | undefined> {
-    if (contentId === undefined) return publication
-    const info = await this.#publications.complete(contentId)
-    return info === undefined ? undefined : this.#publications.ofContent(info)
+  /** What a reading that has ended gave; undefined where nobody has that any more. */
+  async #again({ publication }: Reading, { findHolder }: Question): Promise<UrlContent | undefined> {
+    const { sealed, ticket } = await publication
+    return this.#wherever({ ...(await sealed), name: ticket.name }, findHolder)
   }
 
-  #read(source: UrlSource, key: string, isFresh: boolean): Promise<Publication> {
+  #read(question: Question): Promise<UrlContent> {
+    const { source, key, isFresh } = question
     const before = this.#readings.get(key)
-    const publication = this.#ask(source, key, isFresh, before)
+    const recorded = this.#records?.find(this.#identity(source), true) ?? Promise.resolve(undefined)
+    const running = before?.state === 'reading' ? before.publication : undefined
+    const publication = recorded.then(async (record) => this.#ask(question, await running, record))
     const reading: Reading = { url: source.url, isFresh, askedAt: this.#time.now(), publication, state: 'asked' }
     this.#readings.set(key, reading)
     const forget = (): void => {
       reading.state = 'read'
       if (this.#readings.get(key) === reading) this.#readings.delete(key)
     }
-    const remember = ({ contentId, version }: Sealed): void => {
+    const remember = ({ contentId, totalBytes, version }: Sealed, name: string): void => {
       reading.state = 'read'
       reading.contentId = contentId
       this.#clock.schedule(KEEP_MS, forget)
       // One that was asked later knows better.
       if (this.#readings.get(key) !== reading) return
-      this.#remember(key, { contentId, ...(version === undefined ? {} : { version }) }).catch((error: unknown) => {
+      const known = { contentId, ...(version === undefined ? {} : { version }) }
+      const shared = recorded.then((record) => this.#share(source, { ...known, totalBytes, name }, record))
+      Promise.all([this.#remember(key, known), shared]).catch((error: unknown) => {
         this.#log.warn({ source: loggable(source.url), reason: asPolycastError(error).message }, 'what a URL stands for is not remembered')
       })
     }
-    if (this.#mustProve && !isOpen(source)) this.#keepFrom(publication)
-    publication.then(({ sealed }) => {
+    if (this.isPrivate(source)) this.#keepFrom(publication)
+    publication.then(({ sealed, ticket }) => {
       reading.state = 'reading'
-      sealed.then(remember, forget)
+      sealed.then((end) => remember(end, ticket.name), forget)
     }, forget)
     return publication
+  }
+
+  /** Tells the keepers what a source gave, unless they know it. */
+  async #share(source: UrlSource, gave: Omit<SourceRecord, 'isOpen'>, before: SourceRecord | undefined): Promise<void> {
+    const record = { ...gave, isOpen: isOpen(source) || (before?.contentId === gave.contentId && before.isOpen) }
+    if (!isDeepStrictEqual(record, before)) await this.#records?.keep(this.#identity(source), record)
   }
 
   /** Nobody gets it by its id who has not shown at the source that he may have it. */
@@ -204,14 +247,19 @@ export class UrlReadings {
       .catch(() => undefined) // There is no content, or no disk that could give it.
   }
 
-  async #ask(source: UrlSource, key: string, isFresh: boolean, before: Reading | undefined): Promise<Publication> {
-    const running = before?.state === 'reading' ? await before.publication : undefined
+  async #ask(question: Question, running: UrlContent | undefined, record: SourceRecord | undefined): Promise<UrlContent> {
+    const { source, key, isFresh, findHolder } = question
+    const { url, headers } = source
     // A source that names no version can't say whether it has another one by now: whoever comes while it is read gets what is read.
     if (running !== undefined && running.version === undefined && !isFresh) return running
-    const held = running ?? (await this.#held(key))
-    const { url, headers } = source
-    const changed = await this.#publications.url(url, headers, isFresh ? undefined : held?.version)
-    if (changed === undefined) return held!
+    const held = running ?? (record === undefined ? await this.#held(key) : undefined)
+    const version = isFresh ? undefined : (held ?? record)?.version
+    let changed = await this.#publications.url(url, headers, version)
+    if (changed === undefined) {
+      const same = held ?? (await this.#wherever(record!, findHolder))
+      if (same !== undefined) return same
+      changed = (await this.#publications.url(url, headers))!
+    }
     this.#log.info({ source: loggable(url) }, 'fetching from the source')
     changed.sealed.catch((error: unknown) => {
       const { code, message } = asPolycastError(error)
@@ -222,12 +270,25 @@ export class UrlReadings {
 
   /** What is complete here of a URL, with the version that the source is to be asked for. */
   async #held(key: string): Promise<Publication | undefined> {
-    const name = this.#nameOf(key)
-    const info = name?.version === undefined ? undefined : await this.#publications.complete(name.contentId)
-    if (info === undefined) return undefined
-    const version = name!.version!
-    const publication = this.#publications.ofContent(info)
-    return { ...publication, version, sealed: publication.sealed.then((sealed) => ({ ...sealed, version })) }
+    const { contentId = '', version } = this.#nameOf(key) ?? {}
+    const here = version === undefined ? undefined : await this.#here(contentId)
+    return here === undefined ? undefined : versioned(here, version)
+  }
+
+  async #here(contentId: string): Promise<Publication | undefined> {
+    const info = await this.#publications.complete(contentId)
+    return info === undefined ? undefined : this.#publications.ofContent(info)
+  }
+
+  /** A content from here, else from a member. It keeps the source's name for it: whoever holds it may know it by another one. */
+  async #wherever(content: Sealed & { readonly name: string }, findHolder: FindHolder): Promise<UrlContent | undefined> {
+    const { contentId, totalBytes, version, name } = content
+    const here = await this.#here(contentId)
+    if (here !== undefined) return versioned({ ...here, ticket: { ...here.ticket, name } }, version)
+    const holder = await findHolder(contentId)
+    if (holder === undefined) return undefined
+    const known = { contentId, totalBytes }
+    return { ...versioned({ ticket: { ...holder.ticket, name }, known, sealed: Promise.resolve(known) }, version), holder: holder.name }
   }
 
   #nameOf(key: string): KnownName | undefined {
@@ -247,13 +308,27 @@ export class UrlReadings {
   }
 
   #key(source: UrlSource): string {
+    const { key, headers } = this.#identity(source)
+    return headers === '' ? key : `${PRIVATE}${createHmac('sha256', this.#privateKey).update(headers).digest('hex')} ${key}`
+  }
+
+  #identity(source: UrlSource): SourceIdentity {
     // A source that somebody else has chosen proves nothing, whatever it is said to stand for.
     const key = this.#mustProve && source.key !== undefined ? `${new URL(source.url).host} ${source.key}` : keyOf(source)
     const names = Object.keys(source.headers).toSorted()
-    if (names.length === 0) return key
-    const secret = createHmac('sha256', this.#privateKey).update(JSON.stringify(names.map((name) => [name, source.headers[name]])))
-    return `${PRIVATE}${secret.digest('hex')} ${key}`
+    return { key, headers: names.length === 0 ? '' : JSON.stringify(names.map((name) => [name, source.headers[name]])) }
   }
+}
+
+/** Tells whoever gave an order that its content is not known to be the current one. */
+export function staleWarning({ params: { url = '', reason = '' } }: PolycastError): string {
+  return `This is the last known content of ${url}, because the source could not be fetched: ${reason}.`
+}
+
+function versioned(publication: Publication, version: string | undefined): Publication {
+  return version === undefined
+    ? publication
+    : { ...publication, version, sealed: publication.sealed.then((sealed) => ({ ...sealed, version })) }
 }
 
 /** Whether everybody may read a source who knows where it is. */

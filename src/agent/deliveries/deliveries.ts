@@ -62,6 +62,7 @@ import { givenAtOf, infoOf, tellSoFar } from './receivers.ts'
 import { isReceiver, namesOf, parseSelector } from './selector.ts'
 import { parseSendSource, withoutHeaders } from '../contents/source-name.ts'
 import type { SourceName } from '../contents/source-name.ts'
+import { SourceRecords } from '../contents/source-records.ts'
 import { SteadyTime, systemUptime } from '../contents/steady-time.ts'
 import type { Uptime } from '../contents/steady-time.ts'
 import { Supplies } from './supply.ts'
@@ -246,7 +247,9 @@ export class Deliveries {
     const transfers = new Transfers(dataPlane)
     this.#transfers = transfers
     const publications = new Publications(dataPlane, calls, catalog, log)
-    const readings = new UrlReadings({ publications, known: catalog, clock, time, log, mustProve: options.guard !== undefined })
+    const mustProve = options.guard !== undefined
+    const sources = new SourceRecords(records, calls, mustProve)
+    const readings = new UrlReadings({ publications, known: catalog, records: sources, clock, time, log, mustProve })
     const mayHave = options.guard === undefined ? undefined : mayHaveBy(catalog, calls)
     const openings = new Openings({ calls, clock, time, log, publications, readings, transfers, closing: closing.signal, mayHave })
     const acquisitions = new Acquisitions({ dataPlane, clock, time, log, publications, readings, openings, transfers })

@@ -144,6 +144,8 @@ export interface GetResult {
   reusedBytes: number
   /** `store`: it was here; `source`: this node read the source; `cluster`: other nodes gave it. */
   from: 'store' | 'source' | 'cluster'
+  /** Says that this is the last known content of a source that could not be fetched, and why. */
+  warnings?: readonly string[]
   /** Where it was written to, if that was asked for. */
   path?: string
   /** How it was written there: reflink, move or copy. */

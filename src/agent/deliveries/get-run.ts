@@ -153,6 +153,7 @@ export class RunningGet implements Get {
       receivedBytes: acquired.receivedBytes,
       reusedBytes: acquired.reusedBytes,
       from: acquired.from,
+      ...(acquired.warnings === undefined ? {} : { warnings: acquired.warnings }),
       ...(output === undefined || written === undefined ? {} : { path: output, method: written.method }),
       durationMs: time.now() - startedAt,
     }

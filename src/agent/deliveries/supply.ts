@@ -72,7 +72,7 @@ export class Supplies {
         const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
         const opened = await openings.url(source, { ...freshness, avoid, signal })
         if (opened.publication !== undefined) return own(opened.publication)
-        return { ticket: opened.ticket, isTracker: false, sealed: openings.sealed(opened, signal) }
+        return { ticket: opened.ticket, warnings: opened.warnings, isTracker: false, sealed: openings.sealed(opened, signal) }
       }
       case 'id': {
         const info = await publications.complete(source.id)

@@ -249,7 +249,9 @@ export const deliveryInfo: z.ZodType<DeliveryInfo> = named<DeliveryInfo>()(
       z.number().describe('the most that any machine sends for it, bytes per second; left out where there is no limit'),
     ),
     leftOut: optional(text.describe('the node that the order was given to, where the selector means it and `here` does not say so')),
-    warnings: optional(z.array(text).readonly().describe('what of the source was left out, and why; the rest was delivered')),
+    warnings: optional(
+      z.array(text).readonly().describe('what of the source was left out, or that its last known content was taken, and why'),
+    ),
     error: optional(errorBody),
     members: z.array(deliveryMember),
   }),
@@ -387,6 +389,9 @@ const getResult: z.ZodType<GetResult> = named<GetResult>()(
     receivedBytes: bytes,
     reusedBytes: bytes,
     from: z.enum(['store', 'source', 'cluster']).describe('it was here; this node read the source; other nodes gave it'),
+    warnings: optional(
+      z.array(text).readonly().describe('that this is the last known content of a source that could not be fetched, and why'),
+    ),
     path: optional(text),
     method: optional(text.describe('reflink, move or copy')),
     durationMs: milliseconds,
