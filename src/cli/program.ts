@@ -91,6 +91,8 @@ function addSend(program: Command, exit: Exit): void {
     .option('--batch <sizes>', BATCH_HELP)
     .option('--max-failed <count>', MAX_FAILED_HELP)
     .option('--standing', 'members that join later get it too, until it is cancelled or replaced')
+    .option('--watch', 'keep running, and deliver the path again after each change')
+    .option('--pause <time>', 'with --watch: how long the path must be still before it is delivered (2s)')
     .option('--name <name>', 'what the content is called')
     .option('--fresh', FRESH_HELP)
     .option('--stale-if-error', STALE_HELP)

@@ -25,6 +25,8 @@ export interface SendOptions extends CommonOptions, SourceFlags {
   readonly here?: boolean
   readonly id?: string
   readonly detach?: boolean
+  readonly watch?: boolean
+  readonly pause?: string
   readonly mode?: string
   readonly owner?: string
   readonly group?: string
@@ -44,6 +46,8 @@ export async function send(source: string, options: SendOptions): Promise<number
   const context = await Context.open(options)
   try {
     const body = await order(source, options)
+    if (options.watch === true) return await (await import('./watch.ts')).watch(context, body, options, follow)
+    if (options.pause !== undefined) throw await failure('usage', { reason: '--pause goes with --watch.' })
     if (options.detach === true) return await detach(context, body)
     const { newId } = await import('../agent/deliveries/ids.ts')
     // Of its own, so that the delivery can be cancelled while its source has not answered yet.
@@ -97,7 +101,7 @@ export async function follow(context: Context, id: string, order?: SendOrder): P
       stop().then(settle, reject)
     }
     if (interrupted.aborted) onInterrupt()
-    else interrupted.addEventListener('abort', onInterrupt, { once: true })
+    else interrupted.addEventListener('abort', onInterrupt, { once: true, signal })
   })
   try {
     return await Promise.race([show(context, events, begin), stopped])
