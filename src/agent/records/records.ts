@@ -180,7 +180,7 @@ export class Records {
     return { subjects, from }
   }
 
-  /** Takes records that were written elsewhere, and passes them on to their keepers. Errors: as `write`. */
+  /** Takes records that were written elsewhere, and passes them on to their keepers. Resolves when they are on this disk. Errors: as `write`. */
   async adopt(subject: string, records: readonly HeldRecord[]): Promise<void> {
     mustFit(subject, records)
     await this.#take(subject, records)
