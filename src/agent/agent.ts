@@ -5,6 +5,7 @@
  * Start: the data plane first, for it locks the data directory; the membership last, so that nobody hears of a node that
  * doesn't answer yet. Stop: in the reverse order; what runs is not ended but goes on at the next start.
  */
+import { X509Certificate } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import type { Worker } from 'node:worker_threads'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -25,6 +26,7 @@ import type { MulticastReach } from './deliveries/outbound.ts'
 import { Doctor } from './doctor/doctor.ts'
 import { asPolycastError, fail, fromErrno } from './errors.ts'
 import type { PolycastError } from './errors.ts'
+import type { Decisions } from './etcd/decisions.ts'
 import { decisionsOf } from './etcd/lazy-decisions.ts'
 import { GossipClient } from './gossip/client.ts'
 import { parseHandler } from './gossip/handler-spec.ts'
@@ -50,6 +52,7 @@ import { ReachRelay } from './multicast/reach-relay.ts'
 import { ShellHooks } from './releases/hooks.ts'
 import { tellOpenSecrets } from './secret-files.ts'
 import type { TrustMaterial } from './trust/material.ts'
+import { identityOf } from './trust/peer-check.ts'
 import { prepareTrust } from './trust/prepare-trust.ts'
 import { readMaterial } from './trust/read-material.ts'
 import type { TrustKeeper } from './trust/trust-keeper.ts'
@@ -120,6 +123,8 @@ class RunningAgent implements Agent {
     timeoutMs: this.#config.hookTimeoutMs,
     environment: this.#commandEnvironment,
   }))
+  readonly #decisions: Decisions | undefined
+  #lacksSeedRole = false
   /** Of a node in a secured cluster. */
   #access: AgentAccess | undefined
   #dataPlane: AgentDataPlane | undefined
@@ -148,6 +153,7 @@ class RunningAgent implements Agent {
     this.#options = options
     this.#config = config
     this.#configured = config
+    this.#decisions = decisionsOf(config, this.#closing.signal)
     this.#destRoots = [...config.destRoots]
     this.#metrics = new LazyMetrics({ version: options.version })
   }
@@ -247,6 +253,7 @@ class RunningAgent implements Agent {
     if (!(await keepMemoryFromCoreFiles()))
       this.#log('agent').warn('a core file of this agent would hold its keys; ulimit -c 0 prevents one')
     await makeApiToken(dataDirectory)
+    this.#lacksSeedRole = identityOf(new X509Certificate(material.certificate))?.role !== 'seed'
     const takesFromMembers = (): boolean => this.#config.ordersFrom === 'members'
     this.#access = new AgentAccess(dataDirectory, material, { now: Date.now, takesFromMembers })
   }
@@ -422,7 +429,7 @@ class RunningAgent implements Agent {
       multicast,
       acquainted: this.#acquainted,
       guard: this.#access?.orders,
-      decisions: decisionsOf(config, this.#closing.signal),
+      decisions: this.#decisions,
       observer: {
         receipt: ({ status, error }) => {
           this.#metrics.count(({ receipts }) => receipts.inc({ result: status === 'done' ? 'done' : (error?.code ?? status) }))
@@ -502,6 +509,7 @@ class RunningAgent implements Agent {
         dataPlane,
         gossip,
         deliveries,
+        catalog: { node: deliveries, clock: systemClock, decisions: this.#decisions, lacksSeedRole: this.#lacksSeedRole },
         images: () => this.#images!.images(),
         live: () => this.#live!.open(),
         trust: () => this.#trustOffice(gossip, dataPlane.swarmPort),

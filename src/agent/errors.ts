@@ -700,6 +700,55 @@ export const ERRORS = {
     exitCode: 1,
     isRetryable: false,
   },
+  'keepers-unreachable': {
+    message: 'The nodes that keep the catalog cannot be asked: {reason}.',
+    advice: 'See which seeds are alive with: polycast members. Then run the command again.',
+    status: 503,
+    exitCode: 1,
+    isRetryable: true,
+  },
+  'seed-needed': {
+    message: '{name} is no seed of its secured cluster, and only seeds {doing}.',
+    advice: 'Run the command at a seed, or send it there with --api and a token of the role admin.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'name-invalid': {
+    message: '"{name}" is no name.',
+    advice: 'A name begins with a letter or digit, and has up to 255 of these and . _ : / @ + -, such as team/app:latest.',
+    status: 400,
+    exitCode: 2,
+    isRetryable: false,
+  },
+  'name-not-found': {
+    message: 'There is no name {name}.',
+    advice: 'List the names with: polycast name ls. Upper and lower case differ.',
+    status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'name-moved': {
+    message: 'The name {name} stands for {actual}, not for {wanted}; it was left as it is.',
+    advice: 'Somebody else has changed it. Look at it with polycast name show, and decide again.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'too-few-copies': {
+    message: '{pinned} of {copies} copies of {id} are pinned: {reason}.',
+    advice: 'Those copies stay. Mend the cause or add seeds, and run the command again.',
+    status: 502,
+    exitCode: 3,
+    isRetryable: true,
+  },
+  'catalog-file-invalid': {
+    message: 'Nothing was imported, because of line {line} of the file: {reason}.',
+    advice: 'Take a whole file that polycast catalog export has written.',
+    status: 400,
+    exitCode: 1,
+    isRetryable: false,
+  },
 
   // Container engines and their configuration.
   'engine-not-found': {

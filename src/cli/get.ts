@@ -24,7 +24,9 @@ const CONTENT_ID = /^[0-9a-f]{8,64}$/i
 export async function get(source: string, options: GetOptions): Promise<number> {
   const context = await Context.open(options)
   try {
-    return await run(context, source, options)
+    // Once: the get is ordered again after a restart of the agent, and the name may have moved by then.
+    const resolved = source.startsWith('name:') ? await (await import('./names.ts')).resolveName(context, source) : source
+    return await run(context, resolved, options)
   } finally {
     context.close()
   }

@@ -7,6 +7,8 @@ import { Command } from 'commander'
 import { collect, common, SELECTOR_HELP, verbose } from './command.ts'
 import type { Exit } from './command.ts'
 import { addDeliveries, BATCH_HELP, MAX_FAILED_HELP } from './program-deliveries.ts'
+import type { CommonOptions } from './context.ts'
+import { addCatalog, addNames } from './program-catalog.ts'
 import { addCluster, addMessages } from './program-gossip.ts'
 import { addImages } from './program-image.ts'
 import { addStreams, addTopics } from './program-live.ts'
@@ -27,6 +29,8 @@ export async function createProgram(exit: Exit, withAgent: boolean): Promise<Com
   addSend(program, exit)
   addContent(program, exit)
   addDeliveries(program, exit)
+  addNames(program, exit)
+  addCatalog(program, exit)
   addImages(program, exit)
   addCluster(program, exit)
   addMessages(program, exit)
@@ -54,7 +58,9 @@ const STALE_HELP = "where a URL's source can't be reached, take the last content
 const KEY_HELP = 'what a URL stands for: URLs with the same key are one source, which is read once'
 
 function addGet(program: Command, exit: Exit): void {
-  verbose(common(program.command('get <source>').description('bring a URL or a content id to this machine, through the cluster')))
+  verbose(
+    common(program.command('get <source>').description('bring a URL, a content id or name:NAME to this machine, through the cluster')),
+  )
     .option('-o, --output <file>', 'write it to this path, as yours; - is standard output; by default it stays in the store')
     .option('--digest <digest>', 'check the bytes: sha256:… or blake3:…')
     .option('--fresh', FRESH_HELP)
@@ -71,7 +77,9 @@ function addGet(program: Command, exit: Exit): void {
 
 function addSend(program: Command, exit: Exit): void {
   verbose(
-    common(program.command('send <source>').description('deliver a path, a URL or a content id to members, with a receipt from each')),
+    common(
+      program.command('send <source>').description('deliver a path, a URL, a content id or name:NAME to members, with a receipt from each'),
+    ),
   )
     .requiredOption('--to <selector>', `who gets it: all, ${SELECTOR_HELP}`)
     .option('--here', 'this machine gets it too, if the selector means it')
@@ -121,14 +129,20 @@ function addContent(program: Command, exit: Exit): void {
     const { showContent } = await import('./content.ts')
     exit(await showContent(id, options))
   })
-  common(content.command('pin <id...>').description('keep contents from being evicted')).action(async (ids: string[], options: object) => {
-    const { pinContents } = await import('./content.ts')
-    exit(await pinContents(ids, true, options))
-  })
-  common(content.command('unpin <id...>').description('let contents be evicted again')).action(async (ids: string[], options: object) => {
-    const { pinContents } = await import('./content.ts')
-    exit(await pinContents(ids, false, options))
-  })
+  common(content.command('pin <id...>').description('keep contents from being evicted'))
+    .option('--copies <n>', 'not here, but on so many seeds, which fetch them; takes name:NAME too')
+    .action(async (ids: string[], options: CommonOptions & { copies?: string }) => {
+      if (options.copies !== undefined) return exit(await (await import('./names.ts')).pinCopies(ids, options.copies, options))
+      const { pinContents } = await import('./content.ts')
+      exit(await pinContents(ids, true, options))
+    })
+  common(content.command('unpin <id...>').description('let contents be evicted again'))
+    .option('--copies', 'on all seeds, as pin --copies has left them')
+    .action(async (ids: string[], options: CommonOptions & { copies?: boolean }) => {
+      if (options.copies === true) return exit(await (await import('./names.ts')).pinCopies(ids, undefined, options))
+      const { pinContents } = await import('./content.ts')
+      exit(await pinContents(ids, false, options))
+    })
   common(content.command('rm <id...>').description('remove contents from this node'))
     .option('--force', 'pinned ones too')
     .action(async (ids: string[], options: object) => {

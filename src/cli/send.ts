@@ -177,5 +177,5 @@ async function stepFields({ release, keep, then: hook, batch, maxFailed, standin
 async function sourceOf(text: string): Promise<string> {
   if (/^[a-z][a-z0-9+.-]*:\/\//i.test(text)) return text
   const path = await absolutePath(text)
-  return !(await isThere(path)) && /^[0-9a-f]{8,64}$/i.test(text) ? text : path
+  return !(await isThere(path)) && (/^[0-9a-f]{8,64}$/i.test(text) || text.startsWith('name:')) ? text : path
 }

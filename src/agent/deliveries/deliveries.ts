@@ -12,6 +12,7 @@ import { TREE_MEDIA_TYPE } from '../../core/content/tree.ts'
 import type { OrderGiver } from '../access/api-access.ts'
 import type { OrderGuard } from '../access/order-guard.ts'
 import { refuseSecrets } from '../access/own-secrets.ts'
+import { Holdings } from '../catalog/holdings.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, serialiseError } from '../errors.ts'
 import type { Decisions } from '../etcd/decisions.ts'
@@ -205,6 +206,7 @@ export class Deliveries {
   /** Blobs by digest, as container registries name them. */
   readonly blobs: BlobSupply
   readonly #blobs: Blobs
+  readonly holdings: Holdings
   readonly #layers: LayerDifferences
   /** What is too long for a message of gossip. */
   readonly payloads: Payloads
@@ -270,6 +272,7 @@ export class Deliveries {
       closing: closing.signal,
     })
     this.blobs = this.#blobs
+    this.holdings = new Holdings({ dataPlane, calls, records, publications, openings, acquisitions, mayHave, closing: closing.signal })
     const callTimeoutMs = options.callTimeoutMs ?? DEFAULT_CALL_TIMEOUT_MS
     const destRoots = options.destRoots ?? [join(options.dataDirectory, 'files')]
     this.#catalog = catalog

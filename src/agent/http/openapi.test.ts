@@ -59,6 +59,23 @@ test('an answer that is not as the document says would be noticed', () => {
 
 /** One real call of each operation that succeeds, and one that fails where it can. */
 const CALLS: Record<string, (api: TestApi, ids: { content: string; source: string }) => Promise<Answer[]>> = {
+  setName: async (api, { content }) => [
+    await api.ask('PUT', '/v1/names/team/app:1', { body: { content } }),
+    await api.ask('PUT', '/v1/names/team/app:1', { body: { content, if: 'none' } }),
+  ],
+  showName: async (api) => [await api.ask('GET', '/v1/names/team%2Fapp:1'), await api.ask('GET', '/v1/names/other')],
+  listNames: async (api) => [await api.ask('GET', '/v1/names')],
+  removeName: async (api) => [await api.ask('DELETE', '/v1/names/team/app:1'), await api.ask('DELETE', '/v1/names/-')],
+  pinCopies: async (api, { content }) => [
+    await api.ask('PUT', `/v1/contents/${content}/copies`, { body: { copies: 2 } }),
+    await api.ask('PUT', `/v1/contents/${content}/copies`, { body: { copies: 9 } }),
+  ],
+  unpinCopies: async (api, { content }) => [await api.ask('DELETE', `/v1/contents/${content}/copies`)],
+  exportCatalog: async (api) => [await api.ask('GET', '/v1/catalog')],
+  async importCatalog(api) {
+    const [text, headers] = [(await api.ask('GET', '/v1/catalog')).bytes.toString(), { 'content-type': 'application/x-ndjson' }]
+    return [await api.ask('POST', '/v1/catalog', { text, headers }), await api.ask('POST', '/v1/catalog', { text: 'other', headers })]
+  },
   async send(api, { source }) {
     const body = { source, selector: 'all', dest: 'x' }
     await api.bed.nodes.get('n3')?.membership.leave()

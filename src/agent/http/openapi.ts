@@ -14,6 +14,7 @@ const TAGS: Readonly<Record<Route['tag'], string>> = {
   deliveries: 'Bringing a content to many members, with a receipt from each.',
   gets: 'Bringing a content to this node.',
   contents: 'What this node holds.',
+  catalog: 'Names that stand for contents, pinned copies, export and import.',
   images: 'Container images that this node gives to the engine of its machine.',
   cluster: 'Who is there, and what this node is among them.',
   messages: 'What members tell each other by gossip: events, queries, state.',

@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { z } from 'zod'
 import type { ApiCaller, ApiRole } from '../access/api-access.ts'
+import type { CatalogParts } from '../catalog/catalog-parts.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import type { Deliveries } from '../deliveries/deliveries.ts'
 import type { FullReport } from '../doctor/report.ts'
@@ -18,6 +19,7 @@ export interface ApiParts {
   readonly dataPlane: DataPlane
   readonly gossip: Gossip
   readonly deliveries: Deliveries
+  readonly catalog: CatalogParts
   /** Loaded when somebody asks. */
   images(): Promise<Pick<Images, 'views' | 'preheats'>>
   /** Topics and streams; loaded when somebody asks. */
@@ -86,7 +88,18 @@ export interface Route {
   readonly isForPlayers?: true
   /** It orders or asks something of other members: just after a start it waits until they are known. */
   readonly needsMembers?: true
-  readonly tag: 'contents' | 'gets' | 'deliveries' | 'images' | 'cluster' | 'messages' | 'topics' | 'streams' | 'trust' | 'operation'
+  readonly tag:
+    | 'contents'
+    | 'catalog'
+    | 'gets'
+    | 'deliveries'
+    | 'images'
+    | 'cluster'
+    | 'messages'
+    | 'topics'
+    | 'streams'
+    | 'trust'
+    | 'operation'
   readonly summary: string
   readonly description?: string
   /** What `{name}` in the path stands for. */

@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http'
 import { z } from 'zod'
 import type { UndoOrder } from '../deliveries/rolling/undo.ts'
+import { Names } from '../catalog/names.ts'
 import { fail } from '../errors.ts'
 import type { Delivery, SendOrder } from '../deliveries/deliveries.ts'
 import type { Get, GetOrder } from '../deliveries/gets.ts'
@@ -52,11 +53,14 @@ export const ORDER_ROUTES: readonly Route[] = [
       'source-failed',
       'source-unsupported',
       'content-not-found',
+      'name-not-found',
       'delivery-partial',
       'order-refused',
       'path-holds-keys',
     ],
     async handle(request) {
+      const earlier = request.parts.deliveries.find(request.body.id ?? '')
+      request.body.source = await new Names(request.parts.catalog).resolve(request.body.source, earlier)
       const { role, isRemote = false } = request.caller
       // Else whoever may deliver something could have any file of this machine that its agent can read.
       if (role !== 'admin' && isRemote && parseSendSource(request.body.source).kind === 'path')
@@ -231,6 +235,7 @@ export const ORDER_ROUTES: readonly Route[] = [
       'source-short',
       'source-unsupported',
       'content-not-found',
+      'name-not-found',
       'digest-mismatch',
       'transfer-stalled',
       'no-space',
@@ -241,6 +246,8 @@ export const ORDER_ROUTES: readonly Route[] = [
       'dest-exists-as-directory',
     ],
     async handle(request) {
+      const earlier = request.parts.deliveries.findGet(request.body.id ?? '')
+      request.body.source = await new Names(request.parts.catalog).resolve(request.body.source, earlier)
       const get = request.parts.deliveries.get(request.body, ageOf(request.raw), request.query.reply !== 'start')
       return replyWith(request, get, () => {
         if (get.followers === 0) get.cancel('the client closed the connection')

@@ -1,5 +1,6 @@
 /** The one table of the HTTP API: every route that the agent answers, and nothing else. */
 import type { Route } from './route.ts'
+import { CATALOG_ROUTES } from './routes-catalog.ts'
 import { CONTENT_ROUTES } from './routes-contents.ts'
 import { GOSSIP_ROUTES } from './routes-gossip.ts'
 import { IMAGE_ROUTES } from './routes-images.ts'
@@ -14,6 +15,7 @@ import { TRUST_ROUTES } from './routes-trust.ts'
 export const ROUTES: readonly Route[] = [
   ...ORDER_ROUTES,
   ...CONTENT_ROUTES,
+  ...CATALOG_ROUTES,
   ...IMAGE_ROUTES,
   ...GOSSIP_ROUTES,
   ...MESSAGE_ROUTES,

@@ -337,7 +337,7 @@ export const sendOrder: z.ZodType<SendOrder> = named<SendOrder>()(
   'SendOrder',
   'An order to deliver.',
   z.strictObject({
-    source: text.min(1).max(8192).describe("an absolute path of the agent's machine, a URL, or a content id"),
+    source: text.min(1).max(8192).describe("an absolute path of the agent's machine, a URL, a content id, or name:NAME"),
     selector: text.min(1).max(65_536).describe('all, or tags and names: role=web,zone=eu'),
     dest: optional(text.max(4096).describe('path below a root that the receivers allow; the name of the content by default')),
     createDirectories: optional(z.boolean().describe('create directories of the destination that are missing')),
@@ -366,7 +366,7 @@ export const getOrder: z.ZodType<GetOrder> = named<GetOrder>()(
   'GetOrder',
   'An order to bring a content to this node.',
   z.strictObject({
-    source: text.min(1).max(8192).describe('a URL, or a content id or at least 8 digits of one'),
+    source: text.min(1).max(8192).describe('a URL, a content id or at least 8 digits of one, or name:NAME'),
     output: optional(text.min(1).max(4096).describe("absolute path on the agent's machine to write it to")),
     overwrite: optional(z.boolean().describe('replace what is there; by default files are replaced and directories are not')),
     digest: optional(text.max(200).describe('sha256:…, sha512:… or blake3:… of the bytes')),

@@ -79,6 +79,7 @@ export class TestApi {
         dataPlane: node,
         gossip: api.gossip,
         deliveries: api.bed.of(name),
+        catalog: { node: api.bed.of(name), clock: api.bed.clock, decisions: undefined, lacksSeedRole: false },
         images: () => images.service.images(),
         live,
         trust: () => (office ??= testOffice(node.disk.directory, api.gossip)),

@@ -9,11 +9,13 @@ export interface Kind {
   readonly forMembers: 'nothing' | 'read' | 'own'
 }
 
-export type KindName = 'delivery' | 'source'
+export type KindName = 'delivery' | 'name' | 'source'
 
 const KINDS: Readonly<Record<KindName, Kind>> = {
   /** An order with its receipts, by the id of the delivery. */
   delivery: { maxBytes: 64 * MIB, forMembers: 'own' },
+  /** The content that a moved name stands for. */
+  name: { maxBytes: 16 * MIB, forMembers: 'read' },
   /** The content that a URL stood for, with the source's version of it. */
   source: { maxBytes: 64 * MIB, forMembers: 'nothing' },
 }

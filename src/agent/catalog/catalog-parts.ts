@@ -1,0 +1,36 @@
+/** The parts of a node that names, export and import work with, and the checks that they share. */
+import type { Clock } from '../clock.ts'
+import type { Deliveries } from '../deliveries/deliveries.ts'
+import { fail } from '../errors.ts'
+import type { Decisions } from '../etcd/decisions.ts'
+import { COPIES } from '../records/keepers.ts'
+import type { KindName } from '../records/kinds.ts'
+import type { Subject } from '../records/record.ts'
+
+export interface CatalogParts {
+  readonly node: Pick<Deliveries, 'records' | 'calls' | 'time' | 'holdings'>
+  readonly clock: Clock
+  /** Where the names are in etcd. */
+  readonly decisions: Decisions | undefined
+  /** The node is in a secured cluster, and its certificate is not that of a seed. */
+  readonly lacksSeedRole: boolean
+}
+
+/** Keepers refuse such a node, and its own disk alone would make the work look done. Errors: seed-needed. */
+export function mustBeSeed({ node, lacksSeedRole }: CatalogParts, doing: string): void {
+  if (lacksSeedRole) throw fail('seed-needed', { name: node.calls.selfName, doing })
+}
+
+/** All subjects of a kind. Errors: keepers-unreachable, where all keepers of some subject may have been silent. */
+export async function listWhole({ node: { records } }: CatalogParts, kind: KindName): Promise<ReadonlyMap<string, Subject>> {
+  const { subjects, from } = await records.list(kind)
+  mustHaveAnswered(records.keepers.all(), from)
+  return subjects
+}
+
+/** Errors: keepers-unreachable. */
+export function mustHaveAnswered(keepers: readonly { readonly name: string }[], from: readonly string[]): void {
+  const silent = keepers.map(({ name }) => name).filter((name) => !from.includes(name))
+  if (silent.length < Math.min(COPIES, keepers.length)) return
+  throw fail('keepers-unreachable', { reason: silent.length === 0 ? 'no seed is alive' : `no answer from ${silent.join(', ')}` })
+}
