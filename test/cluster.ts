@@ -273,7 +273,7 @@ export class Agent {
   }
 
   /** Sends its process a signal that does not end it. */
-  signal(signal: 'SIGSTOP' | 'SIGCONT' | 'SIGTERM' | 'SIGINT' | 'SIGHUP' | 'SIGUSR1' | 'SIGUSR2'): void {
+  signal(signal: 'SIGSTOP' | 'SIGCONT' | 'SIGTERM' | 'SIGINT' | 'SIGHUP' | 'SIGUSR1' | 'SIGUSR2' | 'SIGWINCH'): void {
     this.#process?.kill(signal)
   }
 
@@ -339,8 +339,13 @@ export class Agent {
     return (await this.api<ContentList>('GET', '/v1/contents')).contents
   }
 
+  /** The text of all its metrics. */
+  async metrics(): Promise<string> {
+    return (await fetch(`http://${this.http}/metrics`, { headers: await this.#credentials() })).text()
+  }
+
   async metric(name: string): Promise<number> {
-    const text = await (await fetch(`http://${this.http}/metrics`, { headers: await this.#credentials() })).text()
+    const text = await this.metrics()
     const line = text.split('\n').find((one) => one.startsWith(`${name} `))
     assert.ok(line !== undefined, `there is no metric ${name}`)
     return Number(line.split(' ')[1])

@@ -24,6 +24,7 @@ const DEFAULT_PAUSE = '2s'
 const FIRST_RETRY_MS = 1000
 const MAX_RETRY_MS = 5 * 60_000
 const USAGE = 2
+const MEMBERS_FAILED = 3
 /** The token is read once, so waiting does not mend these. */
 const FINAL_CODES: ReadonlySet<string> = new Set(['token-needed', 'token-refused', 'role-too-small'])
 
@@ -43,8 +44,10 @@ export async function watch(context: Context, order: SendOrder, flags: WatchFlag
       const { code, sent } = await sender.send(stamp)
       if (context.interrupted.aborted) return INTERRUPTED
       if (code === USAGE) return code
-      if (code !== 0) tell(`trying again in ${formatDuration(retryMs)}, or at the next change`)
-      stamp = await source.next(sent, code === 0 ? Infinity : retryMs)
+      // The same again would run every member's hook again, and would get around a limit of failures.
+      const isFinal = code === MEMBERS_FAILED && (order.hook !== undefined || order.batch !== undefined)
+      if (code !== 0) tell(isFinal ? 'waiting for the next change' : `trying again in ${formatDuration(retryMs)}, or at the next change`)
+      stamp = await source.next(sent, code === 0 || isFinal ? Infinity : retryMs)
       retryMs = code === 0 ? FIRST_RETRY_MS : Math.min(2 * retryMs, MAX_RETRY_MS)
     }
   } catch (error) {

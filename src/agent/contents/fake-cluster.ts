@@ -32,6 +32,8 @@ export class FakeCluster {
   readonly seedRoles: Set<string> = new Set()
   /** Pairs of addresses that can't reach each other, `a b`, both ways. */
   readonly cuts: Set<string> = new Set()
+  /** While the cluster is parted: the members of one side. */
+  #side: ReadonlySet<string> | undefined
   /** Transfers wait here before each piece: a test may hold them back. */
   pieceGate: ((node: string, piece: number) => Promise<void>) | undefined
   /** Transfers that have all their bytes wait for this, as they do for a slow disk. */
@@ -122,6 +124,25 @@ export class FakeCluster {
     if (member !== undefined) this.change({ ...member, status })
   }
 
+  /** Cuts these members off from the others. Each side sees the other one dead. Without names all are joined again. */
+  part(...names: string[]): void {
+    this.#side = names.length === 0 ? undefined : new Set(names)
+    this.cuts.clear()
+    const members = [...this.members.values()]
+    const nodes = [...this.nodes.values()]
+    for (const a of nodes) for (const b of nodes) if (this.#areParted(a.name, b.name)) this.cuts.add(`${a.address} ${b.address}`)
+    for (const { name, membership } of nodes)
+      for (const member of members) for (const listener of [...membership.ownListeners]) listener(this.seenBy(name, member))
+  }
+
+  seenBy(name: string, member: Member): Member {
+    return this.#areParted(name, member.name) ? { ...member, status: 'dead' } : member
+  }
+
+  #areParted(a: string, b: string): boolean {
+    return this.#side !== undefined && this.#side.has(a) !== this.#side.has(b)
+  }
+
   reaches(a: string, b: string): boolean {
     return !this.cuts.has(`${a} ${b}`) && !this.cuts.has(`${b} ${a}`)
   }
@@ -145,7 +166,9 @@ export class FakeMembership implements Membership {
   }
 
   members(): Member[] {
-    return [...this.#cluster.members.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1))
+    return [...this.#cluster.members.values()]
+      .map((member) => this.#cluster.seenBy(this.#name, member))
+      .toSorted((a, b) => (a.name < b.name ? -1 : 1))
   }
 
   agentVersion(name: string): string | undefined {

@@ -10,6 +10,7 @@ import type { Decisions } from '../etcd/decisions.ts'
 import { ShellHooks } from '../releases/hooks.ts'
 import { ManualClock } from '../manual-clock.ts'
 import type { ServiceLog } from '../contents/calls.ts'
+import { passUntil } from '../test-time.ts'
 import { Deliveries } from './deliveries.ts'
 import type { SendOrder } from './deliveries.ts'
 import type { DeliveryInfo, Receipt } from './delivery-info.ts'
@@ -104,6 +105,34 @@ export class Bed {
     this.cluster.crash(this.node(name))
     this.#crashed.push(this.of(name))
     this.services.delete(name)
+  }
+
+  /** kill -9, and gossip's verdict. */
+  kill(name: string): void {
+    this.crash(name)
+    this.cluster.setStatus(name, 'dead')
+  }
+
+  /** Lets time pass until something has settled. */
+  async awaited<T>(promise: Promise<T>): Promise<T> {
+    let isSettled = false
+    const settle = (): boolean => (isSettled = true)
+    promise.then(settle, settle)
+    await passUntil(this.clock, () => isSettled)
+    return promise
+  }
+
+  /** Lets time pass until a node shows a delivery as the condition wants it. */
+  async shown(at: string, id: string, isWanted: (info: DeliveryInfo) => boolean): Promise<DeliveryInfo> {
+    const end = this.clock.now() + 3_600_000
+    for (;;) {
+      const info = await this.of(at).cluster.show(id)
+      if (isWanted(info)) return info
+      assert.ok(this.clock.now() < end, `${String(isWanted)}: ${JSON.stringify(info)}\n${this.logged.slice(-40).join('\n')}`)
+      this.clock.advance(100)
+      // Hooks and disks take the machine's time, in which this clock must not run for minutes.
+      await new Promise((resolve) => setTimeout(resolve, 2))
+    }
   }
 
   of(name: string): Deliveries {

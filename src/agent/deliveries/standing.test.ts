@@ -1,0 +1,49 @@
+/** Orders that go on for members that come later. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import type { DeliveryInfo } from './delivery-info.ts'
+import { Bed } from './test-bed.ts'
+import { ReleaseBed } from './testing/release-bed.ts'
+
+const has = (names: string) => (info: DeliveryInfo) =>
+  info.state === 'standing' && info.members.map(({ name, receipt }) => (receipt?.status === 'done' ? name : '?')).join() === names
+
+test('machines that come later get it, also from an heir and under a name that was there before; those that go are forgotten', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'seed2', 'seed3', 'web1'])
+  const bytes = Buffer.from('configuration')
+  const delivery = await bed.of('seed1').send({ source: await bed.file('f', bytes), selector: 'role=web', standing: true })
+  const last = await new Promise((resolve) =>
+    delivery.follow(({ event }) => event !== 'started' && event !== 'progress' && event !== 'receipt' && resolve(event)),
+  )
+  assert.equal(last, 'done')
+  await bed.start('db1', { role: 'db' })
+  await bed.start('web2', { role: 'web' })
+  await bed.shown('db1', delivery.id, has('web1,web2'))
+  bed.kill('seed1')
+  await bed.shown('db1', delivery.id, ({ driver }) => driver !== undefined)
+  // More machines than a delivery has tickets, each after the end of the one that gave it the content.
+  for (let index = 3; index < 12; index++) {
+    bed.kill(`web${index - 2}`)
+    await bed.start(`web${index}`, { role: 'web' })
+    await bed.shown('db1', delivery.id, has([`web${index - 1}`, `web${index}`].toSorted().join()))
+  }
+  bed.crash('web11')
+  await bed.startEmpty('web11')
+  await bed.shown('db1', delivery.id, () => bed.node('web11').outputs === 1)
+  await bed.shown('db1', delivery.id, has('web10,web11'))
+  assert.deepEqual(await bed.delivered('web11', 'f'), bytes)
+})
+
+test('a newer standing release replaces the older one, a latecomer needs no batch, and a group may be empty at first', async (t) => {
+  const site = await ReleaseBed.open(t, ['ci', 'ops'], 0)
+  const { bed } = site
+  const older = await site.release('ci', 'v1', { standing: true, batch: '1' })
+  await site.startWeb('web1')
+  await bed.shown('ops', older.id, has('web1'))
+  const newer = await site.release('ops', 'v2', { standing: true, batch: '1' })
+  await bed.shown('ci', newer.id, has('web1'))
+  assert.equal((await bed.of('web1').cluster.show(older.id)).state, 'cancelled')
+  await site.startWeb('web2')
+  await bed.shown('ci', newer.id, has('web1,web2'))
+  assert.deepEqual(site.runs, ['web1 v1', 'web1 v2', 'web2 v2'])
+})
