@@ -12,7 +12,7 @@ import type { ReplyQuery } from './order-reply.ts'
 import { json, lines, route } from './route.ts'
 import type { Command } from '../deliveries/heirs/lead-messages.ts'
 import type { Route, RouteReply, RouteRequest } from './route.ts'
-import { deliveryEvent, deliveryInfo, deliveryList, getEvent, getInfo, getList, getOrder, sendOrder, undoOrder } from './schemas.ts'
+import { deliveryApis, deliveryEvent, deliveryInfo, deliveryList, getEvent, getInfo, getList, getOrder, sendOrder, undoOrder } from './schemas.ts'
 
 const CANCELLED_HERE = 'it was cancelled through the API'
 const DELIVERY_ID = { id: 'the id of a delivery, wherever it was ordered' }
@@ -205,7 +205,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     summary: 'Other agents at which a delivery can be followed if this one dies',
     pathParams: DELIVERY_ID,
     responses: {
-      200: json('The APIs of its keepers, as far as they can be reached from this machine.', z.object({ apis: z.array(z.string()) })),
+      200: json('The APIs of its keepers, as far as they can be reached from this machine.', deliveryApis),
     },
     errors: [],
     handle: async ({ parts, path }) => ({ status: 200, json: { apis: await parts.deliveries.cluster.apisOf(path['id'] ?? '') } }),

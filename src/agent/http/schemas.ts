@@ -284,6 +284,12 @@ export const deliveryList: z.ZodType<DeliveryList> = named<DeliveryList>()(
   z.object({ deliveries: z.array(deliveryInfo), transfers: z.array(transferInfo) }),
 )
 
+export const deliveryApis: z.ZodType<{ apis: string[] }> = named<{ apis: string[] }>()(
+  'DeliveryApis',
+  'Other agents that know a delivery.',
+  z.object({ apis: z.array(text.describe('such as http://127.0.0.2:7948')) }),
+)
+
 export const deliveryEvent: z.ZodType<DeliveryEvent> = named<DeliveryEvent>()(
   'DeliveryEvent',
   'What happens to a delivery: one line of the stream. `done` or `error` is the last.',

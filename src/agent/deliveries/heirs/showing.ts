@@ -29,6 +29,8 @@ const MAX_RUNNING = 2_000
 
 export class Showing {
   readonly #parts: Parts
+  /** The last delivery that did not fit into a page. Its further pages come from this, for it takes long to put together. */
+  #cut: Shown | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -55,12 +57,14 @@ export class Showing {
     let bytes = 0
     for (const id of ids) {
       if (bytes >= PAGE_BYTES) break
-      const one = this.#shown(id)
+      const isBegun = shown.length === 0 && after !== undefined && this.#cut?.order.id === id
+      const one = isBegun ? this.#cut : this.#shown(id)
       const members = one?.members.filter(({ name }) => shown.length > 0 || after === undefined || name > after) ?? []
       bytes += bytesInCall(one?.order ?? null)
       let count = 0
       while (count < members.length && (bytes < PAGE_BYTES || count === 0)) bytes += bytesInCall(members[count++])
       shown.push(one === undefined ? null : { ...one, members: members.slice(0, count) })
+      if (isBegun || count < members.length) this.#cut = count < members.length ? one : undefined
       if (count < members.length) return { shown, isCut: true }
     }
     return { shown, isCut: false }
