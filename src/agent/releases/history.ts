@@ -95,7 +95,9 @@ export function unstage(history: History, deliveryId: string): void {
 /** Adds a switch, and forgets what is beyond the limits. */
 export function addSwitch(history: History, next: Switch): void {
   history.switches.push(next)
-  const kept = new Set([...standingOf(history).slice(-MAX_STANDING), ...history.switches.slice(-MAX_RECENT)])
+  // Deliveries of the content in use do not count. Many of them would push out the release before it.
+  const changes = standingOf(history).filter(({ from, to }) => from !== to)
+  const kept = new Set([...changes.slice(-MAX_STANDING), ...history.switches.slice(-MAX_RECENT)])
   history.switches = history.switches.filter((one) => kept.has(one))
   for (const { hook, rollbackHook } of history.switches.slice(0, -MAX_WITH_OUTPUT))
     for (const result of [hook, rollbackHook]) if (result !== undefined) result.output = ''

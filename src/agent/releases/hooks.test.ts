@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { describe, test } from 'node:test'
 import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { temporaryDirectory } from '../../outputs/testing/sample-source.ts'
@@ -41,70 +41,73 @@ function started(context: TestContext, output: string): number {
   return pid
 }
 
-test('a hook gets its call as variables, which the shell does not read as code', async () => {
-  const deliveryId = '$(echo no); `echo no` "\''
-  const command = 'printf "%s|" "$POLYCAST_ACTION" "$POLYCAST_DELIVERY_ID" "$POLYCAST_DEST" "$POLYCAST_PATH" "$POLYCAST_PREVIOUS_PATH"'
-  const { output } = await run(`${command} "$POLYCAST_CONTENT_ID"`, { deliveryId, previousPath: '/old one' })
-  assert.equal(output, `deliver|${deliveryId}|/srv/app|/srv/app/releases/a|/old one||`)
-})
+describe('hooks', { concurrency: true }, () => {
+  test('a hook gets its call as variables, which the shell does not read as code', async () => {
+    const deliveryId = '$(echo no); `echo no` "\''
+    const command = 'printf "%s|" "$POLYCAST_ACTION" "$POLYCAST_DELIVERY_ID" "$POLYCAST_DEST" "$POLYCAST_PATH" "$POLYCAST_PREVIOUS_PATH"'
+    const { output } = await run(`${command} "$POLYCAST_CONTENT_ID"`, { deliveryId, previousPath: '/old one' })
+    assert.equal(output, `deliver|${deliveryId}|/srv/app|/srv/app/releases/a|/old one||`)
+  })
 
-test('a result has the exit code or the signal, and both outputs in their order', async () => {
-  assert.deepEqual(await run('echo a; echo b >&2; cat; echo c'), { name: 'it', exitCode: 0, output: 'a\nb\nc\n' })
-  assert.deepEqual(await run('exit 3'), { name: 'it', exitCode: 3, output: '', problem: 'exited with 3' })
-  assert.deepEqual(await run('kill -9 $$'), { name: 'it', signal: 'SIGKILL', output: '', problem: 'was ended by SIGKILL' })
-  assert.match((await run('/no/such/program')).output, /not found|No such file/)
-  assert.match((await run('if then')).output, /syntax error/i)
-  assert.match((await run('true', { deliveryId: 'a\0b' })).problem ?? '', /^could not be started/)
-})
+  test('a result has the exit code or the signal, and both outputs in their order', async () => {
+    assert.deepEqual(await run('echo a; echo b >&2; cat; echo c'), { name: 'it', exitCode: 0, output: 'a\nb\nc\n' })
+    assert.deepEqual(await run('exit 3'), { name: 'it', exitCode: 3, output: '', problem: 'exited with 3' })
+    assert.deepEqual(await run('kill -9 $$'), { name: 'it', signal: 'SIGKILL', output: '', problem: 'was ended by SIGKILL' })
+    assert.match((await run('/no/such/program')).output, /not found|No such file/)
+    assert.match((await run('if then')).output, /syntax error/i)
+    assert.match((await run('true', { deliveryId: 'a\0b' })).problem ?? '', /^could not be started/)
+  })
 
-test('a hook that is not configured is refused with the names of those that are; settings are read at each use', async () => {
-  let configured: string[] = []
-  const hooks = new ShellHooks(() => ({ hooks: configured, timeoutMs: 0, environment: {} }))
-  assert.throws(() => hooks.check('a'), { code: 'hook-unknown', message: 'This agent has no hook a; its hooks: none.' })
-  configured = ['a=true', 'b=true']
-  hooks.check('a')
-  assert.throws(() => hooks.check('constructor'), { message: /its hooks: a, b\.$/ })
-  assert.equal((await hooks.run('c', CALL)).problem, 'is not in the configuration any more')
-})
+  test('a hook that is not configured is refused with the names of those that are; settings are read at each use', async () => {
+    let configured: string[] = []
+    const hooks = new ShellHooks(() => ({ hooks: configured, timeoutMs: 0, environment: {} }))
+    assert.throws(() => hooks.check('a'), { code: 'hook-unknown', message: 'This agent has no hook a; its hooks: none.' })
+    configured = ['a=true', 'b=true']
+    hooks.check('a')
+    assert.throws(() => hooks.check('constructor'), { message: /its hooks: a, b\.$/ })
+    assert.equal((await hooks.run('c', CALL)).problem, 'is not in the configuration any more')
+  })
 
-test('a hook that hangs is ended with what it started, even if that ignores SIGTERM or has left with the output', async (context) => {
-  const directory = temporaryDirectory(context)
-  const script = `trap '' TERM; sleep 600 & echo $! >${directory}/child; setsid sleep 600 & echo $! >${directory}/left; wait`
-  assert.equal((await run(script, {}, 2000)).problem, 'ran longer than 2 s')
-  started(context, fs.readFileSync(join(directory, 'left'), 'utf8'))
-  const child = started(context, fs.readFileSync(join(directory, 'child'), 'utf8'))
-  await until(() => !isRunning(child))
-})
+  test('a hook that hangs is ended with what it started, even if that ignores SIGTERM or has left with the output', async (context) => {
+    const directory = temporaryDirectory(context)
+    const script = `trap '' TERM; sleep 600 & echo $! >${directory}/child; setsid sleep 600 & echo $! >${directory}/left; wait`
+    assert.equal((await run(script, {}, 2000)).problem, 'ran longer than 2 s')
+    started(context, fs.readFileSync(join(directory, 'left'), 'utf8'))
+    const child = started(context, fs.readFileSync(join(directory, 'child'), 'utf8'))
+    await until(() => !isRunning(child))
+  })
 
-test('a daemon that keeps the output is a success, and goes on writing after the agent has ended', async (context) => {
-  const beats = join(temporaryDirectory(context), 'beats')
-  const command = `(while :; do head -c 300000 /dev/zero | tr '\\0' '\\n' >&2 || exit; echo >>${beats}; sleep 0.05; done) & echo $! >${beats}.pid`
-  const agent = `
+  test('a daemon that keeps the output is a success, and goes on writing after the agent has ended', async (context) => {
+    const beats = join(temporaryDirectory(context), 'beats')
+    const command = `(while :; do head -c 300000 /dev/zero | tr '\\0' '\\n' >&2 || exit; echo >>${beats}; sleep 0.05; done) & echo $! >${beats}.pid`
+    const agent = `
     const { ShellHooks } = await import(${JSON.stringify(new URL('hooks.js', import.meta.url).href)})
     const hooks = new ShellHooks(() => ({ hooks: [${JSON.stringify(`it=${command}`)}], timeoutMs: 0, environment: process.env }))
     const { exitCode, problem } = await hooks.run('it', {})
     await hooks.close()
     console.log(exitCode, problem)`
-  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', agent], { encoding: 'utf8' })
-  const daemon = started(context, fs.readFileSync(`${beats}.pid`, 'utf8'))
-  assert.equal(stdout, '0 undefined\n', stderr)
-  const count = (): number => fs.statSync(beats, { throwIfNoEntry: false })?.size ?? 0
-  const before = count()
-  await until(() => count() > before + 2 || !isRunning(daemon))
-  assert.ok(isRunning(daemon))
-  process.kill(daemon, 'SIGKILL')
-})
+    const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', agent], { encoding: 'utf8' })
+    const daemon = started(context, fs.readFileSync(`${beats}.pid`, 'utf8'))
+    assert.equal(stdout, '0 undefined\n', stderr)
+    const count = (): number => fs.statSync(beats, { throwIfNoEntry: false })?.size ?? 0
+    const before = count()
+    await until(() => count() > before + 2 || !isRunning(daemon))
+    assert.ok(isRunning(daemon))
+    process.kill(daemon, 'SIGKILL')
+    await until(() => !isRunning(daemon))
+  })
 
-test('of 1 GB of output the last 4 KiB are kept, as whole characters', async () => {
-  const { output, problem } = await run("head -c 1000000000 /dev/zero; yes € | head -n 2000 | tr -d '\\n'; printf end")
-  assert.deepEqual([output, problem], [`${'€'.repeat(1364)}end`, undefined])
-  assert.ok(Buffer.byteLength((await run("head -c 9000 /dev/zero | tr '\\0' '\\377'")).output) <= 4096)
-})
+  test('of 1 GB of output the last 4 KiB are kept, as whole characters', async () => {
+    const { output, problem } = await run("head -c 1000000000 /dev/zero; yes € | head -n 2000 | tr -d '\\n'; printf end")
+    assert.deepEqual([output, problem], [`${'€'.repeat(1364)}end`, undefined])
+    assert.ok(Buffer.byteLength((await run("head -c 9000 /dev/zero | tr '\\0' '\\377'")).output) <= 4096)
+  })
 
-test('the end of the agent ends a hook, and that is no failure of the hook', async () => {
-  const hooks = hooksWith('sleep 600')
-  const refused = assert.rejects(hooks.run('it', CALL), { code: 'shutting-down' })
-  await hooks.close()
-  await refused
-  await assert.rejects(hooks.run('it', CALL), { code: 'shutting-down' })
+  test('the end of the agent ends a hook, and that is no failure of the hook', async () => {
+    const hooks = hooksWith('sleep 600')
+    const refused = assert.rejects(hooks.run('it', CALL), { code: 'shutting-down' })
+    await hooks.close()
+    await refused
+    await assert.rejects(hooks.run('it', CALL), { code: 'shutting-down' })
+  })
 })

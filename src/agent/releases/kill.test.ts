@@ -5,7 +5,7 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import type { TestContext } from 'node:test'
-import { temporaryDirectory } from '../../outputs/testing/sample-source.ts'
+import { fastDirectory } from '../store/store-fixture.ts'
 import type { History } from './history.ts'
 import { Bed, versionIn } from './testing/bed.ts'
 import type { Job } from './testing/until-killed.worker.ts'
@@ -20,7 +20,7 @@ function runUntilKilled(jobs: readonly Job[]): number[] {
 
 /** A destination with the releases `before` for each step of the job, as the kill at that step left it. */
 async function killedAtEachStep(context: TestContext, before: string[], job: Pick<Job, 'action' | 'version'>): Promise<string[]> {
-  const top = temporaryDirectory(context)
+  const top = fastDirectory(context)
   const model = new Bed(join(top, 'model'))
   for (const version of before) await model.deliver(version)
   const jobAt = (haltAt: number): Job => {

@@ -3,11 +3,11 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
-import { temporaryDirectory } from '../../outputs/testing/sample-source.ts'
+import { fastDirectory } from '../store/store-fixture.ts'
 import { Bed } from './testing/bed.ts'
 
 test('a reader that opens current/version without pause never fails during 1,000 switches', async (context) => {
-  const bed = new Bed(temporaryDirectory(context))
+  const bed = new Bed(fastDirectory(context))
   await bed.deliver('v0')
   await bed.deliver('v1')
   const stop = new Int32Array(new SharedArrayBuffer(4))

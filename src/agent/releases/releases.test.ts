@@ -5,11 +5,12 @@ import { test } from 'node:test'
 import type { TestContext } from 'node:test'
 import { mount, SampleSource, temporaryDirectory } from '../../outputs/testing/sample-source.ts'
 import { fail } from '../errors.ts'
+import { fastDirectory } from '../store/store-fixture.ts'
 import { MAX_STAGED } from './history.ts'
 import { Bed, versionIn, versionOf } from './testing/bed.ts'
 
 async function bedWith(context: TestContext, ...versions: string[]): Promise<Bed> {
-  const bed = new Bed(temporaryDirectory(context))
+  const bed = new Bed(fastDirectory(context))
   for (const version of versions) await bed.deliver(version)
   bed.calls.length = 0
   return bed
@@ -187,6 +188,12 @@ test('the history stays small, and many failures do not make it forget the relea
   assert.equal(bed.current, 'v1')
 })
 
+test('the release before stays, however often the one in use is delivered again', async (context) => {
+  const bed = await bedWith(context, 'v1', 'v2')
+  for (let count = 0; count < 110; count++) await bed.switchTo('v2', { deliveryId: `again ${count}` })
+  assert.deepEqual(bed.kept, ['v1', 'v2'])
+})
+
 test('a write that fails leaves no folder, and nothing can switch to it', async (context) => {
   const bed = await bedWith(context, 'v1')
   const write = (path: string): Promise<never> => {
@@ -271,7 +278,7 @@ test('a link that is swapped in leads no write and no removal out of the roots',
     const bed = await bedWith(context, 'v1', 'v2', 'v3')
     const top = dirname(dirname(bed.at()))
     const place = { path: bed.at(), roots: [top] }
-    const outside = temporaryDirectory(context)
+    const outside = fastDirectory(context)
     await bed.stage('v4')
     fs.cpSync(join(top, 'root'), join(outside, 'root'), { recursive: true, verbatimSymlinks: true })
     const look = (): unknown => [listing(outside), fs.readFileSync(join(outside, 'root/app/.polycast-releases.json'), 'utf8')]
@@ -295,7 +302,8 @@ test('a link that is swapped in leads no write and no removal out of the roots',
 })
 
 test('an old release with a mount in it does not fail the delivery, and no undo goes back to its rest', async (context) => {
-  const bed = await bedWith(context, 'v1', 'v2', 'v3')
+  const bed = new Bed(temporaryDirectory(context))
+  for (const version of ['v1', 'v2', 'v3']) await bed.deliver(version)
   const point = join(bed.folderOf('v1'), 'lib')
   if (!mount(context, point, '-t', 'tmpfs', 'none')) return
   fs.writeFileSync(join(point, 'upload'), 'mine')
