@@ -40,7 +40,7 @@ async function interrupt(cli: RunningCli): Promise<string> {
   return stderr
 }
 
-test('send --watch', async (t) => {
+test('send --watch', { concurrency: true }, async (t) => {
   const cluster = await Cluster.open(t)
   const [sender, member] = (await cluster.startAll(['s', 'n1'])) as [Agent, Agent]
   const at = (name: string): string => path.join(cluster.directory, name)
@@ -90,7 +90,8 @@ test('send --watch', async (t) => {
     },
   )
 
-  await t.test('a failed delivery is said and tried again with growing pauses', async (t) => {
+  // These two mostly wait, so they run beside the next ones.
+  const retrying = t.test('a failed delivery is said and tried again with growing pauses', async (t) => {
     write(at('app.conf'), 'one')
     const cli = startWatch(t, sender, at('app.conf'), '--to', 'all', '--dest', 'etc/app.conf')
     await until('it has failed twice', () => /trying again in 1\.0 s[^]*trying again in 2\.0 s/.test(cli.complained()))
@@ -100,7 +101,7 @@ test('send --watch', async (t) => {
     await interrupt(cli)
   })
 
-  await t.test('a source that is never still is delivered', async (t) => {
+  const restless = t.test('a source that is never still is delivered', async (t) => {
     write(at('busy/a'), 'one')
     const cli = startWatch(t, sender, at('busy'), '--to', 'all')
     await has(member, 'busy/a', 'one')
@@ -160,6 +161,7 @@ test('send --watch', async (t) => {
     }
   })
 
+  await Promise.all([retrying, restless])
   await t.test('a change while the agent is away is delivered when it is back', async (t) => {
     write(at('notes'), 'one')
     const cli = startWatch(t, sender, at('notes'), '--to', 'all', '--json')
