@@ -63,7 +63,8 @@ async function upload({ api }: Context, bytes: Readable): Promise<ImportResult> 
 
 async function openInput(path: string): Promise<Readable> {
   try {
-    if ((await stat(nativePath(path))).isDirectory()) throw await failure('path-not-readable', { path, reason: 'it is a directory' })
+    if ((await stat(nativePath(path))).isDirectory())
+      throw await failure('usage', { reason: `${path} is a directory, not the file of an export.` })
     return (await open(nativePath(path))).createReadStream()
   } catch (error) {
     throw await worded(error, 'read-path', path)
@@ -74,7 +75,7 @@ async function openInput(path: string): Promise<Readable> {
 async function writePrivate(path: string, pieces: AsyncIterable<Buffer>, mayReplace: boolean): Promise<void> {
   // Where it cannot be looked at, the write says why.
   const found = await stat(nativePath(path)).catch(() => undefined)
-  if (found?.isFile() === false) throw await failure('dest-not-writable', { path, reason: 'it is no regular file; - is standard output' })
+  if (found?.isFile() === false) throw await failure('usage', { reason: `${path} is no regular file; - is standard output.` })
   // Else `export` typed for `import` would replace the backup by the catalog of an empty cluster.
   if (found !== undefined && !mayReplace) throw await failure('dest-exists', { path })
   const target = found === undefined ? path : await realpath(nativePath(path))
@@ -92,7 +93,9 @@ async function writePrivate(path: string, pieces: AsyncIterable<Buffer>, mayRepl
 async function worded(error: unknown, doing: 'read-path' | 'write-dest', path: string): Promise<Failure> {
   if (error instanceof Failure) return error
   const { fromErrno, serialiseError } = await import('../agent/errors.ts')
-  return new Failure(serialiseError(fromErrno(error, { doing, path })))
+  // The table's advice is for paths that an agent reads and writes.
+  const advice = 'This command opens the file itself, on this machine and as the user who runs it.'
+  return new Failure({ ...serialiseError(fromErrno(error, { doing, path })), advice })
 }
 
 function countsText({ name, source, delivery }: KindCounts): string {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Bed, failsWith } from '../deliveries/test-bed.ts'
 import { MemoryDecisions } from '../etcd/testing/memory-decisions.ts'
 import { valueOf } from '../records/record.ts'
