@@ -85,6 +85,7 @@ test('the catalog of a secured cluster', async (t) => {
     await writeFile(backup, `\uFEFF${(await readFile(backup, 'utf8')).replaceAll('\n', '\r\n')}`)
     assert.match(await said(fresh, ['catalog', 'import', backup]), /imported 2 names/)
     assert.match(await said(fresh, ['name', 'show', 'team/app:rc']), new RegExp(`content +${id}\nset .* at s1`))
+    assert.match(await said(fresh, ['deliveries', 'ls']), /done .*app\.bin|app\.bin.* done/)
     assert.deepEqual(await other.api<NameList>('GET', '/v1/names'), { names: [] })
     const content = (await fresh.send(await cluster.file('next.bin', sampleBytes('next', KIB)), { selector: 'name=fresh' })).contentId!
     const moves = await Promise.all(

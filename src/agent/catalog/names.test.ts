@@ -82,4 +82,6 @@ test('an order keeps the content that its name stood for when it was given', asy
   await api.ask('PUT', '/v1/names/app', { body: { content: two } })
   assert.deepEqual(await order('a'), [one, one])
   assert.deepEqual(await order('b'), [two, two])
+  await api.bed.send('n2', { source: one, selector: 'name=n2', id: 's-elsewhere' })
+  assert.deepEqual(await order('elsewhere'), [one, two])
 })

@@ -63,12 +63,12 @@ export class Names {
   }
 
   /**
-   * The content id for a source `name:NAME`; any other source stays as it is. `earlier` is an order with the same id:
-   * it keeps its content, wherever the name has moved since. Errors: name-not-found.
+   * The content id for a source `name:NAME`; any other source stays as it is. `earlier` gives the source of an order with the same id:
+   * that order keeps its content, wherever the name has moved since. Errors: name-not-found.
    */
-  async resolve(source: string, earlier?: { info(): { readonly source: string } }): Promise<string> {
+  async resolve(source: string, earlier?: () => Promise<string | undefined> | string | undefined): Promise<string> {
     if (!source.startsWith(NAME_SOURCE)) return source
-    const kept = earlier?.info().source
+    const kept = await earlier?.()
     return kept !== undefined && isContentId(kept) ? kept : (await this.show(source)).contentId
   }
 

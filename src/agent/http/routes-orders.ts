@@ -59,7 +59,7 @@ export const ORDER_ROUTES: readonly Route[] = [
       'path-holds-keys',
     ],
     async handle(request) {
-      const earlier = request.parts.deliveries.find(request.body.id ?? '')
+      const earlier = (): Promise<string | undefined> => earlierSource(request)
       request.body.source = await new Names(request.parts.catalog).resolve(request.body.source, earlier)
       const { role, isRemote = false } = request.caller
       // Else whoever may deliver something could have any file of this machine that its agent can read.
@@ -246,7 +246,7 @@ export const ORDER_ROUTES: readonly Route[] = [
       'dest-exists-as-directory',
     ],
     async handle(request) {
-      const earlier = request.parts.deliveries.findGet(request.body.id ?? '')
+      const earlier = (): string | undefined => request.parts.deliveries.findGet(request.body.id ?? '')?.info().source
       request.body.source = await new Names(request.parts.catalog).resolve(request.body.source, earlier)
       const get = request.parts.deliveries.get(request.body, ageOf(request.raw), request.query.reply !== 'start')
       return replyWith(request, get, () => {
@@ -296,6 +296,13 @@ export const ORDER_ROUTES: readonly Route[] = [
     },
   }),
 ]
+
+/** The source of the delivery that has this order's id, at whichever node it was ordered. */
+async function earlierSource({ parts: { deliveries }, body: { id } }: RouteRequest<ReplyQuery, SendOrder>): Promise<string | undefined> {
+  if (id === undefined) return undefined
+  // Where no keeper answers, the order counts as new, as in `findSame`.
+  return (deliveries.find(id)?.info() ?? (await deliveries.cluster.find(id).catch(() => undefined)))?.source
+}
 
 /** Waits until the source of a delivery may be deleted. Nobody else knows the id of one whose client has left by then. */
 async function untilRead({ body, closed }: RouteRequest<ReplyQuery, SendOrder>, delivery: Delivery): Promise<void> {
