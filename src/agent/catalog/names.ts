@@ -101,11 +101,7 @@ export class Names {
     }
     const before = await this.#read(name)
     check(before)
-    const subject = NAME_SUBJECTS + name
-    // A write is stamped above the copy on this node. Without that copy, a node whose clock is behind would lose to the earlier write.
-    const adopted = node.records.adopt(subject, before === undefined ? [] : [{ ...before, at: node.time.now() }])
-    const written = node.records.write(subject, [{ key: NAME_KEY, value: contentId, isPinned: contentId !== undefined }])
-    const [{ by }] = await Promise.all([written, adopted])
+    const { by } = await node.records.write(NAME_SUBJECTS + name, [{ key: NAME_KEY, value: contentId, isPinned: contentId !== undefined }])
     return { ...told(before), keptBy: [...by] }
   }
 }
