@@ -56,6 +56,7 @@ export class DeliveryView {
         break
       }
       case 'done':
+        this.#tellNews(event.delivery)
         this.#context.note(warningLines(event.delivery))
         this.#context.print(summary(event.delivery, this.#context.isVerbose))
         return

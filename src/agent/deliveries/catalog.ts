@@ -74,6 +74,8 @@ export interface OrderRecord {
   rollout?: Rollout
   /** It goes on for members that come later. `through`: all that were there at first have a receipt. */
   standing?: 'beginning' | 'through'
+  /** Older standing orders. They serve latecomers until this one is through, and end then. */
+  replaces?: string[]
   /** Name to receipt; null as long as there is none. */
   members: Record<string, Receipt | null>
   /** `sentBytes`: what this node itself had sent by then. */

@@ -326,6 +326,7 @@ export class Deliveries {
     this.#outboundParts = {
       copies,
       doubt: (id) => this.cluster.heirs.doubt(id),
+      endReplaced: (order) => this.cluster.endReplaced(order),
       dataPlane,
       catalog,
       calls,
@@ -586,10 +587,8 @@ export class Deliveries {
       attempt: 0,
       members: Object.fromEntries([...names].map((name) => [name, null])),
     }
-    const outbound = await this.#begin(record, { source, supply, abort, giver })
-    const problems = isStanding ? await this.cluster.replaceStanding(record, giver) : []
-    if (problems.length > 0) outbound.notify(problems.join(' '))
-    return outbound
+    if (isStanding) record.replaces = await this.cluster.standingLike(record)
+    return this.#begin(record, { source, supply, abort, giver })
   }
 
   /** Errors: shutting-down, overloaded. */
@@ -609,7 +608,8 @@ export class Deliveries {
     if (giver !== undefined && guard !== undefined) record.signed = guard.sign(wordsOf(record, this.calls.selfName), termsOf(record), giver)
     const written = this.#catalog.record({ t: 'order', order: record })
     // The catalog's own record is the one that changes with what is recorded.
-    const outbound = new Outbound(this.#outboundParts, this.#catalog.orders.get(id) ?? record, source, abort)
+    const parts: OutboundParts = { ...this.#outboundParts, endReplaced: (order) => this.cluster.endReplaced(order, giver) }
+    const outbound = new Outbound(parts, this.#catalog.orders.get(id) ?? record, source, abort)
     this.#keep(outbound)
     const copied = this.#copies.copyAll(record)
     outbound.start(supply)
@@ -682,8 +682,9 @@ export class Deliveries {
   /** An heir may have taken it over, or ended it, while this node was away. */
   async #goOnWith(outbound: Outbound): Promise<void> {
     const order = this.#catalog.orders.get(outbound.id)
-    if (order?.lead !== undefined) await this.#acquainted
-    if (order?.lead === undefined || (await this.cluster.heirs.stillDrives(order))) outbound.start()
+    if (order?.lead === undefined) return outbound.start()
+    await this.#acquainted
+    if (await this.cluster.heirs.stillDrives({ ...order, lead: order.lead })) outbound.start()
   }
 
   #resumed(order: OrderRecord): Outbound {

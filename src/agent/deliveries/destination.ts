@@ -91,7 +91,8 @@ export function isInside(roots: readonly string[], request: WantedPlace, directo
   return isBelow(resolve(root, wantedPath(directory)), resolve(root, wantedPath(request)))
 }
 
-function wantedPath({ dest, name }: WantedPlace): string {
+/** The destination in the order's own words, with the content's name where that is left to it. */
+export function wantedPath({ dest, name }: WantedPlace): string {
   return dest === '' || dest.endsWith('/') ? `${dest}${plainName(name)}` : dest
 }
 

@@ -63,6 +63,8 @@ export interface OutboundParts {
   readonly copies: OrderCopies
   /** A receiver says that another node drives the delivery. */
   readonly doubt: (id: string) => void
+  /** Ends the standing orders that this one replaces; gives a sentence about those that go on. */
+  readonly endReplaced: (order: OrderRecord) => Promise<string | undefined>
   /** How long a member may be dead, or not there at all, before its receipt says unreachable, where the order itself has no time. */
   readonly graceMs: number
   readonly callTimeoutMs: number
@@ -265,6 +267,8 @@ export class Outbound {
       else if (this.#order.standing !== undefined) this.#memberChanged(calls.member(receiver.name)!)
     }
     this.#hasBegun = true
+    // The last driver may have stopped before it came to that.
+    if (this.#order.standing === 'through') void this.#endReplaced()
     if (supply !== undefined) this.#offerAll()
     else {
       void this.#supply.reopen().then(() => {
@@ -545,15 +549,23 @@ export class Outbound {
       this.#turns.confirm()
     }
     if (this.#isEnding && this.#turns?.isDecided === false) return
-    if (this.#order.standing !== undefined) return this.#beginToStand()
+    // A standing order that has failed everywhere must not replace one that works.
+    const isUseless = this.#receivers.size > 0 && [...this.#receivers.values()].every(({ receipt }) => receipt?.status === 'failed')
+    if (this.#order.standing !== undefined && !isUseless) return void this.#beginToStand()
     void this.#recordEnd(false, partialError(this.#order), this.#untold()).then(() => this.#parts.copies.flush(this.id))
     void this.#parts.recalls.ended(this.#order)
     this.#announceEnd()
   }
 
-  #beginToStand(): void {
+  async #beginToStand(): Promise<void> {
     this.#note(this.#parts.catalog.record({ t: 'order-through', id: this.id }))
-    this.#followers.tell(lastEventOf(this.info())!)
+    await this.#endReplaced()
+    if (!this.#hasEnded) this.#followers.tell(lastEventOf(this.info())!)
+  }
+
+  async #endReplaced(): Promise<void> {
+    const problem = await this.#parts.endReplaced(this.#order)
+    if (problem !== undefined) this.notify(problem)
   }
 
   #turnsChanged(hindrance: string | undefined): void {

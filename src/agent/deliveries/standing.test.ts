@@ -34,7 +34,7 @@ test('machines that come later get it, also from an heir and under a name that w
   assert.deepEqual(await bed.delivered('web11', 'f'), bytes)
 })
 
-test('a newer standing release replaces the older one, a latecomer needs no batch, and a group may be empty at first', async (t) => {
+test('a newer standing release replaces the older one unless it fails, a latecomer needs no batch, and a group may be empty at first', async (t) => {
   const site = await ReleaseBed.open(t, ['ci', 'ops'], 0)
   const { bed } = site
   const older = await site.release('ci', 'v1', { standing: true, batch: '1' })
@@ -42,8 +42,10 @@ test('a newer standing release replaces the older one, a latecomer needs no batc
   await bed.shown('ops', older.id, has('web1'))
   const newer = await site.release('ops', 'v2', { standing: true, batch: '1' })
   await bed.shown('ci', newer.id, has('web1'))
-  assert.equal((await bed.of('web1').cluster.show(older.id)).state, 'cancelled')
+  await bed.shown('web1', older.id, ({ state }) => state === 'cancelled')
+  await site.fails('web1', 'v3')
+  await bed.shown('ci', (await site.release('ci', 'v3', { standing: true })).id, ({ state }) => state === 'failed')
   await site.startWeb('web2')
   await bed.shown('ci', newer.id, has('web1,web2'))
-  assert.deepEqual(site.runs, ['web1 v1', 'web1 v2', 'web2 v2'])
+  assert.deepEqual(site.runs, ['web1 v1', 'web1 v2', 'web1 v3', 'web1 v2', 'web2 v2'])
 })

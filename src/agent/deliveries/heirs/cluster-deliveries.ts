@@ -6,10 +6,11 @@ import type { Clock } from '../../clock.ts'
 import type { Calls, ServiceLog } from '../../contents/calls.ts'
 import { nothing } from '../../contents/messages.ts'
 import type { SteadyTime } from '../../contents/steady-time.ts'
-import { fail } from '../../errors.ts'
+import { fail, isPolycastError } from '../../errors.ts'
 import type { Records } from '../../records/records.ts'
 import type { Catalog, OrderRecord } from '../catalog.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
+import { wantedPath } from '../destination.ts'
 import type { Outbound } from '../outbound.ts'
 import { infoOf } from '../receivers.ts'
 import { Commands } from './commands.ts'
@@ -103,18 +104,18 @@ export class ClusterDeliveries {
     )
   }
 
-  /** Ends the standing orders that a new one replaces. Gives a sentence for each that goes on. */
-  async replaceStanding({ id, selector, dest, name }: OrderRecord, giver?: OrderGiver): Promise<string[]> {
-    const targetOf = (order: { dest: string; name: string }): string =>
-      order.dest === '' || order.dest.endsWith('/') ? order.dest + order.name : order.dest
-    const running = await this.#lookup.list({ isRunningOnly: true }).catch(() => []) // No keeper answers; that is said already.
-    const older = running.filter(
-      (one) => one.isStanding === true && one.id !== id && one.selector === selector && targetOf(one) === targetOf({ dest, name }),
-    )
-    const ends = await Promise.allSettled(older.map((one) => this.#commands.give(one.id, 'cancel', giver)))
-    return older
-      .filter((_, index) => ends[index]!.status === 'rejected')
-      .map((one) => `The older standing order ${one.id} could not be ended.`)
+  /** The standing orders that bring something to the same place on the same members. */
+  async standingLike({ selector, dest, name }: OrderRecord): Promise<string[]> {
+    const running = await this.#lookup.list({ isRunningOnly: true }).catch(() => []) // No keeper answers; the order says that it has no copy.
+    const isSame = (one: DeliveryInfo): boolean => one.selector === selector && wantedPath(one) === wantedPath({ dest, name })
+    return running.filter((one) => one.isStanding === true && isSame(one)).map(({ id }) => id)
+  }
+
+  /** Ends the standing orders that an order replaces. Gives a sentence about those that go on. Never rejects. */
+  async endReplaced({ replaces = [] }: OrderRecord, giver?: OrderGiver): Promise<string | undefined> {
+    const ends = await Promise.allSettled(replaces.map((id) => this.#commands.give(id, 'cancel', giver)))
+    const left = replaces.filter((_, index) => ends[index]?.status === 'rejected' && !isPolycastError(ends[index].reason, 'delivery-not-found'))
+    return left.length === 0 ? undefined : `An older standing order could not be ended: polycast deliveries cancel ${left.join(' ')}`
   }
 
   /** The HTTP APIs of a delivery's keepers, as far as this machine can reach them. */

@@ -92,16 +92,18 @@ export class Heirs {
   }
 
   /** After a start: finds out whether this node still drives an order of its catalog. Never rejects. */
-  async stillDrives({ id, lead }: OrderRecord): Promise<boolean> {
-    if (lead === undefined) return true
+  async stillDrives(order: LedOrder): Promise<boolean> {
+    const { id, lead } = order
     const { records, copies } = this.#parts
     const isEnough = (names: readonly string[]): boolean => names.length >= 2 && hasHalf(lead.voters, names)
-    // The process may have ended between the catalog and the copy.
-    if (records.held(subjectOf(id)) === undefined) await copies.copyAll(this.#parts.catalog.orders.get(id)!)
+    // A reading changes only the subjects that lie here.
+    if (records.held(subjectOf(id)) === undefined) await copies.copyAll(order)
     await records.read(subjectOf(id), { also: lead.voters, isEnough })
-    if (this.#isDriver(id)) return true
-    this.look(id)
-    return false
+    const isDriver = this.#isDriver(id)
+    // The process may have ended between the catalog and the copies.
+    if (isDriver) void copies.copyAll(order)
+    else this.look(id)
+    return isDriver
   }
 
   /** A receiver says that another node drives an order. */
@@ -196,7 +198,9 @@ export class Heirs {
       await this.#claim(id, 'own')
       return true
     }
-    if (own.lead.origin === calls.selfName) await catalog.put({ ...copy, untold: [] })
+    // The heir tells the members that it has ended.
+    const { untold: _untold, ...ended } = copy
+    if (own.lead.origin === calls.selfName) await catalog.put(ended)
     else await catalog.record({ t: 'order-moved', id })
     return false
   }

@@ -92,6 +92,7 @@ const copiedOrder: z.ZodType<Omit<LedOrder, 'members' | 'givenAt'> & { ageMs: nu
   namedContent: optional(hex),
   signed: optional(orderSignature),
   untold: optional(z.array(nodeName)),
+  replaces: optional(z.array(deliveryId)),
 })
 
 /** Warnings that a copy has: a directory may have thousands. */
