@@ -1,11 +1,14 @@
 /** A secured cluster as operators make and change it: by the commands, with real agents on loopback. */
 import assert from 'node:assert/strict'
 import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto'
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
+import type { TokenList } from '#src/agent/http/trust-api.js'
 import { issue } from '#src/agent/trust/certificates.js'
-import { Cluster, hashOf, MIB, nextAddress, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from './cluster.ts'
+import { readJoinToken } from '#src/agent/trust/join-token.js'
+import type { NewToken, Revoked } from '#src/agent/trust/trust-office.js'
+import { Cluster, hashOf, MIB, nextAddress, receiptOf, runCli, sampleBytes, sha256, until, type Agent, type CliResult } from './cluster.ts'
 
 /** What the last line of a command has after `--token`. */
 function tokenOf(stdout: string): string {
@@ -151,4 +154,42 @@ test('machines that were all off for 200 days come back by themselves', async (t
     'deliveries arrive again',
     async () => receiptOf(await secured.seed.send(file, { selector: 'name=n1', dest: 'app' }), 'n1').status === 'done',
   )
+})
+
+test('tokens, names and revocations outlive the seed that made them, and its disk', async (t) => {
+  const cluster = await Cluster.open(t)
+  const secured = await SecuredAgents.begin(cluster)
+  const { seed } = secured
+  const make = (order: object): Promise<NewToken> => seed.api<NewToken>('POST', '/v1/tokens', order)
+  const heir = await secured.add('s2', [], (await make({ role: 'seed', uses: 1 })).token)
+  await cluster.acquainted(seed, heir)
+  const join = (name: string, { command = '' }: NewToken, directory: string = name): Promise<CliResult> =>
+    runCli(...command.split(' ').slice(1), '--data', secured.data(directory), '--name', name)
+  const [once, any, gone] = [await make({ uses: 1 }), await make({}), await make({})]
+  assert.equal(once.command, `polycast join ${seed.swarm},${heir.swarm} --token ${once.token}`)
+  for (const joined of await Promise.all(['off', 'stolen'].map((name) => join(name, any)))) assert.equal(joined.code, 0, joined.stderr)
+  assert.deepEqual(await heir.api('DELETE', `/v1/tokens/${gone.id}`), { missing: [] })
+  assert.deepEqual((await seed.api<Revoked>('POST', '/v1/revocations', { name: 'stolen' })).missing, [])
+  const listed = await seed.api<TokenList>('GET', '/v1/tokens')
+  await until('the first token is on both', () => readFileSync(path.join(heir.dataDirectory, 'records')).includes(listed.tokens[0]!.id))
+  await seed.end('SIGKILL')
+  rmSync(seed.dataDirectory, { recursive: true })
+  await heir.end('SIGKILL')
+  await heir.start()
+
+  assert.deepEqual(await heir.api('GET', '/v1/tokens'), listed)
+  const first = await join('n1', once)
+  assert.deepEqual([first.code, first.stdout.includes(heir.swarm)], [0, true], first.stderr)
+  const [second, removed, taken, stolen] = await Promise.all([
+    join('n2', once),
+    join('n3', gone),
+    join('off', any, 'n4'),
+    join('stolen', gone),
+  ])
+  assert.match(second.stderr, /used up by n1/)
+  assert.match(removed.stderr, /it was removed/)
+  assert.match(taken.stderr, /--name off/)
+  assert.match(stolen.stderr, /it was removed/, 'its certificate is not renewed, so it needs a token')
+  const records = readFileSync(path.join(heir.dataDirectory, 'records'))
+  for (const { token } of [once, any, gone]) assert.ok(!records.includes(readJoinToken(token).secret) && !records.includes(token))
 })

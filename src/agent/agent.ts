@@ -55,6 +55,7 @@ import type { TrustMaterial } from './trust/material.ts'
 import { identityOf } from './trust/peer-check.ts'
 import { prepareTrust } from './trust/prepare-trust.ts'
 import { readMaterial } from './trust/read-material.ts'
+import type { Tokens } from './trust/tokens.ts'
 import type { TrustKeeper } from './trust/trust-keeper.ts'
 import type { TrustOffice } from './trust/trust-office.ts'
 import { dataPlaneSettings, gossipSettings } from './worker-settings.ts'
@@ -130,6 +131,7 @@ class RunningAgent implements Agent {
   #dataPlane: AgentDataPlane | undefined
   /** Of a node in a secured cluster. */
   #trust: TrustKeeper | undefined
+  #tokens: Promise<Tokens> | undefined
   #gossip: GossipClient | undefined
   #deliveries: Deliveries | undefined
   #doctor: Doctor | undefined
@@ -219,7 +221,9 @@ class RunningAgent implements Agent {
       // Where the worker has ended, that is said by `onFatal`.
       dataPlane.setAddress(address).catch(() => undefined)
     })
-    const { hasBefore } = await gossip.start()
+    const starts = gossip.start()
+    if (this.#trust !== undefined) this.#tokens = this.#startTokens(this.#trust, dataPlane, deliveries, starts)
+    const [{ hasBefore }] = await Promise.all([starts, this.#tokens])
     if (!isUnspecified(gossip.self.address)) await dataPlane.setAddress(gossip.self.address)
     if (this.#config.multicast) relay.start()
     await deliveries.start()
@@ -241,10 +245,24 @@ class RunningAgent implements Agent {
     return new TrustKeeper({ dataDirectory, dataPlane, gossip, clock: systemClock, log: this.#log('agent'), onMaterial })
   }
 
+  async #startTokens(
+    { issuer }: TrustKeeper,
+    dataPlane: DataPlane,
+    { records }: Deliveries,
+    gossipStart: Promise<{ hasBefore: boolean }>,
+  ): Promise<Tokens> {
+    const [{ Tokens }, { hasBefore }] = await Promise.all([import('./trust/tokens.ts'), gossipStart])
+    const tokens = new Tokens(records, issuer)
+    await tokens.start(this.#acquainted, hasBefore)
+    tokens.serve(dataPlane, this.#config.name)
+    return tokens
+  }
+
   async #trustOffice(gossip: GossipClient, swarmPort: number): Promise<TrustOffice> {
     if (this.#trust === undefined) throw fail('not-secured', {})
+    if (this.#tokens === undefined) throw fail('overloaded', { reason: 'it is starting' })
     const { TrustOffice } = await import('./trust/trust-office.ts')
-    return new TrustOffice(this.#trust, gossip, swarmPort)
+    return new TrustOffice(this.#trust, await this.#tokens, gossip, swarmPort)
   }
 
   /** A node with a certificate asks its callers for tokens, and looks at who has signed the orders that come to it. */

@@ -545,13 +545,13 @@ export const ERRORS = {
   },
   'join-token-refused': {
     message: 'The seed does not let anybody in by this token: {reason}.',
-    advice: 'Make another one on that seed with: polycast token create',
+    advice: 'Make another one on a seed with: polycast token create',
     status: 403,
     exitCode: 1,
     isRetryable: false,
   },
   'token-not-found': {
-    message: 'This seed has made no token {id}, or it was removed.',
+    message: 'No seed that answers knows a token {id}, or it was removed.',
     advice: 'List them with: polycast token ls',
     status: 404,
     exitCode: 1,

@@ -51,7 +51,7 @@ function addTokens(program: Command, exit: Exit): void {
       const { createToken } = await import('./trust.ts')
       exit(await createToken(options))
     })
-  common(token.command('ls').description('list those that this seed has made')).action(async (options: object) => {
+  common(token.command('ls').description('list those of all seeds')).action(async (options: object) => {
     const { listTokens } = await import('./trust.ts')
     exit(await listTokens(options))
   })

@@ -27,7 +27,7 @@ export async function init(options: SecureOptions & { readonly address?: string 
   await beginCluster(config.dataDirectory, options.name ?? config.name, place)
   await makeApiToken(config.dataDirectory)
   const { token, expiresAt } = await invite(new Issuer(config.dataDirectory), { role: 'node' })
-  const command = joinLine({ host: place.host, port: place.swarmPort }, token)
+  const command = joinLine([{ host: place.host, port: place.swarmPort }], token)
   const name = options.name ?? config.name
   if (options.json === true) process.stdout.write(`${JSON.stringify({ name, command, token, expiresAt })}\n`)
   else
@@ -41,21 +41,21 @@ export async function init(options: SecureOptions & { readonly address?: string 
 /** Runs `join` with a token. */
 export async function joinByToken(addresses: readonly string[], options: SecureOptions & { readonly token: string }): Promise<number> {
   const [{ joinCluster }, { parseAddress }] = await Promise.all([import('../agent/trust/secure-node.ts'), import('../agent/addresses.ts')])
-  const [address = ''] = addresses
-  const place = parseAddress(address, DEFAULT_SWARM_PORT)
-  if (place === undefined || addresses.length > 1)
-    throw await failure('usage', { reason: 'With a token, join takes the address of one seed, HOST or HOST:PORT.' })
+  const given = addresses.flatMap((word) => word.split(','))
+  const places = given.flatMap((address) => parseAddress(address, DEFAULT_SWARM_PORT) ?? [])
+  if (places.length < given.length)
+    throw await failure('usage', { reason: 'With a token, join takes the addresses of seeds, each HOST or HOST:PORT.' })
   // Whoever would keep it out of the list of processes gives it by standard input.
   const token = options.token === '-' ? (await readInput()).toString('utf8').trim() : options.token
   const { config, isNameGiven } = await configOf(options)
   const wish = options.name ?? (isNameGiven ? config.name : undefined)
-  const joined = await joinCluster(config.dataDirectory, { wish, name: config.name }, place, token)
+  const joined = await joinCluster(config.dataDirectory, { wish, name: config.name }, places, token)
   const { makeApiToken } = await import('../agent/access/api-token.ts')
   await makeApiToken(config.dataDirectory)
   if (options.json === true) process.stdout.write(`${JSON.stringify(joined)}\n`)
   else if (joined.isNew)
-    process.stdout.write(`This machine is ${joined.name} of the cluster of ${address}. Start its agent: polycast agent\n`)
-  else process.stdout.write(`This machine is ${joined.name} of the cluster of ${address} already.\n`)
+    process.stdout.write(`This machine is ${joined.name} of the cluster of ${joined.seed}. Start its agent: polycast agent\n`)
+  else process.stdout.write(`This machine is ${joined.name} of the cluster of ${joined.seed} already.\n`)
   if (joined.former !== undefined)
     process.stderr.write(
       `The secrets that it had before are in ${joined.former}; an agent that runs goes on with them until it starts again.\n`,

@@ -39,6 +39,8 @@ export async function createToken(options: TokenOptions): Promise<number> {
       context.printJson(made)
       return 0
     }
+    if (made.missing !== undefined)
+      context.note(`only this seed has the token, until one of these is back: ${made.missing.map(printable).join(', ')}\n`)
     const until = `until ${formatTime(made.expiresAt)}`
     if (made.command === undefined) context.note(`POLYCAST_TOKEN for whoever orders, ${until}:\n`)
     else context.note(`Run this on the machine that is to be a member, ${until}, and then polycast agent:\n`)

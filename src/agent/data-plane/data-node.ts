@@ -18,7 +18,7 @@ import type { Store, StoredContent, StoreEvent } from '../store/contract.ts'
 import { requireRoom } from '../store/free-space.ts'
 import { openStore } from '../store/store.ts'
 import { Throttle } from '../throttle.ts'
-import type { Issuer } from '../trust/issuer.ts'
+import type { Admission, Issuer } from '../trust/issuer.ts'
 import { Calls } from './calls.ts'
 import { multicastStats, newMulticastFigures, type MulticastPart } from './content-multicast.ts'
 import type { Caller, ContentInfo, LinkRate, ReachedNode, Ticket } from './data-plane.ts'
@@ -184,9 +184,14 @@ export class DataNode {
     if (this.#applicants >= MAX_APPLICANTS) return void socket.destroy()
     this.#applicants++
     socket.once('close', () => this.#applicants--)
-    const [{ serveJoin }, { Issuer }] = await Promise.all([import('../trust/join-server.ts'), import('../trust/issuer.ts')])
+    const [{ serveJoin }, { Issuer }, { ADMIT }] = await Promise.all([
+      import('../trust/join-server.ts'),
+      import('../trust/issuer.ts'),
+      import('../trust/join-protocol.ts'),
+    ])
     this.#issuer ??= new Issuer(this.#options.dataDirectory)
-    await serveJoin(socket, this.#issuer)
+    const self: Caller = { name: this.#options.name, address: this.#address(), hasSeedRole: true }
+    await serveJoin(socket, this.#issuer, (application) => this.#events.incomingCall(ADMIT, application, self) as Promise<Admission>)
   }
 
   /** Opens the store and the port; resolves with the port. */

@@ -26,7 +26,7 @@ export const TRUST_ROUTES: readonly Route[] = [
     operationId: 'listTokens',
     role: 'admin',
     tag: 'trust',
-    summary: 'The tokens that this seed has made',
+    summary: 'The tokens that the seeds have made',
     responses: { 200: json('The newest last, those that have expired lately among them.', tokenList) },
     errors: ['not-secured', 'not-a-seed'],
     handle: async ({ parts }) => ({ status: 200, json: { tokens: await (await parts.trust()).tokens() } }),

@@ -36,12 +36,13 @@ export const newToken: z.ZodType<NewToken> = named<NewToken>()(
     token: text,
     expiresAt: time,
     command: optional(text.describe('what to run on a machine that is to be a member')),
+    missing: optional(names.describe('the other seeds, where none of them could be told: until one is back, only this seed has the token')),
   }),
 )
 
 const listedToken: z.ZodType<ListedToken> = named<ListedToken>()(
   'Token',
-  'A token that this seed has made.',
+  'A token that a seed has made.',
   z.object({
     id: text,
     role,

@@ -82,7 +82,7 @@ export class TestApi {
         catalog: { node: api.bed.of(name), clock: api.bed.clock, decisions: undefined, lacksSeedRole: false },
         images: () => images.service.images(),
         live,
-        trust: () => (office ??= testOffice(node.disk.directory, api.gossip)),
+        trust: () => (office ??= testOffice(node.disk.directory, api.gossip, api.bed.of(name).records)),
         leave: () => {
           api.leaves++
         },

@@ -9,7 +9,7 @@ export interface Kind {
   readonly forMembers: 'nothing' | 'read' | 'own'
 }
 
-export type KindName = 'delivery' | 'name' | 'source'
+export type KindName = 'delivery' | 'machine' | 'name' | 'source' | 'token'
 
 const KINDS: Readonly<Record<KindName, Kind>> = {
   /** An order with its receipts, by the id of the delivery. */
@@ -18,6 +18,10 @@ const KINDS: Readonly<Record<KindName, Kind>> = {
   name: { maxBytes: 16 * MIB, forMembers: 'read' },
   /** The content that a URL stood for, with the source's version of it. */
   source: { maxBytes: 64 * MIB, forMembers: 'nothing' },
+  /** A token of a secured cluster with its uses, by the hash of its secret. */
+  token: { maxBytes: 64 * MIB, forMembers: 'nothing' },
+  /** The machines that were given a name. */
+  machine: { maxBytes: 64 * MIB, forMembers: 'nothing' },
 }
 
 /** Kinds of a later version are kept and passed on, too. */

@@ -2,19 +2,19 @@
  * Issues certificates: to machines that come with a token, and again to members whose certificate gets old. A seed does, which has the
  * authority's key; it decides names and roles itself.
  */
-import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto'
+import { createPrivateKey, createPublicKey, hash, X509Certificate } from 'node:crypto'
 import { fail } from '../errors.ts'
 import { CLOCK_TOLERANCE_MS, issue } from './certificates.ts'
 import type { Authority, Grant } from './certificates.ts'
 import { readState, signState } from './cluster-state.ts'
 import type { ClusterState, SignedState } from './cluster-state.ts'
-import type { Identity, TrustMaterial } from './material.ts'
+import type { Identity, Role, TrustMaterial } from './material.ts'
 import { identityOf, PeerCheck } from './peer-check.ts'
 import { pemsOf, readMaterial } from './read-material.ts'
 import { isOfUse, readRevocations } from './revocations.ts'
 import { readSeedPlaces } from './seed-places.ts'
 import type { SeedPlace } from './seed-places.ts'
-import { TokenLog } from './token-log.ts'
+import { hashOfSecret, TokenLog } from './token-log.ts'
 import { TrustFiles } from './trust-files.ts'
 
 const DAY_MS = 86_400_000
@@ -34,16 +34,34 @@ export interface Enrolment {
   readonly authorityKey?: string
 }
 
+/** A machine that comes with a token. */
+export interface Application {
+  readonly secretHash: string
+  /** The name that it would like. */
+  readonly wish: string
+  /** Of the key that it has proved to have. */
+  readonly keyHash: string
+  /** The name in an earlier certificate of this cluster, where it has shown one. */
+  readonly certifiedName?: string
+}
+
+export interface Admission {
+  readonly name: string
+  readonly role: Role
+}
+
+/** Decides about a machine, together with the other seeds (tokens.ts). Errors: join-token-refused, name-taken, bad-request, overloaded. */
+export type Admit = (application: Application) => Promise<Admission>
+
 export class Issuer {
   readonly files: TrustFiles
-  readonly tokens: TokenLog
+  readonly tokenLog: TokenLog
   readonly #now: () => number
-  /** One after the other, so that no token lets in more than it may. */
   #turn: Promise<unknown> = Promise.resolve()
 
   constructor(dataDirectory: string, now: () => number = Date.now) {
     this.files = new TrustFiles(dataDirectory)
-    this.tokens = new TokenLog(this.files)
+    this.tokenLog = new TokenLog(this.files)
     this.#now = now
   }
 
@@ -73,20 +91,21 @@ export class Issuer {
 
   /**
    * Lets a machine in. `shown` is the certificate by which it has proved to have its key: one that it made itself, or an earlier one of this cluster.
-   * Errors: join-token-refused, name-taken, bad-request, not-a-seed.
+   * Errors: those of `admit`, not-a-seed.
    */
-  join(secret: string, wish: string, shown: X509Certificate, address: string): Promise<Enrolment> {
-    return this.inTurn(async () => {
-      const authority = await this.authority()
-      const token = await this.tokens.find(secret, this.#now())
-      const name = token.name ?? wish
-      checkName(name)
-      // Whoever made a token for a name has decided that its machine may be another one now.
-      if (token.name === undefined && (await this.#isOfAnother(name, shown))) throw fail('name-taken', { name })
-      await this.tokens.use(token, name)
-      await this.noteNames([name])
-      return this.#enrolment(authority, { publicKey: shown.publicKey, owner: { name, role: token.role }, addresses: [address] })
+  async join(request: { secret: string; wish: string; shown: X509Certificate; address: string }, admit: Admit): Promise<Enrolment> {
+    const { secret, wish, shown, address } = request
+    const authority = await this.authority()
+    const certifiedName = await this.#certifiedName(shown)
+    const keyHash = hash('sha256', shown.publicKey.export({ type: 'spki', format: 'der' }))
+    const owner = await admit({
+      secretHash: hashOfSecret(secret),
+      wish,
+      keyHash,
+      ...(certifiedName === undefined ? {} : { certifiedName }),
     })
+    await this.inTurn(() => this.noteNames([owner.name]))
+    return this.#enrolment(authority, { publicKey: shown.publicKey, owner, addresses: [address] })
   }
 
   /** For a member that shows its certificate, though that may have expired. Errors: those of `PeerCheck`, certificate-lapsed, not-a-seed. */
@@ -135,14 +154,27 @@ export class Issuer {
     return revokedNames.has(name) && !(await this.hasName(name))
   }
 
+  /** When a name was last revoked, ms since 1970; 0 where it never was. */
+  async revokedAt(name: string): Promise<number> {
+    return readRevocations(await this.files.read('revoked')).revokedNames.get(name) ?? 0
+  }
+
+  /** The names that this seed has given or seen, and that were not revoked since; each with the time of that. */
+  async names(): Promise<ReadonlyMap<string, number>> {
+    const { revokedNames } = readRevocations(await this.files.read('revoked'))
+    const lines = (await this.files.read('names')).split('\n').map((line) => line.split(' '))
+    const names = lines.map(([name = '', time = '']) => [name, Date.parse(time)] as const)
+    return new Map(names.filter(([name, at]) => at > (revokedNames.get(name) ?? 0)))
+  }
+
   /** Whether a name was given, and not revoked since. */
   async hasName(name: string): Promise<boolean> {
-    return (await this.#names()).has(name)
+    return (await this.names()).has(name)
   }
 
   /** Names that machines have, so that no other one gets them. */
   async noteNames(names: readonly string[]): Promise<void> {
-    const since = await this.#names()
+    const since = await this.names()
     const time = new Date(this.#now()).toISOString()
     await this.files.add(
       'names',
@@ -163,21 +195,12 @@ export class Issuer {
 
   /** A machine that comes back after its name was revoked gets a certificate that is later than that. */
   async #timeFor(name: string): Promise<number> {
-    const { revokedNames } = readRevocations(await this.files.read('revoked'))
-    return Math.max(this.#now(), (revokedNames.get(name) ?? 0) + 1000)
+    return Math.max(this.#now(), (await this.revokedAt(name)) + 1000)
   }
 
-  async #isOfAnother(name: string, shown: X509Certificate): Promise<boolean> {
-    if (!(await this.hasName(name))) return false
+  async #certifiedName(shown: X509Certificate): Promise<string | undefined> {
     const authorities = (await this.authorities()).map((pem) => new X509Certificate(pem))
-    return !(identityOf(shown)?.name === name && authorities.some(({ publicKey }) => shown.verify(publicKey)))
-  }
-
-  /** Those that were given and not revoked since. */
-  async #names(): Promise<ReadonlySet<string>> {
-    const { revokedNames } = readRevocations(await this.files.read('revoked'))
-    const lines = (await this.files.read('names')).split('\n').map((line) => line.split(' '))
-    return new Set(lines.filter(([name = '', time = '']) => Date.parse(time) > (revokedNames.get(name) ?? 0)).map(([name]) => name!))
+    return authorities.some(({ publicKey }) => shown.verify(publicKey)) ? identityOf(shown)?.name : undefined
   }
 
   async #material(): Promise<TrustMaterial> {

@@ -14,6 +14,9 @@ import type { Enrolment } from './issuer.ts'
 /** The name of the protocol (ALPN). */
 export const JOIN_PROTOCOL = 'polycast-join'
 
+/** The call by which a seed's data plane, which speaks with the machine, has the seed's main thread decide. No other node may make it. */
+export const ADMIT = 'trust.admit'
+
 export interface Greeting {
   /** Ms since 1970. */
   readonly now: number

@@ -1,7 +1,7 @@
 /** A seed's side of the conversation in which machines get their certificates (join-protocol.ts). */
 import type { TLSSocket } from 'node:tls'
 import { fail, serialiseError } from '../errors.ts'
-import type { Enrolment, Issuer } from './issuer.ts'
+import type { Admit, Enrolment, Issuer } from './issuer.ts'
 import { CONVERSATION_MS } from './join-protocol.ts'
 import type { EnrolmentAnswer, Greeting } from './join-protocol.ts'
 import { jsonLine, jsonLines } from './json-lines.ts'
@@ -12,7 +12,7 @@ const MAX_REQUEST_CHARACTERS = 4096
  * Serves a connection that was accepted, encrypted, for `JOIN_PROTOCOL`, until it ends. The certificate of the other end was asked for, and neither
  * read nor judged. Never rejects: whoever asks is told what is wrong.
  */
-export async function serveJoin(socket: TLSSocket, issuer: Issuer, now: () => number = Date.now): Promise<void> {
+export async function serveJoin(socket: TLSSocket, issuer: Issuer, admit: Admit, now: () => number = Date.now): Promise<void> {
   // Whoever goes has nothing to be told.
   socket.on('error', () => undefined)
   const timer = setTimeout(() => socket.destroy(), CONVERSATION_MS)
@@ -21,14 +21,14 @@ export async function serveJoin(socket: TLSSocket, issuer: Issuer, now: () => nu
   try {
     const greeting: Greeting = { now: now(), authorities: await issuer.authorities() }
     socket.write(jsonLine(greeting))
-    answer = { enrolment: await enrol(socket, issuer) }
+    answer = { enrolment: await enrol(socket, issuer, admit) }
   } catch (error) {
     answer = { error: serialiseError(error) }
   }
   socket.end(jsonLine(answer))
 }
 
-async function enrol(socket: TLSSocket, issuer: Issuer): Promise<Enrolment> {
+async function enrol(socket: TLSSocket, issuer: Issuer, admit: Admit): Promise<Enrolment> {
   const certificate = socket.getPeerX509Certificate()
   const address = (socket.remoteAddress ?? '').replace(/^::ffff:/, '')
   const request = await jsonLines(socket, MAX_REQUEST_CHARACTERS)
@@ -43,5 +43,5 @@ async function enrol(socket: TLSSocket, issuer: Issuer): Promise<Enrolment> {
   const { type, secret, name } = request ?? {}
   if (type !== 'join' || typeof secret !== 'string' || typeof name !== 'string')
     throw fail('bad-request', { reason: 'it asks neither to join nor to renew a certificate' })
-  return issuer.join(secret, name, certificate, address)
+  return issuer.join({ secret, wish: name, shown: certificate, address }, admit)
 }

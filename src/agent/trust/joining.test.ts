@@ -13,6 +13,8 @@ import { TLSSocket } from 'node:tls'
 import { isPolycastError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
 import type { Gossip } from '../gossip/gossip.ts'
+import { RecordBed } from '../records/testing/record-bed.ts'
+import type { Records } from '../records/records.ts'
 import { issue, makeAuthority, makeKey } from './certificates.ts'
 import { readState } from './cluster-state.ts'
 import { Issuer } from './issuer.ts'
@@ -27,6 +29,7 @@ import { revocation } from './revocations.ts'
 import { beginCluster, invite, joinCluster, keepEnrolment } from './secure-node.ts'
 import type { Invitation } from './secure-node.ts'
 import { testKeeper } from './testing/test-office.ts'
+import { Tokens } from './tokens.ts'
 import { TrustFiles } from './trust-files.ts'
 import { TrustOffice } from './trust-office.ts'
 
@@ -36,17 +39,22 @@ const DAY_MS = 86_400_000
 class Seed {
   readonly dataDirectory: string
   readonly issuer: Issuer
+  readonly tokens: Tokens
+  recordsPath = ''
   clockAheadMs = 0
   heard = ''
   place: SwarmPlace = { host: '127.0.0.1', port: 0 }
 
-  private constructor(dataDirectory: string) {
+  private constructor(dataDirectory: string, records: Records) {
     this.dataDirectory = dataDirectory
     this.issuer = new Issuer(dataDirectory, () => this.now())
+    this.tokens = new Tokens(records, this.issuer, () => this.now())
   }
 
   static async start(t: TestContext, directory: string, name: string = 's'): Promise<Seed> {
-    const seed = new Seed(join(directory, name))
+    const bed = await RecordBed.open(t, ['s'], true)
+    const seed = new Seed(join(directory, name), bed.of('s'))
+    seed.recordsPath = bed.path('s')
     await beginCluster(seed.dataDirectory, name, { host: '127.0.0.1', gossipPort: 7, swarmPort: 8 })
     const secureContext = new PeerCheck((await readMaterial(seed.dataDirectory))!).context()
     const server = createServer((raw) => {
@@ -55,7 +63,16 @@ class Seed {
       socket.on('data', (piece: Buffer | string) => (seed.heard += String(piece))).pause()
       socket.on('error', () => undefined)
       // Typed for clients alone.
-      socket.once('secure' as 'secureConnect', () => void serveJoin(socket, seed.issuer, () => seed.now()))
+      socket.once(
+        'secure' as 'secureConnect',
+        () =>
+          void serveJoin(
+            socket,
+            seed.issuer,
+            (application) => seed.tokens.admit(application),
+            () => seed.now(),
+          ),
+      )
     })
     server.listen(0, '127.0.0.1')
     await once(server, 'listening')
@@ -69,12 +86,16 @@ class Seed {
   }
 
   async token(terms: Partial<Invitation> = {}): Promise<string> {
-    return (await invite(this.issuer, { role: 'node', ...terms })).token
+    return (await this.invite(terms)).token
+  }
+
+  invite(terms: Partial<Invitation> = {}): ReturnType<typeof invite> {
+    return invite(this.issuer, { role: 'node', ...terms }, (made, secretHash) => this.tokens.add(made, secretHash))
   }
 
   /** A machine joins; gives the name that it got. */
   async joined(directory: string, name: string, token: string): Promise<string> {
-    return (await joinCluster(join(directory, name), { wish: undefined, name }, this.place, token)).name
+    return (await joinCluster(join(directory, name), { wish: undefined, name }, [this.place], token)).name
   }
 }
 
@@ -114,7 +135,7 @@ test('a machine that comes by a token knows the others, and they know it', async
   const before = await readFile(join(directory, 'n1', 'trust', 'node.pem'), 'utf8')
   assert.equal(await seed.joined(directory, 'n1', token), 'n1', 'the same command again is no failure')
   assert.equal(await readFile(join(directory, 'n1', 'trust', 'node.pem'), 'utf8'), before)
-  assert.equal((await seed.issuer.tokens.list())[0]!.usedBy.length, 1)
+  assert.equal((await seed.tokens.list())[0]!.usedBy.length, 1)
 })
 
 test('each token that lets nobody in says why, and a false seed never sees the secret', async (t) => {
@@ -137,10 +158,10 @@ test('each token that lets nobody in says why, and a false seed never sees the s
   assert.equal(await join(token), 'n1')
   assert.match(seed.heard, /"secret":/)
   await assert.rejects(seed.joined(directory, 'n2', token), failsWith('join-token-refused', /used up by n1/))
-  const removed = await invite(seed.issuer, { role: 'node' })
-  await seed.issuer.tokens.remove(removed.id)
+  const removed = await seed.invite()
+  await seed.tokens.remove((await seed.tokens.find(removed.id)).subject)
   await assert.rejects(seed.joined(directory, 'n2', removed.token), failsWith('join-token-refused', /removed/))
-  const log = await readFile(new TrustFiles(seed.dataDirectory).path('tokens'), 'utf8')
+  const log = await readFile(seed.recordsPath, 'utf8')
   for (const line of seed.heard.split('\n').filter((one) => one.includes('secret')))
     assert.ok(!log.includes((JSON.parse(line) as { secret: string }).secret), 'seeds keep no secrets of tokens')
 })
@@ -150,11 +171,11 @@ test('the seed decides names and roles, whatever a machine says of itself', asyn
   const seed = await Seed.start(t, directory)
   const token = await seed.token()
   await seed.joined(directory, 'n1', token)
-  const asN1 = joinCluster(join(directory, 'thief'), { wish: 'n1', name: 'thief' }, seed.place, token)
+  const asN1 = joinCluster(join(directory, 'thief'), { wish: 'n1', name: 'thief' }, [seed.place], token)
   await assert.rejects(asN1, failsWith('name-taken', /--name n1/))
   for (const wish of ['s', 'a b', '', 'x\n* n1'])
-    await assert.rejects(joinCluster(join(directory, 'thief'), { wish, name: 'thief' }, seed.place, token))
-  await assert.rejects(joinCluster(join(directory, 'thief'), { wish: 'x'.repeat(1_000_000), name: '' }, seed.place, token))
+    await assert.rejects(joinCluster(join(directory, 'thief'), { wish, name: 'thief' }, [seed.place], token))
+  await assert.rejects(joinCluster(join(directory, 'thief'), { wish: 'x'.repeat(1_000_000), name: '' }, [seed.place], token))
   const bound = await seed.token({ name: 'n1' })
   assert.equal(await seed.joined(directory, 'n2', bound), 'n1', 'a machine that was installed anew')
   const member = await materialOf(directory, 'n1')
@@ -203,7 +224,7 @@ test('a seed that was off learns what has changed, and takes no key of an earlie
     gossipMembers: () => [],
     forget: () => Promise.resolve(),
   })
-  const office = new TrustOffice(testKeeper(seed.dataDirectory, aloneAs('s')), aloneAs('s'), 2)
+  const office = new TrustOffice(testKeeper(seed.dataDirectory, aloneAs('s')), seed.tokens, aloneAs('s'), 2)
   const former = await seed.issuer.authority()
   const earlier = await new Issuer(join(directory, 's2')).signedState()
   await office.revoke('web7')

@@ -8,10 +8,7 @@ export async function prepareTrust(dataDirectory: string): Promise<string[]> {
   if (!existsSync(join(dataDirectory, 'trust', 'node.pem'))) return []
   const [{ Issuer }, { readSeedPlaces }] = await Promise.all([import('./issuer.ts'), import('./seed-places.ts')])
   const issuer = new Issuer(dataDirectory)
-  if (await issuer.isSeed()) {
-    await issuer.renewOwn()
-    await issuer.tokens.tidy(Date.now())
-  }
+  if (await issuer.isSeed()) await issuer.renewOwn()
   return (await readSeedPlaces(issuer.files))
     .filter(({ gossipPort }) => gossipPort > 0)
     .map(({ host, gossipPort }) => formatAddress(host, gossipPort))

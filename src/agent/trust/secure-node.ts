@@ -6,6 +6,7 @@ import { createPrivateKey, createPublicKey, randomBytes, X509Certificate } from 
 import { mkdir } from 'node:fs/promises'
 import { formatAddress } from '../addresses.ts'
 import { fail, fromErrno, isPolycastError } from '../errors.ts'
+import type { ErrorCode } from '../errors.ts'
 import { DEFAULT_GOSSIP_PORT } from '../gossip/joins.ts'
 import { issue, makeAuthority, makeKey } from './certificates.ts'
 import { adoptState, openState } from './cluster-state.ts'
@@ -14,11 +15,14 @@ import type { Enrolment, Issuer } from './issuer.ts'
 import { requestJoin, requestRenewal } from './join-client.ts'
 import type { SwarmPlace } from './join-client.ts'
 import { authorityHash, makeJoinToken, readJoinToken } from './join-token.ts'
+import type { JoinToken } from './join-token.ts'
 import type { TrustMaterial } from './material.ts'
 import { identityOf } from './peer-check.ts'
 import { readMaterial } from './read-material.ts'
 import { keepSeedPlaces } from './seed-places.ts'
 import type { SeedPlace } from './seed-places.ts'
+import { hashOfSecret } from './token-log.ts'
+import type { MadeToken } from './token-log.ts'
 import { TrustFiles } from './trust-files.ts'
 
 /** The first tokens, and others by default, are good for so long, ms. */
@@ -59,8 +63,12 @@ export interface Invitation {
   readonly lifetimeMs?: number
 }
 
-/** Makes a token by which machines join. Errors: not-a-seed, data-dir-unusable. */
-export async function invite(issuer: Issuer, invitation: Invitation): Promise<{ id: string; token: string; expiresAt: number }> {
+/** Makes a token by which machines join. `keep` is given its terms and the hash of its secret. Errors: not-a-seed, data-dir-unusable. */
+export async function invite(
+  issuer: Issuer,
+  invitation: Invitation,
+  keep: (made: MadeToken, secretHash: string) => Promise<unknown> = (made, secretHash) => issuer.tokenLog.add(made, secretHash),
+): Promise<{ id: string; token: string; expiresAt: number }> {
   await issuer.authority()
   if (invitation.name !== undefined) checkName(invitation.name)
   const { lifetimeMs = TOKEN_LIFETIME_MS, ...terms } = invitation
@@ -69,7 +77,7 @@ export async function invite(issuer: Issuer, invitation: Invitation): Promise<{ 
   const [newest = ''] = await issuer.authorities()
   const token = makeJoinToken(newest)
   const id = randomBytes(4).toString('hex')
-  await issuer.tokens.add({ id, ...terms, createdAt, expiresAt }, readJoinToken(token).secret)
+  await keep({ id, ...terms, createdAt, expiresAt }, hashOfSecret(readJoinToken(token).secret))
   return { id, token, expiresAt }
 }
 
@@ -85,18 +93,49 @@ export interface Joined {
   readonly name: string
   /** False where the node was a member already. */
   readonly isNew: boolean
+  /** The seed that has answered, `host:port`. */
+  readonly seed: string
   /** The folder in which the secrets of an earlier cluster are kept. */
   readonly former?: string
 }
 
-/** Joins the cluster of a seed. The secrets of another cluster, or of one that has revoked this node, are put aside. Errors: those of `requestJoin`, and join-token-damaged. */
-export async function joinCluster(
+/** After these errors of one seed the next one is asked. */
+const OF_ONE_SEED: readonly ErrorCode[] = [
+  'seed-unreachable',
+  'not-a-seed',
+  'join-token-foreign',
+  'overloaded',
+  'shutting-down',
+  'no-space',
+]
+
+/**
+ * Joins a cluster at the first of its seeds that can let machines in. The secrets of another cluster, or of one that has revoked this node,
+ * are put aside. Errors: those of `requestJoin` at the first seed, or the refusal of a later one; join-token-damaged.
+ */
+export async function joinCluster(dataDirectory: string, wish: NameWish, places: readonly SwarmPlace[], text: string): Promise<Joined> {
+  const token = readJoinToken(text)
+  // One key for all seeds: a seed whose answer was lost has noted the use for this key.
+  const key = makeKey()
+  let first: unknown
+  for (const place of places) {
+    try {
+      return await joinAt(dataDirectory, wish, place, { token, key })
+    } catch (error) {
+      if (!OF_ONE_SEED.some((code) => isPolycastError(error, code))) throw error
+      first ??= error
+    }
+  }
+  throw first
+}
+
+async function joinAt(
   dataDirectory: string,
   { wish, name: hostName }: NameWish,
   place: SwarmPlace,
-  text: string,
+  { token, key }: { token: JoinToken; key: string },
 ): Promise<Joined> {
-  const token = readJoinToken(text)
+  const seed = formatAddress(place.host, place.port)
   const material = await readMaterial(dataDirectory)
   const isOfCluster = material?.authorities.some((pem) => authorityHash(pem) === token.authority) === true
   if (material !== undefined && isOfCluster && (wish === undefined || wish === nameOf(material))) {
@@ -107,10 +146,10 @@ export async function joinCluster(
     })
     if (renewed !== undefined) {
       await keepEnrolment(new TrustFiles(dataDirectory), renewed, material.authorities)
-      return { name: nameOf(material), isNew: false }
+      return { name: nameOf(material), isNew: false, seed }
     }
   }
-  const known = isOfCluster ? { key: material.key, certificate: material.certificate } : { key: makeKey() }
+  const known = isOfCluster ? { key: material.key, certificate: material.certificate } : { key }
   const name = wish ?? hostName
   const { enrolment, authority } = await requestJoin(place, token, { name, ...known })
   const files = await newFolder(dataDirectory)
@@ -123,6 +162,7 @@ export async function joinCluster(
   return {
     name: identityOf(new X509Certificate(enrolment.certificate!))!.name,
     isNew: true,
+    seed,
     ...(former === undefined ? {} : { former }),
   }
 }
@@ -152,9 +192,9 @@ async function isStepBack(files: TrustFiles, certificate: string): Promise<boole
   return present !== '' && new X509Certificate(present).verify(newest) && !new X509Certificate(certificate).verify(newest)
 }
 
-/** The line that makes another machine a member. */
-export function joinLine({ host, port }: SwarmPlace, token: string): string {
-  return `polycast join ${formatAddress(host, port)} --token ${token}`
+/** The line that makes another machine a member. The seeds are one word, so that scripts find the token at the same place. */
+export function joinLine(places: readonly SwarmPlace[], token: string): string {
+  return `polycast join ${places.map(({ host, port }) => formatAddress(host, port)).join(',')} --token ${token}`
 }
 
 function nameOf({ certificate }: TrustMaterial): string {

@@ -1,9 +1,8 @@
 /**
- * The tokens that a seed has made, and what became of them: a log of JSON lines, which is only ever added to, so that whoever makes tokens and
- * whoever takes them need not wait for each other. Secrets are not in it, but their hashes.
+ * The file `tokens`: the tokens that were made while no agent ran, a line of JSON each. The agent takes them over into its records at its
+ * start (tokens.ts). Earlier versions noted uses and removals here, too. The file has the hashes of secrets, never the secrets.
  */
 import { createHash } from 'node:crypto'
-import { fail } from '../errors.ts'
 import type { Role } from './material.ts'
 import type { TrustFiles } from './trust-files.ts'
 
@@ -33,9 +32,6 @@ type Entry =
   | { readonly used: string; readonly by: string }
   | { readonly removed: string }
 
-/** What has expired for so long is forgotten at the next start, ms. */
-const KEEP_EXPIRED_MS = 30 * 86_400_000
-
 export class TokenLog {
   readonly #files: TrustFiles
 
@@ -43,53 +39,18 @@ export class TokenLog {
     this.#files = files
   }
 
-  /** Notes a token; `secret`, hex, is that of one by which machines join. */
-  async add(made: MadeToken, secret?: string): Promise<void> {
-    await this.#note({ made, ...(secret === undefined ? {} : { hash: hashOf(secret) }) })
+  /** Notes a token; one by which machines join has the hash of a secret. */
+  async add(made: MadeToken, hash?: string): Promise<void> {
+    const entry: Entry = { made, ...(hash === undefined ? {} : { hash }) }
+    await this.#files.add('tokens', [JSON.stringify(entry)])
   }
 
-  /** Those that have not been removed, the newest last. */
-  async list(): Promise<ListedToken[]> {
-    return (await this.#tokens()).map(({ token }) => token)
+  async clear(): Promise<void> {
+    await this.#files.write('tokens', '')
   }
 
-  /** Gives the token that was removed. Errors: token-not-found. */
-  async remove(id: string): Promise<ListedToken> {
-    const found = (await this.list()).find((token) => token.id === id)
-    if (found === undefined) throw fail('token-not-found', { id: id.slice(0, 100) })
-    await this.#note({ removed: id })
-    return found
-  }
-
-  /** The token with this secret, hex, while it lets machines in. Errors: join-token-refused. */
-  async find(secret: string, now: number): Promise<ListedToken> {
-    const refuse = (reason: string): Error => fail('join-token-refused', { reason })
-    const hash = hashOf(secret)
-    const token = (await this.#tokens()).find((one) => one.hash === hash)?.token
-    if (token === undefined) throw refuse('it was removed, or another seed has made it')
-    if (now > token.expiresAt) throw refuse(`it expired at ${new Date(token.expiresAt).toISOString()}`)
-    if (token.uses !== undefined && token.usedBy.length >= token.uses) throw refuse(`it was used up by ${token.usedBy.join(', ')}`)
-    return token
-  }
-
-  /** Notes that a machine has come by a token. */
-  async use({ id }: MadeToken, by: string): Promise<void> {
-    await this.#note({ used: id, by })
-  }
-
-  /** Forgets what has expired long ago; nobody else may use the log meanwhile. */
-  async tidy(now: number): Promise<void> {
-    const tokens = await this.#tokens()
-    const kept = tokens.filter(({ token }) => token.expiresAt + KEEP_EXPIRED_MS > now)
-    if (kept.length === tokens.length) return
-    const entries = kept.flatMap(({ token: { usedBy, ...made }, hash }): Entry[] => [
-      { made, ...(hash === undefined ? {} : { hash }) },
-      ...usedBy.map((by) => ({ used: made.id, by })),
-    ])
-    await this.#files.write('tokens', entries.map((entry) => `${JSON.stringify(entry)}\n`).join(''))
-  }
-
-  async #tokens(): Promise<{ readonly token: ListedToken; readonly hash: string | undefined }[]> {
+  /** Those that have not been removed. */
+  async read(): Promise<{ readonly token: ListedToken; readonly hash: string | undefined }[]> {
     const tokens = new Map<string, { token: ListedToken & { usedBy: string[] }; hash: string | undefined }>()
     for (const line of (await this.#files.read('tokens')).split('\n')) {
       const entry = entryOf(line)
@@ -100,13 +61,10 @@ export class TokenLog {
     }
     return [...tokens.values()]
   }
-
-  async #note(entry: Entry): Promise<void> {
-    await this.#files.add('tokens', [JSON.stringify(entry)])
-  }
 }
 
-function hashOf(secret: string): string {
+/** All that seeds keep of a secret, hex. */
+export function hashOfSecret(secret: string): string {
   return createHash('sha256').update(secret).digest('hex')
 }
 

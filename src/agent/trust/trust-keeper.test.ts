@@ -9,10 +9,13 @@ import { fail } from '../errors.ts'
 import type { GossipMember } from '../gossip/gossip.ts'
 import { ManualClock } from '../manual-clock.ts'
 import type { Member } from '../membership/member.ts'
+import { RecordBed } from '../records/testing/record-bed.ts'
+import type { Records } from '../records/records.ts'
 import { makeAuthority } from './certificates.ts'
 import { readState, signState } from './cluster-state.ts'
 import type { ClusterState } from './cluster-state.ts'
 import { beginCluster } from './secure-node.ts'
+import { Tokens } from './tokens.ts'
 import { TrustFiles } from './trust-files.ts'
 import { TrustKeeper } from './trust-keeper.ts'
 import { TrustOffice } from './trust-office.ts'
@@ -27,8 +30,10 @@ class Members {
   readonly down: Set<string> = new Set()
   readonly #directory: string
   readonly #members: readonly Member[]
+  readonly #records: Records
 
-  private constructor(directory: string, names: readonly string[]) {
+  private constructor(directory: string, names: readonly string[], records: Records) {
+    this.#records = records
     this.#directory = directory
     this.#members = names.map((name, index) => ({
       ...{ name, address: `10.0.0.${index}`, gossipPort: 1, swarmPort: 2, status: 'alive', tags: {}, incarnation: 1, isSeed: index === 0 },
@@ -39,7 +44,7 @@ class Members {
   static async open(t: TestContext, names: readonly string[]): Promise<Members> {
     const directory = await mkdtemp(join(tmpdir(), 'polycast-keepers-'))
     t.after(() => rm(directory, { recursive: true }))
-    const members = new Members(directory, names)
+    const members = new Members(directory, names, (await RecordBed.open(t, ['s'])).of('s'))
     const [seed = '', ...others] = names
     await beginCluster(join(directory, seed), seed, { host: '10.0.0.0', gossipPort: 1, swarmPort: 2 })
     const filter = (path: string): boolean => !/authority\.key$|tokens$|names$/.test(path)
@@ -56,7 +61,8 @@ class Members {
     const gossipMembers = (): GossipMember[] =>
       this.#members.map((one) => ({ ...one, isPolycast: one.name !== 'serf', status: 'alive' }) as unknown as GossipMember)
     const gossip = { self: this.#members[0]!, members: () => [...this.#members], gossipMembers, forget: async () => undefined }
-    return new TrustOffice(this.keepers.get(name)!, gossip, 2)
+    const keeper = this.keepers.get(name)!
+    return new TrustOffice(keeper, new Tokens(this.#records, keeper.issuer), gossip, 2)
   }
 
   #start(self: Member): void {

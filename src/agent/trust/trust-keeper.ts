@@ -110,8 +110,12 @@ export class TrustKeeper {
   async tell(state: SignedState, names: readonly string[]): Promise<Spread> {
     const members = this.#options.gossip.members()
     const wanted = new Set(names)
+    // Seeds come first, so that they are told directly: no member in between can keep a revocation from them.
     const places = new Map(
-      members.filter(({ name }) => wanted.has(name)).map((one) => [one.name, formatAddress(one.address, one.swarmPort)]),
+      members
+        .filter(({ name }) => wanted.has(name))
+        .toSorted((a, b) => Number(b.isSeed) - Number(a.isSeed))
+        .map((one) => [one.name, formatAddress(one.address, one.swarmPort)]),
     )
     const known = [...places.keys()]
     const groups = Array.from({ length: Math.min(FAN_OUT, known.length) }, (_, index) => known.filter((_one, at) => at % FAN_OUT === index))

@@ -4,6 +4,7 @@ import { writeAccessToken } from '../access/access-token.ts'
 import { parseSelector } from '../deliveries/selector.ts'
 import { fail } from '../errors.ts'
 import type { GossipClient } from '../gossip/client.ts'
+import type { Member } from '../membership/member.ts'
 import { makeAuthority, makeKey, vouch } from './certificates.ts'
 import { adoptState } from './cluster-state.ts'
 import type { ClusterState } from './cluster-state.ts'
@@ -12,7 +13,8 @@ import type { Identity, Role } from './material.ts'
 import { pemsOf } from './read-material.ts'
 import { revocation } from './revocations.ts'
 import { invite, joinLine, newGossipKey, TOKEN_LIFETIME_MS } from './secure-node.ts'
-import type { ListedToken } from './token-log.ts'
+import type { ListedToken, MadeToken } from './token-log.ts'
+import type { Tokens } from './tokens.ts'
 import type { Spread, TrustKeeper } from './trust-keeper.ts'
 
 /** A token that is to be made. */
@@ -33,6 +35,8 @@ export interface NewToken {
   expiresAt: number
   /** What makes a machine a member; there for the roles node and seed. */
   command?: string
+  /** The other seeds, where none of them could be told: until one is back, the token is on this seed alone. */
+  missing?: string[]
 }
 
 export interface Revoked {
@@ -50,22 +54,41 @@ export interface Rotated {
   missing: string[]
 }
 
+type Keep = (made: MadeToken, secretHash?: string) => Promise<void>
+
 /** Authorities that one can follow back. */
 const MAX_BRIDGES = 8
+/** Seeds in the command by which a machine joins. */
+const MAX_NAMED_SEEDS = 3
 
 export class TrustOffice {
   readonly #keeper: TrustKeeper
+  readonly #tokens: Tokens
   readonly #gossip: Pick<GossipClient, 'self' | 'members' | 'gossipMembers' | 'forget'>
   readonly #swarmPort: number
 
-  constructor(keeper: TrustKeeper, gossip: Pick<GossipClient, 'self' | 'members' | 'gossipMembers' | 'forget'>, swarmPort: number) {
+  constructor(
+    keeper: TrustKeeper,
+    tokens: Tokens,
+    gossip: Pick<GossipClient, 'self' | 'members' | 'gossipMembers' | 'forget'>,
+    swarmPort: number,
+  ) {
     this.#keeper = keeper
+    this.#tokens = tokens
     this.#gossip = gossip
     this.#swarmPort = swarmPort
   }
 
   /** Errors: not-a-seed, bad-request. */
   async createToken(order: TokenOrder): Promise<NewToken> {
+    let missing: string[] = []
+    const made = await this.#makeToken(order, async (token, secretHash) => {
+      missing = this.#seedsWithout(await this.#tokens.add(token, secretHash))
+    })
+    return missing.length === 0 ? made : { ...made, missing }
+  }
+
+  async #makeToken(order: TokenOrder, keep: Keep): Promise<NewToken> {
     const { role = 'node', name, uses, lifetimeMs, to, destinations } = order
     if (name !== undefined) checkName(name)
     if (to !== undefined) parseSelector(to)
@@ -73,31 +96,43 @@ export class TrustOffice {
       throw fail('bad-request', { reason: 'whom and where to is for tokens with the role deliver' })
     const common = { ...(name === undefined ? {} : { name }), ...(lifetimeMs === undefined ? {} : { lifetimeMs }) }
     if (role === 'node' || role === 'seed') {
-      const made = await invite(this.#keeper.issuer, { role, ...common, ...(uses === undefined ? {} : { uses }) })
-      return { ...made, command: joinLine({ host: this.#gossip.self.address, port: this.#swarmPort }, made.token) }
+      const made = await invite(this.#keeper.issuer, { role, ...common, ...(uses === undefined ? {} : { uses }) }, keep)
+      const others = this.#otherSeeds().filter(({ status }) => status === 'alive')
+      const places = [{ ...this.#gossip.self, swarmPort: this.#swarmPort }, ...others].slice(0, MAX_NAMED_SEEDS)
+      return {
+        ...made,
+        command: joinLine(
+          places.map(({ address: host, swarmPort: port }) => ({ host, port })),
+          made.token,
+        ),
+      }
     }
     if (uses !== undefined)
       throw fail('bad-request', { reason: 'tokens for orders are used as often as their bearer wishes, until they expire' })
     const limits = { ...(to === undefined ? {} : { to }), ...(destinations === undefined ? {} : { destinations }) }
-    return this.#createAccessToken({ role, name: name ?? role, ...limits }, lifetimeMs ?? TOKEN_LIFETIME_MS)
+    return this.#createAccessToken({ role, name: name ?? role, ...limits }, lifetimeMs ?? TOKEN_LIFETIME_MS, keep)
   }
 
-  /** Those that this seed has made. */
+  /** Those of all seeds. */
   async tokens(): Promise<ListedToken[]> {
     await this.#keeper.issuer.authority()
-    return this.#keeper.issuer.tokens.list()
+    return this.#tokens.list()
   }
 
   /** Lets nobody in by a token any more; one for orders is revoked everywhere. Errors: not-a-seed, token-not-found. */
   async removeToken(id: string): Promise<Rotated> {
     await this.#keeper.issuer.authority()
-    const { serial, name = '' } = await this.#keeper.issuer.tokens.remove(id)
-    if (serial === undefined) return { missing: [] }
+    const { token, subject } = await this.#tokens.find(id)
+    const { serial, name = '' } = token
+    if (serial === undefined) return { missing: this.#seedsWithout(await this.#tokens.remove(subject)) }
     const revoke = (state: ClusterState, now: number): ClusterState => ({
       ...state,
       revocations: [...state.revocations, revocation(name, now, serial)],
     })
-    return { missing: [...(await this.#change(revoke)).missing] }
+    // It leaves the list only once it counts no more: after a crash in between, the command can be given again.
+    const { missing } = await this.#change(revoke)
+    await this.#tokens.remove(subject)
+    return { missing: [...new Set([...missing, ...this.#seedsDown()])] }
   }
 
   /**
@@ -118,7 +153,12 @@ export class TrustOffice {
     const { missing } = await this.#change((state) => ({ ...state, gossipKeys: [key] }), [name])
     if (member !== undefined) await this.#gossip.forget(name, { isPrune: true })
     const serf = this.#gossip.gossipMembers().filter(({ isPolycast, status }) => !isPolycast && status === 'alive')
-    return { missing: [...missing], serf: serf.map((one) => one.name), wasSeed: member?.isSeed === true, isKnown }
+    return {
+      missing: [...new Set([...missing, ...this.#seedsDown()])].filter((one) => one !== name),
+      serf: serf.map((one) => one.name),
+      wasSeed: member?.isSeed === true,
+      isKnown,
+    }
   }
 
   /** Replaces the authority. The earlier one vouches for it, and counts until it is forgotten, so that machines that are off now can come back. Errors: not-a-seed. */
@@ -148,7 +188,7 @@ export class TrustOffice {
     return { missing: [...missing] }
   }
 
-  async #createAccessToken(owner: Omit<Identity, 'serial'>, lifetimeMs: number): Promise<NewToken> {
+  async #createAccessToken(owner: Omit<Identity, 'serial'>, lifetimeMs: number, keep: Keep): Promise<NewToken> {
     const { issuer } = this.#keeper
     const key = makeKey()
     const certificate = await issuer.issueForOrders({ publicKey: createPublicKey(key), owner, lifetimeMs })
@@ -157,9 +197,23 @@ export class TrustOffice {
     const createdAt = Date.now()
     const expiresAt = createdAt + lifetimeMs
     const serial = new X509Certificate(certificate).serialNumber.toLowerCase()
-    await issuer.tokens.add({ id, role: owner.role, name: owner.name, createdAt, expiresAt, serial })
+    await keep({ id, role: owner.role, name: owner.name, createdAt, expiresAt, serial })
     await issuer.noteNames([owner.name])
     return { id, token: writeAccessToken(certificate, key, authority), expiresAt }
+  }
+
+  #otherSeeds(): Member[] {
+    return this.#gossip.members().filter(({ name, isSeed }) => isSeed && name !== this.#gossip.self.name)
+  }
+
+  /** The other seeds, unless two nodes have a record. */
+  #seedsWithout(holders: readonly string[]): string[] {
+    return holders.length >= 2 ? [] : this.#otherSeeds().map(({ name }) => name)
+  }
+
+  /** A change is told to live members alone. A seed that has missed it could undo it, were this one lost, so it is named. */
+  #seedsDown(): string[] {
+    return this.#otherSeeds().flatMap(({ name, status }) => (status === 'alive' ? [] : name))
   }
 
   /** Changes the state of the cluster here and at all members but some. `before` runs when it is signed and kept here, and nobody else knows it yet. */

@@ -2,14 +2,17 @@
 import { join } from 'node:path'
 import { ManualClock } from '../../manual-clock.ts'
 import type { Gossip } from '../../gossip/gossip.ts'
+import type { Records } from '../../records/records.ts'
 import { beginCluster } from '../secure-node.ts'
+import { Tokens } from '../tokens.ts'
 import { TrustKeeper } from '../trust-keeper.ts'
 import { TrustOffice } from '../trust-office.ts'
 
-export async function testOffice(directory: string, gossip: Gossip): Promise<TrustOffice> {
+export async function testOffice(directory: string, gossip: Gossip, records: Records): Promise<TrustOffice> {
   const dataDirectory = join(directory, 'secured')
   await beginCluster(dataDirectory, gossip.self.name, { host: '127.0.0.1', gossipPort: 1, swarmPort: 2 })
-  return new TrustOffice(testKeeper(dataDirectory, gossip), gossip, 2)
+  const keeper = testKeeper(dataDirectory, gossip)
+  return new TrustOffice(keeper, new Tokens(records, keeper.issuer), gossip, 2)
 }
 
 /** Calls to members fail: whom a change does not reach is part of the answers. */

@@ -1,0 +1,242 @@
+/**
+ * The tokens of a cluster and the names that they have given, as records on the seeds: every seed knows them. docs/specs/17-records.md §7.
+ *
+ * A seed *claims* a name or a use before it gives it: it writes the claim to most of the keepers, and then reads from most of them. Of two
+ * seeds that do so at once, one at least sees the other. A seed that sees too many claims takes its own back.
+ */
+import { hash, randomBytes } from 'node:crypto'
+import { setTimeout as delay } from 'node:timers/promises'
+import { z } from 'zod'
+import type { DataPlane } from '../data-plane/data-plane.ts'
+import { fail } from '../errors.ts'
+import { valueOf } from '../records/record.ts'
+import type { Subject } from '../records/record.ts'
+import type { Change, Reach, Records } from '../records/records.ts'
+import { checkName } from './issuer.ts'
+import type { Admission, Application, Issuer } from './issuer.ts'
+import { ADMIT } from './join-protocol.ts'
+import type { ListedToken, MadeToken } from './token-log.ts'
+
+/** A machine's hold on a name, or on one use of a token. */
+interface Claim {
+  readonly name: string
+  /** The same for a machine that asks again with the same key, as at another seed. */
+  readonly who: string
+  /** Ms since 1970. */
+  readonly at: number
+  /** The id of its token. */
+  readonly token: string
+}
+
+const claim: z.ZodType<Claim> = z.object({ name: z.string(), who: z.string(), at: z.number(), token: z.string() })
+const madeToken: z.ZodType<MadeToken> = z.object({
+  id: z.string(),
+  role: z.enum(['node', 'seed', 'admin', 'deliver', 'read']),
+  name: z.exactOptional(z.string()),
+  uses: z.exactOptional(z.number()),
+  createdAt: z.number(),
+  expiresAt: z.number(),
+  serial: z.exactOptional(z.string()),
+})
+
+const MADE = 'made'
+const REMOVED = 'removed'
+const CLAIM = 'claim/'
+/** A token that has expired so long ago is not listed any more, ms. */
+const LISTED_EXPIRED_MS = 30 * 86_400_000
+/** A seed that is silent for so long counts as parted for this machine's join, which may take 5 s in all. */
+const SILENT_MS = 2_000
+/** Tries of a claim that meets others, and the longest pause between two of them. */
+const MAX_TRIES = 6
+const MAX_PAUSE_MS = 150
+
+export class Tokens {
+  readonly #records: Records
+  readonly #issuer: Issuer
+  readonly #now: () => number
+  #acquainted: Promise<void> = Promise.resolve()
+
+  constructor(records: Records, issuer: Issuer, now: () => number = Date.now) {
+    this.#records = records
+    this.#issuer = issuer
+    this.#now = now
+  }
+
+  /**
+   * Takes over the tokens that were made without an agent. From now on nothing is decided before `acquainted`, as other seeds may know more.
+   * Only the first seed at its first start has nobody to wait for. Errors: data-dir-unusable, no-space.
+   */
+  async start(acquainted: Promise<void>, hasHadMembers: boolean): Promise<void> {
+    const logged = await this.#issuer.tokenLog.read()
+    if (logged.length > 0) {
+      const keep = (subject: string, changes: Change[]): Promise<unknown> => this.#records.write(subject, changes, { isEnough: () => true })
+      const tokens = logged.map(({ token: { usedBy, ...made }, hash: secretHash }) => {
+        const uses = usedBy.map((name, index) => ({
+          key: `${CLAIM}${index}`,
+          value: { name, who: String(index), at: made.createdAt + index, token: made.id },
+        }))
+        return keep(subjectOf(made, secretHash), [{ key: MADE, value: made }, ...uses])
+      })
+      const names = [...(await this.#issuer.names())].map(([name, at]) => keep(`machine/${name}`, [noted(name, at)]))
+      await Promise.all([...tokens, ...names])
+      await this.#issuer.tokenLog.clear()
+    }
+    if (hasHadMembers || [...this.#records.subjects('token')].length === 0) this.#acquainted = acquainted
+  }
+
+  /** Decides about the machines that come to this node's data plane. */
+  serve(dataPlane: Pick<DataPlane, 'onCall'>, selfName: string): void {
+    dataPlane.onCall(ADMIT, async (application, { name, hasSeedRole }) => {
+      if (name !== selfName || hasSeedRole !== true) throw fail('not-a-seed', { name })
+      return this.admit(application as Application)
+    })
+  }
+
+  /** Keeps a token; one by which machines join has the hash of a secret. Gives the nodes that have it. */
+  async add(made: MadeToken, secretHash?: string): Promise<readonly string[]> {
+    const [by] = await Promise.all([
+      this.#write(subjectOf(made, secretHash), { key: MADE, value: made }),
+      // No machine may get the name of somebody who orders.
+      secretHash === undefined && made.name !== undefined
+        ? this.#write(`machine/${made.name}`, noted(made.name, made.createdAt))
+        : undefined,
+    ])
+    return by
+  }
+
+  /** Those that have not been removed, the newest last. */
+  async list(): Promise<ListedToken[]> {
+    const found = await this.#all()
+    const uses = new Map(found.map(({ token, records }) => [token.id, claimsOf(records)]))
+    const unlimited = new Set(found.filter(({ token }) => token.uses === undefined).map(({ token }) => token.id))
+    // A token for any number of machines does not count them. Their names say by which token they came.
+    for (const records of unlimited.size === 0 ? [] : (await this.#records.list('machine')).subjects.values())
+      for (const one of claimsOf(records)) if (unlimited.has(one.token)) uses.get(one.token)!.push(one)
+    return found
+      .map(({ token }) => ({ ...token, usedBy: namesOf(uses.get(token.id)!) }))
+      .toSorted((a, b) => a.createdAt - b.createdAt || (a.id < b.id ? -1 : 1))
+  }
+
+  /** Errors: token-not-found. */
+  async find(id: string): Promise<{ readonly token: MadeToken; readonly subject: string }> {
+    const found = (await this.#all()).find(({ token }) => token.id === id)
+    if (found === undefined) throw fail('token-not-found', { id: id.slice(0, 100) })
+    return found
+  }
+
+  /** Removes the token that `find` has found. Gives the nodes that know it. */
+  remove(subject: string): Promise<readonly string[]> {
+    return this.#write(subject, { key: REMOVED, value: true })
+  }
+
+  /** Decides whether a machine comes in, and as whom. Errors: join-token-refused, name-taken, bad-request, overloaded. */
+  async admit({ secretHash, wish, keyHash, certifiedName }: Application): Promise<Admission> {
+    await this.#acquainted
+    const subject = `token/${secretHash}`
+    const { records, from } = await this.#records.read(subject, { ...this.#most(subject), withinMs: SILENT_MS })
+    const token = tokenOf(records)
+    if (token === undefined) throw refusal('it was removed, or no seed that answers has heard of it')
+    if (this.#now() > token.expiresAt) throw refusal(`it expired at ${new Date(token.expiresAt).toISOString()}`)
+    const name = token.name ?? wish
+    checkName(name)
+    const { keepers } = this.#records
+    const silent = keepers.areMost(from, subject) ? [] : keepers.of(subject).flatMap((one) => (from.includes(one.name) ? [] : one.name))
+    const revokedAt = await this.#issuer.revokedAt(name)
+    // A machine that was revoked is another one afterwards, and needs another use.
+    const who = hash('sha256', `${keyHash} ${name} ${revokedAt}`).slice(0, 32)
+    const own = { name, who, at: Math.max(this.#now(), revokedAt + 1), token: token.id }
+    const { uses } = token
+    const giveUseBack =
+      uses === undefined
+        ? undefined
+        : await this.#claim(subject, own, silent, (claims) => {
+            const others = namesOf(claims.filter((one) => one.who !== who))
+            return others.length < uses ? undefined : refusal(`it was used up by ${others.join(', ')}`)
+          })
+    try {
+      // A token for a name says that its machine may be another one now.
+      const isEntitled = token.name !== undefined || certifiedName === name
+      const isNotedHere = await this.#issuer.hasName(name)
+      await this.#claim(`machine/${name}`, own, silent, (claims) => {
+        const holders = claims.filter(({ at }) => at > revokedAt)
+        const isTaken = holders.length === 0 ? isNotedHere : holders.some((one) => one.who !== who)
+        return isTaken && !isEntitled ? fail('name-taken', { name }) : undefined
+      })
+    } catch (error) {
+      await giveUseBack?.()
+      throw error
+    }
+    return { name, role: token.role }
+  }
+
+  /** Makes a claim, unless `objection` has an error for the claims that are there. Gives the function that takes it back. */
+  async #claim(
+    subject: string,
+    own: Claim,
+    silent: readonly string[],
+    objection: (claims: readonly Claim[]) => Error | undefined,
+  ): Promise<() => Promise<unknown>> {
+    const reach = this.#most(subject, silent)
+    const key = `${CLAIM}${randomBytes(8).toString('hex')}`
+    const takeBack = (): Promise<unknown> => this.#records.write(subject, [{ key, value: undefined }], reach)
+    // The copy here has the claims that this seed has made while the others were asked.
+    const objectionTo = (records: Subject): Error | undefined =>
+      objection(claimsOf(new Map([...records, ...(this.#records.held(subject) ?? [])])))
+    for (let tries = 0; tries < MAX_TRIES; tries++) {
+      const error = objectionTo((await this.#records.read(subject, reach)).records)
+      if (error !== undefined) throw error
+      await this.#records.write(subject, [{ key, value: own }], reach)
+      if (objectionTo((await this.#records.read(subject, reach)).records) === undefined) return takeBack
+      await takeBack()
+      await delay(Math.random() * MAX_PAUSE_MS)
+    }
+    throw fail('overloaded', { reason: 'other machines ask other seeds for the same token or name at this moment' })
+  }
+
+  async #all(): Promise<{ token: MadeToken; subject: string; records: Subject }[]> {
+    await this.#acquainted
+    return [...(await this.#records.list('token')).subjects].flatMap(([subject, records]) => {
+      const token = tokenOf(records)
+      return token === undefined || token.expiresAt + LISTED_EXPIRED_MS <= this.#now() ? [] : { token, subject, records }
+    })
+  }
+
+  async #write(subject: string, change: Change): Promise<readonly string[]> {
+    await this.#acquainted
+    return (await this.#records.write(subject, [change], this.#most(subject))).by
+  }
+
+  /** Waits for most of the keepers, or for all of them but the silent ones. */
+  #most(subject: string, silent: readonly string[] = []): Reach {
+    const { keepers } = this.#records
+    const areAll = (names: readonly string[]): boolean => keepers.of(subject).every(({ name }) => [...names, ...silent].includes(name))
+    return { isEnough: (names) => keepers.areMost(names, subject) || areAll(names) }
+  }
+}
+
+function subjectOf({ id }: MadeToken, secretHash: string | undefined): string {
+  return `token/${secretHash ?? id}`
+}
+
+function tokenOf(records: Subject): MadeToken | undefined {
+  return records.has(REMOVED) ? undefined : madeToken.safeParse(valueOf(records.get(MADE))).data
+}
+
+function claimsOf(records: Subject): Claim[] {
+  return [...records.values()].flatMap((record) => (record.key.startsWith(CLAIM) ? (claim.safeParse(valueOf(record)).data ?? []) : []))
+}
+
+/** Each machine once, the first one first. */
+function namesOf(claims: readonly Claim[]): string[] {
+  const inOrder = claims.toSorted((a, b) => a.at - b.at || (a.who < b.who ? -1 : 1))
+  return [...new Map(inOrder.map(({ who, name }) => [who, name])).values()]
+}
+
+/** The claim for a name that no machine has come for by these records. */
+function noted(name: string, at: number): Change {
+  return { key: `${CLAIM}noted`, value: { name, who: '', at, token: '' } satisfies Claim }
+}
+
+function refusal(reason: string): Error {
+  return fail('join-token-refused', { reason })
+}
