@@ -49,7 +49,8 @@ const SOON_MS = 1_000
 const SETTLED_MS = 15_000
 /** A round follows this long on a change: its writer may have died before all keepers had it. */
 const AFTER_CHANGE_MS = 30_000
-const ROUND_EVERY_MS = 10 * 60_000
+/** Each known cause of a difference has an earlier round. This one is for all others. */
+const ROUND_EVERY_MS = 30 * 60_000
 const MAX_RETRY_MS = 60_000
 /** Subjects whose sums are asked for in one call: so many of the longest names fit. */
 const MAX_SUMS = 160
