@@ -146,6 +146,7 @@ export class BlobArrival {
   #rebuilding: Rebuilding | undefined
   /** Grows with what comes. */
   #progress = 0
+  #isWaitingForDisk = false
   #users = 0
   #handedBytes = 0
   /** Why this node could not read it. */
@@ -337,7 +338,9 @@ export class BlobArrival {
     }
     // What was here before is no progress.
     let have = Infinity
-    const noteProgress = ({ haveBytes }: TransferProgress): void => {
+    this.#isWaitingForDisk = false
+    const noteProgress = ({ haveBytes }: TransferProgress, isWaitingForDisk: boolean): void => {
+      this.#isWaitingForDisk = isWaitingForDisk
       if (haveBytes > have) this.#progress++
       have = haveBytes
     }
@@ -390,12 +393,13 @@ export class BlobArrival {
     else if (reusedBytes > receivedBytes) paces?.noteRebuilt(this.digest, totalBytes, ms)
   }
 
-  /** Whether nothing comes for some seconds from now on. A rebuild that runs has a limit of its own. */
+  /** Whether other nodes give nothing for some seconds from now on. While this node rebuilds or writes, the wait is its own, and no other giver would help. */
   async #isStuck(signal: AbortSignal): Promise<boolean> {
-    if (this.isRebuilt) return false
+    const isBusyHere = (): boolean => this.isRebuilt || this.#isWaitingForDisk
+    if (isBusyHere()) return false
     const before = this.#progress
     await pause(this.#parts.clock, STUCK_MS, signal)
-    return this.#progress === before && !this.isRebuilt && !signal.aborted
+    return this.#progress === before && !isBusyHere() && !signal.aborted
   }
 
   /** Resolves when nothing has come for a moment: as long as something does, nobody need be asked whether he is there. */

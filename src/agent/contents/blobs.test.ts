@@ -142,6 +142,25 @@ test('a blob is known by its digest though its reader has all and leaves before 
   assert.equal(await bed.of('n2').held(order.digest), contentId)
 })
 
+test('a slow disk is not taken for a giver that gives no more', async (t) => {
+  const bed = await BlobBed.open(t, ['n1', 'n2'])
+  const [ended, end] = gate()
+  const { order } = bed.blob(randomBytes(60 * KIB), ended)
+  const reader = await bed.during(bed.of('n1').open(order, FOREVER))
+  const other = await bed.during(bed.of('n2').open(order, FOREVER))
+  const [synced, sync] = gate()
+  bed.cluster.synced = synced
+  end()
+  await bed.during(Promise.all([readAll(reader), readAll(other)]))
+  for (let second = 0; second < 30; second++) await pass(bed.clock, 1000)
+  sync()
+  await bed.during(other.whole)
+  assert.deepEqual(
+    bed.logged.filter((line) => line.includes('another way')),
+    [],
+  )
+})
+
 test('bytes are read while they come, and the last ones only when the digest is known to be right', async (t) => {
   const bed = await BlobBed.open(t, NODES)
   const [ended, end] = gate()

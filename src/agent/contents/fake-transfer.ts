@@ -1,5 +1,5 @@
 /** A transfer of the fake data plane: see fake-cluster.ts. */
-import type { SwarmPeerProgress, Ticket, Transfer, TransferProgress } from '../data-plane/data-plane.ts'
+import type { ProgressListener, SwarmPeerProgress, Ticket, Transfer } from '../data-plane/data-plane.ts'
 import { fail } from '../errors.ts'
 import { PIECE_BYTES, pieceAt, pieceCount } from './fake-content.ts'
 import type { Content } from './fake-content.ts'
@@ -13,7 +13,7 @@ export class FakeTransfer implements Transfer {
   readonly #node: FakeNode
   readonly #ticket: Ticket
   readonly #isForImages: boolean
-  readonly #listeners = new Set<(progress: TransferProgress) => void>()
+  readonly #listeners = new Set<ProgressListener>()
   #isCancelled = false
 
   constructor(node: FakeNode, ticket: Ticket, isForImages: boolean) {
@@ -35,7 +35,7 @@ export class FakeTransfer implements Transfer {
     )
   }
 
-  onProgress(listener: (progress: TransferProgress) => void): () => void {
+  onProgress(listener: ProgressListener): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
@@ -122,8 +122,9 @@ export class FakeTransfer implements Transfer {
 
   #report(content: Content, receivedBytes: number, reusedBytes: number, trackers: string[]): void {
     const haveBytes = Math.min(content.have.size * PIECE_BYTES, content.bytes.length)
+    const isSyncing = content.isSealed && this.#node.cluster.synced !== undefined
     for (const listener of this.#listeners)
-      listener({ haveBytes, totalBytes: content.bytes.length, receivedBytes, multicastBytes: 0, reusedBytes, peers: 1 })
+      listener({ haveBytes, totalBytes: content.bytes.length, receivedBytes, multicastBytes: 0, reusedBytes, peers: 1 }, isSyncing)
     const { swarmId } = this.#ticket
     for (const address of trackers) {
       const tracker = this.#node.cluster.nodes.get(address)

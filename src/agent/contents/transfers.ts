@@ -1,5 +1,5 @@
 /** The transfers into this node's store, each shared by all gets and deliveries that want the same swarm; the last one to let go cancels it. */
-import type { DataPlane, Ticket, Transfer, TransferProgress } from '../data-plane/data-plane.ts'
+import type { DataPlane, ProgressListener, Ticket, Transfer } from '../data-plane/data-plane.ts'
 
 /** What a transfer brought. */
 export type TransferResult = Awaited<Transfer['done']>
@@ -28,7 +28,7 @@ export class Transfers {
   }
 
   /** Joins the transfer of the ticket's swarm or begins it. */
-  join(ticket: Ticket, onProgress: (progress: TransferProgress) => void, options: { isForImages?: boolean } = {}): TransferHold {
+  join(ticket: Ticket, onProgress: ProgressListener, options: { isForImages?: boolean } = {}): TransferHold {
     let shared = this.#running.get(ticket.swarmId)
     if (shared === undefined || !isSameWay(shared.ticket, ticket)) {
       const begun: Shared = {

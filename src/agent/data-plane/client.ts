@@ -18,11 +18,11 @@ import type {
   PublishInput,
   PublishOptions,
   ReachedNode,
+  ProgressListener,
   SwarmPeerProgress,
   SwarmUnderWay,
   Ticket,
   Transfer,
-  TransferProgress,
 } from './data-plane.ts'
 import { noteRead } from './discard.ts'
 import { LivePlane } from './live-plane.ts'
@@ -80,7 +80,7 @@ class WorkerDataPlane implements AgentDataPlane {
     number,
     { resolve: (sealed: Awaited<PublishedContent['sealed']>) => void; reject: (error: PolycastError) => void }
   > = new Map()
-  readonly #transfers: Map<number, Set<(progress: TransferProgress) => void>> = new Map()
+  readonly #transfers: Map<number, Set<ProgressListener>> = new Map()
   readonly #watches: Map<number, (progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void> = new Map()
   readonly #handlers: Map<string, Handler> = new Map()
   /** Emits a method's name when it is declared. */
@@ -154,7 +154,7 @@ class WorkerDataPlane implements AgentDataPlane {
 
   fetch(ticket: Ticket, options: { readonly isForImages?: boolean } = {}): Transfer {
     const transferId = this.#nextId++
-    const listeners = new Set<(progress: TransferProgress) => void>()
+    const listeners = new Set<ProgressListener>()
     this.#transfers.set(transferId, listeners)
     const done: Promise<CompletedTransfer> = this.#thread
       .call('fetch', { ticket, transferId, ...options })
@@ -324,7 +324,7 @@ class WorkerDataPlane implements AgentDataPlane {
         this.#publishes.delete(message.publishId)
         return
       case 'progress':
-        for (const listener of this.#transfers.get(message.transferId) ?? []) listener(message.progress)
+        for (const listener of this.#transfers.get(message.transferId) ?? []) listener(message.progress, message.isWaitingForDisk)
         return
       case 'chunk':
         return this.live.arrived(message)

@@ -11,7 +11,7 @@ import { Payload, Slab } from './slabs.ts'
 
 const RELAY_CACHE_BYTES = 4 * 1024 * 1024
 const MAX_READS_PER_LINK = 4
-/** Bytes on their way to the disk above which the session reads no more from the network. */
+/** Bytes on their way to the disk above which the session takes no more, from the network or from what is made here. */
 const MAX_UNWRITTEN_BYTES = 4 * 1024 * 1024
 
 export class ContentIo {
@@ -24,6 +24,8 @@ export class ContentIo {
   readonly #cache: RelayCache = new RelayCache(RELAY_CACHE_BYTES)
   readonly #reads: Map<Link, number> = new Map()
   readonly #held: Map<Link, () => void> = new Map()
+  /** Called when the disk has caught up. */
+  readonly #waiting: (() => void)[] = []
   #unwrittenBytes = 0
   /** Writes that the disk has not taken yet. */
   readonly #writes: Set<Promise<void>> = new Set()
@@ -100,6 +102,11 @@ export class ContentIo {
   slowDown(link: Link): void {
     if (this.#unwrittenBytes <= MAX_UNWRITTEN_BYTES || link.isClosed || this.#held.has(link)) return
     this.#held.set(link, link.hold())
+  }
+
+  /** Resolves once the disk is not far behind, or the session has ended. */
+  async caughtUp(): Promise<void> {
+    if (this.#unwrittenBytes > MAX_UNWRITTEN_BYTES && !this.#isEnded) await new Promise<void>((resolve) => this.#waiting.push(resolve))
   }
 
   /** Resolves once every chunk is written, synced and recorded. */
@@ -190,5 +197,6 @@ export class ContentIo {
   #resume(): void {
     for (const readOn of this.#held.values()) readOn()
     this.#held.clear()
+    for (const goOn of this.#waiting.splice(0)) goOn()
   }
 }

@@ -687,7 +687,8 @@ export class DataNode {
 
   #tick(): void {
     for (const [transferId, { session }] of this.#transfers) {
-      if (session !== undefined) this.#events.post({ type: 'progress', transferId, progress: session.progress() })
+      if (session === undefined) continue
+      this.#events.post({ type: 'progress', transferId, progress: session.progress(), isWaitingForDisk: session.isWaitingForDisk })
     }
     for (const watchId of this.#watches.keys()) this.#reportSwarm(watchId)
     this.#publishing.stopUnwanted((id) => this.#isWanted(id))

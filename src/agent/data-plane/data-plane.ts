@@ -73,12 +73,15 @@ export interface TransferProgress {
   peers: number
 }
 
+/** `isWaitingForDisk`: chunks have come that are not written or synced yet, so a pause is not the fault of other nodes. */
+export type ProgressListener = (progress: TransferProgress, isWaitingForDisk: boolean) => void
+
 /** One content on its way into the store. */
 export interface Transfer {
   /** Settles once every chunk is in the store, verified and synced; rejects with a PolycastError. */
   readonly done: Promise<{ contentId: string; totalBytes: number; receivedBytes: number; multicastBytes: number; reusedBytes: number }>
   /** Calls back on every progress; the function returned ends it. */
-  onProgress(listener: (progress: TransferProgress) => void): () => void
+  onProgress(listener: ProgressListener): () => void
   /** Gives the transfer up: `done` rejects with `cancelled`; what was received stays in the store. */
   cancel(): void
 }

@@ -189,6 +189,11 @@ export class Session {
     return this.#isFinished
   }
 
+  /** Chunks have come that the disk has not written or synced yet. */
+  get isWaitingForDisk(): boolean {
+    return this.#io.unwrittenBytes > 0 || (this.#isFinishing && !this.#isFinished)
+  }
+
   /** Somebody here waits for the content, or another node gets it from this one. */
   isUsed(now: number): boolean {
     if (this.#users > 0 || this.#waiters.size > 0 || this.multicast?.isActive === true) return true
@@ -293,6 +298,7 @@ export class Session {
       manifest: this.stored.manifest,
       isMissing: (chunk) => !this.peer.have.has(chunk),
       hold: (fromChunk) => this.#hold('supplied', fromChunk),
+      caughtUp: () => this.#io.caughtUp(),
       spent: discard,
       bring: (firstChunk, count, parts) => {
         const before = this.peer.status().haveBytes

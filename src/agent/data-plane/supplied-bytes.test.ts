@@ -28,6 +28,7 @@ function bed(lengths: readonly number[], known: number = lengths.length): Bed {
     },
     isMissing: (chunk) => !state.have.has(chunk),
     hold: (fromChunk) => state.holds.push(fromChunk),
+    caughtUp: () => Promise.resolve(),
     // As bad as freed memory for whoever still reads it.
     spent: (bytes) => void bytes.fill(0xee),
     bring: (first, count, parts) => {

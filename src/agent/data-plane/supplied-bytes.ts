@@ -14,6 +14,8 @@ export interface SuppliedHost {
   hold(fromChunk: number): void
   /** Takes consecutive chunks, unverified; of the bytes, which come in parts, a copy. */
   bring(firstChunk: number, count: number, parts: readonly Uint8Array[]): void
+  /** Resolves once the disk is not far behind. Bytes can be made faster than it takes them, and would pile up in memory. */
+  caughtUp(): Promise<void>
   /** Bytes that were added are not needed any more. */
   spent(bytes: Uint8Array): void
 }
@@ -49,6 +51,7 @@ export class SuppliedBytes {
     this.#length += bytes.length
     this.#take()
     while (this.#length > MOST_WAITING_BYTES && !this.isEnded) await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    await this.#host.caughtUp()
   }
 
   /** The manifest knows more. */

@@ -184,7 +184,7 @@ export type DataPlaneEvent =
       readonly version?: string
     }
   | { readonly type: 'publish-failed'; readonly publishId: number; readonly error: ErrorBody }
-  | { readonly type: 'progress'; readonly transferId: number; readonly progress: TransferProgress }
+  | { readonly type: 'progress'; readonly transferId: number; readonly progress: TransferProgress; readonly isWaitingForDisk: boolean }
   | { readonly type: 'chunk'; readonly followId: number; readonly chunk: number; readonly bytes: Uint8Array }
   | { readonly type: 'swarm'; readonly watchId: number; readonly sentBytes: number; readonly peers: SwarmPeerProgress[] }
   | { readonly type: 'incoming-call'; readonly id: number; readonly method: string; readonly params: unknown; readonly from: Caller }
