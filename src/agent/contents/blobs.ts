@@ -22,7 +22,6 @@ import type { BlobRegister } from './blob-register.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply } from './blob-supply.ts'
 import type { Calls, ServiceLog } from './calls.ts'
 import { parseDigest } from './digest.ts'
-import { GuardedBlob } from './guarded-blob.ts'
 import { HeldBlob } from './held-blob.ts'
 import type { LayerDifferences } from '../layers/layer-differences.ts'
 import type { KnownContents } from './known-contents.ts'
@@ -132,7 +131,10 @@ export class Blobs implements BlobSupply {
   /** Errors: usage, content-not-found, source-…, digest-mismatch, no-space, quota-exceeded, overloaded, cancelled, shutting-down. */
   async open(order: BlobOrder, signal: AbortSignal): Promise<ArrivingBlob> {
     const named = { ...order, digest: parseDigest(order.digest).text }
-    const blob = new OpenedBlob(await this.#bytesOf(named), (damaged) => this.#again(named, damaged))
+    const blob = new OpenedBlob(await this.#bytesOf(named), {
+      again: (damaged) => this.#again(named, damaged),
+      admit: (contentId, reading) => this.#locks?.admit(named, contentId, reading),
+    })
     try {
       await blob.begun(signal)
       return blob
@@ -159,13 +161,8 @@ export class Blobs implements BlobSupply {
     return info?.state === 'complete' ? info : undefined
   }
 
-  async #bytesOf(order: BlobOrder): Promise<BlobBytes> {
-    const bytes = await this.#placeOf(order)
-    return this.#locks === undefined ? bytes : new GuardedBlob(bytes, order, this.#locks)
-  }
-
   /** The place that gives the bytes of a blob, with one use of it. */
-  async #placeOf(order: BlobOrder): Promise<BlobBytes> {
+  async #bytesOf(order: BlobOrder): Promise<BlobBytes> {
     const { digest } = order
     const held = await this.#held(digest)
     if (held !== undefined) return new HeldBlob(this.#dataPlane, held)

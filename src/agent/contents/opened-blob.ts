@@ -1,6 +1,9 @@
 /**
  * A blob as one reader has it. Its last bytes are given out only when the digest of the whole was found right, by whoever read it: nobody ever gets
  * all of a wrong one.
+ *
+ * In a secured cluster each piece is given only if the reader may have the content that it came from: a blob that arrives for several readers may begin in
+ * a public content, and go on in a private one.
  */
 import { asPolycastError, fail } from '../errors.ts'
 import type { ArrivingBlob } from './blob-supply.ts'
@@ -22,22 +25,29 @@ export interface BlobBytes {
   release(): void
 }
 
+/** What a blob needs of the node for its reader. */
+export interface ReaderHost {
+  /** Finds the bytes of a content anew of which this disk has lost some. */
+  again(damagedId: string): Promise<BlobBytes>
+  /** Rejects where the reader may not have the content. */
+  admit(contentId: string, signal: AbortSignal): Promise<void> | undefined
+}
+
 /** So much is held back until the digest is known to be right: little, for the client waits for it. */
 const TAIL_BYTES = 16 * 1024
 /** How often a blob that was whole may turn out damaged while it is read. */
 const MAX_DAMAGES = 3
 
 export class OpenedBlob implements ArrivingBlob {
-  readonly #again: (damagedId: string) => Promise<BlobBytes>
+  readonly #host: ReaderHost
   #bytes: BlobBytes
   #mending: Promise<void> | undefined
   #damages = 0
   #isReleased = false
 
-  /** `again` finds the bytes of a content anew of which this disk has lost some. */
-  constructor(bytes: BlobBytes, again: (damagedId: string) => Promise<BlobBytes>) {
+  constructor(bytes: BlobBytes, host: ReaderHost) {
     this.#bytes = bytes
-    this.#again = again
+    this.#host = host
   }
 
   get contentId(): string {
@@ -56,8 +66,9 @@ export class OpenedBlob implements ArrivingBlob {
     return this.#bytes.whole
   }
 
-  begun(signal: AbortSignal): Promise<void> {
-    return this.#bytes.begun(signal)
+  async begun(signal: AbortSignal): Promise<void> {
+    await this.#bytes.begun(signal)
+    await this.#host.admit(this.contentId, signal)
   }
 
   async *read(from: number, to: number, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
@@ -82,7 +93,9 @@ export class OpenedBlob implements ArrivingBlob {
     for (;;) {
       const bytes = this.#bytes
       try {
-        return (await bytes.piece(offset, asked, signal)).subarray(0, length)
+        const piece = await bytes.piece(offset, asked, signal)
+        await this.#host.admit(bytes.contentId, signal)
+        return piece.subarray(0, length)
       } catch (error) {
         if (signal.aborted) throw fail('cancelled', { reason: 'the reader of the blob has left' }, error)
         if (!bytes.isWhole || this.#isReleased || this.#damages >= MAX_DAMAGES) throw asPolycastError(error)
@@ -94,7 +107,7 @@ export class OpenedBlob implements ArrivingBlob {
   #mend(bytes: BlobBytes): Promise<void> {
     this.#mending ??= (async () => {
       this.#damages++
-      const found = await this.#again(bytes.contentId)
+      const found = await this.#host.again(bytes.contentId)
       bytes.release()
       if (this.#isReleased) found.release()
       this.#bytes = found
