@@ -56,10 +56,10 @@ export interface ContentHost {
   readonly canReuse: boolean
   /** This node makes the content itself, of an older build. */
   isSupplied(): boolean
-  candidates(): Iterable<Candidate>
+  candidates(): readonly Candidate[]
   invite(name: string, invitation: Uint8Array): boolean
-  /** Says to who plans the swarm that nothing comes by multicast here. */
-  decline(): void
+  /** Sends an `invite` to who plans the swarm, if there is a link. */
+  tellOrigin(body: Uint8Array): void
   /** These get the content by multicast at present. */
   covered(names: ReadonlySet<string>): void
   sent(bytes: number): void
@@ -88,6 +88,10 @@ const PATIENCE = {
 const SEARCH_STEP_MS = 10
 /** Bytes on their way to the disk above which nothing is taken from a session. */
 const MAX_UNWRITTEN_BYTES = 64 * 1024 * 1024
+
+/** The one byte of an `invite` by which a receiver tells the origin whether to invite it. */
+const DO_NOT_INVITE = 0
+const INVITE_AGAIN = 1
 
 export function newMulticastFigures(): MulticastFigures {
   return {
@@ -127,6 +131,8 @@ export class ContentMulticast {
   readonly #intake: MulticastIntake
   #origin: MulticastOrigin | undefined
   readonly #timers: Set<NodeJS.Timeout> = new Set()
+  /** Receivers that make the content themselves, and are not invited. */
+  readonly #abstaining: Set<string> = new Set()
   #knownAt = 0
   #receivedBytes = 0
   /** It will be looked at what has grown. */
@@ -163,7 +169,7 @@ export class ContentMulticast {
         for (const part of parts) this.#receivedBytes += part.length
         host.brought(firstChunk, count, parts)
       },
-      decline: () => host.decline(),
+      decline: () => this.#decline(),
       log: (level, message, fields) => this.#log(level, message, fields),
       now: () => host.now(),
       after: (ms, what) => this.#after(ms, what),
@@ -190,7 +196,7 @@ export class ContentMulticast {
       figures: figures.sent,
       reached: () => this.#part.reached(),
       key: () => this.#part.keys()[0],
-      candidates: () => this.#host.candidates(),
+      candidates: () => this.#host.candidates().filter(({ id }) => !this.#abstaining.has(id)),
       totalBytes: () => this.#totalBytes(),
       blocks: (blockBytes) =>
         new ContentBlocks(
@@ -222,19 +228,33 @@ export class ContentMulticast {
     if (isReceiving && !this.#host.isSupplied() && (total === undefined || total >= minBytes)) this.#intake.expect(waitMs)
   }
 
-  invited(invitation: Uint8Array): void {
-    if (this.#part.settings.isReceiving && !this.#host.isSupplied()) this.#intake.invited(invitation)
-    else this.#host.decline()
+  /** An `invite` has come. Only who plans the swarm may invite: whoever invites keeps a receiver from asking others. */
+  heard(from: string, body: Uint8Array, isFromOrigin: boolean): void {
+    if (body.length === 0) this.#origin?.declined(from)
+    else if (body.length === 1) this.#noteAbstaining(from, body[0] === DO_NOT_INVITE)
+    else if (isFromOrigin) this.#invited(body)
+  }
+
+  /** There is a new link to who plans the swarm. */
+  originUp(): void {
+    if (this.#host.isSupplied()) this.#host.tellOrigin(Uint8Array.of(DO_NOT_INVITE))
+  }
+
+  /** A receiver has left the swarm. */
+  gone(name: string): void {
+    this.#abstaining.delete(name)
   }
 
   /** This node makes the content itself from now on: what it lacks afterwards is little, and comes by the swarm. */
   supplied(): void {
     this.#intake.leave()
+    this.#host.tellOrigin(Uint8Array.of(DO_NOT_INVITE))
   }
 
-  /** A receiver does not hear the session that it was invited to. */
-  declined(name: string): void {
-    this.#origin?.declined(name)
+  /** This node makes no more of the content. The origin's count of what is here lags, so it is told only where much is missing. */
+  supplyEnded(haveBytes: number): void {
+    const missingBytes = (this.#totalBytes() ?? Infinity) - haveBytes
+    if (!this.#isEnded && missingBytes >= this.#part.settings.minBytes) this.#host.tellOrigin(Uint8Array.of(INVITE_AGAIN))
   }
 
   candidatesChanged(): void {
@@ -271,6 +291,21 @@ export class ContentMulticast {
     this.#origin?.end()
     for (const timer of this.#timers) clearTimeout(timer)
     this.#timers.clear()
+  }
+
+  #invited(invitation: Uint8Array): void {
+    if (this.#part.settings.isReceiving && !this.#host.isSupplied()) this.#intake.invited(invitation)
+    else this.#decline()
+  }
+
+  /** Says that nothing comes by multicast here. */
+  #decline(): void {
+    this.#host.tellOrigin(new Uint8Array(0))
+  }
+
+  #noteAbstaining(name: string, isAbstaining: boolean): void {
+    if (isAbstaining) this.#abstaining.add(name)
+    else if (this.#abstaining.delete(name)) this.#origin?.changed()
   }
 
   #totalBytes(): number | undefined {

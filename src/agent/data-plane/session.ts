@@ -297,7 +297,10 @@ export class Session {
     const supplied = new SuppliedBytes({
       manifest: this.stored.manifest,
       isMissing: (chunk) => !this.peer.have.has(chunk),
-      hold: (fromChunk) => this.#hold('supplied', fromChunk),
+      hold: (fromChunk) => {
+        this.#hold('supplied', fromChunk)
+        if (fromChunk === Infinity) this.multicast?.supplyEnded(this.peer.status().haveBytes)
+      },
       caughtUp: () => this.#io.caughtUp(),
       spent: discard,
       bring: (firstChunk, count, parts) => {
@@ -364,9 +367,7 @@ export class Session {
       case 'close':
         return this.#closed(link, message.reason, now)
       case 'invite':
-        // Of who plans the swarm alone: whoever invites keeps a receiver from asking others.
-        if (message.invitation.length === 0) this.multicast?.declined(link.name)
-        else if (link === this.#contact.link) this.multicast?.invited(message.invitation)
+        this.multicast?.heard(link.name, message.invitation, link === this.#contact.link)
         return this.flush()
       case 'data':
         return this.#data(link, message, slab, now)
@@ -384,10 +385,7 @@ export class Session {
   linkClosed(link: Link): void {
     const now = this.#host.now()
     this.#io.forget(link)
-    if (this.#tracked.get(link.name) === link) {
-      this.#tracked.delete(link.name)
-      this.tracker?.handle({ type: 'gone', id: link.name }, now)
-    }
+    this.#untrack(link, now)
     if (this.#links.get(link.name) === link) {
       this.#links.delete(link.name)
       this.peer.handle({ type: 'neighbour-down', id: link.name }, now)
@@ -562,7 +560,7 @@ export class Session {
         link.send(this.swarmId, { type: 'invite', invitation })
         return true
       },
-      decline: () => this.#contact.link?.send(this.swarmId, { type: 'invite', invitation: new Uint8Array(0) }),
+      tellOrigin: (invitation) => this.#contact.link?.send(this.swarmId, { type: 'invite', invitation }),
       covered: (ids) => {
         this.tracker?.handle({ type: 'covered', ids }, host.now())
         this.flush()
@@ -688,11 +686,15 @@ export class Session {
     this.multicast?.candidatesChanged()
   }
 
+  #untrack(link: Link, now: number): void {
+    if (this.#tracked.get(link.name) !== link) return
+    this.#tracked.delete(link.name)
+    this.tracker?.handle({ type: 'gone', id: link.name }, now)
+    this.multicast?.gone(link.name)
+  }
+
   #closed(link: Link, reason: string, now: number): void {
-    if (this.#tracked.get(link.name) === link) {
-      this.#tracked.delete(link.name)
-      this.tracker?.handle({ type: 'gone', id: link.name }, now)
-    }
+    this.#untrack(link, now)
     if (this.#links.delete(link.name)) this.peer.handle({ type: 'neighbour-down', id: link.name }, now)
     link.forget(this.swarmId)
     if (this.#contact.link === link) {
@@ -705,6 +707,7 @@ export class Session {
 
   #trackerUp(link: Link): void {
     const { haveBytes } = this.peer.status()
+    this.multicast?.originUp()
     link.send(this.swarmId, {
       type: 'announce',
       address: this.#host.address,

@@ -142,7 +142,7 @@ export type SwarmMessage =
   | { readonly type: 'peers'; readonly peers: readonly NamedPeer[] }
   /**
    * The origin will send what is missing by multicast; what is in it is the matter of core/multicast. An empty one goes back: the receiver
-   * does not follow it, or hears nothing of it any more.
+   * does not follow it, or hears nothing of it any more. One of a single byte says whether the receiver is to be invited at all.
    */
   | { readonly type: 'invite'; readonly invitation: Uint8Array }
   | { readonly type: 'data'; readonly firstChunk: number; readonly count: number; readonly payload: Uint8Array }
