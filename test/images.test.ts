@@ -9,6 +9,7 @@ import type { ImageList } from '#src/agent/images/image-info.js'
 import { tarOf } from '#src/core/layers/testing/tar-fixture.js'
 import { Random } from '#src/core/lib/random.js'
 import { basic, digestOf, MockRegistry, refuse, sendBytes, type Fault } from '#src/agent/images/testing/mock-registry.js'
+import { gate } from '#src/agent/test-time.js'
 import { Cluster, eventsOf, MIB, sampleBytes, until, type Agent } from './cluster.ts'
 
 /** The mirrors of agents, and a registry that they are asked for. */
@@ -80,6 +81,7 @@ test('nodes that pull at once take each layer from the registry once', async (t)
   const [first] = agents
   await damage(first!, layers[0]!, 3 * MIB)
   assert.ok((await get(first!, `/v2/team/app/blobs/${digestOf(layers[0]!)}`)).equals(layers[0]!))
+  assert.equal(await first!.metric('polycast_store_damaged_chunks_total'), 1)
 
   const why = await agents[0]!.cli('image', 'why', digestOf(layers[0]!))
   assert.equal(why.code, 0, why.stderr)
@@ -165,13 +167,14 @@ function sampleText(seed: string, bytes: number): Buffer {
 
 test('a rebuilt layer comes as its difference to the last one, whole and bit for bit', async (t) => {
   const { registry, agents, get } = await mirrors(t, 3)
-  const builds = [1, 2, 3, 4, 5, 6, 7].map((build) => buildOf(400, build, 6))
+  const builds = [1, 2, 3, 4, 5, 6, 7, 8].map((build) => buildOf(400, build, 6))
+  const digests = builds.map((layer, at) => registry.push('team/app', `v${at + 1}`, [layer]).digest)
   const pull = async (agent: Agent, build: number): Promise<void> => {
     const layer = builds[build - 1]!
-    await get(agent, `/v2/team/app/manifests/v${build}`)
+    // One of the nodes never hears of a tag.
+    await get(agent, `/v2/team/app/manifests/${agent === agents[1] ? digests[build - 1] : `v${build}`}`)
     assert.ok((await get(agent, `/v2/team/app/blobs/${digestOf(layer)}`)).equals(layer), `${agent.name} build ${build}`)
   }
-  for (const [at, layer] of builds.entries()) registry.push('team/app', `v${at + 1}`, [layer])
   for (const agent of agents) await pull(agent, 1)
   const received = async (agent: Agent): Promise<number> => agent.metric('polycast_swarm_received_bytes_total')
   const [first, second, third] = agents as [Agent, Agent, Agent]
@@ -185,12 +188,15 @@ test('a rebuilt layer comes as its difference to the last one, whole and bit for
   const shares: number[] = []
   let build = 1
   while ((shares.at(-1) ?? 1) > 0.15) {
-    assert.ok(++build < builds.length - 1, `of the layers came ${shares.join(', ')}`)
+    assert.ok(++build < builds.length - 2, `of the layers came ${shares.join(', ')}`)
     await pullFirst(build)
     const before = await received(second)
     await pull(second, build)
     shares.push(((await received(second)) - before) / builds[build - 1]!.length)
   }
+  const given = async (): Promise<number> => second.metric('polycast_mirror_bytes_total{from="difference"}')
+  assert.ok((await given()) > 0)
+  await until('the rebuild is counted', async () => (await second.metric('polycast_mirror_rebuilds_total{outcome="done"}')) > 0)
   // More than one build behind.
   await pullFirst(++build)
   await pull(third, build)
@@ -198,6 +204,21 @@ test('a rebuilt layer comes as its difference to the last one, whole and bit for
   await damage(third, builds[build - 1]!, 2 * MIB)
   await pullFirst(++build)
   await pull(third, build)
+  // What it is made of is removed while the rest of the new one is still at the registry.
+  const layer = builds[build++]!
+  const [removed, goOn] = gate()
+  registry.faults.set(`/v2/team/app/blobs/${digestOf(layer)}`, (_request, response) => {
+    response.writeHead(200, { 'content-length': layer.length }).write(layer.subarray(0, -MIB))
+    void removed.then(() => response.end(layer.subarray(-MIB)))
+  })
+  const older = await third.contents()
+  const reading = pull(first, build)
+  await until('the layer is asked for', () => registry.count('GET', `/v2/team/app/blobs/${digestOf(layer)}`) > 0)
+  const rebuilding = pull(third, build)
+  await until('the layer has begun to come', async () => (await third.contents()).length > older.length)
+  for (const { id } of older) await third.api('DELETE', `/v1/contents/${id}?force=true`)
+  goOn()
+  await Promise.all([reading, rebuilding])
   for (const layer of builds.slice(0, build)) assert.equal(registry.count('GET', `/v2/team/app/blobs/${digestOf(layer)}`), 1)
 })
 

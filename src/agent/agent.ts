@@ -579,6 +579,7 @@ class RunningAgent implements Agent {
             mirrorFirstByte.observe(firstMs / 1000)
             mirrorLastByte.observe(lastMs / 1000)
           }),
+        rebuilt: (outcome) => metrics.count(({ rebuilds }) => rebuilds.inc({ outcome })),
         wasStale: () => metrics.count(({ staleTags }) => staleTags.inc()),
         refused: () => metrics.count(({ refusedPulls }) => refusedPulls.inc()),
         askedRegistry: (code) => metrics.count(({ registryRequests }) => registryRequests.inc({ code })),

@@ -31,7 +31,7 @@ export const BUCKETS = {
 
 /** All values of labels. */
 export const VALUES: Readonly<
-  Record<'codes' | 'statuses' | 'calls' | 'deliveries' | 'receipts' | 'origins' | 'answers', readonly string[]>
+  Record<'codes' | 'statuses' | 'calls' | 'deliveries' | 'receipts' | 'origins' | 'rebuilds' | 'answers', readonly string[]>
 > = {
   codes: Object.keys(ERRORS),
   statuses: ['alive', 'suspect', 'dead', 'left'],
@@ -41,6 +41,7 @@ export const VALUES: Readonly<
   // Those that registries have given; others get a series when they come.
   answers: ['200', '206', '401', '403', '404', '429', '500', '502', '503', 'none'],
   origins: ['registry', 'peers', 'difference', 'disk'],
+  rebuilds: ['done', 'slower', 'no-difference', 'overtaken', 'stalled', 'damaged', 'busy', 'failed'],
 }
 
 /** Every metric of the agent, by the name that it has in `Metrics`. */
@@ -425,6 +426,13 @@ export const METRICS = {
     labels: [],
     stat: 'store.reusedBytes',
   },
+  storeDamagedChunks: {
+    name: 'polycast_store_damaged_chunks_total',
+    type: 'counter',
+    help: 'Chunks that were found damaged in the store. They are fetched again when they are needed; a count that grows points at the disk.',
+    labels: [],
+    stat: 'store.damagedChunks',
+  },
   storeEvicted: {
     name: 'polycast_store_evicted_contents_total',
     type: 'counter',
@@ -489,6 +497,13 @@ export const METRICS = {
     help: 'Bytes of blobs given to container engines, by where they came from: their registry, other nodes, an older layer and what differs, or the own disk.',
     labels: ['from'],
     values: 'origins',
+  },
+  rebuilds: {
+    name: 'polycast_mirror_rebuilds_total',
+    type: 'counter',
+    help: 'Tries to put a layer together from an older build. With every outcome but done the layer, or its rest, came as it is; overtaken is one that was whole, or not needed any more, before the rebuild ended.',
+    labels: ['outcome'],
+    values: 'rebuilds',
   },
   mirrorFirstByte: {
     name: 'polycast_mirror_first_byte_seconds',

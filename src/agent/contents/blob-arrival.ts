@@ -144,6 +144,7 @@ export class BlobArrival {
   #isWhole = false
   readonly #older = new Set<string>()
   #rebuilding: Rebuilding | undefined
+  #onRebuild: WantedBlob['onOutcome'] = () => undefined
   /** Grows with what comes. */
   #progress = 0
   #isWaitingForDisk = false
@@ -190,6 +191,7 @@ export class BlobArrival {
     this.#users++
     this.#orders.add(order)
     for (const digest of older) this.#older.add(digest)
+    this.#onRebuild = order.onRebuild ?? this.#onRebuild
     this.totalBytes ??= size
     if (source !== undefined) {
       if (this.#sources.size === 0) this.#asking.abort()
@@ -383,8 +385,8 @@ export class BlobArrival {
     this.#rebuilding = undefined
     if (rebuilding === undefined || older.length === 0) return undefined
     const { digest, totalBytes } = this
-    if (from.isWhole && !rebuilding.paces.isRebuildingQuicker(digest, older)) return undefined
-    return (this.#rebuilding = new Rebuilding(rebuilding, { digest, totalBytes, older, ...from }, signal))
+    if (from.isWhole && !rebuilding.paces.isRebuildingQuicker(digest, older)) return void this.#onRebuild('slower')
+    return (this.#rebuilding = new Rebuilding(rebuilding, { digest, totalBytes, older, ...from, onOutcome: this.#onRebuild }, signal))
   }
 
   #notePace({ totalBytes, receivedBytes, reusedBytes }: TransferResult, ms: number): void {

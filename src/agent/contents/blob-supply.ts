@@ -3,6 +3,9 @@
  * arrives: from this node's disk, from other members, or from the registry, which is read by one node for the whole cluster.
  */
 
+/** What came of putting a blob together from an older build that is here. With all but `done` the blob, or its rest, comes as it is. */
+export type RebuildOutcome = 'done' | 'slower' | 'no-difference' | 'overtaken' | 'stalled' | 'damaged' | 'busy' | 'failed'
+
 /** A blob that somebody needs. */
 export interface BlobOrder {
   /** `sha256:…`, or `sha512:…`. */
@@ -11,6 +14,8 @@ export interface BlobOrder {
   readonly size?: number
   /** Blobs that may be older builds of it, the likeliest first: what is alike does not have to come again. */
   readonly older?: readonly string[]
+  /** Told what came of each try with one of them. Of several orders for the same blob, one is told. */
+  readonly onRebuild?: (outcome: RebuildOutcome) => void
   /**
    * Where this node may read it, with headers that never leave this node and are never written down. Left out: only the cluster is
    * asked.

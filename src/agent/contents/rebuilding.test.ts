@@ -1,9 +1,11 @@
-/** How long a node waits for a difference before it asks for the blob itself. */
+/** How long a node waits for a difference before it asks for the blob itself, and what it tells of a rebuild that fails. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { fail } from '../errors.ts'
 import { ManualClock } from '../manual-clock.ts'
 import { pass } from '../test-time.ts'
 import type { DifferenceParams } from './blob-messages.ts'
+import type { RebuildOutcome } from './blob-supply.ts'
 import { Rebuilding, type RebuildingParts } from './rebuilding.ts'
 
 /** Asks a giver that says that it makes the difference, and never begins. */
@@ -17,7 +19,7 @@ function askSlowGiver(isWhole: boolean): { clock: ManualClock; isWaiting: () => 
         mayWait === true ? new Promise(() => undefined) : Promise.resolve({ state: 'making' }),
     },
   } as unknown as RebuildingParts
-  const blob = { digest: 'new', totalBytes: 2 ** 21, older: ['old'], giver: 'n1', isWhole }
+  const blob = { digest: 'new', totalBytes: 2 ** 21, older: ['old'], giver: 'n1', isWhole, onOutcome: () => undefined }
   let isWaiting = true
   void new Rebuilding(parts, blob, new AbortController().signal).begun.then(() => (isWaiting = false))
   return { clock, isWaiting: () => isWaiting }
@@ -35,4 +37,49 @@ test('a blob that its giver has whole is asked for while the difference is being
   const { clock, isWaiting } = askSlowGiver(true)
   await pass(clock, 0)
   assert.equal(isWaiting(), false)
+})
+
+/** Rebuilds a blob of two pieces for 20 s; gives what was told of it, and whether other nodes are asked for the rest. */
+async function rebuild(add: () => Promise<boolean>, error?: Error): Promise<{ outcomes: RebuildOutcome[]; logged: string; isEnded: boolean }> {
+  const clock = new ManualClock()
+  const told = { outcomes: [] as RebuildOutcome[], logged: '', isEnded: false }
+  const parts = {
+    clock,
+    log: { info: ({ reason }: { reason: string }) => (told.logged += reason) },
+    held: () => Promise.resolve({ contentId: 'aa', totalBytes: 2 ** 21 }),
+    blobCalls: { difference: () => Promise.resolve({ state: 'come', older: 'old', ticket: { swarmId: 'dd' } }) },
+    dataPlane: { beginDelivery: () => () => undefined, supply: () => ({ add, end: () => (told.isEnded = true) }) },
+    transfers: { join: () => ({ done: new Promise(() => undefined), release: () => undefined }) },
+    layers: {
+      async *apply() {
+        yield { offset: 0, bytes: new Uint8Array(2 ** 20) }
+        if (error !== undefined) throw error
+        yield { offset: 2 ** 20, bytes: new Uint8Array(2 ** 20) }
+      },
+    },
+  } as unknown as RebuildingParts
+  const onOutcome = (outcome: RebuildOutcome): void => void told.outcomes.push(outcome)
+  const blob = { digest: 'new', totalBytes: 2 ** 21, older: ['old'], giver: 'n1', isWhole: true, onOutcome }
+  const running = new Rebuilding(parts, blob, new AbortController().signal).run('bb')
+  await pass(clock, 20_000)
+  await running
+  return told
+}
+
+test('a rebuild whose bytes the store does not take is told as a stall', async () => {
+  const { outcomes, logged, isEnded } = await rebuild(() => new Promise(() => undefined))
+  assert.deepEqual([outcomes, isEnded], [['stalled'], true])
+  assert.match(logged, /rest of the difference/)
+})
+
+test('each rebuild is told once, with why it ended', async () => {
+  for (const [error, outcome] of [
+    [undefined, 'done'],
+    [fail('difference-damaged', { reason: 'it is cut off' }), 'damaged'],
+    [fail('overloaded', { reason: 'too many' }), 'busy'],
+    [fail('content-not-found', { id: 'aa', where: 'here' }), 'failed'],
+  ] as const) {
+    const { outcomes, isEnded } = await rebuild(() => Promise.resolve(true), error)
+    assert.deepEqual([outcomes, isEnded], [[outcome], true])
+  }
 })

@@ -4,13 +4,14 @@
  */
 import type { Clock } from '../clock.ts'
 import type { DataPlane, Ticket } from '../data-plane/data-plane.ts'
-import { asPolycastError, fail } from '../errors.ts'
+import { asPolycastError, fail, type ErrorCode } from '../errors.ts'
 import type { LayerDifferences } from '../layers/layer-differences.ts'
 import { orCancelled } from './acquisitions.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import { MIN_BLOB_BYTES, type BlobHere } from './blob-differences.ts'
 import { MAX_OLDER } from './blob-messages.ts'
 import type { BlobPaces } from './blob-paces.ts'
+import type { RebuildOutcome } from './blob-supply.ts'
 import type { ServiceLog } from './calls.ts'
 import { pause } from './pause.ts'
 import { borrowedPieces } from './pieces.ts'
@@ -39,6 +40,7 @@ export interface WantedBlob {
   readonly giver: string
   /** That one has all of it. Else it is still reading it from the registry. */
   readonly isWhole: boolean
+  readonly onOutcome: (outcome: RebuildOutcome) => void
 }
 
 /** What it can be made of. */
@@ -55,6 +57,8 @@ const AT_ONCE_MS = 2_000
  * A giver that is gone is noticed sooner (blob-arrival.ts).
  */
 const STILL_MS = 20_000
+
+const OUTCOMES: Partial<Record<ErrorCode, RebuildOutcome>> = { 'transfer-stalled': 'stalled', 'difference-damaged': 'damaged', overloaded: 'busy' }
 
 export class Rebuilding {
   /** Resolves when it is known whether there is a difference: until then the blob itself is not asked for. */
@@ -80,10 +84,11 @@ export class Rebuilding {
   /** The blob is being fetched by this swarm: what can be made of it here is not asked of others. Resolves when nothing more can. Never rejects. */
   async run(swarmId: string): Promise<void> {
     const found = await this.#found
-    if (found === undefined || this.#signal.aborted) return
+    if (found === undefined) return
+    if (this.#signal.aborted) return this.#blob.onOutcome('overtaken')
     this.hasBegun = true
     this.isRunning = true
-    await this.#run(swarmId, found)
+    this.#blob.onOutcome(await this.#run(swarmId, found))
     this.isRunning = false
   }
 
@@ -102,10 +107,12 @@ export class Rebuilding {
     if (this.#blob.isWhole) answered.abort()
     if (answer.state === 'making') answer = await blobCalls.difference(giver, { ...question, mayWait: true }, this.#signal)
     const olderId = answer.state === 'come' ? bases.get(answer.older) : undefined
-    return answer.state === 'come' && olderId !== undefined ? { olderId, difference: answer.ticket } : undefined
+    if (answer.state === 'come' && olderId !== undefined) return { olderId, difference: answer.ticket }
+    this.#blob.onOutcome(this.#signal.aborted ? 'overtaken' : 'no-difference')
+    return undefined
   }
 
-  async #run(swarmId: string, { olderId, difference }: Found): Promise<void> {
+  async #run(swarmId: string, { olderId, difference }: Found): Promise<RebuildOutcome> {
     const { dataPlane, clock, log, transfers, layers } = this.#parts
     const { digest, totalBytes = 0 } = this.#blob
     const ended = new AbortController()
@@ -118,18 +125,21 @@ export class Rebuilding {
     const wait = (): (() => void) =>
       clock.schedule(STILL_MS, () => ended.abort(fail('transfer-stalled', { missing: 'rest of the difference', id: difference.swarmId })))
     let endWaiting = wait()
+    let isAtEnd = false
     try {
       for await (const { offset, bytes } of layers.apply(read(olderId), read(difference.swarmId), { blobBytes: totalBytes, signal })) {
-        if (!(await orCancelled(supply.add(offset, bytes), signal))) return
+        isAtEnd = offset + bytes.length >= totalBytes
+        if (!(await orCancelled(supply.add(offset, bytes), signal))) return isAtEnd ? 'done' : 'overtaken'
         endWaiting()
         endWaiting = wait()
       }
+      return 'done'
     } catch (error) {
-      if (!this.#signal.aborted)
-        log.info(
-          { digest, reason: asPolycastError(error).message },
-          'the rest of a blob comes as it is, and not by its difference to an older one',
-        )
+      if (this.#signal.aborted) return isAtEnd ? 'done' : 'overtaken'
+      // A wait that was cut short says only "cancelled".
+      const { code, message } = asPolycastError(ended.signal.aborted ? ended.signal.reason : error)
+      log.info({ digest, reason: message }, 'the rest of a blob comes as it is, and not by its difference to an older one')
+      return OUTCOMES[code] ?? 'failed'
     } finally {
       endWaiting()
       supply.end()

@@ -129,6 +129,7 @@ export class DataNode {
     this.#refused = { connections: 0, from: '', reason: '' }
   })
   #evictedContents = 0
+  #damagedChunks = 0
   #issuer: Issuer | undefined
   #applicants = 0
 
@@ -755,6 +756,7 @@ export class DataNode {
       'store.imageBytes': this.store.imageBytes(),
       'store.quotaBytes': Number.isFinite(this.store.quotaBytes()) ? this.store.quotaBytes() : 0,
       'store.reusedBytes': total.reusedBytes,
+      'store.damagedChunks': this.#damagedChunks,
       'store.evictedContents': this.#evictedContents,
       'source.fetches': this.#publishing.figures.fetches,
       'source.receivedBytes': this.#publishing.figures.receivedBytes,
@@ -765,6 +767,7 @@ export class DataNode {
   #storeEvent(event: StoreEvent): void {
     const { type, ...fields } = event
     if (type === 'evicted') this.#evictedContents++
+    if (event.type === 'damaged') this.#damagedChunks += event.badChunks
     const level = type === 'evicted' || type === 'recovered' || type === 'changed' ? 'info' : 'warn'
     this.#log(level, `store: ${type}`, fields)
     if (type === 'lock-lost') {

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import type { OrderGuard } from '../access/order-guard.ts'
-import type { BlobSupply } from '../contents/blob-supply.ts'
+import type { BlobSupply, RebuildOutcome } from '../contents/blob-supply.ts'
 import type { Clock } from '../clock.ts'
 import type { AgentConfig } from '../config/options.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
@@ -28,6 +28,7 @@ import { RegistryWords } from './registry-words.ts'
 export interface ImagesObserver extends MirrorObserver {
   /** A registry answered with this status, or `none`. */
   askedRegistry(code: string): void
+  rebuilt(outcome: RebuildOutcome): void
 }
 
 export interface ImagesOptions {
@@ -58,8 +59,9 @@ export class Images {
   private constructor(options: ImagesOptions, book: ImageBook) {
     const { config, dataPlane, membership, clock, log, observer, guard } = options
     const isSecured = guard !== undefined
+    const onRebuild = (outcome: RebuildOutcome): void => observer.rebuilt(outcome)
     const supply: BlobSupply = {
-      open: (order, signal) => options.supply.open({ older: book.known.olderBuilds(order.digest), ...order }, signal),
+      open: (order, signal) => options.supply.open({ older: book.known.olderBuilds(order.digest), onRebuild, ...order }, signal),
       held: (digest) => options.supply.held(digest),
     }
     const source = sourceSettings(config)

@@ -85,6 +85,7 @@ export class ImageNode {
         answered: (kind, status) => figures.answers.push(`${kind} ${status}`),
         gave: (from, bytes) => (figures.bytes[from] = (figures.bytes[from] ?? 0) + bytes),
         gaveBlob: () => undefined,
+        rebuilt: () => undefined,
         wasStale: () => figures.stale++,
         refused: () => figures.refused++,
         askedRegistry: (code) => figures.registry.push(code),
