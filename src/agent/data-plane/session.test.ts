@@ -1,11 +1,20 @@
-/** A session whose disk is slower than the bytes that are made for it. */
+/** A session for which bytes are made on this node: with a slow disk, and with one that has some of its chunks. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { makeEvenSample, openSample, randomBytes, temporaryDirectory } from '../store/store-fixture.ts'
+import { test, type TestContext } from 'node:test'
+import { Manifest } from '../../core/content/index.ts'
+import type { StoredContent } from '../store/contract.ts'
+import { hash, makeEvenSample, openSample, put, randomBytes, temporaryDirectory } from '../store/store-fixture.ts'
 import { gate, turns } from '../test-time.ts'
 import { Session, type SessionHost } from './session.ts'
 
 const MIB = 1024 * 1024
+
+function openSession(t: TestContext, stored: StoredContent, canReuse: boolean): Session {
+  const host = { name: 'n1', canReuse, stallTimeoutMs: Infinity, now: () => 0, uploadLimitOf: () => undefined, sessionEnded: () => undefined } as unknown as SessionHost
+  const session = new Session({ host, swarmId: stored.id, stored, isOrigin: false, trackers: [], multicastWaitMs: 0 })
+  t.after(() => session.end('the test is over'))
+  return session
+}
 
 test('bytes that are made here wait for a slow disk, and the session says that it does', async (t) => {
   const { bytes, manifest } = makeEvenSample(randomBytes('slow disk', 8 * MIB), 1024)
@@ -17,9 +26,7 @@ test('bytes that are made here wait for a slow disk, and the session says that i
   stored.writeNow = () => false
   stored.write = (...chunks) => written.then(() => write(...chunks))
   stored.finish = () => synced.then(finish)
-  const host = { name: 'n1', now: () => 0, uploadLimitOf: () => undefined, sessionEnded: () => undefined } as unknown as SessionHost
-  const session = new Session({ host, swarmId: stored.id, stored, isOrigin: false, trackers: [], multicastWaitMs: 0 })
-  t.after(() => session.end('the test is over'))
+  const session = openSession(t, stored, false)
   assert.equal(session.isWaitingForDisk, false)
 
   const supplied = session.supply()
@@ -36,4 +43,22 @@ test('bytes that are made here wait for a slow disk, and the session says that i
   letSync()
   await session.completed()
   assert.equal(session.isWaitingForDisk, false)
+})
+
+test('the disk is searched for chunks only once some of them are not made here', async (t) => {
+  const older = makeEvenSample(randomBytes('build', 64 * 1024), 1024)
+  const { bytes, manifest } = makeEvenSample(older.bytes.subarray(0, 60 * 1024), 1024)
+  const { store } = await openSample(t, temporaryDirectory(t))
+  await put(store, older)
+  const stored = await store.create(Manifest.sealed(manifest.rootBytes()!, hash) as Manifest, { name: 'layer' })
+  const search = t.mock.method(stored, 'reuse')
+  const session = openSession(t, stored, true)
+  const supplied = session.supply()
+  stored.manifest.addPage(0, manifest.page(0)!)
+  session.manifestGrew()
+  await supplied.add(0, bytes.slice(0, 20 * 1024))
+  assert.deepEqual([session.progress().haveBytes, search.mock.callCount()], [20 * 1024, 0])
+  supplied.finish()
+  await session.completed()
+  assert.deepEqual([session.receivedBytes, search.mock.callCount()], [0, 1])
 })

@@ -121,6 +121,8 @@ export class Session {
   #isFinished = false
   /** Chunks below this were looked for on this node's disk. */
   #searchedTo = 0
+  /** Chunks that are still to be looked for there. */
+  #unsearched: { readonly from: number; readonly upTo: number } | undefined
   #follower: { readonly onChunk: (chunk: number, bytes: Uint8Array) => void; readonly onEnd: () => void } | undefined
 
   constructor(options: SessionOptions) {
@@ -483,8 +485,8 @@ export class Session {
         return
       }
       case 'reuse':
-        void this.#io.reuse(output.fromChunk, output.upTo, (from, to) => this.#tellReused(from, to))
-        return
+        this.#unsearched = { from: this.#unsearched?.from ?? output.fromChunk, upTo: output.upTo }
+        return this.#search()
       case 'complete':
         this.multicast?.done()
         if (!this.#isFinishing) void this.#finish()
@@ -528,6 +530,15 @@ export class Session {
   #hold(by: 'multicast' | 'supplied', fromChunk: number): void {
     this.#heldFrom[by] = fromChunk
     this.#handle({ type: 'hold', fromChunk: Math.min(this.#heldFrom.multicast, this.#heldFrom.supplied) })
+    this.#search()
+  }
+
+  /** Looks for chunks on this disk, but not while all of them are being made here: the search would read, hash and write the same bytes. */
+  #search(): void {
+    if (this.#unsearched === undefined || this.#heldFrom.supplied === 0 || this.#isEnded) return
+    const { from, upTo } = this.#unsearched
+    this.#unsearched = undefined
+    if (!this.peer.isDone) void this.#io.reuse(from, upTo, (first, end) => this.#tellReused(first, end))
   }
 
   #handle(input: PeerInput): void {
