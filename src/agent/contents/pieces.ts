@@ -34,3 +34,14 @@ export async function* borrowedPieces(dataPlane: DataPlane, contentId: string, s
     discardRead(piece)
   }
 }
+
+/** The same for a content that grows by little: each piece is given as soon as it is here, however short. */
+export async function* eagerPieces(dataPlane: DataPlane, contentId: string, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+  for (let at = 0; ; ) {
+    const piece = await dataPlane.read(contentId, at, PIECE_BYTES, signal, true)
+    if (piece.length === 0) return
+    at += piece.length
+    yield piece
+    discardRead(piece)
+  }
+}

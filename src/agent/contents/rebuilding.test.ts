@@ -1,12 +1,14 @@
 /** How long a node waits for a difference before it asks for the blob itself, and what it tells of a rebuild that fails. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { realPlane } from '../data-plane/testing/real-plane.ts'
 import { fail } from '../errors.ts'
 import { ManualClock } from '../manual-clock.ts'
-import { pass } from '../test-time.ts'
+import { gate, pass, until } from '../test-time.ts'
 import type { DifferenceParams } from './blob-messages.ts'
 import type { RebuildOutcome } from './blob-supply.ts'
 import { Rebuilding, type RebuildingParts } from './rebuilding.ts'
+import { Transfers } from './transfers.ts'
 
 /** Asks a giver that says that it makes the difference, and never begins. */
 function askSlowGiver(isWhole: boolean): { clock: ManualClock; isWaiting: () => boolean } {
@@ -40,11 +42,12 @@ test('a blob that its giver has whole is asked for while the difference is being
 })
 
 /** Rebuilds a blob of two pieces for 20 s; gives what was told of it, and whether other nodes are asked for the rest. */
-async function rebuild(add: () => Promise<boolean>, error?: Error): Promise<{ outcomes: RebuildOutcome[]; logged: string; isEnded: boolean }> {
+async function rebuild(add: () => Promise<boolean>, error?: Error, isTooSlow = false): Promise<{ outcomes: RebuildOutcome[]; logged: string; isEnded: boolean }> {
   const clock = new ManualClock()
   const told = { outcomes: [] as RebuildOutcome[], logged: '', isEnded: false }
   const parts = {
     clock,
+    paces: { isTooSlow: () => isTooSlow },
     log: { info: ({ reason }: { reason: string }) => (told.logged += reason) },
     held: () => Promise.resolve({ contentId: 'aa', totalBytes: 2 ** 21 }),
     blobCalls: { difference: () => Promise.resolve({ state: 'come', older: 'old', ticket: { swarmId: 'dd' } }) },
@@ -82,4 +85,35 @@ test('each rebuild is told once, with why it ended', async () => {
     const { outcomes, isEnded } = await rebuild(() => Promise.resolve(true), error)
     assert.deepEqual([outcomes, isEnded], [[outcome], true])
   }
+})
+
+test('the first bytes of a difference are used while its rest is still being made', async (t) => {
+  const [giver, dataPlane] = await Promise.all([realPlane(t, 'giver'), realPlane(t, 'taker')])
+  const [goOn, release] = gate()
+  async function* groups(): AsyncGenerator<Uint8Array> {
+    yield Buffer.from('one ')
+    await goOn
+    yield Buffer.from('two')
+  }
+  const { ticket } = await giver.publishMade(groups(), { name: 'difference' })
+  let used = ''
+  const parts = {
+    dataPlane,
+    clock: new ManualClock(),
+    held: () => Promise.resolve({ contentId: 'aa', totalBytes: 2 ** 21 }),
+    blobCalls: { difference: () => Promise.resolve({ state: 'come', older: 'old', ticket }) },
+    transfers: new Transfers(dataPlane),
+    layers: {
+      async *apply(_older: unknown, difference: AsyncIterable<Uint8Array>) {
+        for await (const bytes of difference) used += Buffer.from(bytes).toString()
+        yield* []
+      },
+    },
+  } as unknown as RebuildingParts
+  const blob = { digest: 'new', totalBytes: 2 ** 21, older: ['old'], giver: 'giver', isWhole: false, onOutcome: () => undefined }
+  const running = new Rebuilding(parts, blob, new AbortController().signal).run('bb')
+  await until(() => used === 'one ')
+  release()
+  await running
+  assert.equal(used, 'one two')
 })

@@ -14,7 +14,7 @@ import type { BlobPaces } from './blob-paces.ts'
 import type { RebuildOutcome } from './blob-supply.ts'
 import type { ServiceLog } from './calls.ts'
 import { pause } from './pause.ts'
-import { borrowedPieces } from './pieces.ts'
+import { borrowedPieces, eagerPieces } from './pieces.ts'
 import type { Transfers } from './transfers.ts'
 
 export interface RebuildingParts {
@@ -121,13 +121,15 @@ export class Rebuilding {
     const fetching = transfers.join(difference, () => undefined, { isForImages: true })
     fetching.done.catch((error: unknown) => ended.abort(error))
     const supply = dataPlane.supply(swarmId)
-    const read = (contentId: string): AsyncIterable<Uint8Array> => borrowedPieces(dataPlane, contentId, signal)
+    const older = borrowedPieces(dataPlane, olderId, signal)
+    // Some kilobytes of a difference may stand for most of the blob.
+    const changes = eagerPieces(dataPlane, difference.swarmId, signal)
     const wait = (): (() => void) =>
       clock.schedule(STILL_MS, () => ended.abort(fail('transfer-stalled', { missing: 'rest of the difference', id: difference.swarmId })))
     let endWaiting = wait()
     let isAtEnd = false
     try {
-      for await (const { offset, bytes } of layers.apply(read(olderId), read(difference.swarmId), { blobBytes: totalBytes, signal })) {
+      for await (const { offset, bytes } of layers.apply(older, changes, { blobBytes: totalBytes, signal })) {
         isAtEnd = offset + bytes.length >= totalBytes
         if (!(await orCancelled(supply.add(offset, bytes), signal))) return isAtEnd ? 'done' : 'overtaken'
         endWaiting()

@@ -207,11 +207,11 @@ class WorkerDataPlane implements AgentDataPlane {
     return this.#thread.call('output', { contentId, dest, request })
   }
 
-  read(contentId: string, offset: number, length: number, arriving?: AbortSignal): Promise<Uint8Array> {
+  read(contentId: string, offset: number, length: number, arriving?: AbortSignal, isEager = false): Promise<Uint8Array> {
     const reading =
       arriving === undefined
         ? this.#thread.call('read', { contentId, offset, length })
-        : this.#cancellable(arriving, (callId) => this.#thread.call('read', { contentId, offset, length, callId }))
+        : this.#cancellable(arriving, (callId) => this.#thread.call('read', { contentId, offset, length, callId, isEager }))
     return reading.then(noteRead)
   }
 

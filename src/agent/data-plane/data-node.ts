@@ -564,7 +564,7 @@ export class DataNode {
   }
 
   /** With `arriving` it waits for bytes that are on their way here. */
-  async #read({ contentId, offset, length }: WorkerMethods['read']['params'], arriving?: AbortSignal): Promise<Uint8Array> {
+  async #read({ contentId, offset, length, isEager = false }: WorkerMethods['read']['params'], arriving?: AbortSignal): Promise<Uint8Array> {
     const joining = arriving === undefined ? undefined : this.#joining(contentId)
     if (joining !== undefined) await Promise.race([joining, aborted(arriving!)])
     const stored = await this.#find(contentId)
@@ -573,10 +573,11 @@ export class DataNode {
     if (arriving === undefined) return ownBytes(stored, offset, await stored.readBytes(offset, length))
     const session = this.#bringing(stored)
     const { state, haveBytes, totalBytes } = stored.info()
-    if (session !== undefined) await session.arrivals.wait(offset, length, arriving)
+    if (session !== undefined) await session.arrivals.wait(offset, isEager ? 1 : length, arriving)
     else if (state !== 'complete') throw fail('content-incomplete', { id: contentId, have: haveBytes, total: totalBytes ?? 'unknown' })
-    const { manifest } = stored
-    const end = manifest.isComplete ? Math.min(offset + length, manifest.knownBytes) : offset + length
+    const { manifest, have } = stored
+    const isCut = isEager && offset < manifest.knownBytes && session !== undefined
+    const end = Math.min(offset + length, isCut ? manifest.chunkOffset(have.nextClear(manifest.chunkAt(offset))) : manifest.knownBytes)
     // Chunks that came just now were verified then; those that have lain on the disk since are verified now.
     return ownBytes(stored, offset, await stored.readBytes(offset, Math.max(0, end - offset), session === undefined))
   }

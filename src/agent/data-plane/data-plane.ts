@@ -221,9 +221,10 @@ export interface DataPlane {
   /**
    * Bytes of a content whose chunks are here, verified where they do not lie in the store. With `arriving`, which gives it up, those that are on their
    * way here are waited for, and wanted next; at the end of the content there are fewer, once that is known to be its end. What lies in the store from
-   * before is verified then, too. Rejects with `content-incomplete`, or why no more comes.
+   * before is verified then, too. Rejects with `content-incomplete`, or why no more comes. With `isEager` only the first byte is waited for, and as
+   * many are given as are here: none at the end.
    */
-  read(contentId: string, offset: number, length: number, arriving?: AbortSignal): Promise<Uint8Array>
+  read(contentId: string, offset: number, length: number, arriving?: AbortSignal, isEager?: boolean): Promise<Uint8Array>
   contents(): Promise<ContentInfo[]>
   /** What goes to or from other nodes at the moment. */
   underWay(): Promise<SwarmUnderWay[]>

@@ -128,7 +128,7 @@ export interface WorkerMethods {
   checkRoom: { params: { ticket: Ticket; dest: string }; result: void }
   output: { params: { contentId: string; dest: string; request: OutputRequest }; result: OutputResult }
   /** With a `callId`, which `cancelCall` takes, it waits for bytes that are on their way here. */
-  read: { params: { contentId: string; offset: number; length: number; callId?: number }; result: Uint8Array }
+  read: { params: { contentId: string; offset: number; length: number; callId?: number; isEager?: boolean }; result: Uint8Array }
   contents: { params: null; result: ContentInfo[] }
   underWay: { params: null; result: SwarmUnderWay[] }
   content: { params: { id: string }; result: ContentInfo | undefined }
