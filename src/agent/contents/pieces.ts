@@ -37,7 +37,7 @@ export async function* borrowedPieces(dataPlane: DataPlane, contentId: string, s
 
 /** The same for a content that grows by little: each piece is given as soon as it is here, however short. */
 export async function* eagerPieces(dataPlane: DataPlane, contentId: string, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const piece = await dataPlane.read(contentId, at, PIECE_BYTES, signal, true)
     if (piece.length === 0) return
     at += piece.length

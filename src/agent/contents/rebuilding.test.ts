@@ -42,12 +42,14 @@ test('a blob that its giver has whole is asked for while the difference is being
 })
 
 /** Rebuilds a blob of two pieces for 20 s; gives what was told of it, and whether other nodes are asked for the rest. */
-async function rebuild(add: () => Promise<boolean>, error?: Error, isTooSlow = false): Promise<{ outcomes: RebuildOutcome[]; logged: string; isEnded: boolean }> {
+async function rebuild(
+  add: () => Promise<boolean>,
+  error?: Error,
+): Promise<{ outcomes: RebuildOutcome[]; logged: string; isEnded: boolean }> {
   const clock = new ManualClock()
   const told = { outcomes: [] as RebuildOutcome[], logged: '', isEnded: false }
   const parts = {
     clock,
-    paces: { isTooSlow: () => isTooSlow },
     log: { info: ({ reason }: { reason: string }) => (told.logged += reason) },
     held: () => Promise.resolve({ contentId: 'aa', totalBytes: 2 ** 21 }),
     blobCalls: { difference: () => Promise.resolve({ state: 'come', older: 'old', ticket: { swarmId: 'dd' } }) },

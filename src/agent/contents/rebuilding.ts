@@ -58,7 +58,11 @@ const AT_ONCE_MS = 2_000
  */
 const STILL_MS = 20_000
 
-const OUTCOMES: Partial<Record<ErrorCode, RebuildOutcome>> = { 'transfer-stalled': 'stalled', 'difference-damaged': 'damaged', overloaded: 'busy' }
+const OUTCOMES: Partial<Record<ErrorCode, RebuildOutcome>> = {
+  'transfer-stalled': 'stalled',
+  'difference-damaged': 'damaged',
+  overloaded: 'busy',
+}
 
 export class Rebuilding {
   /** Resolves when it is known whether there is a difference: until then the blob itself is not asked for. */

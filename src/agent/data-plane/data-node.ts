@@ -564,7 +564,10 @@ export class DataNode {
   }
 
   /** With `arriving` it waits for bytes that are on their way here. */
-  async #read({ contentId, offset, length, isEager = false }: WorkerMethods['read']['params'], arriving?: AbortSignal): Promise<Uint8Array> {
+  async #read(
+    { contentId, offset, length, isEager = false }: WorkerMethods['read']['params'],
+    arriving?: AbortSignal,
+  ): Promise<Uint8Array> {
     const joining = arriving === undefined ? undefined : this.#joining(contentId)
     if (joining !== undefined) await Promise.race([joining, aborted(arriving!)])
     const stored = await this.#find(contentId)

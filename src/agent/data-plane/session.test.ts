@@ -10,7 +10,14 @@ import { Session, type SessionHost } from './session.ts'
 const MIB = 1024 * 1024
 
 function openSession(t: TestContext, stored: StoredContent, canReuse: boolean): Session {
-  const host = { name: 'n1', canReuse, stallTimeoutMs: Infinity, now: () => 0, uploadLimitOf: () => undefined, sessionEnded: () => undefined } as unknown as SessionHost
+  const host = {
+    name: 'n1',
+    canReuse,
+    stallTimeoutMs: Infinity,
+    now: () => 0,
+    uploadLimitOf: () => undefined,
+    sessionEnded: () => undefined,
+  } as unknown as SessionHost
   const session = new Session({ host, swarmId: stored.id, stored, isOrigin: false, trackers: [], multicastWaitMs: 0 })
   t.after(() => session.end('the test is over'))
   return session

@@ -127,13 +127,20 @@ test('referrers come as the registry gives them, with its filter', async (t) => 
   const { bed, node, image } = await pulled(t)
   const path = `/v2/team/app/referrers/${image.digest}`
   const artifactType = 'application/vnd.dev.sigstore.bundle.v0.3+json'
-  const index = JSON.stringify({ schemaVersion: 2, mediaType: OCI_INDEX, manifests: [{ mediaType: OCI_MANIFEST, digest: NONE, size: 2, artifactType }] })
+  const index = JSON.stringify({
+    schemaVersion: 2,
+    mediaType: OCI_INDEX,
+    manifests: [{ mediaType: OCI_MANIFEST, digest: NONE, size: 2, artifactType }],
+  })
   bed.registry.faults.set(path, (request, response) => {
     const isFiltered = new URL(request.url!, 'http://registry').searchParams.get('artifactType') === artifactType
     response.writeHead(200, { 'content-type': OCI_INDEX, ...(isFiltered ? { 'oci-filters-applied': 'artifactType' } : {}) }).end(index)
   })
   const { status, headers, body } = await node.ask(`${path}?artifactType=${encodeURIComponent(artifactType)}`)
-  assert.deepEqual([status, headers['content-type'], headers['oci-filters-applied'], body.toString()], [200, OCI_INDEX, 'artifactType', index])
+  assert.deepEqual(
+    [status, headers['content-type'], headers['oci-filters-applied'], body.toString()],
+    [200, OCI_INDEX, 'artifactType', index],
+  )
 })
 
 test('the registry is named in four ways', async (t) => {
