@@ -62,7 +62,7 @@ async function damage(agent: Agent, layer: Buffer, at: number): Promise<void> {
 
 test('nodes that pull at once take each layer from the registry once', async (t) => {
   const { registry, agents, get } = await mirrors(t, 4)
-  const layers = [sampleBytes('one', 5 * MIB), sampleBytes('two', MIB), Buffer.from('small')]
+  const layers = [sampleBytes('one', 5 * MIB), sampleBytes('two', MIB), Buffer.from('small'), Buffer.alloc(0)]
   const image = registry.push('team/app', 'v1', layers)
   await Promise.all(
     agents.map(async (agent) => {
@@ -82,6 +82,14 @@ test('nodes that pull at once take each layer from the registry once', async (t)
   await damage(first!, layers[0]!, 3 * MIB)
   assert.ok((await get(first!, `/v2/team/app/blobs/${digestOf(layers[0]!)}`)).equals(layers[0]!))
   assert.equal(await first!.metric('polycast_store_damaged_chunks_total'), 1)
+
+  // A new build that is no gzip comes as it is.
+  const next = sampleBytes('one, built again', 5 * MIB)
+  registry.push('team/app', 'v2', [next, ...layers.slice(1)])
+  for (const agent of agents.slice(0, 2)) {
+    await get(agent, '/v2/team/app/manifests/v2')
+    assert.ok((await get(agent, `/v2/team/app/blobs/${digestOf(next)}`)).equals(next), agent.name)
+  }
 
   const why = await agents[0]!.cli('image', 'why', digestOf(layers[0]!))
   assert.equal(why.code, 0, why.stderr)

@@ -42,8 +42,23 @@ require('node:http').createServer((request, response) => {
 const CONFIGURATION: Readonly<Record<string, string>> = {
   '/etc/containerd/config.toml': 'version = 2\n[plugins."io.containerd.grpc.v1.cri".registry]\nconfig_path = "/etc/containerd/certs.d"\n',
   [`/etc/containerd/certs.d/${REGISTRY}/hosts.toml`]: `server = "http://${REGISTRY}"\n[host."http://${MIRROR}"]\ncapabilities = ["pull", "resolve"]\n`,
-  '/etc/docker/daemon.json': JSON.stringify({ 'registry-mirrors': [`http://${MIRROR}`], 'storage-driver': 'vfs' }),
+  // docker tries a layer five times, for 50 s in all, before it leaves a mirror.
+  '/etc/docker/daemon.json': JSON.stringify({
+    'registry-mirrors': [`http://${MIRROR}`],
+    'storage-driver': 'vfs',
+    'max-download-attempts': 1,
+  }),
   '/etc/containers/registries.conf.d/mirror.conf': `[[registry]]\nlocation = "${REGISTRY}"\ninsecure = true\n[[registry.mirror]]\nlocation = "${MIRROR}"\ninsecure = true\n`,
+}
+
+interface HostOptions {
+  /** The only one whom the registry serves, as in a file of htpasswd. */
+  readonly user?: string
+  /** The registry tells the agent what is pushed. */
+  readonly isTold?: boolean
+  /** Where the agent asks for images that name no registry. */
+  readonly registry?: string
+  readonly flags?: readonly string[]
 }
 
 /** A machine with an agent, a registry at one of its own loopback addresses, and engines that ask the agent first. */
@@ -54,14 +69,11 @@ class MirroredHost {
     this.host = host
   }
 
-  /**
-   * Undefined where there can be none; the test is skipped then. `user` is the only one whom the registry serves, as in a file of htpasswd; with `isTold`
-   * it tells the agent what is pushed.
-   */
+  /** Undefined where there can be none; the test is skipped then. */
   static async open(
     t: TestContext,
     programs: readonly string[],
-    { user, isTold = false, flags = [] }: { readonly user?: string; readonly isTold?: boolean; readonly flags?: readonly string[] } = {},
+    { user, isTold = false, registry = REGISTRY, flags = [] }: HostOptions = {},
   ): Promise<MirroredHost | undefined> {
     const host = await EngineHost.open(t, ...programs)
     if (host === undefined) return undefined
@@ -73,7 +85,7 @@ class MirroredHost {
     }
     const mirrored = new MirroredHost(host)
     await host.startRegistry('upstream', REGISTRY, '', `${auth}${isTold ? NOTIFICATIONS : ''}`)
-    const all = ['--name', 'n1', '--data', '/var/lib/polycast', '--mirror-registry', REGISTRY, '--preheat-bind', PREHEAT, ...flags]
+    const all = ['--name', 'n1', '--data', '/var/lib/polycast', '--mirror-registry', registry, '--preheat-bind', PREHEAT, ...flags]
     await host.start('agent', 'ready name=', process.execPath, MAIN, 'agent', ...all)
     if (programs.includes('containerd')) await host.startContainerd()
     if (programs.includes('dockerd')) {
@@ -92,6 +104,14 @@ class MirroredHost {
   /** Requests for blobs that the registry has answered. */
   blobs(): string[] {
     return this.host.requests('upstream').filter((request) => request.includes('/blobs/'))
+  }
+
+  /** Kills the agent once it has handed on a megabyte from the registry. */
+  async killAgentInLayer(): Promise<void> {
+    await until('the mirror hands the layer on', async () =>
+      /^polycast_mirror_bytes_total\{from="registry"\} \d{7}/m.test((await this.ask('http://127.0.0.1:7948/metrics')).text),
+    )
+    await this.run('sh', '-c', 'kill -9 $(cat /run/agent.test-pid)')
   }
 
   /** Asks an address of the machine; gives the status and the text. */
@@ -325,10 +345,7 @@ test('an agent that is killed in the middle of a layer: containerd finishes at t
     'native',
     name,
   )
-  await until('the mirror hands the layer on', async () =>
-    /^polycast_mirror_bytes_total\{from="registry"\} \d{7}/m.test((await machine.ask('http://127.0.0.1:7948/metrics')).text),
-  )
-  await machine.run('sh', '-c', 'kill -9 $(cat /run/agent.test-pid)')
+  await machine.killAgentInLayer()
   const { code, stderr } = await pulled
   assert.equal(code, 0, stderr)
   assert.match(host.said('half'), /range bytes=[1-9]/, 'it goes on from where it was')
@@ -336,6 +353,19 @@ test('an agent that is killed in the middle of a layer: containerd finishes at t
     await machine.run('ctr', 'run', '--rm', '--net-host', '--snapshotter', 'native', name, 'c1', '/program', '--version'),
     /^ldconfig/,
   )
+})
+
+test('an agent that is killed in the middle of a layer: docker finishes at the registry', async (t) => {
+  const machine = await MirroredHost.open(t, ['dockerd', 'docker', 'skopeo'], { registry: HALF_REGISTRY })
+  if (machine === undefined) return
+  const { host } = machine
+  await (await Layout.create(machine)).pushProgram('big', 8 * 1024 * 1024)
+  await host.start('half', 'listens', process.execPath, '-e', HALF)
+  const pulled = host.run('docker', 'pull', 'team/app:big')
+  await machine.killAgentInLayer()
+  const { code, stderr } = await pulled
+  assert.equal(code, 0, stderr)
+  await until('the registry has given the layer', () => host.requests('registry').some((request) => request.includes('/blobs/')))
 })
 
 test('docker that takes the mirror for its HTTP proxy gets images of registries without TLS', async (t) => {
