@@ -2,18 +2,19 @@
  * What docker and containerd themselves take for a pull: directly, through an agent that finds another node with the image, and where the agent is stopped or
  * killed. Prints a JSON line for each way. README.md beside this file.
  *
- *   node bench/images/engines.mjs docker|containerd RATE [--runs 3] [--images FOLDER] [--dir DIR] [--set FLAG]…
+ *   node bench/images/engines.mjs docker|containerd RATE [--image web|node] [--runs 3] [--images FOLDER] [--dir DIR] [--set FLAG]…
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { addressesOfHosts, cli, onBed, onHost, round, runOnHost, startAgents } from '../bed.mjs'
+import { addressesOfHosts, cli, cpuOf, onBed, onHost, round, runOnHost, startAgents } from '../bed.mjs'
 import { ACCEPT, applications, blobsOf, REGISTRY_PORT, startRegistry } from './registry.mjs'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     set: { type: 'string', multiple: true, default: [] },
+    image: { type: 'string', multiple: true, default: ['web', 'node'] },
     runs: { type: 'string', default: '3' },
     images: { type: 'string' },
     dir: { type: 'string', default: '/dev/shm' },
@@ -45,17 +46,18 @@ await onBed(['2', '--rate', rate], values.dir, async ({ directory, processes }) 
   }
   if (engine === 'containerd') return measureContainerd({ directory, processes, registry, agent: agents[ENGINES] })
   const docker = await startDocker({ directory, processes, registry })
-  for (const repository of ['web', 'node']) await measureDocker({ docker, folder, registry, repository })
+  for (const repository of values.image) await measureDocker({ docker, agents, folder, registry, repository })
 })
 
 /** Pulls the second build of an image by turns: directly, and through the agent, which has the first one. */
-async function measureDocker({ docker, folder, registry, repository }) {
+async function measureDocker({ docker, agents, folder, registry, repository }) {
   for (const k of [ENGINES, OTHER]) fetchBy(k, folder, repository, 'build-1')
   const before = contentsOf(ENGINES)
   const seen = contentsOf(OTHER)
   fetchBy(OTHER, folder, repository, 'build-2')
   docker.run('pull', '-q', `${registry}/${repository}:build-1`)
   const seconds = { directly: [], 'by the agent': [] }
+  const spent = []
   let hasDifference = false
   for (let run = 0; run < Number(values.runs); run++) {
     for (const [way, host] of [
@@ -63,17 +65,33 @@ async function measureDocker({ docker, folder, registry, repository }) {
       ['by the agent', MIRROR],
     ]) {
       const image = `${host}/${repository}:build-2`
+      const standing = standingOf(agents)
       const begunAt = performance.now()
       docker.run('pull', '-q', image)
       seconds[way].push(round((performance.now() - begunAt) / 1000))
+      if (host === MIRROR) spent.push(Object.entries(standingOf(agents)).map(([name, value]) => [name, round(value - standing[name])]))
       docker.run('rmi', '-f', image)
     }
     if (run === 0) hasDifference = await isDifferenceMade(seen)
     for (const id of contentsOf(ENGINES).keys())
       if (!before.has(id)) runOnHost(ENGINES, process.execPath, cli, 'content', 'rm', id, '--force')
   }
-  for (const [way, all] of Object.entries(seconds))
-    print({ engine: 'docker', rate, image: `${repository}:build-2`, way, seconds: all, has_difference: hasDifference })
+  const row = { engine: 'docker', rate, image: `${repository}:build-2`, has_difference: hasDifference }
+  print({ ...row, way: 'directly', seconds: seconds.directly })
+  print({ ...row, way: 'by the agent', seconds: seconds['by the agent'], spent: spent.map(Object.fromEntries) })
+}
+
+/** Sums since the agents began: their CPU time, the time until the mirror gave first and last bytes of blobs, and the megabytes that were rebuilt. */
+function standingOf(agents) {
+  const lines = runOnHost(ENGINES, 'curl', '-fsS', 'http://127.0.0.1:7948/metrics').split('\n')
+  const metric = (name) => Number(lines.find((line) => line.startsWith(`polycast_mirror_${name} `)).split(' ')[1])
+  return {
+    cpu_s: cpuOf(agents[ENGINES].child.pid),
+    giver_cpu_s: cpuOf(agents[OTHER].child.pid),
+    first_byte_s: metric('first_byte_seconds_sum'),
+    last_byte_s: metric('last_byte_seconds_sum'),
+    rebuilt_mb: metric('bytes_total{from="difference"}') / 1e6,
+  }
 }
 
 /** An agent that is not there, or goes in the middle of a layer, costs no time that a direct pull would not take. */
