@@ -42,7 +42,7 @@ require('node:http').createServer((request, response) => {
 const CONFIGURATION: Readonly<Record<string, string>> = {
   '/etc/containerd/config.toml': 'version = 2\n[plugins."io.containerd.grpc.v1.cri".registry]\nconfig_path = "/etc/containerd/certs.d"\n',
   [`/etc/containerd/certs.d/${REGISTRY}/hosts.toml`]: `server = "http://${REGISTRY}"\n[host."http://${MIRROR}"]\ncapabilities = ["pull", "resolve"]\n`,
-  // docker tries a layer five times, for 50 s in all, before it leaves a mirror.
+  // By default docker tries a layer again for 75 s before it leaves a mirror.
   '/etc/docker/daemon.json': JSON.stringify({
     'registry-mirrors': [`http://${MIRROR}`],
     'storage-driver': 'vfs',

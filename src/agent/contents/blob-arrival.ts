@@ -385,7 +385,10 @@ export class BlobArrival {
     this.#rebuilding = undefined
     if (rebuilding === undefined || older.length === 0) return undefined
     const { digest, totalBytes } = this
-    if (from.isWhole && !rebuilding.paces.isRebuildingQuicker(digest, older)) return void this.#onRebuild('slower')
+    if (from.isWhole && !rebuilding.paces.isRebuildingQuicker(digest, older)) {
+      this.#onRebuild('slower')
+      return undefined
+    }
     return (this.#rebuilding = new Rebuilding(rebuilding, { digest, totalBytes, older, ...from, onOutcome: this.#onRebuild }, signal))
   }
 
