@@ -54,7 +54,8 @@ export function version(): string {
 
 const HEADER_HELP = 'a header for the source, "Name: value"; @FILE reads them from a file, out of sight of ps'
 const FRESH_HELP = 'read a URL whole, even where its source says that nothing has changed'
-const STALE_HELP = "where a URL's source can't be reached, take the last content that it gave"
+const STALE_HELP = "where a URL's source can't be reached, take the last content that it gave; so it is unless with --fresh"
+const NO_STALE_HELP = "fail where a URL's source can't be reached"
 const KEY_HELP = 'what a URL stands for: URLs with the same key are one source, which is read once'
 
 function addGet(program: Command, exit: Exit): void {
@@ -65,6 +66,7 @@ function addGet(program: Command, exit: Exit): void {
     .option('--digest <digest>', 'check the bytes: sha256:… or blake3:…')
     .option('--fresh', FRESH_HELP)
     .option('--stale-if-error', STALE_HELP)
+    .option('--no-stale-if-error', NO_STALE_HELP)
     .option('--source-key <key>', KEY_HELP)
     .option('--overwrite', 'write into a directory that is there, too; files are replaced anyway')
     .option('--no-overwrite', 'replace nothing')
@@ -104,6 +106,7 @@ function addSend(program: Command, exit: Exit): void {
     .option('--name <name>', 'what the content is called')
     .option('--fresh', FRESH_HELP)
     .option('--stale-if-error', STALE_HELP)
+    .option('--no-stale-if-error', NO_STALE_HELP)
     .option('--source-key <key>', KEY_HELP)
     .option('--header <header>', HEADER_HELP, collect)
     .option('--id <id>', 'an id of your own: the same again joins the delivery instead of ordering another')

@@ -16,7 +16,7 @@ export async function sourceFields(flags: SourceFlags): Promise<Pick<GetOrder, '
   return {
     ...(headers === undefined ? {} : { headers }),
     ...(fresh === true ? { fresh } : {}),
-    ...(staleIfError === true ? { staleIfError } : {}),
+    ...(staleIfError === undefined ? {} : { staleIfError }),
     ...(sourceKey === undefined ? {} : { sourceKey }),
   }
 }

@@ -141,7 +141,11 @@ test('a source that cannot be reached fails an order, which may ask for the last
   await bed.of('n1').get({ source: URL_A }).done
   source.failure = DOWN
   bed.clock.advance(1)
-  for (const order of [() => bed.of('n2').get({ source: URL_A }).done, () => bed.of('n1').send({ source: URL_A, selector: 'name=n2' })]) {
+  for (const order of [
+    () => bed.of('n2').get({ source: URL_A, staleIfError: false }).done,
+    () => bed.of('n1').send({ source: URL_A, selector: 'name=n2', staleIfError: false }),
+    () => bed.of('n2').get({ source: URL_A, fresh: true }).done,
+  ]) {
     await assert.rejects(order, (error) => {
       assert.ok(isPolycastError(error, 'source-failed'))
       assert.match(error.message, /connection refused .* the last content that it gave is still here: --stale-if-error takes it/)
@@ -155,8 +159,8 @@ test('a source that cannot be reached fails an order, which may ask for the last
   // The owner has lost it, and another node has it.
   bed.node('seed1').disk.contents.clear()
   bed.clock.advance(1)
-  await assert.rejects(bed.of('n1').get({ source: URL_A }).done, failsWith('source-failed'))
-  assert.equal((await bed.of('n1').get({ source: URL_A, staleIfError: true }).done).contentId, idOf(source.bytes))
+  await assert.rejects(bed.of('n1').get({ source: URL_A, staleIfError: false }).done, failsWith('source-failed'))
+  assert.equal((await bed.of('n1').get({ source: URL_A }).done).contentId, idOf(source.bytes))
   bed.clock.advance(1)
   source.failure = fail('source-not-found', { url: URL_A, status: 404 })
   await assert.rejects(bed.of('n1').get({ source: URL_A, staleIfError: true }).done, failsWith('source-not-found'))

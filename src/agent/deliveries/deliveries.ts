@@ -92,7 +92,7 @@ export interface SendOrder extends StepWishes {
   headers?: Record<string, string>
   /** Read a URL whole, even where its source says that nothing has changed. */
   fresh?: boolean
-  /** Where the source of a URL can't be reached, deliver the last content that it gave. */
+  /** Where the source of a URL can't be reached, deliver the last content that it gave. True by default, unless with `fresh`. */
   staleIfError?: boolean
   /** What a URL stands for: all URLs of the same key are one source. By default the URL without what signs it. */
   sourceKey?: string
@@ -561,7 +561,7 @@ export class Deliveries {
     if (guard !== undefined && source.kind === 'path') await refuseSecrets(this.#dataDirectory, source.path)
     const shape = await this.#shapeOf(source)
     checkPlacing(order.placing, shape.isTree)
-    const { name, placing, fresh: isFresh = false, staleIfError: mayBeStale = false } = order
+    const { name, placing, fresh: isFresh = false, staleIfError: mayBeStale = !isFresh } = order
     const freshness = { isFresh, mayBeStale, since: this.time.now() - ageMs }
     const supply = await this.#open(source, { name, placing, freshness, isKept, signal: abort.signal }, abort)
     const record: OrderRecord = {

@@ -92,7 +92,7 @@ export class Gets {
       ...(digest === undefined ? {} : { digest: digest.text }),
       isFresh: order.fresh === true,
       isAttended,
-      ...(order.staleIfError === true ? { mayBeStale: true } : {}),
+      ...((order.staleIfError ?? order.fresh !== true) ? { mayBeStale: true } : {}),
       createdAt: this.#parts.clock.now(),
     }
     this.#note(this.#parts.catalog.record({ t: 'get', get: record }))

@@ -107,21 +107,24 @@ test('without seeds each version is read once, whichever member asks; a source w
   assert.equal(source.fetches, 4)
 })
 
-test('owner lost and source down: the error names the flag, and with it the result says what it is', async (t) => {
+test('owner lost and source down: the last content is given and the result says so, unless the order refuses it', async (t) => {
   const bed = await Bed.open(t, NODES)
   const source = bed.cluster.source(URL_A, randomBytes(KIB))
   await get(bed, 'n1')
   await recorded(bed, source.bytes)
   lose(bed, OWNER)
   source.failure = DOWN
-  await assert.rejects(get(bed, 'n2'), /connection refused; the last content that it gave is still on n1: --stale-if-error takes it/)
+  await assert.rejects(
+    get(bed, 'n2', { staleIfError: false }),
+    /connection refused; the last content that it gave is still on n1: --stale-if-error takes it/,
+  )
   const warnings = [`This is the last known content of ${URL_A}, because the source could not be fetched: connection refused.`]
   for (const from of ['n2', 'n1', HEIR]) {
-    const sent = await bed.send(from, { source: URL_A, selector: 'name=n3', staleIfError: true })
+    const sent = await bed.send(from, { source: URL_A, selector: 'name=n3' })
     assert.deepEqual([sent.state, sent.warnings], ['done', warnings])
   }
   for (const name of ['n2', HEIR, 'n1']) {
-    const result = await get(bed, name, { staleIfError: true })
+    const result = await get(bed, name)
     assert.deepEqual([result.contentId, result.warnings], [idOf(source.bytes), warnings])
   }
 })

@@ -12,7 +12,18 @@ import type { ReplyQuery } from './order-reply.ts'
 import { json, lines, route } from './route.ts'
 import type { Command } from '../deliveries/heirs/lead-messages.ts'
 import type { Route, RouteReply, RouteRequest } from './route.ts'
-import { deliveryApis, deliveryEvent, deliveryInfo, deliveryList, getEvent, getInfo, getList, getOrder, sendOrder, undoOrder } from './schemas.ts'
+import {
+  deliveryApis,
+  deliveryEvent,
+  deliveryInfo,
+  deliveryList,
+  getEvent,
+  getInfo,
+  getList,
+  getOrder,
+  sendOrder,
+  undoOrder,
+} from './schemas.ts'
 
 const CANCELLED_HERE = 'it was cancelled through the API'
 const DELIVERY_ID = { id: 'the id of a delivery, wherever it was ordered' }

@@ -312,7 +312,11 @@ export const deliveryEvent: z.ZodType<DeliveryEvent> = named<DeliveryEvent>()(
 
 const headers = z.record(text, text).describe('for the source; they go to the seed that fetches, are never logged and never written down')
 const fresh = z.boolean().describe('read a URL whole, even where its source says that nothing has changed')
-const staleIfError = z.boolean().describe('where the source of a URL cannot be reached, take the last content that it gave')
+const staleIfError = z
+  .boolean()
+  .describe(
+    'where the source of a URL cannot be reached, take the last content that it gave, with a warning; true by default, unless with `fresh`',
+  )
 const sourceKey = text
   .min(1)
   .max(8192)

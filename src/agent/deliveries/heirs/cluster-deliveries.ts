@@ -114,7 +114,9 @@ export class ClusterDeliveries {
   /** Ends the standing orders that an order replaces. Gives a sentence about those that go on. Never rejects. */
   async endReplaced({ replaces = [] }: OrderRecord, giver?: OrderGiver): Promise<string | undefined> {
     const ends = await Promise.allSettled(replaces.map((id) => this.#commands.give(id, 'cancel', giver)))
-    const left = replaces.filter((_, index) => ends[index]?.status === 'rejected' && !isPolycastError(ends[index].reason, 'delivery-not-found'))
+    const left = replaces.filter(
+      (_, index) => ends[index]?.status === 'rejected' && !isPolycastError(ends[index].reason, 'delivery-not-found'),
+    )
     return left.length === 0 ? undefined : `An older standing order could not be ended: polycast deliveries cancel ${left.join(' ')}`
   }
 
