@@ -1,8 +1,8 @@
 /** Heads of contents: new ones, and those that tickets and other nodes give, which are checked against their ids. */
 import { createPublicKey, generateKeyPairSync, randomBytes, sign, verify as verifyEd25519, type KeyObject } from 'node:crypto'
-import { blake3 } from '@napi-rs/blake-hash'
 import { isWireError, Manifest, ManifestAuthor, type ManifestAuthorOptions, type VerifySignature } from '../../core/content/index.ts'
 import { equalBytes } from '../../core/lib/bytes.ts'
+import { blake3 } from './blake3.ts'
 
 const ED25519_SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex')
 

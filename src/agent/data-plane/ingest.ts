@@ -7,11 +7,12 @@
  */
 import { createHash } from 'node:crypto'
 import { averageChunkBytes, buildSealed, Chunker, type Manifest, type ManifestAuthor } from '../../core/content/index.ts'
-import { blake3, Blake3Hasher } from '@napi-rs/blake-hash'
+import { Blake3Hasher } from '@napi-rs/blake-hash'
 import { fail } from '../errors.ts'
 import type { SourceFile } from '../sources/source-file.ts'
 import type { StoredContent, Store } from '../store/contract.ts'
 import { openSource } from '../store/placement.ts'
+import { blake3 } from './blake3.ts'
 import { newAuthor } from './heads.ts'
 import type { Session } from './session.ts'
 import { SlabQueue } from './slab-queue.ts'

@@ -1,5 +1,4 @@
 /** The parts of chains in the data plane's thread: writes this node's own, and follows those of others. `live-plane.ts` says what each method does. */
-import { blake3 } from '@napi-rs/blake-hash'
 import { MAX_CHUNK_FACTOR } from '../../core/content/chunk-size.ts'
 import type { ManifestAuthor } from '../../core/content/index.ts'
 import { LIVE_MEDIA_TYPE } from '../../core/content/limits.ts'
@@ -7,6 +6,7 @@ import { copyBytes } from '../../core/lib/bytes.ts'
 import { MAX_BATCH_BYTES } from '../../core/live/batch.ts'
 import { fail, isPolycastError } from '../errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
+import { blake3 } from './blake3.ts'
 import type { Ticket } from './data-plane.ts'
 import { discard } from './discard.ts'
 import { newAuthor } from './heads.ts'
