@@ -17,6 +17,7 @@ import {
   writeSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 
 const here = dirname(fileURLToPath(import.meta.url))
@@ -118,6 +119,7 @@ export function machineShare(before, after) {
 /**
  * An agent on a host: h0, or a receiver that joins it; `flags` without their dashes. `ready` rejects with the agent's last words. `originNice` is the
  * priority of h0: where hundreds of agents share the CPU, an origin with a machine of its own is emulated by one that waits for none of them.
+ * `onOriginLog` gets each line that h0 logs.
  */
 export function startAgent({
   k,
@@ -128,7 +130,10 @@ export function startAgent({
   node = process.execPath,
   originNice = '0',
   env = process.env,
+  onOriginLog,
 }) {
+  const onLog = k === 0 ? onOriginLog : undefined
+  const isShown = process.env.BENCH_LOG !== undefined
   const first = k === 0 && originNice !== '0' ? ['nice', '-n', originNice] : []
   const argv = [
     ...['agent', '--name', `h${k}`, '--bind', address, '--insecure', '--http-bind', '127.0.0.1', '--data', join(directory, `h${k}`)],
@@ -136,11 +141,13 @@ export function startAgent({
     ...flags.flatMap((flag) => `--${flag}`.split(' ')),
   ]
   const child = onHost(k, [...first, node, cli, ...argv], {
-    stdio: ['ignore', 'pipe', process.env.BENCH_LOG === undefined ? 'pipe' : 'inherit'],
+    stdio: ['ignore', 'pipe', isShown && onLog === undefined ? 'inherit' : 'pipe'],
     env,
   })
   let words = ''
   child.stderr?.setEncoding('utf8').on('data', (part) => (words = (words + part).slice(-1000)))
+  if (onLog !== undefined) createInterface({ input: child.stderr }).on('line', onLog)
+  if (isShown) child.stderr?.pipe(process.stderr)
   const lines = reader(child.stdout)
   const ready = (async () => {
     for (;;) {
@@ -155,13 +162,13 @@ export function startAgent({
 }
 
 /** Agents on h0 to h(n) that know each other, and for long enough to have nothing to say; an operator's have been running for longer. */
-export async function startAgents({ n, addresses, directory, flags, node, originNice, env, agents }) {
-  const start = (k) =>
-    agents.push(startAgent({ k, address: addresses.get(`h${k}`), join: addresses.get('h0'), directory, flags, node, originNice, env }))
+export async function startAgents({ n, addresses, agents, ...options }) {
+  const start = (k) => agents.push(startAgent({ k, address: addresses.get(`h${k}`), join: addresses.get('h0'), ...options }))
   for (let k = 0; k <= n;) {
     const together = agents.length
     while (k <= n && agents.length < together + STARTED_TOGETHER) start(k++)
-    await within(READY_LIMIT_MS, 'agents did not get ready', Promise.all(agents.slice(together).map((agent) => agent.ready)))
+    const late = `the agents of h${together} to h${k - 1} did not all get ready`
+    await within(READY_LIMIT_MS, late, Promise.all(agents.slice(together).map((agent) => agent.ready)))
   }
   await settled(n)
   await calm(n)

@@ -22,6 +22,7 @@ import { NEEDS, toolOf } from './tools.mjs'
 
 /** What a run takes beside the transfer itself: agents start and get acquainted, copies are compared. */
 const SETUP_LIMIT_MS = 120_000
+const SETUP_LIMIT_PER_RECEIVER_MS = 2000
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -65,12 +66,15 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
 
 let isFailed = false
 for (let rep = 0; rep < Number(values.reps); rep++) {
-  const outcome = await within(limitMs + SETUP_LIMIT_MS, 'the run did not end', measure()).catch((error) => {
-    isFailed = true
-    return { failures: n, errors: [error.message.trim().replaceAll(/\s+/g, ' ').slice(0, 400)] }
-  })
+  const before = head()
+  const outcome = await within(limitMs + SETUP_LIMIT_MS + n * SETUP_LIMIT_PER_RECEIVER_MS, 'the run did not end', measure()).catch(
+    (error) => {
+      isFailed = true
+      return { failures: n, errors: [error.message.trim().replaceAll(/\s+/g, ' ').slice(0, 400)] }
+    },
+  )
   await cleanUp()
-  process.stdout.write(`${JSON.stringify({ ...head(), ...outcome })}\n`)
+  process.stdout.write(`${JSON.stringify({ ...before, ...outcome })}\n`)
 }
 // A run that hangs in spite of its limits has left something that keeps this process.
 process.exit(isFailed ? 1 : 0)
@@ -126,7 +130,7 @@ async function measure() {
 
   const before = { sent: lan.counters(), machine: machineCpu(), meters: meters.map((meter) => meter.read()) }
   beside.begun()
-  const { times, errors, usedBytes } = await driver.deliver()
+  const { times, errors, usedBytes, expelled = null } = await driver.deliver()
   const cpu = driver.cpu()
   const after = { sent: lan.counters(), machine: machineCpu(), meters: meters.map((meter) => meter.read()) }
   const findings = await beside.findings()
@@ -157,6 +161,9 @@ async function measure() {
     used_x:
       usedBytes === undefined ? null : round([...usedBytes.values()].reduce((sum, value) => sum + value, 0) / usedBytes.size / bytes, 3),
     h1_used_x: usedBytes === undefined ? null : round((usedBytes.get('h1') ?? 0) / bytes, 3),
+    expelled,
+    left_to_swarm: usedBytes === undefined ? null : [...usedBytes.values()].filter((used) => used === 0).length,
+    partly_by_swarm: usedBytes === undefined ? null : [...usedBytes.values()].filter((used) => used > 0 && used < bytes).length,
     feedback_kb: values.case === 'tcp' ? null : round((after.sent.h0.rx - before.sent.h0.rx) / 1000, 1),
     sender_cpu_gb: round(cpu.sender / gigabytes),
     receiver_cpu_gb: round(receiverCpu.reduce((sum, value) => sum + value, 0) / receiverCpu.length / gigabytes),

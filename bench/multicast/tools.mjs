@@ -1,7 +1,8 @@
 /**
  * How each tool brings one file from h0 to h1..hN: all have the same three steps. `prepare` starts what waits on the hosts, `deliver` is
  * what is measured (it resolves when every receiver has the file, hashed, or the time is over), `end` ends all processes, by their pids.
- * `deliver` gives seconds by host, why the others have none, and, where it is known, bytes of the file that each got by multicast.
+ * `deliver` gives seconds by host, why the others have none, and, where it is known, bytes of the file that each got by multicast and
+ * how often the sender expelled a receiver, by reason.
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,6 +27,7 @@ export function toolOf(name, run) {
 /** Real agents, and a delivery ordered over the API of the one at h0. A receipt is the receiver's word for a verified file at its place. */
 class Polycast {
   agents = []
+  expelled = {}
 
   constructor(run) {
     this.run = run
@@ -34,19 +36,27 @@ class Polycast {
   async prepare() {
     const { n, addresses, directory, source, mode, flags, isWarm } = this.run
     const wanted = mode === undefined ? flags : [...flags, `multicast-mode ${mode}`]
-    await startAgents({ n, addresses, directory, flags: wanted, agents: this.agents })
+    await startAgents({ n, addresses, directory, flags: wanted, agents: this.agents, onOriginLog: (line) => this.count(line) })
     this.order = await readyOrder(source)
     if (isWarm) warmUp(directory)
     this.used = this.agents.map(({ child }) => cpuOf(child.pid))
   }
 
+  count(line) {
+    if (!line.includes('a receiver was expelled')) return
+    const { reason } = JSON.parse(line)
+    this.expelled[reason] = (this.expelled[reason] ?? 0) + 1
+  }
+
   async deliver() {
+    this.expelled = {}
     const result = await before(this.run.limitMs, this.order.go())
     const done = (result?.receipts ?? []).filter(({ status }) => status === 'done')
     const failed = (result?.receipts ?? []).filter(({ status }) => status !== 'done')
     return {
       times: new Map(done.map(({ member, seconds }) => [member, seconds])),
       usedBytes: new Map(done.map(({ member, multicastBytes = 0 }) => [member, multicastBytes])),
+      expelled: { ...this.expelled },
       errors: result === undefined ? ['timeout'] : failed.map(({ error, status }) => error?.code ?? status),
     }
   }

@@ -28,6 +28,7 @@ class Bed {
   }
   reached: ReachedNode[] = []
   covered: string[] = []
+  readonly logged: Record<string, unknown>[] = []
   sentBytes = 0
   /** Receivers without a connection. */
   readonly unconnected: Set<string> = new Set()
@@ -68,7 +69,7 @@ class Bed {
       covered: (names) => (this.covered = [...names]),
       sent: (bytes) => (this.sentBytes += bytes),
       uploadBytesPerSec: () => this.uploadBytesPerSec,
-      log: () => undefined,
+      log: (_level, message, fields) => this.logged.push({ message, ...fields }),
       now: () => this.time.now(),
       after: (ms, what) => this.time.schedule(ms, what),
     })
@@ -122,6 +123,20 @@ void test('a session begins with the second receiver that is reached, and all of
   assert.equal(invitation.sender, '10.0.0.1')
   assert.equal(invitation.controlPort, 4000)
   assert.equal(invitation.group, bed.sender.settings.group)
+})
+
+void test('the log names each receiver that is expelled, with the reason', () => {
+  const bed = new Bed()
+  bed.arrive('a', 'b', 'c')
+  bed.open()
+  bed.sender.say({ type: 'gone', name: 'a', reason: 'slow' })
+  bed.sender.say({ type: 'gone', name: 'b', reason: 'left' })
+  bed.sender.say({ type: 'gone', name: 'c', reason: 'complete' })
+  const lines = bed.logged.filter(({ message }) => message === 'a multicast session: a receiver was expelled')
+  assert.deepEqual(
+    lines.map(({ member, reason }) => [member, reason]),
+    [['a', 'slow']],
+  )
 })
 
 void test('who comes later is invited to the session that runs', () => {

@@ -402,6 +402,7 @@ class Sending {
     this.#left.set(name, reason)
     if (this.reached.delete(name)) this.#owner.reached()
     if (reason === 'complete' || reason === 'left') return
+    this.#host.log('info', 'a multicast session: a receiver was expelled', { session: this.#sessionId, member: name, reason })
     this.#invited.delete(name)
     this.#owner.dropped(name)
   }
