@@ -102,7 +102,7 @@ export class BlockSender {
     this.windowBlocks = windowBlocks(parameters, limits)
     this.#slots = makeSlots(limits.datagramSlots, DATA_HEADER_BYTES + this.#symbolBytes, sessionIdBytes(parameters.sessionId))
     this.#parity = new Uint8Array(PARITY_BATCH * this.#symbolBytes)
-    this.#pacer = new Pacer(limits.burstMs, limits.burstBytes, now)
+    this.#pacer = new Pacer(limits, now)
   }
 
   /** Sequence of the next packet. */
@@ -184,7 +184,7 @@ export class BlockSender {
   nextDatagram(now: number): Uint8Array | undefined {
     if (now < this.#pacer.nextAt) return undefined
     const run = this.#run ?? this.#beginRun(now)
-    if (run === undefined) return undefined
+    if (run === undefined) return void this.#pacer.rest()
     const { block } = run
     const index = run.indices[run.at] as number
     const slot = this.#slots[this.#slot] as Slot
@@ -218,6 +218,7 @@ export class BlockSender {
     run.block.activeAt = now
     if (run.isFirst && this.requestsWithinMs > 0) this.#unsettled.push(run.block)
     this.#run = undefined
+    if (this.#waiting.length === 0) this.#pacer.rest()
   }
 
   #beginRun(now: number): Run | undefined {

@@ -5,6 +5,9 @@
  * A round trip is measured by the sender: a receiver returns the timestamp that it saw last, and for how long it held it.
  */
 
+/** Nobody is given up before so many of the group's round trips: where queues are long or machines busy, all are late. */
+export const PATIENT_ROUND_TRIPS = 4
+
 /** A period at whose end the value may fall, in round trips; and the least, ms. */
 const PERIOD_ROUND_TRIPS = 16
 const MIN_PERIOD_MS = 40

@@ -10,11 +10,13 @@ import { isWireError } from '../wire/wire-error.ts'
 import { BlockReceiver } from './block-receiver.ts'
 import { DATA_TYPE, DataHeader, SESSION_ID_BYTES, isOfSession } from './data-packet.ts'
 import { DelayMeter } from './delay-meter.ts'
+import { PATIENT_ROUND_TRIPS } from './grtt.ts'
 import { LossMeter } from './loss-meter.ts'
 import { ReplayWindow } from './replay-window.ts'
 import { RequestPlan } from './request-plan.ts'
 import {
   DEFAULT_RECEIVER_LIMITS,
+  DEFAULT_SENDER_LIMITS,
   type ReceiverEnd,
   type ReceiverInput,
   type ReceiverLimits,
@@ -97,6 +99,7 @@ export class MulticastReceiver {
   #lingers = 0
   /** What the sender said last. */
   #reportMs = 100
+  #grttMs = 0
   #echoUs = 0
   #echoAt = -Infinity
   #hasEcho = false
@@ -192,6 +195,7 @@ export class MulticastReceiver {
     if (packet === undefined) return void this.#counters.forgedPackets++
     if (isWireError(packet)) return void this.#counters.malformedPackets++
     this.#replay.add(header.counter)
+    if (packet.type === 'status') this.#grttMs = Math.min(packet.grttUs / 1000, DEFAULT_SENDER_LIMITS.maxGrttMs)
     this.#hear(now)
     if (packet.type === 'status') return this.#takeStatus(packet, now)
     if (packet.type === 'welcome') return this.#takeWelcome(packet, now)
@@ -219,7 +223,7 @@ export class MulticastReceiver {
   }
 
   #hear(now: number): void {
-    this.#timers.silent = now + this.#limits.silentMs
+    this.#timers.silent = now + Math.max(this.#limits.silentMs, PATIENT_ROUND_TRIPS * this.#grttMs)
     if (this.#isHeard) return
     this.#isHeard = true
     this.#outputs.push({ type: 'heard' })
@@ -341,7 +345,8 @@ export class MulticastReceiver {
 
   #join(now: number): void {
     this.#send({ type: 'join', name: this.#options.name, app: this.#options.app })
-    this.#timers.join = now + this.#joinPauseMs * (0.75 + this.#random.float() / 2)
+    // No sooner than an answer can come: on a busy sender, more joins only make the queue longer in which the first one waits.
+    this.#timers.join = now + Math.max(this.#joinPauseMs, this.#grttMs) * (0.75 + this.#random.float() / 2)
     // Who hears the session and is not known there misses blocks meanwhile; many that did so would be a storm.
     const isUrgent = this.#isHeard && (this.#options.invited ?? 1) <= PROMPT_GROUP
     this.#joinPauseMs = Math.min(isUrgent ? this.#limits.joinRetryMs : this.#limits.maxJoinRetryMs, 1.5 * this.#joinPauseMs)

@@ -11,6 +11,7 @@ import { BlockSender } from './block-sender.ts'
 import { isOfSession } from './data-packet.ts'
 import { FeedbackGate } from './feedback-gate.ts'
 import { FeedbackSteering } from './feedback-steering.ts'
+import { PATIENT_ROUND_TRIPS } from './grtt.ts'
 import { type Member, MemberTable } from './member-table.ts'
 import { RepairDesk } from './repair-desk.ts'
 import {
@@ -47,9 +48,6 @@ const TELL_AGAIN_MS = 50
 
 /** A session that nobody has joined in the time that it waits for a first receiver waits so many times as long: on a busy machine they come late. */
 const NOBODY_TIMES = 3
-
-/** Nobody is put out for silence or deafness before so many of the group's round trips: where queues are long or machines busy, all are late. */
-const PATIENT_ROUND_TRIPS = 4
 
 /** Who has asked so often to join, after it was welcomed, does not hear the group; who was busy meanwhile asks once or twice. */
 const DEAF_JOINS = 4
@@ -101,6 +99,7 @@ export class MulticastSender {
   #isEnded = false
   #statusPauseMs: number
   #quietEnds = 0
+  #quietSince = 0
   #hasCompleted = false
   readonly #createdAt: number
 
@@ -349,7 +348,11 @@ export class MulticastSender {
   }
 
   #statusDue(now: number): void {
-    if (this.#phase === 'ending' && this.#blocks.isIdle && ++this.#quietEnds > this.#limits.endRepeats) return this.#finish('complete', now)
+    if (this.#phase === 'ending' && this.#blocks.isIdle) {
+      if (this.#quietEnds++ === 0) this.#quietSince = now
+      const isPatient = now - this.#quietSince < PATIENT_ROUND_TRIPS * this.#steering.grttMs
+      if (this.#quietEnds > this.#limits.endRepeats && !isPatient) return this.#finish('complete', now)
+    }
     this.#sendStatus(now, this.#isStarting() || this.#stall.isStalled || this.#isBehind(now))
   }
 
@@ -409,6 +412,7 @@ export class MulticastSender {
   }
 
   #sweep(now: number): void {
+    const lateMs = now - this.#timers.sweep
     this.#timers.sweep = now + SWEEP_MS
     const { reachMs, receiverSilentMs } = this.#limits
     const { reportMs, grttMs } = this.#steering
@@ -416,6 +420,8 @@ export class MulticastSender {
     const silentMs = Math.max(receiverSilentMs, 4 * reportMs, patienceMs)
     this.#stall.forgive(SWEEP_MS)
     for (const member of this.#members.active.values()) {
+      // While the sender itself had no core, what members said lay unread in its socket.
+      member.heardAt = Math.min(now, member.heardAt + lateMs)
       const { joinedAt, heardAt, joinsAgain, isReached } = member
       if (now - heardAt > silentMs) this.#expel(member, isReached ? 'silent' : 'unreached', now)
       // It speaks and goes on asking to join: it does not hear the group. Who says little may be busy.

@@ -1,12 +1,20 @@
-/** When the next datagram may go: the rate as a schedule, with a bounded catch-up for callers that are woken late. */
-export class Pacer {
-  readonly #burstMs: number
-  readonly #burstBytes: number
-  #nextAt: number
+/**
+ * When the next datagram may go: the rate as a schedule, with a bounded catch-up.
+ *
+ * After a pause with nothing to send, little is caught up. A caller that had something to send and was woken late catches up more: on a busy
+ * machine it is late every time, and would otherwise send a fraction of the rate, which the rate control then takes for all that receivers can read.
+ */
+import type { SenderLimits } from './session-machine-types.ts'
 
-  constructor(burstMs: number, burstBytes: number, now: number) {
-    this.#burstMs = burstMs
-    this.#burstBytes = burstBytes
+type PacerLimits = Pick<SenderLimits, 'burstMs' | 'lateBurstMs' | 'burstBytes'>
+
+export class Pacer {
+  readonly #limits: PacerLimits
+  #nextAt: number
+  #hasRested = true
+
+  constructor(limits: PacerLimits, now: number) {
+    this.#limits = limits
     this.#nextAt = now
   }
 
@@ -15,10 +23,17 @@ export class Pacer {
     return this.#nextAt
   }
 
+  /** There is nothing to send for now. */
+  rest(): void {
+    this.#hasRested = true
+  }
+
   /** Counts `bytes` that are sent now. */
   charge(bytes: number, bytesPerSec: number, now: number): void {
+    const { burstMs, lateBurstMs, burstBytes } = this.#limits
     const bytesPerMs = Math.max(1, bytesPerSec) / 1000
-    const earliest = now - Math.min(this.#burstMs, this.#burstBytes / bytesPerMs)
+    const earliest = now - Math.min(this.#hasRested ? burstMs : lateBurstMs, burstBytes / bytesPerMs)
+    this.#hasRested = false
     this.#nextAt = Math.max(this.#nextAt, earliest) + bytes / bytesPerMs
   }
 }

@@ -54,8 +54,20 @@ test('a bucket fills with time, up to its size', () => {
   assert.deepEqual([bucket.take(1000), bucket.take(1000), bucket.take(1000)], [true, true, false])
 })
 
+test('the pacer lets a late caller catch up more than one that had nothing to send', () => {
+  const pacer = new Pacer({ burstMs: 2, lateBurstMs: 20, burstBytes: 1_000_000 }, 0)
+  const burstAt = (now: number): number => {
+    let sent = 0
+    for (; pacer.nextAt <= now; sent++) pacer.charge(1000, 1_000_000, now)
+    return sent
+  }
+  assert.deepEqual([burstAt(1000), burstAt(2000)], [3, 21])
+  pacer.rest()
+  assert.equal(burstAt(3000), 3)
+})
+
 test('the pacer keeps the rate, and catches up no more than its burst', () => {
-  const pacer = new Pacer(2, 1_000_000, 0)
+  const pacer = new Pacer({ burstMs: 2, lateBurstMs: 2, burstBytes: 1_000_000 }, 0)
   const sendUntil = (from: number, to: number, step: number): number => {
     let sent = 0
     for (let now = from; now < to; now += step)
@@ -67,7 +79,7 @@ test('the pacer keeps the rate, and catches up no more than its burst', () => {
   }
   assert.ok(Math.abs(sendUntil(0, 1000, 0.5) - 1000) <= 1, 'a packet of a thousand bytes each millisecond')
   assert.ok(sendUntil(5000, 5000.5, 0.5) <= 3, 'two milliseconds worth after a pause')
-  const small = new Pacer(1000, 2500, 0)
+  const small = new Pacer({ burstMs: 1000, lateBurstMs: 1000, burstBytes: 2500 }, 0)
   let burst = 0
   while (small.nextAt <= 10_000) {
     small.charge(1000, 1_000_000, 10_000)

@@ -103,9 +103,11 @@ export interface ReceiverOptions {
 export interface SenderLimits {
   /** Bytes that a datagram has on the wire beside its payload: Ethernet with checksum, IPv4, UDP. Counted into the rate. */
   readonly packetOverheadBytes: number
-  /** What may be sent at once after a pause, ms of the rate. More helps a caller that is woken late, less spares queues. */
+  /** What may be sent at once after a pause, ms of the rate. Less spares queues. */
   readonly burstMs: number
-  /** The same, bytes at the most. */
+  /** The same for a caller that had something to send and was woken late. More keeps the rate on a busier machine. */
+  readonly lateBurstMs: number
+  /** Both, bytes at the most. */
   readonly burstBytes: number
   /** Datagrams that stay untouched after `nextDatagram` gave them out: the one given out so many calls ago is used again. */
   readonly datagramSlots: number
@@ -175,6 +177,7 @@ export interface SenderLimits {
 export const DEFAULT_SENDER_LIMITS: SenderLimits = {
   packetOverheadBytes: 46,
   burstMs: 8,
+  lateBurstMs: 100,
   burstBytes: 96 * 1024,
   datagramSlots: 256,
   aheadBlocks: 4,
@@ -223,7 +226,7 @@ export interface ReceiverLimits {
   readonly joinSpreadMs: number
   /** How long after the start nothing at all may come, ms. */
   readonly unreachedMs: number
-  /** How long nothing may come later, ms. */
+  /** How long nothing may come later, ms; longer where the group's round trip is long. */
   readonly silentMs: number
   /** How long a missing packet counts as late rather than lost, ms: least, and greatest as observed lateness raises it. */
   readonly minReorderMs: number

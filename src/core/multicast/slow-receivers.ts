@@ -4,6 +4,7 @@
  * What one can take is what it was seen to take (`ReceiverPath.potential`). When the sender's own link is full, all of them fall together, and
  * nobody is slow.
  */
+import { PATIENT_ROUND_TRIPS } from './grtt.ts'
 import type { RateOptions } from './rate-options.ts'
 import type { ReceiverPath } from './receiver-path.ts'
 
@@ -33,14 +34,17 @@ export class SlowReceivers {
       return false
     }
     path.slowSince ??= now
-    if (now - path.slowSince >= this.#options.slowHoldMs && !this.#slow.includes(path.receiver)) this.#slow.push(path.receiver)
+    // Where most answer late, the sender's machine or all are busy, and reports tell of the past.
+    const roundTripMs = upperMedian([...paths.values()].map(({ rttMs }) => rttMs ?? 0))
+    const holdMs = Math.max(this.#options.slowHoldMs, paths.size > 2 ? PATIENT_ROUND_TRIPS * roundTripMs : 0)
+    if (now - path.slowSince >= holdMs && !this.#slow.includes(path.receiver)) this.#slow.push(path.receiver)
     return true
   }
 
   /** Whether what a receiver lost says nothing of what it can take. */
   #isUnproven(path: ReceiverPath): boolean {
     if (path.isBusy) return false
-    return path.troubledSince === undefined ? path.meanLoss < MUCH_LOSS : path.totalLoss - path.floor < SOME_LOSS
+    return path.troubledSince === undefined ? path.meanLoss < MUCH_LOSS : !isLosing(path)
   }
 
   /**
@@ -75,11 +79,17 @@ export class SlowReceivers {
     if (fresh.length < 2) return false
     // A busy machine reads in leaps, and so do all others where they share one: only the pace over a longer time tells them apart.
     if (path.isBusy) return path.pace < slowShare * upperMedian(fresh.map(({ pace }) => pace))
-    const typical = slowShare * upperMedian(fresh.map(({ meanLoss }) => 1 - meanLoss))
-    if (path.troubledSince === undefined) return 1 - path.meanLoss < typical
+    if (path.troubledSince === undefined) return 1 - path.meanLoss < slowShare * upperMedian(fresh.map(({ meanLoss }) => 1 - meanLoss))
+    // Most lose much at once: the rate is too high for all. Their reports are of different times, and say nothing of each other until it has fallen.
+    if (2 * fresh.filter((other) => isLosing(other)).length > fresh.length) return false
+    const typical = slowShare * upperMedian(fresh.map(({ meanLoss, totalLoss }) => 1 - Math.max(meanLoss, totalLoss)))
     // By what comes through of what is sent to all now; or, when all go slower for its sake, by what the others could take before.
     return 1 - path.totalLoss < typical || path.potential < slowShare * upperMedian(fresh.map(({ potential }) => potential))
   }
+}
+
+function isLosing({ troubledSince, totalLoss, floor }: ReceiverPath): boolean {
+  return troubledSince !== undefined && totalLoss - floor >= SOME_LOSS
 }
 
 /** Of two the higher. */

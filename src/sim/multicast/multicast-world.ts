@@ -40,6 +40,8 @@ export interface MulticastWorldOptions {
   /** The sender's link, and the queue before it. */
   readonly link: PortOptions
   readonly rate: Partial<RateOptions>
+  /** The sender's thread gets a core at most so often, ms; on a quiet machine unless said. */
+  readonly senderWakeMs?: number
   readonly senderLimits?: Partial<SenderLimits>
   readonly receiverLimits?: Partial<ReceiverLimits>
   /** One way, ms: the least and the most. */
@@ -79,6 +81,8 @@ export class ReceiverHost {
   hasReported = false
   /** Where it shares its machine. */
   process: ReceiverProcess | undefined
+  /** Its process gets no core before this time. */
+  pausedUntil = 0
 
   constructor(index: number, latencyClass: number, options: MulticastWorldOptions, random: Random) {
     this.index = index
@@ -109,6 +113,8 @@ const NACK_TYPE = 17
 const LATENCY_CLASSES = 8
 /** The sender's thread wakes at most so often, ms. */
 const WAKE_MS = 0.1
+/** Node reads so many datagrams of a socket in one turn of its event loop. */
+const READS_PER_WAKE = 32
 const SAMPLE_EVERY_MS = 50
 /** A receiver looks this often at what its socket dropped, ms: as the agent does. */
 const DROPS_EVERY_MS = 200
@@ -152,6 +158,8 @@ export class MulticastWorld {
   readonly #random: Random
   #pumpAt = Infinity
   #pumpedAt = -Infinity
+  #senderPausedUntil = 0
+  #senderReadsAt = 0
   #linkFreeAt = 0
   #trace = 0x811c9dc5
   #running = 0
@@ -220,6 +228,19 @@ export class MulticastWorld {
     this.#pumpAt = Infinity
   }
 
+  /** The sender's thread gets no core for so long. Afterwards it sees to its timers first, as Node does, and then reads what has come. */
+  pauseSender(ms: number): void {
+    this.#senderPausedUntil = this.now + ms
+    this.#pumpAt = this.#senderPausedUntil
+    this.#queue.push(this.#pumpAt, { type: 'pump' })
+  }
+
+  /** A receiver that shares a machine gets no core for so long. */
+  pause(host: ReceiverHost, ms: number): void {
+    host.pausedUntil = this.now + ms
+    this.at(host.pausedUntil, () => this.#awake(host))
+  }
+
   kill(host: ReceiverHost): void {
     if (host.machine !== undefined && host.ended === undefined) this.#running--
     host.machine = undefined
@@ -265,6 +286,7 @@ export class MulticastWorld {
         return this.#receive(task.host, { type: 'packet', bytes: task.bytes })
       case 'feedback':
         if (this.isSenderKilled) return
+        if (this.now < this.#senderPausedUntil) return this.#queue.push(this.#senderPausedUntil + WAKE_MS, task)
         this.#mix(Math.round(this.now * 1000) ^ (task.host.index << 8) ^ task.bytes.length)
         this.sender.handle({ type: 'packet', from: task.host.name, bytes: task.bytes }, this.now)
         return this.#settleSender()
@@ -296,7 +318,7 @@ export class MulticastWorld {
 
   #settleSender(): void {
     this.#drainSender()
-    const at = Math.max(this.sender.nextDeadline(), this.now, this.#pumpedAt + WAKE_MS)
+    const at = Math.max(this.sender.nextDeadline(), this.now, this.#pumpedAt + (this.options.senderWakeMs ?? WAKE_MS))
     if (at >= this.#pumpAt) return
     this.#pumpAt = at
     this.#queue.push(at, { type: 'pump' })
@@ -384,7 +406,7 @@ export class MulticastWorld {
     if (host.machine === undefined) return
     if (host.process !== undefined) {
       host.process.arrive(input.bytes)
-      return this.#awake(host.process)
+      return this.#awake(host)
     }
     host.machine.handle(input, this.now)
     this.#settle(host)
@@ -393,7 +415,7 @@ export class MulticastWorld {
   #wake(host: ReceiverHost): void {
     if (host.machine === undefined || this.now < host.wakeAt) return
     host.wakeAt = Infinity
-    if (host.process !== undefined) return this.#awake(host.process)
+    if (host.process !== undefined) return this.#awake(host)
     if (host.machine.nextDeadline() <= this.now) host.machine.handleTimeout(this.now)
     this.#settle(host)
   }
@@ -423,7 +445,11 @@ export class MulticastWorld {
     })
   }
 
-  #awake(process: ReceiverProcess): void {
+  #awake({ process, pausedUntil }: ReceiverHost): void {
+    if (process !== undefined && this.now >= pausedUntil) this.#enqueue(process)
+  }
+
+  #enqueue(process: ReceiverProcess): void {
     if (process.isAwake) return
     process.isAwake = true
     this.#processor!.wake(process)
@@ -439,7 +465,7 @@ export class MulticastWorld {
     process.isAwake = false
     process.end()
     this.#processor!.leave()
-    if (process.hasUnread) this.#awake(process)
+    if (process.hasUnread) this.#enqueue(process)
     this.#dispatch()
   }
 
@@ -490,7 +516,10 @@ export class MulticastWorld {
     if (host.feedbackLoss.takes()) return
     const [least, most] = this.options.latencyMs
     const delayMs = least + ((most - least) * host.latencyClass) / (LATENCY_CLASSES - 1)
-    this.#queue.push(this.now + delayMs, { type: 'feedback', host, bytes })
+    const { senderWakeMs } = this.options
+    const readAt = Math.max(this.now + delayMs, this.#senderReadsAt)
+    if (senderWakeMs !== undefined) this.#senderReadsAt = readAt + senderWakeMs / READS_PER_WAKE
+    this.#queue.push(readAt, { type: 'feedback', host, bytes })
   }
 
   #sampleLater(): void {
