@@ -184,7 +184,10 @@ export class BlockSender {
   nextDatagram(now: number): Uint8Array | undefined {
     if (now < this.#pacer.nextAt) return undefined
     const run = this.#run ?? this.#beginRun(now)
-    if (run === undefined) return void this.#pacer.rest()
+    if (run === undefined) {
+      this.#pacer.rest()
+      return undefined
+    }
     const { block } = run
     const index = run.indices[run.at] as number
     const slot = this.#slots[this.#slot] as Slot
