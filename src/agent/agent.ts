@@ -58,7 +58,7 @@ import { readMaterial } from './trust/read-material.ts'
 import type { Tokens } from './trust/tokens.ts'
 import type { TrustKeeper } from './trust/trust-keeper.ts'
 import type { TrustOffice } from './trust/trust-office.ts'
-import { dataPlaneSettings, gossipSettings } from './worker-settings.ts'
+import { dataPlaneSettings, gossipSettings, s3Settings } from './worker-settings.ts'
 
 /** What a node is started with. */
 export interface AgentOptions {
@@ -448,6 +448,7 @@ class RunningAgent implements Agent {
       acquainted: this.#acquainted,
       guard: this.#access?.orders,
       decisions: this.#decisions,
+      s3: s3Settings(config),
       observer: {
         receipt: ({ status, error }) => {
           this.#metrics.count(({ receipts }) => receipts.inc({ result: status === 'done' ? 'done' : (error?.code ?? status) }))

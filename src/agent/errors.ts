@@ -27,14 +27,14 @@ export interface ErrorRow {
 export const ERRORS = {
   // Sources: where a content comes from when no node has it.
   'source-not-found': {
-    message: 'The source {url} does not exist (HTTP {status}).',
+    message: 'The source {url} does not exist (HTTP {status}){?cause}.',
     advice: 'Check the URL; open it with curl from the machine that fetches.',
     status: 404,
     exitCode: 1,
     isRetryable: false,
   },
   'source-forbidden': {
-    message: 'The source {url} refused access (HTTP {status}).',
+    message: 'The source {url} refused access (HTTP {status}){?cause}.',
     advice: 'Give the credentials that it asks for with --header, for example --header "Authorization: Bearer TOKEN".',
     status: 403,
     exitCode: 1,
@@ -70,7 +70,7 @@ export const ERRORS = {
   },
   'source-unsupported': {
     message: 'No kind of source knows {url}: {reason}.',
-    advice: 'Use an http:, https: or file: URL, a path, or a content id.',
+    advice: 'Use an http:, https:, s3: or file: URL, a path, or a content id.',
     status: 400,
     exitCode: 2,
     isRetryable: false,
@@ -81,6 +81,28 @@ export const ERRORS = {
       'If the source is right, let it be reached by another address; such addresses are refused so that nobody can make the agent give them away.',
     status: 403,
     exitCode: 1,
+    isRetryable: false,
+  },
+  'object-not-found': {
+    message: '{url} was not found: {reason}.',
+    advice: 'The request went to {store}. Write a key as it is, without percent-encoding. A prefix ends with a slash.',
+    status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'object-refused': {
+    message: 'The store refused {url}: {reason}.',
+    advice: 'The request went to {store}, with {keys}. --s3-endpoint, --s3-region and --s3-profile choose others.',
+    status: 403,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'aws-settings-unusable': {
+    message: 'The settings for S3 cannot be used: {reason}.',
+    advice:
+      'Keys come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from a profile that holds them. For SSO and roles, run first: eval "$(aws configure export-credentials --format env)". A public bucket needs --s3-anonymous.',
+    status: 400,
+    exitCode: 2,
     isRetryable: false,
   },
   'digest-mismatch': {

@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { isLoopback } from './addresses.ts'
 import type { AgentConfig } from './config/options.ts'
+import type { S3Settings } from './contents/s3-sources.ts'
 import type { WorkerOptions } from './data-plane/worker-protocol.ts'
 import type { GossipWorkerOptions } from './gossip/worker-protocol.ts'
 import type { DiscoverySettings } from './multicast/discovery/discovery.ts'
@@ -63,6 +64,17 @@ export function sourceSettings(config: AgentConfig): WorkerOptions['source'] {
     caFile: config.caFile,
     proxies: proxySettings(config, process.env),
   }
+}
+
+export function s3Settings(config: AgentConfig): S3Settings {
+  const { s3Endpoint: endpoint, s3Region: region, s3PathStyle: style, s3Profile: profile } = config
+  const chosen = {
+    ...(endpoint === '' ? {} : { endpoint }),
+    ...(region === '' ? {} : { region }),
+    ...(style === 'auto' ? {} : { pathStyle: style === 'on' }),
+    ...(profile === '' ? {} : { profile }),
+  }
+  return { chosen, environment: process.env, lifetimeMs: config.s3SignatureLifetimeMs, http: sourceSettings(config) }
 }
 
 export function gossipSettings(

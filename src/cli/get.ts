@@ -41,7 +41,7 @@ async function run(context: Context, source: string, options: GetOptions): Promi
   const body: GetOrder = {
     source,
     ...(options.digest === undefined ? {} : { digest: options.digest }),
-    ...(await sourceFields(options)),
+    ...(await sourceFields(source, options, context.api.url)),
   }
   const startedAt = performance.now()
   const signal = AbortSignal.any([context.interrupted, hangup()])

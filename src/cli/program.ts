@@ -58,8 +58,20 @@ const STALE_HELP = "where a URL's source can't be reached, take the last content
 const NO_STALE_HELP = "fail where a URL's source can't be reached"
 const KEY_HELP = 'what a URL stands for: URLs with the same key are one source, which is read once'
 
+/** Adds the flags for `s3://` sources. */
+function addS3Flags(command: Command): void {
+  command
+    .optionsGroup('For s3://BUCKET/KEY, and s3://BUCKET/PREFIX/ as a directory; AWS_* and ~/.aws count too:')
+    .option('--s3-endpoint <url>', "a store other than Amazon's")
+    .option('--s3-region <region>', 'the region of the bucket')
+    .option('--s3-path-style', 'name the bucket in the path: the default with an endpoint')
+    .option('--no-s3-path-style', 'name the bucket in the host: the default with Amazon')
+    .option('--s3-profile <name>', 'take keys and settings from this profile in ~/.aws')
+    .option('--s3-anonymous', 'use no keys, for a public bucket')
+}
+
 function addGet(program: Command, exit: Exit): void {
-  verbose(
+  const command = verbose(
     common(program.command('get <source>').description('bring a URL, a content id or name:NAME to this machine, through the cluster')),
   )
     .option('-o, --output <file>', 'write it to this path, as yours; - is standard output; by default it stays in the store')
@@ -75,10 +87,11 @@ function addGet(program: Command, exit: Exit): void {
       const { get } = await import('./get.ts')
       exit(await get(source, options))
     })
+  addS3Flags(command)
 }
 
 function addSend(program: Command, exit: Exit): void {
-  verbose(
+  const command = verbose(
     common(
       program.command('send <source>').description('deliver a path, a URL, a content id or name:NAME to members, with a receipt from each'),
     ),
@@ -120,6 +133,7 @@ function addSend(program: Command, exit: Exit): void {
       const { send } = await import('./send.ts')
       exit(await send(source, options))
     })
+  addS3Flags(command)
 }
 
 function addContent(program: Command, exit: Exit): void {

@@ -45,7 +45,7 @@ export interface SendOptions extends CommonOptions, SourceFlags {
 export async function send(source: string, options: SendOptions): Promise<number> {
   const context = await Context.open(options)
   try {
-    const body = await order(source, options)
+    const body = await order(source, options, context.api.url)
     if (options.watch === true) return await (await import('./watch.ts')).watch(context, body, options, follow)
     if (options.pause !== undefined) throw await failure('usage', { reason: '--pause goes with --watch.' })
     if (options.detach === true) return await detach(context, body)
@@ -128,7 +128,7 @@ async function detach(context: Context, body: SendOrder): Promise<number> {
   return 0
 }
 
-async function order(source: string, options: SendOptions): Promise<SendOrder> {
+async function order(source: string, options: SendOptions, api: string): Promise<SendOrder> {
   const { mode, owner, group, times, delete: deletes, replace } = options
   if (mode !== undefined && !/^[0-7]{3,4}$/.test(mode))
     throw await failure('usage', { reason: `--mode ${mode} is not permission bits in octal, such as 0640.` })
@@ -152,7 +152,7 @@ async function order(source: string, options: SendOptions): Promise<SendOrder> {
     ...(options.mkdir === true ? { createDirectories: true } : {}),
     ...(options.here === true ? { here: true } : {}),
     ...(await stepFields(options)),
-    ...(await sourceFields(options)),
+    ...(await sourceFields(source, options, api)),
     ...(options.id === undefined ? {} : { id: options.id }),
     ...(Object.keys(placing).length === 0 ? {} : { placing }),
   }

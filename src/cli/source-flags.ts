@@ -1,22 +1,27 @@
 /** The flags of `get` and `send` about the source of a URL. */
 import type { GetOrder } from '../agent/deliveries/gets.ts'
 import { readHeaders } from './headers.ts'
+import type { S3Flags } from './s3-flags.ts'
 
-export interface SourceFlags {
+export interface SourceFlags extends S3Flags {
   readonly header?: readonly string[]
   readonly fresh?: boolean
   readonly staleIfError?: boolean
   readonly sourceKey?: string
 }
 
-/** What an order says of its source. Errors: usage, path-not-found, path-not-readable. */
-export async function sourceFields(flags: SourceFlags): Promise<Pick<GetOrder, 'headers' | 'fresh' | 'staleIfError' | 'sourceKey'>> {
+type SourceFields = Pick<GetOrder, 'headers' | 'fresh' | 'staleIfError' | 'sourceKey' | 's3'>
+
+/** What an order for the agent at `api` says of its source. Errors: usage, path-not-found, path-not-readable, aws-settings-unusable. */
+export async function sourceFields(source: string, flags: SourceFlags, api: string): Promise<SourceFields> {
   const { header, fresh, staleIfError, sourceKey } = flags
   const headers = await readHeaders(header)
+  const s3 = /^s3:\/\//i.test(source) ? await (await import('./s3-flags.ts')).s3Access(flags, api, process.env) : undefined
   return {
     ...(headers === undefined ? {} : { headers }),
     ...(fresh === true ? { fresh } : {}),
     ...(staleIfError === undefined ? {} : { staleIfError }),
     ...(sourceKey === undefined ? {} : { sourceKey }),
+    ...(s3 === undefined ? {} : { s3 }),
   }
 }

@@ -1,4 +1,4 @@
-/** Options of how contents are fetched from http and https sources. */
+/** Options of how contents are fetched from http, https and S3 sources. */
 
 /** Rows of the group Sources. */
 export const SOURCE_OPTIONS = {
@@ -41,6 +41,59 @@ export const SOURCE_OPTIONS = {
     placeholder: 'FILE',
     summary: 'certificates of authorities that are trusted for https sources, beside those of the machine',
     doc: "Certificates in PEM of authorities that https: sources and proxies may have theirs from. They are trusted beside those that Node brings and those of the machine's own store, where update-ca-certificates and update-ca-trust put a company's authority; SSL_CERT_FILE, SSL_CERT_DIR and NODE_EXTRA_CA_CERTS of the environment count as well. A file that changes is read again.",
+  },
+  s3Endpoint: {
+    group: 'Sources',
+    key: 's3-endpoint',
+    kind: 'text',
+    default: '',
+    emptyIsNone: true,
+    pattern: '^(https?://)?[^\\s/?#@]+(/[^\\s?#@/]+)*/?$',
+    patternText: 'a URL such as https://s3.example.com:9000, without a user or a query',
+    placeholder: 'URL',
+    summary: 'store of s3:// sources whose order names none',
+    doc: "The store of s3:// sources whose order names none. Without it AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or the profile of the agent name it, else it is Amazon's. The agent signs with its own keys for this store alone. docs/operating/sources.md tells more.",
+  },
+  s3Region: {
+    group: 'Sources',
+    key: 's3-region',
+    kind: 'text',
+    default: '',
+    emptyIsNone: true,
+    pattern: '^[A-Za-z0-9_-]{1,64}$',
+    patternText: 'a region such as eu-west-1',
+    placeholder: 'REGION',
+    summary: 'region of that store',
+    doc: 'The region that requests to that store are signed for. Without it AWS_REGION, AWS_DEFAULT_REGION or the profile of the agent name it, else the store is asked.',
+  },
+  s3PathStyle: {
+    group: 'Sources',
+    key: 's3-path-style',
+    kind: 'choice',
+    choices: ['auto', 'on', 'off'],
+    default: 'auto',
+    summary: 'whether the bucket is named in the path, and not in the host',
+    doc: "With on, an object of that store is asked for as https://ENDPOINT/BUCKET/KEY; with off, as https://BUCKET.ENDPOINT/KEY. With auto the profile's addressing_style decides; without one it is off for Amazon and on for other stores.",
+  },
+  s3Profile: {
+    group: 'Sources',
+    key: 's3-profile',
+    kind: 'text',
+    default: '',
+    emptyIsNone: true,
+    placeholder: 'NAME',
+    summary: "profile in the agent's ~/.aws with keys for orders that bring none",
+    doc: "The profile in the agent's ~/.aws/credentials and ~/.aws/config whose keys sign orders that bring none. Without it the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of the agent count, then AWS_PROFILE, then the profile default. The files are read for each order, so new keys need no restart. Every user of this machine who may give orders can read what these keys can.",
+  },
+  s3SignatureLifetimeMs: {
+    group: 'Sources',
+    key: 's3-signature-lifetime',
+    kind: 'duration',
+    default: 43_200_000,
+    min: 60_000,
+    max: 604_800_000,
+    summary: 'time for which a seed can use what this agent has signed',
+    doc: 'How long the signatures hold that this agent gives to the seed that reads an s3:// source. Each request has to begin within that time. Raise it where a source takes longer to read; lowering it shortens the time in which a seed could read those objects again.',
   },
   sourceConnectTimeoutMs: {
     group: 'Sources',

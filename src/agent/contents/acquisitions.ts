@@ -8,8 +8,9 @@ import type { ServiceLog } from './calls.ts'
 import type { Clock } from '../clock.ts'
 import type { Opened, Openings } from './openings.ts'
 import type { Publication, Publications, Sealed } from './publications.ts'
+import type { S3Sources } from './s3-sources.ts'
 import type { SourceName, UrlSource } from './source-name.ts'
-import { loggable } from './source-name.ts'
+import { isS3, loggable } from './source-name.ts'
 import type { SteadyTime } from './steady-time.ts'
 import type { TransferHold, TransferResult, Transfers } from './transfers.ts'
 import { isRefusal } from './url-readings.ts'
@@ -53,6 +54,7 @@ export class Acquisitions {
   readonly #publications: Publications
   readonly #readings: UrlReadings
   readonly #openings: Openings
+  readonly #s3: S3Sources
   readonly #transfers: Transfers
 
   constructor(parts: {
@@ -63,6 +65,7 @@ export class Acquisitions {
     publications: Publications
     readings: UrlReadings
     openings: Openings
+    s3: S3Sources
     transfers: Transfers
   }) {
     this.#dataPlane = parts.dataPlane
@@ -72,6 +75,7 @@ export class Acquisitions {
     this.#publications = parts.publications
     this.#readings = parts.readings
     this.#openings = parts.openings
+    this.#s3 = parts.s3
     this.#transfers = parts.transfers
   }
 
@@ -109,22 +113,21 @@ export class Acquisitions {
     const { isFresh, mayBeStale = false, since = this.#time.now(), signal } = options
     let broken = 0
     const read = async (): Promise<Acquired> => {
-      const opened = await this.#openings.url(source, { isFresh, mayBeStale, since, avoid, signal })
+      const opened = await this.#s3.open(source, this.#openings, { isFresh, mayBeStale, since, avoid, signal })
+      const { publication, warnings = [] } = opened
       try {
-        const { publication, warnings = [] } = opened
         const acquired = await (publication === undefined ? this.#fetch(opened, options) : this.#ownPublication(publication, options))
-        return warnings.length === 0 ? acquired : { ...acquired, warnings }
+        await this.#readings.name(opened.source, acquired.info.id)
+        // The store may know the same bytes by the name of another object.
+        const info = isS3(source.url) ? { ...acquired.info, name: opened.ticket.name } : acquired.info
+        return { ...acquired, info, ...(warnings.length === 0 ? {} : { warnings }) }
       } catch (error) {
         // It was read by the URL of another order, whose signature has ended on the way: this one's may still hold.
         if (!isRefusal(error) || ++broken === MAX_BROKEN) throw error
         return read()
       }
     }
-    return this.#attempts(loggable(source.url), avoid, options, async () => {
-      const acquired = await read()
-      await this.#readings.name(source, acquired.info.id)
-      return acquired
-    })
+    return this.#attempts(loggable(source.url), avoid, options, read)
   }
 
   async #id(id: string, options: AcquireOptions): Promise<Acquired> {
@@ -174,8 +177,9 @@ export class Acquisitions {
     const ended = new AbortController()
     const signal = AbortSignal.any([ended.signal, options.signal])
     const hold = this.#transfers.join(opened.ticket, options.onProgress)
+    const sealed = this.#openings.sealed(opened, signal)
     try {
-      const result = await firstOf(hold, this.#openings.sealed(opened, signal), options.signal)
+      const result = await firstOf(hold, sealed, options.signal)
       if (opened.known !== undefined && result.contentId !== opened.known.contentId) {
         throw fail('content-damaged', { id: opened.known.contentId, reason: `the member that has it gave ${result.contentId} instead` })
       }
@@ -183,6 +187,8 @@ export class Acquisitions {
       const info = await this.#mustHave(result.contentId)
       return { info, receivedBytes: result.receivedBytes, reusedBytes: result.reusedBytes, from: 'cluster' }
     } catch (error) {
+      // An owner drops a content whose source fails at once. Its own error says why.
+      if (isPolycastError(error, 'content-not-found')) await orCancelled(sealed, options.signal)
       if (opened.owner !== undefined && isGiversFault(error)) throw new GiverFailed(opened.owner.name, error)
       throw error
     } finally {

@@ -93,7 +93,7 @@ export const openResult: z.ZodType<OpenResult | null> = z.nullable(
     isCurrent: z.exactOptional(z.boolean()),
     isPrivate: z.exactOptional(z.boolean()),
     holder: z.exactOptional(nodeName),
-    warnings: z.exactOptional(z.array(z.string().max(20_000)).max(16)),
+    warnings: z.exactOptional(z.array(z.string().max(20_000)).max(128)),
   }),
 )
 

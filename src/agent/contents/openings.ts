@@ -291,8 +291,11 @@ export class Openings {
   async #serveOpen(params: OpenParams, { name: caller, hasSeedRole }: Caller): Promise<OpenResult | null> {
     if (params.url !== undefined) {
       // Another node has no business with this machine's files.
-      if (!/^https?:\/\//i.test(params.url))
-        throw fail('source-unsupported', { url: loggable(params.url), reason: 'a seed fetches http: and https: for others, nothing else' })
+      if (!/^(?:https?|s3):\/\//i.test(params.url))
+        throw fail('source-unsupported', {
+          url: loggable(params.url),
+          reason: 'a seed fetches http:, https: and s3: for others, nothing else',
+        })
       const { url, headers = {}, key, fresh: isFresh = false, staleIfError: mayBeStale = false, ageMs = 0 } = params
       const source: UrlSource = { kind: 'url', url, headers, ...(key === undefined ? {} : { key }) }
       const freshness = { isFresh, mayBeStale, since: this.#time.now() - ageMs }

@@ -8,6 +8,8 @@ import type { Calls, ServiceLog } from './calls.ts'
 import type { KnownContents } from './known-contents.ts'
 import { remember } from '../remember.ts'
 import { isReliable, stampOf } from './path-stamp.ts'
+import type { S3Sources } from './s3-sources.ts'
+import { isS3 } from './source-name.ts'
 
 /** How a publication ends. */
 export interface Sealed {
@@ -40,23 +42,32 @@ export class Publications {
   readonly #calls: Calls
   readonly #known: KnownContents
   readonly #log: ServiceLog
+  readonly #s3: S3Sources | undefined
   readonly #bySwarm = new Map<string, Publication>()
   readonly #ends = new Map<string, Sealed | PolycastError>()
 
-  constructor(dataPlane: DataPlane, calls: Calls, known: KnownContents, log: ServiceLog) {
+  constructor(dataPlane: DataPlane, calls: Calls, known: KnownContents, log: ServiceLog, s3?: S3Sources) {
     this.#dataPlane = dataPlane
     this.#calls = calls
     this.#known = known
     this.#log = log
+    this.#s3 = s3
   }
 
   /** Publishes what a URL gives now; undefined where that is the version which is held. Errors: source-…. */
   async url(url: string, headers: Record<string, string>, held?: string): Promise<Publication | undefined> {
-    const input = Object.keys(headers).length > 0 ? { url, headers } : { url }
+    const plain = Object.keys(headers).length > 0 ? { url, headers } : { url }
+    const input = this.#s3 !== undefined && isS3(url) ? await this.#s3.list(url, held) : plain
+    if (input === undefined) return undefined
     const options = this.#options()
     const published =
       held === undefined ? await this.#dataPlane.publish(input, options) : await this.#dataPlane.publishIfChanged(input, held, options)
     return published === undefined ? undefined : this.#begun(published)
+  }
+
+  /** What was left out when a URL was last asked, and why. Only a prefix of S3 leaves something out. */
+  async leftOutOf(url: string): Promise<readonly string[]> {
+    return this.#s3 !== undefined && isS3(url) ? this.#s3.leftOut(url) : []
   }
 
   /** Publishes what a URL gives, which has to have a digest. Errors: source-…, digest-mismatch. */

@@ -26,6 +26,8 @@ const SCHEMES: readonly Scheme[] = [
   scheme('signature', 'awsaccesskeyid x-amz-security-token key-pair-id policy hash-algorithm googleaccessid expires'),
   // Azure: shared access signatures of accounts, services and users.
   scheme('sig', 'sv ss srt sr sp st se sip spr si skoid sktid skt ske sks skv skdutid saoid suoid sduoid scid sdd ses'),
+  // A prefix of S3 between nodes (prefix-url.ts).
+  scheme('polycast-grant', 'polycast-signer'),
 ]
 
 function scheme(signature: string, others: string): Scheme {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { isPolycastError } from '../errors.ts'
-import { loggable, parseGetSource, parseSendSource } from './source-name.ts'
+import { isS3Prefix, loggable, parseGetSource, parseSendSource, withoutHeaders } from './source-name.ts'
 
 test('what a source may be', () => {
   const id = 'ab'.repeat(32)
@@ -49,4 +49,11 @@ test('headers that HTTP does not allow are refused without being shown', () => {
 test('a query may hold a signature, so it is not logged', () => {
   assert.equal(loggable('https://h/a?X-Amz-Signature=abc'), 'https://h/a?…')
   assert.equal(loggable('/a?b'), '/a?b')
+})
+
+test('an s3: URL keeps its key as it is, and is recorded without its keys', () => {
+  const source = parseGetSource('S3://b/a b%20#?', {}, undefined, { region: 'r', credentials: { accessKeyId: 'a', secretAccessKey: 's' } })
+  assert.deepEqual(withoutHeaders(source), { kind: 'url', url: 's3://b/a b%20#?', hasHeaders: true, s3: { region: 'r' } })
+  assert.deepEqual(['s3://b', 's3://b/', 's3://b/p/', 's3://b/p', 'https://h/'].map(isS3Prefix), [true, true, true, false, false])
+  assert.throws(() => parseGetSource('s3://id:hunter2/x@b/k'), { code: 'source-unsupported', message: /^(?!.*hunter2)/ })
 })

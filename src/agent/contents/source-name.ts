@@ -7,6 +7,7 @@
 import { isAbsolute, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { fail } from '../errors.ts'
+import type { S3Access } from '../sources/s3/access.ts'
 import { unsignedUrl } from './source-key.ts'
 
 /** A URL that was understood, with what the source is to be told. */
@@ -16,6 +17,8 @@ export interface UrlSource {
   readonly headers: Record<string, string>
   /** What the URL stands for, where whoever gave it says so; else `keyOf` tells. */
   readonly key?: string
+  /** For an `s3://` URL, what the order says about its store. */
+  readonly s3?: S3Access
 }
 
 /** A source that was understood. */
@@ -27,9 +30,11 @@ export type RecordedSource =
   | {
       kind: 'url'
       url: string
+      /** The order had headers or keys. */
       hasHeaders: boolean
       /** What the URL stands for, where the order says so. */
       key?: string
+      s3?: Omit<S3Access, 'credentials'>
     }
   | { kind: 'id'; id: string }
 
@@ -38,16 +43,17 @@ const MAX_HEADERS = 64
 const MAX_HEADER_CHARACTERS = 16 * 1024
 
 /** Understands what is to be fetched to this node: URL or content id (or a prefix of one, 8 hex digits at least). Errors: usage, source-unsupported. */
-export function parseGetSource(text: string, headers: Record<string, string> = {}, key?: string): SourceName {
+export function parseGetSource(text: string, headers: Record<string, string> = {}, key?: string, s3?: S3Access): SourceName {
   if (isContentId(text)) return { kind: 'id', id: text.toLowerCase() }
+  if (isS3(text)) return parseS3(text, headers, key, s3)
   if (hasScheme(text)) return parseUrl(text, headers, key)
   throw fail('source-unsupported', { url: printable(text), reason: 'it is neither a URL nor a content id' })
 }
 
 /** Understands what is to be sent: URL, absolute path, or content id; a file that is named like an id is given as `./…` and so as a path. Errors: usage, source-unsupported. */
-export function parseSendSource(text: string, headers: Record<string, string> = {}, key?: string): SourceName {
+export function parseSendSource(text: string, headers: Record<string, string> = {}, key?: string, s3?: S3Access): SourceName {
   if (isAbsolute(text)) return { kind: 'path', path: resolve(text) }
-  return parseGetSource(text, headers, key)
+  return parseGetSource(text, headers, key, s3)
 }
 
 /** What a URL stands for: URLs of the same key are one source. */
@@ -59,7 +65,18 @@ export function keyOf({ url, key }: Pick<UrlSource, 'url' | 'key'>): string {
 export function withoutHeaders(source: SourceName): RecordedSource {
   if (source.kind !== 'url') return source
   const { kind, url, headers, key } = source
-  return { kind, url, hasHeaders: Object.keys(headers).length > 0, ...(key === undefined ? {} : { key }) }
+  const { credentials, ...s3 } = source.s3 ?? {}
+  const hasHeaders = Object.keys(headers).length > 0 || credentials !== undefined
+  return { kind, url, hasHeaders, ...(key === undefined ? {} : { key }), ...(source.s3 === undefined ? {} : { s3 }) }
+}
+
+export function isS3(url: string): boolean {
+  return /^s3:\/\//i.test(url)
+}
+
+/** Whether a URL names all objects below a prefix, which are one directory: `s3://bucket/prefix/`, or `s3://bucket`. */
+export function isS3Prefix(url: string): boolean {
+  return isS3(url) && (url.endsWith('/') || !url.includes('/', 's3://'.length))
 }
 
 /** Whether the text can be a content id or a prefix of one. */
@@ -92,6 +109,16 @@ function parseUrl(text: string, given: Record<string, string>, key: string | und
   }
   url.hash = ''
   return { kind: 'url', url: url.href, headers, ...(key === undefined ? {} : { key }) }
+}
+
+/** The key stays as it was written. Whoever opens the source checks it. */
+function parseS3(text: string, headers: Record<string, string>, key: string | undefined, s3: S3Access | undefined): SourceName {
+  const path = text.slice('s3://'.length)
+  // A secret key may hold slashes, and must not get into a log as the key of an object.
+  if (/^[^/]*[:@]/.test(path))
+    throw fail('source-unsupported', { url: 's3://…', reason: 'it is not s3://BUCKET/KEY: keys and endpoint are not part of the URL' })
+  if (Object.keys(headers).length > 0) throw fail('usage', { reason: 'Headers are not sent to S3: its requests are signed with keys.' })
+  return { kind: 'url', url: `s3://${path}`, headers: {}, ...(key === undefined ? {} : { key }), ...(s3 === undefined ? {} : { s3 }) }
 }
 
 /** Percent-decoded where that is possible, else as it stands: a password may hold a bare `%`. */

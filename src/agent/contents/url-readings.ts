@@ -105,7 +105,9 @@ export class UrlReadings {
   async publish(source: UrlSource, freshness: Freshness, findHolder: FindHolder): Promise<UrlContent> {
     const question = { source, key: this.#key(source), isFresh: freshness.isFresh, findHolder }
     try {
-      return await this.#current(question, freshness.since)
+      const content = await this.#current(question, freshness.since)
+      const warnings = await this.#publications.leftOutOf(source.url)
+      return warnings.length === 0 ? content : { ...content, warnings }
     } catch (error) {
       if (!isPolycastError(error, 'source-failed')) throw error
       const last = await this.#lastForAll(question)

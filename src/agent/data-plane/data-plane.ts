@@ -5,6 +5,7 @@
  */
 
 import type { OutputRequest, OutputResult } from './placing.ts'
+import type { ListedPrefix } from './prefix-source.ts'
 
 /** What a node's store holds of one content. */
 export interface ContentInfo {
@@ -130,6 +131,8 @@ export interface UrlInput {
   readonly bytes?: number
   /** With a digest: contents of this node, by id, that have some of its bytes at the same places; these are not read from the source again. */
   readonly parts?: readonly string[]
+  /** The URL is a prefix of S3, and these are its objects. */
+  readonly prefix?: ListedPrefix
 }
 
 export interface PublishOptions {

@@ -5,6 +5,7 @@ import { asPolycastError, fail, fromErrno, serialiseError } from '../errors.ts'
 import { nativePath } from '../native-path.ts'
 import { createSource } from '../sources/create-source.ts'
 import { createFileSource } from '../sources/file-source.ts'
+import type { HttpSourceOptions } from '../sources/http-source.ts'
 import type { SourceFile } from '../sources/source-file.ts'
 import type { Source, SourceStream } from '../sources/source.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
@@ -13,6 +14,7 @@ import type { PublishInput, UrlInput } from './data-plane.ts'
 import { Feeds } from './feeds.ts'
 import { continued, type HeldPart } from './held-parts.ts'
 import { ingest, type IngestStream } from './ingest.ts'
+import type { ListedPrefix } from './prefix-source.ts'
 import type { RateLimit } from './rate-limit.ts'
 import type { Session } from './session.ts'
 import { openTree, TREE_MEDIA_TYPE } from './tree-source.ts'
@@ -40,6 +42,8 @@ interface OpenedInput {
   readonly location: string
   /** The version that has been read so far, where the source names one. */
   readonly version?: () => string | undefined
+  /** Runs before anybody is told that the content is whole; never rejects. */
+  readonly onSealed?: (contentId: string) => Promise<void>
 }
 
 /** So long somebody who may have a chunk is waited for before the source is asked for it, ms. */
@@ -99,7 +103,7 @@ export class Publishing {
       abort.abort()
       return undefined
     }
-    const { stream, location, version } = opened
+    const { stream, location, version, onSealed } = opened
     if ((stream.totalBytes ?? 0) > MAX_TOTAL_BYTES) {
       abort.abort()
       const reason = `it has ${stream.totalBytes} bytes, and a content may have ${MAX_TOTAL_BYTES}`
@@ -113,7 +117,8 @@ export class Publishing {
     const { stored, header, sealed } = await ingesting
     this.#running.set(stored.id, { abort, wantedAt: performance.now() })
     sealed.then(
-      (end) => {
+      async (end) => {
+        if (onSealed !== undefined) await onSealed(end.contentId)
         this.#running.delete(stored.id)
         const read = version?.()
         this.#host.post({ type: 'sealed', publishId, ...end, ...(read === undefined ? {} : { version: read }) })
@@ -187,9 +192,10 @@ export class Publishing {
   /** Undefined where the source still has the version that is held. */
   async #openUrl(input: UrlInput, held: string | undefined, signal: AbortSignal): Promise<OpenedInput | undefined> {
     this.figures.fetches++
+    const http = { ...this.#host.settings, onRetry: () => this.figures.retries++ }
+    if (input.prefix !== undefined) return this.#openPrefix(input.url, input.prefix, held, http, signal)
     const source = createSource(input.url, {
-      ...this.#host.settings,
-      onRetry: () => this.figures.retries++,
+      ...http,
       onDoubtfulEnd: () =>
         this.#host.log('warn', 'a source ended without saying where: whether all of it came can only be told by a digest', {
           source: source.location,
@@ -201,6 +207,34 @@ export class Publishing {
     if (opened === undefined) return undefined
     const chunks = this.#metered(opened.chunks)
     return { stream: { ...opened, chunks, treeBytes: 0 }, location: source.location, version: () => opened.validator }
+  }
+
+  /** Objects that have not changed since the version that is held come from the store. */
+  async #openPrefix(
+    location: string,
+    listed: ListedPrefix,
+    held: string | undefined,
+    http: HttpSourceOptions,
+    signal: AbortSignal,
+  ): Promise<OpenedInput> {
+    const [{ readPrefix }, { FormerPrefix, notePrefix }] = await Promise.all([import('./prefix-source.ts'), import('./former-prefixes.ts')])
+    const store = this.#host.store()
+    const former = held === undefined ? undefined : await FormerPrefix.open(store, held)
+    const stream = {
+      totalBytes: listed.files.reduce((sum, file) => sum + file.bytes, listed.tree.length),
+      treeBytes: listed.tree.length,
+      name: listed.name,
+      mediaType: TREE_MEDIA_TYPE,
+      chunks: readPrefix(listed, { http, former, metered: (chunks) => this.#metered(chunks), signal }),
+    }
+    const onSealed = (contentId: string): Promise<void> =>
+      notePrefix(store, listed, contentId, held).catch((error: unknown) => {
+        this.#host.log('warn', 'the next version of a prefix will be read whole', {
+          source: location,
+          error: asPolycastError(error).message,
+        })
+      })
+    return { stream, location, version: () => listed.version, onSealed }
   }
 
   /** One whose digest is known: of whatever version, and without what is here already. */

@@ -9,6 +9,7 @@ import { encodeTree, treeFileBytes, treeProblem } from '../../core/content/index
 import { fail } from '../errors.ts'
 import { untilCancelled } from '../sources/cancel.ts'
 import { COARSE_TICK_MS, TICK_MS, type SourceFile } from '../sources/source-file.ts'
+import { inBatches } from './batches.ts'
 import type { ListedFile } from './tree-source-files.ts'
 import { Listing, type ListedEntry, type ListOptions } from './tree-source-listing.ts'
 
@@ -28,9 +29,6 @@ export interface TreeStream {
   readonly chunks: AsyncIterable<Uint8Array>
 }
 
-/** Files below this are handed on together. */
-const BATCH_BYTES = 256 * 1024
-
 /** Lists a directory and makes the stream. Errors: path-…, cancelled; while the stream is read, path-changed. */
 export async function openTree(path: string, options: ListOptions): Promise<TreeStream> {
   const root = resolve(path)
@@ -49,7 +47,7 @@ export async function openTree(path: string, options: ListOptions): Promise<Tree
       files: files.every(({ file }) => file.isThere) ? files.map(({ source }) => source) : [],
       warnings: listing.warnings,
       version: listing.warnings.length > 0 ? undefined : versionOf(tree, files, listedAt),
-      chunks: untilCancelled(read(tree, files), options.signal, () => listing.close()),
+      chunks: untilCancelled(inBatches(read(tree, files)), options.signal, () => listing.close()),
     }
   } catch (error) {
     await listing.close()
@@ -90,21 +88,6 @@ function versionOf(tree: Uint8Array, files: readonly PlacedFile[], listedAt: num
 }
 
 async function* read(tree: Uint8Array, files: readonly PlacedFile[]): AsyncGenerator<Uint8Array, void> {
-  let batch: Uint8Array[] = [tree]
-  let batchBytes = tree.length
-  for (const { file, source } of files) {
-    for await (const part of file.read(source)) {
-      if (batchBytes > 0 && batchBytes + part.length > BATCH_BYTES) {
-        yield Buffer.concat(batch)
-        batch = []
-        batchBytes = 0
-      }
-      if (part.length >= BATCH_BYTES) yield part
-      else {
-        batch.push(Uint8Array.from(part))
-        batchBytes += part.length
-      }
-    }
-  }
-  if (batchBytes > 0) yield Buffer.concat(batch)
+  yield tree
+  for (const { file, source } of files) yield* file.read(source)
 }

@@ -61,7 +61,9 @@ import { Publications } from '../contents/publications.ts'
 import { Recalls } from './recalls.ts'
 import { givenAtOf, infoOf, tellSoFar } from './receivers.ts'
 import { isReceiver, namesOf, parseSelector } from './selector.ts'
-import { parseSendSource, withoutHeaders } from '../contents/source-name.ts'
+import { S3Sources, type S3Settings } from '../contents/s3-sources.ts'
+import type { S3Access } from '../sources/s3/access.ts'
+import { isS3Prefix, parseSendSource, withoutHeaders } from '../contents/source-name.ts'
 import type { SourceName } from '../contents/source-name.ts'
 import { SourceRecords } from '../contents/source-records.ts'
 import { SteadyTime, systemUptime } from '../contents/steady-time.ts'
@@ -96,6 +98,8 @@ export interface SendOrder extends StepWishes {
   staleIfError?: boolean
   /** What a URL stands for: all URLs of the same key are one source. By default the URL without what signs it. */
   sourceKey?: string
+  /** The store of an `s3://` URL, and keys for it; these stay on this node. */
+  s3?: S3Access
   /** Rights, owner, times, and the fate of files that the source lacks. */
   placing?: Placing
   /** This node is a receiver too where its tags match; else only where the selector says its name. */
@@ -185,6 +189,8 @@ export interface DeliveriesOptions {
   guard?: OrderGuard | undefined
   /** Those of etcd, where the option catalog names one. */
   decisions?: Decisions | undefined
+  /** The agent's own store of S3, and how stores are reached. */
+  s3?: S3Settings
 }
 
 const DEFAULT_CALL_TIMEOUT_MS = 10_000
@@ -248,13 +254,14 @@ export class Deliveries {
     setMaxListeners(0, closing.signal)
     const transfers = new Transfers(dataPlane)
     this.#transfers = transfers
-    const publications = new Publications(dataPlane, calls, catalog, log)
     const mustProve = options.guard !== undefined
+    const s3 = new S3Sources({ calls, settings: options.s3, isSecured: mustProve, closing: closing.signal })
+    const publications = new Publications(dataPlane, calls, catalog, log, s3)
     const sources = new SourceRecords(records, calls, mustProve)
     const readings = new UrlReadings({ publications, known: catalog, records: sources, clock, time, log, mustProve })
     const mayHave = options.guard === undefined ? undefined : mayHaveBy(catalog, calls)
     const openings = new Openings({ calls, clock, time, log, publications, readings, transfers, closing: closing.signal, mayHave })
-    const acquisitions = new Acquisitions({ dataPlane, clock, time, log, publications, readings, openings, transfers })
+    const acquisitions = new Acquisitions({ dataPlane, clock, time, log, publications, readings, openings, s3, transfers })
     this.#layers = new LayerDifferences({ directory: join(options.dataDirectory, 'images', 'scratch'), keepFreeBytes: SCRATCH_FREE_BYTES })
     this.#blobs = new Blobs({
       dataPlane,
@@ -290,7 +297,7 @@ export class Deliveries {
       { dataPlane, calls, clock, log, publications, acquisitions, callTimeoutMs, closing: closing.signal },
       join(options.dataDirectory, 'payloads'),
     )
-    this.#supplies = new Supplies({ calls, time, publications, openings })
+    this.#supplies = new Supplies({ calls, time, publications, openings, s3 })
     this.#gets = new Gets({ dataPlane, catalog, clock, time, log, publications, acquisitions })
     this.#inbounds = new Inbounds({
       dataPlane,
@@ -557,7 +564,7 @@ export class Deliveries {
       throw fail('selector-empty', { selector: order.selector })
     if (giver !== undefined) guard?.checkGiver(giver, live)
     const names = new Set([...[...live, ...down].map((member) => member.name), ...awaited])
-    const source = parseSendSource(order.source, order.headers, order.sourceKey)
+    const source = parseSendSource(order.source, order.headers, order.sourceKey, order.s3)
     if (guard !== undefined && source.kind === 'path') await refuseSecrets(this.#dataDirectory, source.path)
     const shape = await this.#shapeOf(source)
     checkPlacing(order.placing, shape.isTree)
@@ -625,7 +632,7 @@ export class Deliveries {
 
   /** What a source looks like, as far as it can be told before it is read; who reads it says what is wrong with it. */
   async #shapeOf(source: SourceName): Promise<Pick<OrderRecord, 'isTree' | 'attributes' | 'expectedBytes' | 'namedContent'>> {
-    if (source.kind === 'url') return { isTree: false }
+    if (source.kind === 'url') return { isTree: isS3Prefix(source.url) }
     if (source.kind === 'id') {
       const info = await this.#outboundParts.dataPlane.content(source.id).catch(() => undefined) // an ambiguous id is refused when it is opened
       if (info === undefined) return {}

@@ -144,7 +144,7 @@ export interface GetResult {
   reusedBytes: number
   /** `store`: it was here; `source`: this node read the source; `cluster`: other nodes gave it. */
   from: 'store' | 'source' | 'cluster'
-  /** Says that this is the last known content of a source that could not be fetched, and why. */
+  /** Names what of the source was left out, or says that this is the last known content of a source that could not be fetched. */
   warnings?: readonly string[]
   /** Where it was written to, if that was asked for. */
   path?: string

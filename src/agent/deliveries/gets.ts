@@ -8,6 +8,7 @@
 import { isAbsolute, resolve } from 'node:path'
 import { asPolycastError, deserialiseError, fail, serialiseError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
+import type { S3Access } from '../sources/s3/access.ts'
 import type { GetRecord } from './catalog.ts'
 import type { GetEvent, GetInfo, GetResult } from './delivery-info.ts'
 import { parseDigest } from '../contents/digest.ts'
@@ -36,6 +37,8 @@ export interface GetOrder {
   staleIfError?: boolean
   /** What a URL stands for: all URLs of the same key are one source. By default the URL without what signs it. */
   sourceKey?: string
+  /** The store of an `s3://` URL, and keys for it; these stay on this node. */
+  s3?: S3Access
   /** The same id again gives the same get. */
   id?: string
 }
@@ -80,7 +83,7 @@ export class Gets {
       return known
     }
     if (this.#running.size >= MAX_RUNNING) throw fail('overloaded', { reason: `${this.#running.size} gets run already` })
-    const source = parseGetSource(order.source, order.headers, order.sourceKey)
+    const source = parseGetSource(order.source, order.headers, order.sourceKey, order.s3)
     const digest = order.digest === undefined ? undefined : parseDigest(order.digest)
     if (order.output !== undefined && !isAbsolute(order.output))
       throw fail('usage', { reason: `The output "${order.output}" is not an absolute path.` })

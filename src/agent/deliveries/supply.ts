@@ -11,6 +11,7 @@ import type { OrderRecord } from './catalog.ts'
 import { isOwn } from './heirs/lead.ts'
 import type { Openings } from '../contents/openings.ts'
 import type { Publication, Publications, Sealed } from '../contents/publications.ts'
+import type { S3Sources } from '../contents/s3-sources.ts'
 import { loggable } from '../contents/source-name.ts'
 import type { SourceName } from '../contents/source-name.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
@@ -50,6 +51,7 @@ interface Parts {
   readonly time: SteadyTime
   readonly publications: Publications
   readonly openings: Openings
+  readonly s3: S3Sources
 }
 
 /** Opens and renews the supplies of deliveries. */
@@ -62,7 +64,7 @@ export class Supplies {
 
   /** Errors: path-…, source-…, content-not-found, content-incomplete, cancelled. */
   async open(source: SourceName, options: SupplyOptions): Promise<Supply> {
-    const { time, publications, openings } = this.#parts
+    const { time, publications, openings, s3 } = this.#parts
     const { signal } = options
     const avoid = options.avoid ?? new Set()
     switch (source.kind) {
@@ -70,7 +72,7 @@ export class Supplies {
         return own(await publications.path(source.path, options))
       case 'url': {
         const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
-        const opened = await openings.url(source, { ...freshness, avoid, signal })
+        const opened = await s3.open(source, openings, { ...freshness, avoid, signal, hasTimes: options.placing?.times === true })
         if (opened.publication !== undefined) return own(opened.publication)
         return { ticket: opened.ticket, warnings: opened.warnings, isTracker: false, sealed: openings.sealed(opened, signal) }
       }

@@ -6,7 +6,7 @@ import { Names } from '../catalog/names.ts'
 import { fail } from '../errors.ts'
 import type { Delivery, SendOrder } from '../deliveries/deliveries.ts'
 import type { Get, GetOrder } from '../deliveries/gets.ts'
-import { parseSendSource } from '../contents/source-name.ts'
+import { isS3, parseSendSource } from '../contents/source-name.ts'
 import { replyQuery, replyWith } from './order-reply.ts'
 import type { ReplyQuery } from './order-reply.ts'
 import { json, lines, route } from './route.ts'
@@ -63,6 +63,9 @@ export const ORDER_ROUTES: readonly Route[] = [
       'source-forbidden',
       'source-failed',
       'source-unsupported',
+      'object-not-found',
+      'object-refused',
+      'aws-settings-unusable',
       'content-not-found',
       'name-not-found',
       'delivery-partial',
@@ -79,7 +82,8 @@ export const ORDER_ROUTES: readonly Route[] = [
       const same = await request.parts.deliveries.findSame(request.body)
       if (same !== undefined) return replyWith(request, request.parts.deliveries.cluster.watch(same), () => undefined)
       const isDetached = request.query.reply === 'start'
-      const delivery = await request.parts.deliveries.send(request.body, isDetached, ageOf(request.raw), request.caller.giver)
+      const order = withoutOwnKeys(request.body, request.caller)
+      const delivery = await request.parts.deliveries.send(order, isDetached, ageOf(request.raw), request.caller.giver)
       if (isDetached) await untilRead(request, delivery)
       else if (request.closed.aborted && request.body.id === undefined) delivery.cancel(LEFT)
       return replyWith(request, delivery, () => undefined)
@@ -245,6 +249,9 @@ export const ORDER_ROUTES: readonly Route[] = [
       'source-changed',
       'source-short',
       'source-unsupported',
+      'object-not-found',
+      'object-refused',
+      'aws-settings-unusable',
       'content-not-found',
       'name-not-found',
       'digest-mismatch',
@@ -313,6 +320,12 @@ async function earlierSource({ parts: { deliveries }, body: { id } }: RouteReque
   if (id === undefined) return undefined
   // Where no keeper answers, the order counts as new, as in `findSame`.
   return (deliveries.find(id)?.info() ?? (await deliveries.cluster.find(id).catch(() => undefined)))?.source
+}
+
+/** A caller on another machine uses the agent's own keys for S3 only with the role admin. Else he could have any object that they can read. */
+export function withoutOwnKeys(order: SendOrder, { role, isRemote }: Pick<RouteRequest['caller'], 'role' | 'isRemote'>): SendOrder {
+  const isKeyless = role !== 'admin' && isRemote === true && isS3(order.source) && order.s3?.credentials === undefined
+  return isKeyless ? { ...order, s3: { ...order.s3, anonymous: true } } : order
 }
 
 /** Waits until the source of a delivery may be deleted. Nobody else knows the id of one whose client has left by then. */

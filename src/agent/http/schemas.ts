@@ -24,6 +24,7 @@ import type {
 } from '../deliveries/delivery-info.ts'
 import type { GetOrder } from '../deliveries/gets.ts'
 import type { ErrorBody } from '../errors.ts'
+import type { S3Access } from '../sources/s3/access.ts'
 import type {
   AgentInfo,
   ContentList,
@@ -321,6 +322,42 @@ const sourceKey = text
   .min(1)
   .max(8192)
   .describe('what a URL stands for: all URLs of the same key are one source; by default the URL without what signs it')
+const region = text.regex(/^[\w-]{1,64}$/)
+const s3Key = text.regex(/^[\x21-\x7e]+$/)
+const s3: z.ZodType<S3Access> = named<S3Access>()(
+  'S3Access',
+  'The store of an s3:// source. The agent fills in what is left out from its own options, environment and files.',
+  z.strictObject({
+    endpoint: optional(text.min(1).max(1024).describe("the URL of a store other than Amazon's")),
+    region: optional(region),
+    pathStyle: optional(z.boolean().describe('the bucket is named in the path, and not in the host')),
+    anonymous: optional(z.boolean().describe('requests are not signed, even where the agent has keys')),
+    credentials: optional(
+      z
+        .strictObject({
+          accessKeyId: s3Key.max(256),
+          secretAccessKey: optional(text.min(1).max(1024)),
+          dayKey: optional(
+            z
+              .strictObject({
+                key: text.regex(/^[0-9a-f]{64}$/),
+                region,
+                at: z
+                  .int()
+                  .min(0)
+                  .max(2 ** 47),
+              })
+              .describe(
+                'in place of the secret key: the signing key of signature version 4 for s3, a region and the day of `at` (ms since 1970)',
+              ),
+          ),
+          sessionToken: optional(s3Key.max(4096)),
+          origin: optional(text.max(4096).describe('where they were found, for error messages')),
+        })
+        .describe('they stay in the memory of this agent; other nodes get signatures that expire'),
+    ),
+  }),
+)
 /** Below that a relay is of no use to anybody, as for the option upload-rate. */
 const LEAST_RATE = 16_384
 const rateBytesPerSec = z
@@ -358,6 +395,7 @@ export const sendOrder: z.ZodType<SendOrder> = named<SendOrder>()(
     fresh: optional(fresh),
     staleIfError: optional(staleIfError),
     sourceKey: optional(sourceKey),
+    s3: optional(s3),
     placing: optional(placing),
     here: optional(z.boolean().describe('this node is a receiver too where the selector means it')),
     release: optional(
@@ -384,6 +422,7 @@ export const getOrder: z.ZodType<GetOrder> = named<GetOrder>()(
     fresh: optional(fresh),
     staleIfError: optional(staleIfError),
     sourceKey: optional(sourceKey),
+    s3: optional(s3),
     id: optional(orderId),
   }),
 )
@@ -400,7 +439,10 @@ const getResult: z.ZodType<GetResult> = named<GetResult>()(
     reusedBytes: bytes,
     from: z.enum(['store', 'source', 'cluster']).describe('it was here; this node read the source; other nodes gave it'),
     warnings: optional(
-      z.array(text).readonly().describe('that this is the last known content of a source that could not be fetched, and why'),
+      z
+        .array(text)
+        .readonly()
+        .describe('what of the source was left out, or that this is the last known content of a source that could not be fetched'),
     ),
     path: optional(text),
     method: optional(text.describe('reflink, move or copy')),

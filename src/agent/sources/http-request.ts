@@ -21,7 +21,7 @@ export interface HttpClient {
   /** Longest wait for the head of an answer, and for the next bytes of its body, in milliseconds. */
   readonly idleTimeoutMs: number
   readonly signal: AbortSignal
-  /** Ends all connections. */
+  /** Ends all connections of its own. */
   readonly close: () => void
 }
 
@@ -29,6 +29,8 @@ export interface HttpClientOptions extends ConnectionOptions {
   readonly headers: Readonly<Record<string, string>>
   readonly maxRedirects: number
   readonly idleTimeoutMs: number
+  /** Connections that several fetches share; their maker closes them. */
+  readonly connections?: Connections | undefined
 }
 
 /** Makes the client of one fetch; its connections live until it is closed or its signal is aborted. */
@@ -41,10 +43,10 @@ export function openClient(url: URL, options: HttpClientOptions, signal: AbortSi
     bare.username = ''
     bare.password = ''
   }
-  const connections = new Connections(options)
+  const connections = options.connections ?? new Connections(options)
   const close = (): void => {
     signal.removeEventListener('abort', close)
-    connections.close()
+    if (options.connections === undefined) connections.close()
   }
   signal.addEventListener('abort', close, { once: true })
   const { maxRedirects, idleTimeoutMs } = options
@@ -88,7 +90,7 @@ export class HttpAnswer {
    * The body, as it arrives. Throws TransientError when it stops early or stalls, and `overlong()` when the server goes on after
    * the length that it had announced.
    */
-  async *body(overlong: () => PolycastError): AsyncGenerator<Uint8Array, void> {
+  async *body(overlong: () => Error): AsyncGenerator<Uint8Array, void> {
     const { signal, idleTimeoutMs } = this.#client
     let isWaiting = false
     let isStalled = false

@@ -17,7 +17,7 @@ import { Blake3Hasher } from '@napi-rs/blake-hash'
 import { fail, isPolycastError, type PolycastError } from '../errors.ts'
 import { allowAllButMetadata, type AllowAddress } from './address-filter.ts'
 import { trustedAuthorities } from './authorities.ts'
-import { refusalOf } from './connections.ts'
+import { Connections, refusalOf } from './connections.ts'
 import { get, openClient, type HttpAnswer, type HttpClient } from './http-request.ts'
 import {
   conditionOf,
@@ -37,6 +37,7 @@ import { mediaTypeFrom, nameFromDisposition, nameFromUrl, showUrl } from './loca
 import { TransientError } from './network-failure.ts'
 import { NO_PROXIES, type ProxySettings } from './proxy.ts'
 import { pause, retryAfter } from './retry-pause.ts'
+import type { Refusal } from './s3/refusal.ts'
 import type { OpenOptions, PartOptions, Source, SourceStream } from './source.ts'
 
 export interface HttpSourceOptions {
@@ -67,6 +68,8 @@ export interface HttpSourceOptions {
   readonly onRetry?: (pauseMs: number) => void
   /** Called where a content ended in a way that can't be told from a connection that was cut. */
   readonly onDoubtfulEnd?: () => void
+  /** Of `openConnections`, for many fetches from one server; without them each fetch has its own. */
+  readonly connections?: Connections | undefined
 }
 
 const DEFAULTS = {
@@ -84,6 +87,7 @@ const DEFAULTS = {
   idleTimeoutMs: 30_000,
   onRetry: () => undefined,
   onDoubtfulEnd: () => undefined,
+  connections: undefined,
 } satisfies Required<HttpSourceOptions>
 
 type Settings = Required<HttpSourceOptions>
@@ -91,8 +95,7 @@ type Settings = Required<HttpSourceOptions>
 /** A source at an http or https URL. A user and password in the URL are sent as Basic authentication and shown nowhere. */
 export function createHttpSource(url: URL, options: HttpSourceOptions = {}): Source {
   const settings: Settings = { ...DEFAULTS, ...options }
-  const { authorities: given, caFile } = settings
-  const trust = (): Promise<SecureContext> => trustedAuthorities({ given, caFile, environment: process.env })
+  const trust = trustOf(settings)
   const start = async (options: OpenOptions | ProvenPart, held?: Identity): Promise<SourceStream | undefined> => {
     const client = openClient(url, { ...settings, trust }, options.signal)
     try {
@@ -110,6 +113,16 @@ export function createHttpSource(url: URL, options: HttpSourceOptions = {}): Sou
     openIfChanged: (held, { signal }) => start({ signal }, parseValidator(held)),
     openPart: async (options) => (await start({ ...options, isProven: true }))!,
   }
+}
+
+/** Connections for many fetches. The caller closes them, also where it aborts a fetch that reads. */
+export function openConnections(options: HttpSourceOptions): Connections {
+  const settings: Settings = { ...DEFAULTS, ...options }
+  return new Connections({ ...settings, trust: trustOf(settings) })
+}
+
+function trustOf({ authorities: given, caFile }: Settings): () => Promise<SecureContext> {
+  return () => trustedAuthorities({ given, caFile, environment: process.env })
 }
 
 /** A part that the caller checks with the whole. */
@@ -282,7 +295,7 @@ class HttpFetch {
     const partial = this.#isProven || ifRange === undefined ? range : { ...range, 'if-range': ifRange }
     const answer = await get(this.#client, isPartial ? partial : condition)
     try {
-      this.#requireSuccess(answer)
+      this.#requireSuccess(answer, await this.#refusalIn(answer))
       if (held !== undefined && this.#isHeld(answer)) return { answer, repeated: 0 }
       const isElsewhere = answer.status === 416 || (answer.status === 206 && rangeOf(answer.headers)?.first !== from)
       if (isElsewhere && !isPartial && condition['range'] === undefined) throw this.#error(`it answered with HTTP ${answer.status}`)
@@ -309,24 +322,32 @@ class HttpFetch {
     return await this.#ask()
   }
 
-  #requireSuccess(answer: HttpAnswer): void {
+  /** S3 and its likes say in XML why they refuse. */
+  async #refusalIn(answer: HttpAnswer): Promise<Refusal | undefined> {
+    if (EXPECTED.has(answer.status) || !/^(?:application|text)\/xml/i.test(answer.headers['content-type'] ?? '')) return undefined
+    const { readRefusal } = await import('./s3/refusal.ts')
+    return readRefusal(answer, this.#client.url)
+  }
+
+  #requireSuccess(answer: HttpAnswer, refusal: Refusal | undefined): void {
     const { status, proxy } = answer
     const url = showUrl(this.#client.url)
     // A proxy answers for the source where it refuses, or can't reach it.
     const through = proxy === undefined ? '' : `, through the proxy ${proxy.name}`
-    if (status === 404 || status === 410) throw fail('source-not-found', { url, status })
+    const cause = refusal === undefined ? {} : { cause: `: ${refusal.words}` }
+    if (status === 404 || status === 410) throw fail('source-not-found', { url, status, ...cause })
     if (status === 407) throw this.#error(`HTTP 407${through}: ${refusalOf(status)}`)
-    if (status === 401 || status === 403)
-      throw fail('source-forbidden', { url, status: proxy === undefined ? status : `${status}${through}` })
-    if (isPassing(status)) throw this.#busy(answer)
+    if (status === 401 || status === 403 || refusal?.isOfSigner === true)
+      throw fail('source-forbidden', { url, status: proxy === undefined ? status : `${status}${through}`, ...cause })
+    if (isPassing(status)) throw this.#busy(answer, cause.cause)
     // "Not modified" says nothing to one who has named no version.
     const isAsked = status !== 304 || (this.#identity === undefined && this.#held !== undefined)
-    if (!EXPECTED.has(status) || !isAsked) throw this.#error(`it answered with HTTP ${status}`)
+    if (!EXPECTED.has(status) || !isAsked) throw this.#error(`it answered with HTTP ${status}${cause.cause ?? ''}`)
   }
 
-  #busy({ status, headers, proxy }: HttpAnswer): TransientError {
+  #busy({ status, headers, proxy }: HttpAnswer, cause: string = ''): TransientError {
     const through = proxy === undefined ? '' : `, through the proxy ${proxy.name}`
-    return new TransientError(`it answered with HTTP ${status}${through}`, { retryAfterMs: retryAfter(headers) })
+    return new TransientError(`it answered with HTTP ${status}${through}${cause}`, { retryAfterMs: retryAfter(headers) })
   }
 
   /**

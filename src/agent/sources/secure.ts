@@ -42,6 +42,8 @@ export function secure(socket: Socket, host: string, secureContext: SecureContex
     const fail = (error: NodeJS.ErrnoException): void => {
       end()
       secured.on('error', () => undefined)
+      if (error.code === 'ERR_SSL_WRONG_VERSION_NUMBER')
+        return reject(new Error('it seems to speak plain http, and not https (wrong version number)', { cause: error }))
       reject(UNKNOWN_AUTHORITY.has(error.code ?? '') ? new Error(unknownAuthority(issuer, error.message), { cause: error }) : error)
     }
     if (signal.aborted) return abort()

@@ -7,6 +7,7 @@
  *     m/NAME     the receipt of a member, or 0 while there is none
  */
 import { z } from 'zod'
+import { isS3 } from '../../contents/source-name.ts'
 import { bytes, errorBody, hex, nodeName, ticket, time } from '../../contents/messages.ts'
 import { OWNER_KEY } from '../../records/kinds.ts'
 import { ballotOf, valueOf } from '../../records/record.ts'
@@ -54,7 +55,10 @@ const shown = z.object({
   id: deliveryId,
   source: z.discriminatedUnion('kind', [
     z.object({ kind: z.literal('path'), path: text }),
-    z.object({ kind: z.literal('url'), url: text, hasHeaders: z.boolean(), key: optional(text) }),
+    z
+      .object({ kind: z.literal('url'), url: text, hasHeaders: z.boolean(), key: optional(text) })
+      // The store and the keys of S3 are those of the node that was asked. An heir must not use its own in their place.
+      .transform((source) => (isS3(source.url) ? { ...source, hasHeaders: true } : source)),
     z.object({ kind: z.literal('id'), id: text }),
   ]),
   name: text,

@@ -1,0 +1,125 @@
+/**
+ * The owner's side of a prefix of S3: it lists the objects, and gets a signature for each from the node that has the keys. The data plane
+ * then reads them without that node (data-plane/prefix-source.ts).
+ *
+ * The version of a prefix is a hash of its listing. So an unchanged prefix costs its listing, and no object is read.
+ */
+import { createHash } from 'node:crypto'
+import { z } from 'zod'
+import type { UrlInput } from '../data-plane/data-plane.ts'
+import { asPolycastError, fail } from '../errors.ts'
+import { remember } from '../remember.ts'
+import { Bucket, nameOf, signedBy } from '../sources/s3/bucket.ts'
+import { listObjects } from '../sources/s3/listing.ts'
+import { markOf, treeOf, type PrefixTree } from '../sources/s3/prefix-tree.ts'
+import { checked, hex } from './messages.ts'
+import { holderOf, parsePrefixUrl, type PrefixUrl } from './prefix-url.ts'
+import type { SignResult } from './s3-openings.ts'
+import { MAX_SIGNED_KEYS, type S3Parts, type SignParams } from './s3-sources.ts'
+import { unsignedUrl } from './source-key.ts'
+
+const SIGN_TIMEOUT_MS = 30_000
+/** Prefixes for which it is remembered what was left out. */
+const MAX_LEFT_OUT = 256
+
+const text = z.string().max(8192)
+/** Any other parameter is dropped: it could choose other bytes. */
+const signResult: z.ZodType<SignResult> = z.object({
+  query: z.object({
+    'X-Amz-Algorithm': text,
+    'X-Amz-Credential': text,
+    'X-Amz-Date': text,
+    'X-Amz-Expires': text,
+    'X-Amz-Security-Token': z.exactOptional(text),
+    'X-Amz-SignedHeaders': text,
+  }),
+  signatures: z.array(hex).max(MAX_SIGNED_KEYS),
+})
+
+export class S3Prefixes {
+  readonly #parts: S3Parts
+  readonly #signHere: (params: SignParams) => Promise<unknown>
+  /** By what the URL stands for: the last listing that runs or waits. */
+  readonly #listings = new Map<string, Promise<unknown>>()
+  readonly #leftOut = new Map<string, readonly string[]>()
+
+  constructor(parts: S3Parts, signHere: (params: SignParams) => Promise<unknown>) {
+    this.#parts = parts
+    this.#signHere = signHere
+  }
+
+  /** Undefined where the prefix has the version that is held. Listings of one prefix take turns, since each is held in memory. Errors: source-…. */
+  async list(url: string, held: string | undefined): Promise<UrlInput | undefined> {
+    const key = unsignedUrl(url)
+    const list = (): Promise<UrlInput | undefined> => this.#list(parsePrefixUrl(url), key, held)
+    const listing = (this.#listings.get(key) ?? Promise.resolve()).then(list, list)
+    this.#listings.set(key, listing)
+    try {
+      return await listing
+    } finally {
+      if (this.#listings.get(key) === listing) this.#listings.delete(key)
+    }
+  }
+
+  /** What the last listing of a prefix left out, and why. */
+  leftOut(url: string): readonly string[] {
+    return this.#leftOut.get(unsignedUrl(url)) ?? []
+  }
+
+  async #list(source: PrefixUrl, key: string, held: string | undefined): Promise<UrlInput | undefined> {
+    const { bucket, prefix, at } = source
+    const location = locationOf(source)
+    const pageUrl = async (token: string | undefined): Promise<string> => {
+      const { query, signatures } = await this.#sign(source, token === undefined ? {} : { token })
+      return new Bucket(at).pageUrl(prefix, token, signedBy(query, signatures[0]))
+    }
+    const http = this.#parts.settings?.http ?? {}
+    const listed = await treeOf(listObjects({ location, pageUrl, http, signal: this.#parts.closing }), source)
+    const { tree, files, warnings } = listed
+    if (warnings.length === 0) this.#leftOut.delete(key)
+    else remember(this.#leftOut, key, warnings, MAX_LEFT_OUT)
+    const version = versionOf(key, listed)
+    if (version === held) return undefined
+    let query = {}
+    const signatures: string[] = []
+    for (let first = 0; first < files.length; first += MAX_SIGNED_KEYS) {
+      const signed = await this.#sign(source, { keys: files.slice(first, first + MAX_SIGNED_KEYS).map((file) => file.key) })
+      query = signed.query
+      signatures.push(...signed.signatures)
+    }
+    return { url: location, prefix: { bucket, name: nameOf({ bucket, key: prefix }), at, tree, files, version, query, signatures } }
+  }
+
+  async #sign(source: PrefixUrl, wanted: Omit<SignParams, 'grant'>): Promise<SignResult> {
+    const { grant, holder } = source
+    if (grant === undefined) return { query: {}, signatures: [] }
+    const { calls, closing } = this.#parts
+    const params = { ...wanted, grant: grant.id }
+    try {
+      const signed =
+        grant.signer === calls.selfName
+          ? checked(signResult, await this.#signHere(params))
+          : await calls.call({ name: grant.signer }, 's3.sign', params, signResult, { timeoutMs: SIGN_TIMEOUT_MS, signal: closing })
+      const accessKeyId = (signed.query['X-Amz-Credential'] ?? '').split('/').slice(0, -4).join('/')
+      if (signed.signatures.length === (wanted.keys?.length ?? 1) && (holder === undefined || holder === holderOf(accessKeyId)))
+        return signed
+      throw fail('bad-request', { reason: 'its signatures are not those that were asked for' })
+    } catch (error) {
+      if (closing.aborted) throw fail('shutting-down', {})
+      // As a refusal, so that other orders which wait for this listing go on with their own keys.
+      const cause = `: ${grant.signer} has not signed for ${calls.selfName}, which reads it: ${asPolycastError(error).message.replace(/\.$/, '')}`
+      throw fail('source-forbidden', { url: locationOf(source), status: 403, cause }, error)
+    }
+  }
+}
+
+function locationOf({ bucket, prefix }: PrefixUrl): string {
+  return `s3://${bucket}/${prefix}`
+}
+
+/** The key is part of it, so that no listing of another store or holder can pass for this one. */
+function versionOf(key: string, { tree, files }: PrefixTree): string {
+  const hash = createHash('sha256').update(`${key}\n`).update(tree)
+  for (const file of files) hash.update(markOf(file))
+  return hash.digest('hex')
+}

@@ -1,0 +1,37 @@
+/** How an S3 store is reached, as an order or an agent says it. Types alone: the command line uses them too. */
+
+/** What an order says about its store. The agent fills in what is left out. */
+export interface S3Access {
+  /** The URL of a store other than Amazon's. */
+  readonly endpoint?: string
+  readonly region?: string
+  /** The bucket is named in the path of requests, and not in the name of the host. */
+  readonly pathStyle?: boolean
+  /** Requests are not signed, even where the agent has keys. */
+  readonly anonymous?: boolean
+  readonly credentials?: S3Credentials
+}
+
+/** Keys for a store, with either `secretAccessKey` or `dayKey`. They stay in the memory of the agent that is asked. */
+export interface S3Credentials {
+  readonly accessKeyId: string
+  readonly secretAccessKey?: string
+  readonly dayKey?: DayKey
+  readonly sessionToken?: string
+  /** Where they were found, in words for error messages. */
+  readonly origin?: string
+}
+
+/** The signing key of one day and region. It stands in for the secret key, which cannot be computed from it. */
+export interface DayKey {
+  /** Hex. */
+  readonly key: string
+  readonly region: string
+  /** A time of that day, milliseconds since 1970. */
+  readonly at: number
+}
+
+/** What a user has chosen by flags, or an operator by options. It goes before the environment and the files of AWS. */
+export interface S3Choices extends Omit<S3Access, 'credentials'> {
+  readonly profile?: string
+}

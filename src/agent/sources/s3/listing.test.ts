@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import * as fc from 'fast-check'
+import { UnrulyServer } from '../testing/unruly-server.ts'
+import { listObjects, parsePage } from './listing.ts'
+
+function page(keys: readonly string[], rest: string = ''): string {
+  const contents = keys.map((key) => `<Contents><Key>${key}</Key><ETag>&quot;e&#34;</ETag><Size>3</Size></Contents>`)
+  return `<?xml version="1.0"?>\n<ListBucketResult xmlns="x">${contents.join('')}${rest}</ListBucketResult>\n`
+}
+
+function more(token: string): string {
+  return `<IsTruncated>true</IsTruncated><NextContinuationToken>${token}</NextContinuationToken>`
+}
+
+/** The keys of a store whose pages are called by their tokens. */
+async function keysOf(t: TestContext, pages: Record<string, string>): Promise<string[]> {
+  const server = await UnrulyServer.start()
+  t.after(() => server.close())
+  for (const [token, xml] of Object.entries(pages)) server.on(`/${token}`, (_, response) => response.end(xml))
+  const pageUrl = (token = 'first'): Promise<string> => Promise.resolve(server.url(`/${token}`).href)
+  const keys: string[] = []
+  for await (const { key } of listObjects({ location: 's3://b/', pageUrl, http: {}, signal: t.signal })) keys.push(key)
+  return keys
+}
+
+test('keys are decoded only where the store says that it has encoded them', () => {
+  const objects = (key: string): unknown => ({ objects: [{ key, bytes: 3, etag: 'e', modifiedAt: 0 }], token: undefined })
+  assert.deepEqual(parsePage(page(['a+b%2B%C3%BC'], '<EncodingType>url</EncodingType>')), objects('a b+ü'))
+  assert.deepEqual(parsePage(page([' a+b%2B&amp;lt;&#x1F600;'])), objects(' a+b%2B&lt;😀'))
+})
+
+test('pages are followed, empty ones too', async (t) => {
+  assert.deepEqual(await keysOf(t, { first: page(['a'], more('x')), x: page([], more('y')), y: page(['b']) }), ['a', 'b'])
+})
+
+test('a listing that is cut, endless or none never passes for a whole one', async (t) => {
+  await assert.rejects(keysOf(t, { first: page(['a'], '<IsTruncated>true</IsTruncated>') }), /cut short/)
+  await assert.rejects(keysOf(t, { first: page(['a'], more('first')) }), /does not come to an end/)
+  await assert.rejects(keysOf(t, { first: page(['a']).slice(0, -10) }), /is none of S3/)
+  await assert.rejects(keysOf(t, { first: '<html>Console</html>' }), /is none of S3/)
+})
+
+test('no damage to a page makes its reader throw', () => {
+  const xml = page(['a%2', 'b'], `<EncodingType>url</EncodingType>${more('t')}`)
+  const damage = fc.constantFrom('', '<', '&', '&#x110000;', '&#xD800;', '%', '-1', '<Key>', '</Contents>')
+  const property = fc.property(fc.nat(xml.length), fc.nat(20), damage, (at, cut, text) => {
+    const parsed = parsePage(xml.slice(0, at) + text + xml.slice(at + cut))
+    assert.ok(typeof parsed === 'string' || parsed.objects.every(({ bytes }) => Number.isSafeInteger(bytes) && bytes >= 0))
+  })
+  fc.assert(property, { seed: 1, numRuns: 2000 })
+})

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import * as fc from 'fast-check'
+import { decodeTree, type TreeEntry } from '../../../core/content/tree.ts'
+import type { ListedObject } from './listing.ts'
+import { MAX_PREFIX_ENTRIES, treeOf, type PrefixTree } from './prefix-tree.ts'
+
+const OPTIONS = { bucket: 'b', prefix: 'p/', hasTimes: false }
+
+function object(key: string, bytes: number = 1): ListedObject {
+  return { key, bytes, etag: 'e', modifiedAt: 5 }
+}
+
+function entriesOf({ tree }: PrefixTree): TreeEntry[] {
+  const entries = decodeTree(tree)
+  assert.ok(Array.isArray(entries))
+  return entries
+}
+
+test('folders come from keys and from markers, and files are in the order of the tree', async () => {
+  const listed = [object('p/', 0), object('p/a', 0), object('p/a.txt'), object('p/a/b/c'), object('p/empty/', 0)]
+  const made = await treeOf(listed, { ...OPTIONS, hasTimes: true })
+  assert.deepEqual(
+    entriesOf(made).map(({ kind, path, modifiedAtUs = '' }) => `${kind} ${path} ${modifiedAtUs}`),
+    ['directory a ', 'directory a/b ', 'file a/b/c 5000', 'file a.txt 5000', 'directory empty '],
+  )
+  assert.deepEqual([made.files, made.warnings], [[listed[3], listed[2]], []])
+})
+
+test('a key that cannot be a path is left out and named', async () => {
+  const bad = ['p/../x', 'p/a/../../x', 'p//etc/x', 'p/a//x', 'p/./x', 'p/x\0', `p/${'ü'.repeat(128)}`, 'q/x', 'p/full/', 'p/both']
+  const made = await treeOf(
+    [...bad, 'p/both/x'].map((key) => object(key)),
+    OPTIONS,
+  )
+  assert.deepEqual(made.files, [object('p/both/x')])
+  assert.deepEqual(
+    made.warnings.map((warning) => warning.split(' was left out: ')[0]),
+    bad.map((key) => `s3://b/${key.replace('\0', '?')}`),
+  )
+  const many = await treeOf(
+    Array.from({ length: 150 }, (_, i) => object(`p//${i}`)),
+    OPTIONS,
+  )
+  assert.deepEqual(many.warnings.slice(100), ['50 more were left out.'])
+})
+
+test('a prefix without objects is an error, and so is an endless one', async () => {
+  await assert.rejects(treeOf([], OPTIONS), { code: 'source-not-found' })
+  assert.deepEqual(entriesOf(await treeOf([object('p/', 0)], OPTIONS)), [])
+  function* endless(): Generator<ListedObject> {
+    for (;;) yield object('p/x')
+  }
+  await assert.rejects(treeOf(endless(), OPTIONS), new RegExp(`more than ${MAX_PREFIX_ENTRIES} objects`))
+})
+
+test('any keys give a valid tree, and each object is in it or named', async () => {
+  const key = fc.string({ unit: fc.constantFrom('a', 'b', '/', '.', '\0', 'ü'), maxLength: 6 })
+  const property = fc.asyncProperty(fc.uniqueArray(key, { minLength: 1 }), async (keys) => {
+    const made = await treeOf(
+      keys.map((one) => object(`p/${one}`)),
+      OPTIONS,
+    )
+    const paths = entriesOf(made).flatMap(({ kind, path }) => (kind === 'file' ? `p/${path}` : []))
+    assert.deepEqual(
+      paths,
+      made.files.map((file) => file.key),
+    )
+    assert.equal(paths.length + made.warnings.length, keys.length)
+  })
+  await fc.assert(property, { seed: 1, numRuns: 500 })
+})

@@ -1,0 +1,137 @@
+/**
+ * The objects below a prefix as the tree of a directory. A key is any text, and a path is not: a key that cannot be a path inside the
+ * directory is left out and named. No key is rewritten to fit, since two keys could then become one file.
+ */
+import { createHash } from 'node:crypto'
+import { encodeTree, MAX_NAME_BYTES, sortTree, treeProblem, type TreeEntry } from '../../../core/content/tree.ts'
+import { fail } from '../../errors.ts'
+import { isDots } from './bucket.ts'
+import type { ListedObject } from './listing.ts'
+
+export interface PrefixTree {
+  /** The encoded tree. */
+  readonly tree: Uint8Array
+  /** The objects that are its files, in its order. */
+  readonly files: readonly ListedObject[]
+  /** What was left out and why, a sentence each. */
+  readonly warnings: readonly string[]
+}
+
+export interface PrefixTreeOptions {
+  readonly bucket: string
+  readonly prefix: string
+  /** Files tell when their objects were last written. */
+  readonly hasTimes: boolean
+}
+
+/** Objects and folders of one prefix. */
+export const MAX_PREFIX_ENTRIES = 250_000
+/** Their keys together. */
+const MAX_KEYS_BYTES = 64 * 1024 * 1024
+/** What was left out is told one by one up to this number. */
+const MAX_WARNINGS = 100
+const MAX_SHOWN_CHARACTERS = 300
+const FILE_MODE = 0o644
+const DIRECTORY_MODE = 0o755
+
+/** Errors: those of the listing; source-not-found where it is empty, source-failed where it is too long. */
+export async function treeOf(
+  listing: AsyncIterable<ListedObject> | Iterable<ListedObject>,
+  options: PrefixTreeOptions,
+): Promise<PrefixTree> {
+  const builder = new TreeBuilder(options)
+  for await (const object of listing) builder.add(object)
+  return builder.finish()
+}
+
+/** Tells an object from others, and from its other versions: 16 bytes. */
+export function markOf({ key, bytes, etag, modifiedAt }: ListedObject): Buffer {
+  // The same bytes that were written again have the same ETag, and need not be read.
+  return createHash('sha256')
+    .update(JSON.stringify([key, bytes, etag === '' ? modifiedAt : etag]))
+    .digest()
+    .subarray(0, 16)
+}
+
+class TreeBuilder {
+  readonly #options: PrefixTreeOptions
+  readonly #location: string
+  /** By their paths. */
+  readonly #files = new Map<string, ListedObject>()
+  readonly #directories = new Set<string>()
+  readonly #warnings: string[] = []
+  #leftOut = 0
+  #entries = 0
+  #keysBytes = 0
+
+  constructor(options: PrefixTreeOptions) {
+    this.#options = options
+    this.#location = `s3://${options.bucket}/${options.prefix}`
+  }
+
+  add(object: ListedObject): void {
+    const { key, bytes } = object
+    const { prefix } = this.#options
+    this.#count(key)
+    if (!key.startsWith(prefix)) return this.#leaveOut(key, 'it is not below the prefix')
+    // Consoles write an empty object with a slash at its end for each folder.
+    const isMarker = key.endsWith('/')
+    const path = key.slice(prefix.length, isMarker ? -1 : undefined)
+    const problem = key === prefix ? undefined : problemOf(path)
+    if (problem !== undefined) return this.#leaveOut(key, problem)
+    if (isMarker && bytes > 0) this.#leaveOut(key, 'the name of a file cannot end with a slash')
+    if (!isMarker) this.#files.set(path, object)
+    for (let folder = isMarker ? path : parentOf(path); folder !== '' && !this.#directories.has(folder); folder = parentOf(folder)) {
+      this.#count(folder)
+      this.#directories.add(folder)
+    }
+  }
+
+  finish(): PrefixTree {
+    // As an empty directory, a misspelt prefix would empty its destinations.
+    if (this.#entries === 0) throw fail('source-not-found', { url: this.#location, status: 404, cause: ': no key begins with this prefix' })
+    const entries: (TreeEntry & { readonly object?: ListedObject })[] = []
+    for (const path of this.#directories) entries.push({ kind: 'directory', path, mode: DIRECTORY_MODE, bytes: 0 })
+    for (const [path, object] of this.#files) {
+      const time = this.#options.hasTimes ? { modifiedAtUs: 1000 * object.modifiedAt } : {}
+      if (!this.#directories.has(path)) entries.push({ kind: 'file', path, mode: FILE_MODE, bytes: object.bytes, object, ...time })
+      // An empty one marks the folder, as some tools do it.
+      else if (object.bytes > 0) this.#leaveOut(object.key, 'a folder has the same name')
+    }
+    const sorted = sortTree(entries)
+    const problem = treeProblem(sorted)
+    if (problem !== undefined) throw fail('source-failed', { url: this.#location, reason: problem })
+    const more = this.#leftOut - this.#warnings.length
+    return {
+      tree: encodeTree(sorted),
+      files: sorted.flatMap(({ object }) => object ?? []),
+      warnings: more === 0 ? this.#warnings : [...this.#warnings, `${more} more were left out.`],
+    }
+  }
+
+  #count(key: string): void {
+    this.#keysBytes += Buffer.byteLength(key)
+    if (++this.#entries <= MAX_PREFIX_ENTRIES && this.#keysBytes <= MAX_KEYS_BYTES) return
+    const limit = this.#entries > MAX_PREFIX_ENTRIES ? `${MAX_PREFIX_ENTRIES} objects and folders` : `${MAX_KEYS_BYTES} bytes of keys`
+    throw fail('source-failed', { url: this.#location, reason: `it has more than ${limit}; name longer prefixes, one at a time` })
+  }
+
+  #leaveOut(key: string, reason: string): void {
+    if (++this.#leftOut > MAX_WARNINGS) return
+    const shown = key.slice(0, MAX_SHOWN_CHARACTERS).replaceAll(/\p{Cc}/gu, '?')
+    this.#warnings.push(`s3://${this.#options.bucket}/${shown} was left out: ${reason}.`)
+  }
+}
+
+function problemOf(path: string): string | undefined {
+  const names = path.split('/')
+  if (names.includes('..')) return 'the name ".." could lead out of the directory'
+  if (names.some((name) => name === '' || isDots(name))) return 'a name in a path cannot be empty or "."'
+  if (path.includes('\0')) return 'a name cannot hold a NUL'
+  if (names.some((name) => Buffer.byteLength(name) > MAX_NAME_BYTES)) return `a name cannot have more than ${MAX_NAME_BYTES} bytes`
+  return undefined
+}
+
+function parentOf(path: string): string {
+  return path.slice(0, Math.max(0, path.lastIndexOf('/')))
+}
