@@ -131,6 +131,15 @@ function installDebianPackages() {
   }
 }
 
+/** Installs the S3 server of the tests into .work/, from conda-forge: Debian has none that runs without a cluster of Ceph. */
+function installMinio() {
+  const folder = path.join(ROOT, '.work/minio')
+  if (existsSync(path.join(folder, 'bin/minio')) || isCommand('minio') || !isCommand('micromamba')) return
+  process.stdout.write('set-up: micromamba create minio-server\n')
+  if (run('micromamba', ['create', '-q', '-y', '-p', folder, '--override-channels', '-c', 'conda-forge', 'minio-server']) !== 0)
+    complain('micromamba failed; the tests with a real S3 server will be skipped')
+}
+
 /** @param {string} name */
 function isCommand(name) {
   return (process.env.PATH ?? '').split(':').some((folder) => existsSync(path.join(folder, name)))
@@ -153,6 +162,7 @@ function requireBuild() {
 /** @param {readonly string[]} args */
 function test(args) {
   installDebianPackages()
+  installMinio()
   return runChecks(args)
 }
 
