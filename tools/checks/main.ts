@@ -33,22 +33,34 @@ export interface ChecksInput {
   readonly types: { readonly status: number; readonly ms: number }
 }
 
-const PARTS: readonly Part[] = [
+/** Parts that run one after the other. */
+type Lane = readonly Part[]
+
+const STATIC: Lane = [
   { name: 'format', title: 'formatting', run: checkFormat },
   { name: 'lint', title: 'lint rules', run: checkLint },
   { name: 'rooms', title: 'direction of imports', run: checkImports },
   { name: 'unused', title: 'unused code and dependencies', run: checkUnused },
-  { name: 'pure', title: 'tests beside the code', run: runPureTests },
   { name: 'docs', title: 'generated docs', run: checkDocs },
+]
+const IN_ONE_PROCESS: Lane = [
+  { name: 'pure', title: 'tests beside the code', run: runPureTests },
   { name: 'sim', title: 'simulator figures', run: checkSimulator },
-  { name: 'process', title: 'tests with real processes', run: runProcessTests },
-  { name: 'testbed', title: 'tests on hosts in network namespaces', run: runTestbedTests },
+]
+const ON_NEWER_NODES: Lane = [
   {
     name: 'newer',
     title: 'starts on newer Nodes; on one of them also the pure tests, a delivery and some simulated swarms',
     run: runOnNewerNodes,
   },
 ]
+const WITH_PROCESSES: Lane = [
+  { name: 'process', title: 'tests with real processes', run: runProcessTests },
+  { name: 'testbed', title: 'tests on hosts in network namespaces', run: runTestbedTests },
+]
+/** Stages run one after the other. The lanes of a stage run side by side, for each of them mostly uses one core. */
+const STAGES: readonly (readonly Lane[])[] = [[STATIC], [IN_ONE_PROCESS, ON_NEWER_NODES], [WITH_PROCESSES]]
+const PARTS: readonly Part[] = STAGES.flat(2)
 
 /** Runs the parts asked for, or all; @returns the exit code: 0 only when nothing failed. */
 export async function runChecks(input: ChecksInput): Promise<number> {
@@ -71,18 +83,18 @@ export async function runChecks(input: ChecksInput): Promise<number> {
   const context: Context = { root: input.root, testbed: input.testbed, filter, deadline: startedAt + TOTAL_LIMIT_MS }
   const results: PartResult[] = [verdict(input.types.status === 0)]
   report('types', results[0]!, input.types.ms)
-  const left: string[] = []
-  for (const part of PARTS) {
-    if (names.length > 0 && !names.includes(part.name)) {
-      left.push(part.name)
-      continue
+  const isAskedFor = ({ name }: Part): boolean => names.length === 0 || names.includes(name)
+  const left = PARTS.filter((part) => !isAskedFor(part)).map(({ name }) => name)
+  const runInTurn = async (parts: readonly Part[]): Promise<void> => {
+    for (const part of parts.filter(isAskedFor)) {
+      process.stdout.write(`\n== ${part.name}: ${part.title}\n`)
+      const partStartedAt = performance.now()
+      const result = await runPart(part, context)
+      report(part.name, result, performance.now() - partStartedAt)
+      results.push(result)
     }
-    process.stdout.write(`\n== ${part.name}: ${part.title}\n`)
-    const partStartedAt = performance.now()
-    const result = await runPart(part, context)
-    report(part.name, result, performance.now() - partStartedAt)
-    results.push(result)
   }
+  for (const lanes of STAGES) await Promise.all(lanes.map(runInTurn))
   const sum = addResults(results)
   closing(sum, left, performance.now() - startedAt)
   return sum.failed === 0 ? 0 : 1
@@ -135,7 +147,8 @@ async function runOnNewerNodes(context: Context): Promise<PartResult> {
       addResults([
         await runProcessTest(context, START_TEST, node),
         await runProcessTest(context, DELIVERY_TEST, node),
-        await runPure(context, await pureTests(context), node),
+        // Backwards, so that it does not run the same file at the same time as the part `pure`.
+        await runPure(context, (await pureTests(context)).toReversed(), node),
         await checkSameTraces(context, node),
       ]),
     ),

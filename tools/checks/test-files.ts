@@ -13,8 +13,8 @@ import type { TestRecord } from './reporter.ts'
 /** The longest that one test file may take, in milliseconds; tests that go on for as long as they are told have that beside it. */
 const FILE_LIMIT_MS = 10 * 60_000 + 1000 * Number(process.env['TEST_SECONDS'] ?? 0)
 
-/** The same for all pure tests together: some 3 minutes of one core's time, on a machine that may have other work. */
-const PURE_LIMIT_MS = 15 * 60_000
+/** The same for all pure tests together: some 8 minutes of one core's time, on a machine that may have other work. */
+const PURE_LIMIT_MS = 25 * 60_000
 
 /** Begins a test's reason for being skipped where the machine lacks something: that is said again at the end of all checks. */
 const NOT_RUN = 'NOT RUN: '
@@ -118,7 +118,9 @@ function summarise(context: Context, run: TestRun, child: ChildResult, records: 
   const skips = counted.filter((record) => record.outcome === 'skipped')
   for (const failure of failures) {
     const place = failure.file === undefined ? run.label : `${path.relative(context.root, failure.file)}:${failure.line ?? 0}`
-    process.stdout.write(`  FAILED ${place} ${failure.name}\n${indent(failure.detail ?? 'no reason given')}\n`)
+    process.stdout.write(
+      `  FAILED ${place} ${failure.name}${run.node === process.execPath ? '' : ' (on a newer Node)'}\n${indent(failure.detail ?? 'no reason given')}\n`,
+    )
   }
   for (const skip of skips) process.stdout.write(`  skipped: ${skip.name} (${skip.detail ?? 'no reason given'})\n`)
   const complaint = complaintAbout(child, failures.length, counted)
