@@ -715,7 +715,7 @@ export const ERRORS = {
     isRetryable: true,
   },
   'catalog-refused': {
-    message: 'etcd at {address} refuses the request: {reason}.',
+    message: 'The etcd at {address} refuses the request: {reason}.',
     advice:
       'The user of the option catalog-user-file must be allowed to read and write below the prefix. A full etcd shows in: etcdctl alarm list',
     status: 502,

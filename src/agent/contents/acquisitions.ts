@@ -116,7 +116,7 @@ export class Acquisitions {
       const opened = await this.#s3.open(source, this.#openings, { isFresh, mayBeStale, since, avoid, signal })
       const { publication, warnings = [] } = opened
       try {
-        const acquired = await (publication === undefined ? this.#fetch(opened, options) : this.#ownPublication(publication, options))
+        const acquired = await (publication === undefined ? this.#fetch(opened, options, true) : this.#ownPublication(publication, options))
         await this.#readings.name(opened.source, acquired.info.id)
         // The store may know the same bytes by the name of another object.
         const info = isS3(source.url) ? { ...acquired.info, name: opened.ticket.name } : acquired.info
@@ -169,8 +169,8 @@ export class Acquisitions {
     }
   }
 
-  /** Fetches through the swarm; ends early when the owner says that the source failed. */
-  async #fetch(opened: Opened, options: AcquireOptions): Promise<Acquired> {
+  /** Fetches through the swarm; ends early when the owner says that the source failed. With `hasHeir` also when the owner is lost. */
+  async #fetch(opened: Opened, options: AcquireOptions, hasHeir = false): Promise<Acquired> {
     const here = opened.known === undefined ? undefined : await this.#publications.complete(opened.known.contentId)
     if (here !== undefined) return { info: here, receivedBytes: 0, reusedBytes: 0, from: 'store' }
     if (opened.isPrivate === true) await this.#readings.keepPrivate(opened.ticket.swarmId)
@@ -178,8 +178,12 @@ export class Acquisitions {
     const signal = AbortSignal.any([ended.signal, options.signal])
     const hold = this.#transfers.join(opened.ticket, options.onProgress)
     const sealed = this.#openings.sealed(opened, signal)
+    const lost = async (): Promise<never> => {
+      await this.#openings.lost(opened, sealed, signal)
+      throw fail('member-unreachable', { address: opened.owner?.name ?? '', reason: 'it was lost while it gave the content' })
+    }
     try {
-      const result = await firstOf(hold, sealed, options.signal)
+      const result = await firstOf(hold, hasHeir ? Promise.all([sealed, lost()]) : sealed, options.signal)
       if (opened.known !== undefined && result.contentId !== opened.known.contentId) {
         throw fail('content-damaged', { id: opened.known.contentId, reason: `the member that has it gave ${result.contentId} instead` })
       }

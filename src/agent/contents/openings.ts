@@ -252,6 +252,27 @@ export class Openings {
     }
   }
 
+  /**
+   * Resolves when the member that gives a URL's content is lost: gossip says so, or it has stopped reading without an end. The next owner can
+   * then be asked long before a transfer stalls. `sealed` is what `sealed` has given for it. Never settles once the signal has aborted.
+   */
+  lost(opened: Opened, sealed: Promise<Sealed | undefined>, signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      if (opened.owner === undefined || signal.aborted) return
+      const unwatch = this.#calls.onChange((member) => {
+        if (member.name === opened.owner?.name && !isLive(member)) resolve()
+      })
+      signal.addEventListener('abort', unwatch, { once: true })
+      // It is asked a second time, for a link may have broken.
+      sealed
+        .then((end) => end ?? this.sealed(opened, signal))
+        .then((end) => {
+          if (end === undefined && !signal.aborted) resolve()
+        })
+        .catch(() => undefined) // The source has failed, and the transfer ends with that.
+    })
+  }
+
   async #askOwner(
     owner: Callee,
     source: UrlSource,

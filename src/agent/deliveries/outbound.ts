@@ -169,6 +169,7 @@ export class Outbound {
         this.#endReading(error)
         void this.#stop((receiver) => this.#receiptFor(receiver, 'failed', error), false, error)
       },
+      lost: () => this.#rescue(),
       renewed: () => {
         this.#offerAll()
       },

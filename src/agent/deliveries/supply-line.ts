@@ -33,6 +33,8 @@ export interface SuppliedDelivery {
   sealed(sealed: Sealed): void
   /** Its source failed: there will never be a whole content. */
   failed(error: PolycastError): void
+  /** The member that gives the content is lost. */
+  lost(): void
   /** There is another ticket for those who have no receipt yet. */
   renewed(): void
   /** The tracker here saw these peers. */
@@ -51,6 +53,8 @@ export class SupplyLine {
   readonly #parts: Parts
   readonly #delivery: SuppliedDelivery
   #current: Supply | undefined
+  /** The last supply whose giver is known to be lost. */
+  #lost: Supply | undefined
   #error: PolycastError | undefined
   #renewal: Promise<void> | undefined
   #written: Promise<void> = Promise.resolve()
@@ -97,7 +101,7 @@ export class SupplyLine {
     if (this.#current?.isTracker !== false || !this.isRenewable || order.steps?.undoes !== undefined) return
     const { calls } = this.#parts
     const isThere = calls.live().some((member) => calls.addressOf(member) === order.ticket.trackers[0])
-    if (isThere && order.orphanedAttempt !== order.attempt) return
+    if (isThere && this.#lost !== this.#current && order.orphanedAttempt !== order.attempt) return
     try {
       await this.#renewOnce(0)
       if (!signal.aborted) this.#delivery.renewed()
@@ -127,6 +131,10 @@ export class SupplyLine {
         delivery.progress(peers)
       })
     }
+    void supply.lost?.then(() => {
+      this.#lost = supply
+      if (this.#current === supply) delivery.lost()
+    })
     supply.sealed.then(
       (sealed) => {
         if (sealed !== undefined && !delivery.signal.aborted) delivery.sealed(sealed)

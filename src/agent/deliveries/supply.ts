@@ -28,6 +28,8 @@ export interface Supply {
   readonly warnings?: readonly string[] | undefined
   /** Undefined result: nobody who answers knows; the receipts will tell. Rejects when the source failed. */
   readonly sealed: Promise<Sealed | undefined>
+  /** Resolves when the member that gives a URL's content is lost. */
+  readonly lost?: Promise<void>
 }
 
 interface SupplyOptions {
@@ -74,7 +76,8 @@ export class Supplies {
         const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
         const opened = await s3.open(source, openings, { ...freshness, avoid, signal, hasTimes: options.placing?.times === true })
         if (opened.publication !== undefined) return own(opened.publication)
-        return { ticket: opened.ticket, warnings: opened.warnings, isTracker: false, sealed: openings.sealed(opened, signal) }
+        const sealed = openings.sealed(opened, signal)
+        return { ticket: opened.ticket, warnings: opened.warnings, isTracker: false, sealed, lost: openings.lost(opened, sealed, signal) }
       }
       case 'id': {
         const info = await publications.complete(source.id)
