@@ -3,7 +3,7 @@
  * over whatever was saved meanwhile.
  */
 import { basename, dirname, join, resolve } from 'node:path'
-import type { SendOrder } from '../agent/deliveries/deliveries.ts'
+import type { SendOrder } from '../agent/deliveries/orders.ts'
 import type { AgentInfo } from '../agent/http/api.ts'
 import type { Member } from '../agent/membership/member.ts'
 import { isWithin } from '../outputs/directory.ts'

@@ -1,7 +1,7 @@
 /** `polycast send --watch`: delivers a path at once, and again after each change, one delivery at a time (docs/operating/deliveries.md). */
 import { stat } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
-import type { SendOrder } from '../agent/deliveries/deliveries.ts'
+import type { SendOrder } from '../agent/deliveries/orders.ts'
 import type { AgentInfo } from '../agent/http/api.ts'
 import { nativePath } from '../outputs/native-path.ts'
 import type { Context } from './context.ts'

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'node:test'
 import { fail, serialiseError } from '../errors.ts'
-import type { Delivery } from './deliveries.ts'
+import type { Delivery } from './outbounds.ts'
 import { Bed, failsWith, KIB, receiptOf } from './test-bed.ts'
 import { pass, passUntil, until } from '../test-time.ts'
 

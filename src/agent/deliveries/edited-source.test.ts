@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import test from 'node:test'
-import type { Delivery } from './deliveries.ts'
+import type { Delivery } from './outbounds.ts'
 import { Bed, KIB, receiptOf } from './test-bed.ts'
 import { passUntil, until } from '../test-time.ts'
 

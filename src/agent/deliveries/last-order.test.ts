@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import type { Delivery } from './deliveries.ts'
+import type { Delivery } from './outbounds.ts'
 import { Bed, KIB, receiptOf } from './test-bed.ts'
 import { gate, pass, passUntil, until } from '../test-time.ts'
 

@@ -77,8 +77,8 @@ test('a token orders within its limits from any node, and each receiver holds it
     .of('db1')
     .list()
     .map((one) => one.id)
-  assert.equal(bed.of('db1').isOfAnother(id, ci), false)
-  assert.equal(bed.of('db1').isOfAnother(id, giver({ name: 'ci', role: 'deliver' })), true, 'of the same name')
+  assert.equal(bed.of('db1').orders.isOfAnother(id, ci), false)
+  assert.equal(bed.of('db1').orders.isOfAnother(id, giver({ name: 'ci', role: 'deliver' })), true, 'of the same name')
 })
 
 test('an agent in between that changes anything of a signed order is found out, and so is one that uses it again', async (t) => {

@@ -4,7 +4,8 @@ import { z } from 'zod'
 import type { UndoOrder } from '../deliveries/rolling/undo.ts'
 import { Names } from '../catalog/names.ts'
 import { fail } from '../errors.ts'
-import type { Delivery, SendOrder } from '../deliveries/deliveries.ts'
+import type { Delivery } from '../deliveries/outbounds.ts'
+import type { SendOrder } from '../deliveries/orders.ts'
 import type { Get, GetOrder } from '../deliveries/gets.ts'
 import { isS3, parseSendSource } from '../contents/source-name.ts'
 import { replyQuery, replyWith } from './order-reply.ts'
@@ -79,7 +80,7 @@ export const ORDER_ROUTES: readonly Route[] = [
       // Else whoever may deliver something could have any file of this machine that its agent can read.
       if (role !== 'admin' && isRemote && parseSendSource(request.body.source).kind === 'path')
         throw fail('request-refused', { reason: 'files of a machine are sent from there, except with the role admin' })
-      const same = await request.parts.deliveries.findSame(request.body)
+      const same = await request.parts.deliveries.orders.findSame(request.body)
       if (same !== undefined) return replyWith(request, request.parts.deliveries.cluster.watch(same), () => undefined)
       const isDetached = request.query.reply === 'start'
       const order = withoutOwnKeys(request.body, request.caller)
@@ -152,9 +153,9 @@ export const ORDER_ROUTES: readonly Route[] = [
     async handle(request) {
       const { giver } = request.caller
       const id = request.path['id'] ?? ''
-      if (request.caller.role !== 'admin' && giver !== undefined && request.parts.deliveries.isOfAnother(id, giver))
+      if (request.caller.role !== 'admin' && giver !== undefined && request.parts.deliveries.orders.isOfAnother(id, giver))
         throw fail('role-too-small', { name: giver.identity.name, role: giver.identity.role, needed: 'admin' })
-      const givenUp = request.parts.deliveries.giveUp(id)
+      const givenUp = request.parts.deliveries.orders.giveUp(id)
       if (givenUp !== undefined) return { status: 200, json: givenUp }
       return steer(request, 'cancel')
     },
@@ -207,7 +208,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     },
     errors: ['delivery-not-found', 'delivery-partial', 'order-refused', 'usage'],
     async handle(request) {
-      const undo = await request.parts.deliveries.undo(request.path['id'] ?? '', request.body, request.caller.giver)
+      const undo = await request.parts.deliveries.orders.undo(request.path['id'] ?? '', request.body, request.caller.giver)
       return replyWith(request, undo, () => undefined)
     },
   }),

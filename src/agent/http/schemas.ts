@@ -11,7 +11,7 @@ import type { UndoOrder } from '../deliveries/rolling/undo.ts'
 import type { HookResult } from '../releases/hooks.ts'
 import type { ContentInfo } from '../data-plane/data-plane.ts'
 import type { PlacedFiles, Placing } from '../data-plane/placing.ts'
-import type { SendOrder } from '../deliveries/deliveries.ts'
+import type { SendOrder } from '../deliveries/orders.ts'
 import type {
   DeliveryEvent,
   DeliveryInfo,

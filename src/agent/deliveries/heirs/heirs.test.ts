@@ -136,10 +136,10 @@ test('no heir takes over while a receiver of version 0.1 could not tell it its r
 
 test('the same id at another node joins the delivery; another order with it runs without copies', async (t) => {
   const { bed, source, letGo } = await underWay(t, SEEDS, ['web2'])
-  assert.equal((await bed.of('seed1').findSame({ source, selector: 'role=web', id: 'd1' }))?.origin, 'ci')
+  assert.equal((await bed.of('seed1').orders.findSame({ source, selector: 'role=web', id: 'd1' }))?.origin, 'ci')
   letGo()
   const order = { source, selector: 'name=seed2', id: 'd1' }
-  assert.equal(await bed.of('seed1').findSame(order), undefined)
+  assert.equal(await bed.of('seed1').orders.findSame(order), undefined)
   const other = await bed.send('seed1', order)
   assert.deepEqual([other.state, other.origin], ['done', undefined])
   assert.equal((await bed.shown('seed3', 'd1', hasEnded)).selector, 'role=web')

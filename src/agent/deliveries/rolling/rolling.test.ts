@@ -4,7 +4,7 @@ import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 import { pass, until } from '../../test-time.ts'
-import type { Delivery } from '../deliveries.ts'
+import type { Delivery } from '../outbounds.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'
 import { failsWith, receiptOf } from '../test-bed.ts'
 import { ReleaseBed } from '../testing/release-bed.ts'
@@ -45,7 +45,7 @@ test('undo after a failed release and after two, from any node and without bytes
   const third = await told(await site.release('ci', 'v3', { batch: '1' }))
   assert.equal(site.versions, 'v3 v2 v2')
   for (const name of bed.nodes.keys()) bed.node(name).fetched = () => assert.fail('an undo fetches nothing')
-  const undo = async (id: string): Promise<DeliveryInfo> => told(await bed.of('web2').undo(id, {}))
+  const undo = async (id: string): Promise<DeliveryInfo> => told(await bed.of('web2').orders.undo(id, {}))
 
   const tooEarly = await undo(second.id)
   assert.equal(receiptOf(tooEarly, 'web1').error?.code, 'undo-impossible')
@@ -57,9 +57,9 @@ test('undo after a failed release and after two, from any node and without bytes
   assert.deepEqual([undone.state, undone.undoes, site.versions, site.runs.at(-1)], ['done', second.id, 'v1 v1 v1', 'web1 v1'])
   assert.equal((await undo(first.id)).state, 'failed')
   assert.equal(site.versions, 'v1 v1 v1')
-  await assert.rejects(bed.of('ci').undo(undone.id, {}), failsWith('usage'))
+  await assert.rejects(bed.of('ci').orders.undo(undone.id, {}), failsWith('usage'))
   const plain = await bed.awaited(bed.of('ci').send({ source: await bed.file('f', Buffer.from('f')), selector: 'name=web1' }))
-  await assert.rejects(bed.of('ci').undo(plain.id, {}), /is no release/)
+  await assert.rejects(bed.of('ci').orders.undo(plain.id, {}), /is no release/)
 })
 
 test('a pause lets the batch end and begins no other; a cancel leaves no staged folder', async (t) => {
