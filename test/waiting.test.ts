@@ -18,7 +18,10 @@ for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     await sender!.start()
     const [json, plain] = await Promise.all(waiting.map(({ result }) => result))
     assert.deepEqual([json!.code, plain!.code], [0, 0], `${json!.stderr}${plain!.stderr}`)
-    assert.match(plain!.stderr, /^polycast: the agent has stopped; waiting until it is back\. The delivery goes on then\.\n$/)
+    assert.match(
+      plain!.stderr,
+      /^polycast: the agent has stopped; waiting until it is back\. The delivery goes on then\.\n(polycast: following the delivery at \S+\n)?$/,
+    )
     assert.match(plain!.stdout, /^n1: done .*\ns: not included.*\n1 of 1 member has app\.bin/)
     const events = eventsOf(json!).map(({ event }) => event)
     assert.deepEqual(
@@ -29,33 +32,41 @@ for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
   })
 }
 
-test('Ctrl-C while the agent is away cancels the delivery when it is back', async (t) => {
-  const cluster = await Cluster.open(t)
-  const [sender, receiver] = await cluster.startAll(['s', 'n1'], () => ({ flags: SLOW }))
-  const file = await cluster.file('app.bin', sampleBytes('mistake', 30 * MIB))
-  const sending = sender!.startCli('send', file, '--to', 'all', '--dest', 'app.bin', '--id', 'mistake')
-  await until('some of it has arrived', async () => ((await receiver!.contents())[0]?.haveBytes ?? 0) > 0)
-  await sender!.end('SIGKILL')
-  await until('the command has noticed', () => sending.complained().includes('waiting until it is back'))
-  sending.kill('SIGINT')
-  await until('it says so', () => sending.complained().includes('cancelling'))
-  await sender!.start()
-  assert.equal((await sending.result).code, 130)
-  assert.equal((await sender!.delivery('mistake')).state, 'cancelled')
-})
+for (const isAlone of [true, false]) {
+  test(`Ctrl-C while the agent is away cancels the delivery ${isAlone ? 'when it is back' : 'at another one'}`, async (t) => {
+    const cluster = await Cluster.open(t)
+    const [sender, receiver] = await cluster.startAll(['s', 'n1'], () => ({ flags: SLOW }))
+    const file = await cluster.file('app.bin', sampleBytes('mistake', 30 * MIB))
+    const sending = sender!.startCli('send', file, '--to', 'all', '--dest', 'app.bin', '--id', 'mistake')
+    await until('some of it has arrived', async () => ((await receiver!.contents())[0]?.haveBytes ?? 0) > 0)
+    await until('the command knows other agents', async () => (await sender!.metrics()).includes('/v1/deliveries/{id}/apis'))
+    if (isAlone) await receiver!.end('SIGKILL')
+    await sender!.end('SIGKILL')
+    await until('the command has noticed', () =>
+      sending.complained().includes(isAlone ? 'waiting until it is back' : 'following the delivery'),
+    )
+    sending.kill('SIGINT')
+    await until('it says so', () => sending.complained().includes('cancelling'))
+    if (!isAlone) await sending.result
+    await sender!.start()
+    assert.equal((await sending.result).code, 130)
+    await until('it is cancelled', async () => (await sender!.delivery('mistake')).state === 'cancelled')
+  })
+}
 
-test('a command that is told to end does so within seconds, also where its agent stays away', async (t) => {
+test('a command that is told to end does so within seconds, also where all agents stay away', async (t) => {
   const cluster = await Cluster.open(t)
   const [sender, receiver] = await cluster.startAll(['s', 'n1'], () => ({ flags: SLOW }))
   const file = await cluster.file('app.bin', sampleBytes('left', 30 * MIB))
   const sending = sender!.startCli('send', file, '--to', 'all', '--dest', 'app.bin', '--id', 'left')
   await until('some of it has arrived', async () => ((await receiver!.contents())[0]?.haveBytes ?? 0) > 0)
+  await receiver!.end('SIGKILL')
   await sender!.end('SIGKILL')
   await until('the command has noticed', () => sending.complained().includes('waiting until it is back'))
   sending.kill('SIGTERM')
   const { code, stderr } = await sending.result
   assert.equal(code, 4)
-  assert.match(stderr, /The delivery is not cancelled, and goes on when it is back: polycast delivery cancel left/)
+  assert.match(stderr, /The delivery is not cancelled, and goes on when it is back: polycast deliveries cancel left/)
 })
 
 test('a get goes on when its agent is restarted', async (t) => {

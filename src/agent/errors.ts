@@ -655,6 +655,13 @@ export const ERRORS = {
     exitCode: 1,
     isRetryable: true,
   },
+  'cancel-unconfirmed': {
+    message: 'The delivery {id} is cancelled here, but {names} did not answer. If they are only cut off, they go on with its batches.',
+    advice: 'Cancel it at one of them too: polycast deliveries cancel {id}',
+    status: 503,
+    exitCode: 1,
+    isRetryable: false,
+  },
   'delivery-paused': {
     message: 'The delivery has paused: {failed} of {members} members have failed, and {allowed} may: {names}.',
     advice: 'polycast deliveries resume {id} goes on with the other members. polycast undo {id} takes a release back.',
@@ -737,7 +744,7 @@ export const ERRORS = {
     isRetryable: false,
   },
   'name-invalid': {
-    message: '"{name}" is no name.',
+    message: 'The text "{name}" is no name.',
     advice: 'A name begins with a letter or digit, and has up to 255 of these and . _ : / @ + -, such as team/app:latest.',
     status: 400,
     exitCode: 2,

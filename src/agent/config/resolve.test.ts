@@ -46,7 +46,7 @@ test('every row is whole: unique names, a default that its own schema takes, bou
   for (const names of [rows.map((row) => row.key), rows.map(flagName), rows.map(environmentName)])
     assert.equal(new Set(names).size, names.length)
   for (const row of rows) {
-    assert.match(row.key, /^[a-z]+(-[a-z]+)*$/)
+    assert.match(row.key, /^[a-z][a-z\d]*(-[a-z]+)*$/)
     assert.doesNotMatch(row.summary, /\.$/, row.key)
     assert.match(row.doc, /^[^a-z].*\.$|^[a-z]/s, row.key)
     const value = row.default

@@ -18,7 +18,8 @@ import { InboundRun } from './inbound-run.ts'
 import type { InboundRunParts } from './inbound-run.ts'
 import { nothing } from '../contents/messages.ts'
 import { askParams, cancelParams, offerParams } from './messages.ts'
-import type { CancelParams, CancelResult, OfferParams, StandingResult } from './messages.ts'
+import type { AskParams, CancelParams, CancelResult, OfferParams, StandingResult } from './messages.ts'
+import { wasTooLate } from './receivers.ts'
 import { wordsOf } from './order-words.ts'
 
 interface Parts extends Omit<InboundRunParts, 'woken'> {
@@ -53,7 +54,7 @@ export class Inbounds {
     this.#parts = { ...parts, woken: () => this.#woken.signal }
     for (const method of ['delivery.offer', 'delivery.place', 'delivery.roll'])
       parts.calls.handle(method, offerParams, (params, from) => this.#serveOffer(params, from))
-    parts.calls.handle('delivery.ask', askParams, ({ id, lead }, from) => Promise.resolve(this.#standing(id, this.#follow(id, from, lead))))
+    parts.calls.handle('delivery.ask', askParams, (params, from) => Promise.resolve(this.#serveAsk(params, from)))
     parts.calls.handle('delivery.cancel', cancelParams, (params, from) => this.#serveCancel(params, from))
     this.#unwatch = parts.calls.onChange((member) => {
       if (!isLive(member)) return
@@ -118,15 +119,8 @@ export class Inbounds {
     const known = catalog.inbounds.get(params.id)
     if (known !== undefined && known.origin.name !== origin)
       throw fail('bad-request', { reason: `the delivery ${params.id} belongs to another node` })
-    const isOutdated = known !== undefined && known.attempt < (params.anewFrom ?? 0)
-    const mayBeginAgain =
-      known?.receipt === undefined || (known.receipt.status !== 'done' && known.receipt.hook === undefined) || isOutdated
-    const run = this.#running.get(params.id)
-    run?.confirmed()
-    const isPlacing = run?.isPlacing === true
-    if (known !== undefined && (params.attempt <= known.attempt || isPlacing || !mayBeginAgain)) {
-      return this.#standing(params.id, origin)
-    }
+    this.#running.get(params.id)?.confirmed()
+    if (known !== undefined && !this.#isToBeginAgain(known, params)) return this.#standing(params.id, origin)
     if (known === undefined && this.#running.size >= this.#parts.maxInbound)
       throw fail('overloaded', { reason: `it receives ${this.#running.size} deliveries already` })
     const within = guard?.check(wordsOf(params, origin), params.signed, calls.self)
@@ -139,7 +133,8 @@ export class Inbounds {
     if (params.steps?.isRelease !== true) await checkCanBeWritten(place.path, params.isTree, params.placing)
     if (params.steps !== undefined) await steps.check(params.steps, place)
     const meanwhile = catalog.inbounds.get(params.id)
-    if (meanwhile !== known) return this.#standing(params.id, origin)
+    // The run before may have begun to write meanwhile.
+    if (meanwhile !== known || (known !== undefined && !this.#isToBeginAgain(known, params))) return this.#standing(params.id, origin)
     // Another driver may have called meanwhile.
     this.#follow(params.id, from, params.lead)
     if (this.#calledOff.has(keyOf(params.id, origin))) throw fail('cancelled', { reason: 'before it was offered' })
@@ -173,6 +168,19 @@ export class Inbounds {
     this.#start(record, false)
     await written
     return { state: 'running' }
+  }
+
+  /** Whether an offer replaces one that this node has taken before. */
+  #isToBeginAgain({ id, attempt, receipt }: InboundRecord, offer: OfferParams): boolean {
+    if (offer.attempt <= attempt || this.#running.get(id)?.isPlacing === true) return false
+    return receipt === undefined || !wasTooLate(receipt) || attempt < (offer.anewFrom ?? 0)
+  }
+
+  /** Only a driver whose order stands asks, so a receiver that waits for its turn is woken. */
+  #serveAsk({ id, lead }: AskParams, from: Caller): StandingResult {
+    const standing = this.#standing(id, this.#follow(id, from, lead))
+    if (standing.state === 'running') this.#running.get(id)?.confirmed()
+    return standing
   }
 
   /** A release that still waits for its turn here must not switch after its undo. */
@@ -211,7 +219,7 @@ export class Inbounds {
     await run?.ended
     const receipt = catalog.inbounds.get(id)?.receipt
     // That it is there is told as any receipt is: an origin of an earlier version does not look at this answer.
-    if (receipt !== undefined && receipt.status !== 'done') await this.#acknowledged(id)
+    if (receipt !== undefined && !wasTooLate(receipt)) await this.#acknowledged(id)
     return receipt === undefined ? {} : { receipt }
   }
 

@@ -13,7 +13,7 @@ import { standingResult } from './messages.ts'
 import { termsOf, wordsOf } from './order-words.ts'
 import type { OfferParams, StandingResult } from './messages.ts'
 import { pause } from '../contents/pause.ts'
-import { givenAtOf } from './receivers.ts'
+import { givenAtOf, isAbsent } from './receivers.ts'
 import type { Receiver } from './receivers.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
 import type { Supply } from './supply.ts'
@@ -67,8 +67,10 @@ export interface OfferingDelivery {
   unreached(receiver: Receiver, error: PolycastError): boolean
   /** The receiver follows another driver. */
   moved(): void
+  /** Whether the delivery still has this receiver: a standing one forgets those that go. */
+  isListed(receiver: Receiver): boolean
   /** One that was unreached answers again, or one that had the content has lost its disk. */
-  answers(receiver: Receiver): void
+  offerAgain(receiver: Receiver): void
 }
 
 /** The offers of one delivery. */
@@ -93,7 +95,8 @@ export class Offers {
   /** Asks a receiver that has the content whether it still knows of that: it may be a new machine of the same name. */
   async recheck(receiver: Receiver): Promise<void> {
     const standing = await this.#limiter.run(() => this.#ask(receiver)).catch(() => undefined) // It is asked again when it changes.
-    if (standing?.state === 'unknown') this.#delivery.answers(receiver)
+    if (standing?.state === 'unknown' && this.#delivery.isListed(receiver) && receiver.receipt?.status === 'done')
+      this.#delivery.offerAgain(receiver)
   }
 
   #ask(receiver: Receiver): Promise<StandingResult> {
@@ -154,12 +157,15 @@ export class Offers {
   /** Tries now and then whether an unreached receiver answers, as long as others still receive. */
   async #lookFor(receiver: Receiver): Promise<void> {
     const { signal } = this.#delivery
+    const isMissed = (): boolean =>
+      !signal.aborted && this.#delivery.isListed(receiver) && receiver.receipt !== undefined && isAbsent(receiver.receipt)
     for (;;) {
       await pause(this.#parts.clock, LOOK_AGAIN_MS, signal)
-      if (signal.aborted) return
+      if (!isMissed()) return
       try {
         await this.#ask(receiver)
-        return this.#delivery.answers(receiver)
+        if (isMissed()) this.#delivery.offerAgain(receiver)
+        return
       } catch {
         // It has its receipt; nothing more is to be said.
       }

@@ -141,7 +141,7 @@ export class Orders {
       createdAt,
       givenAt: this.#nextGivenAt(),
       timeoutMs,
-      ...undoOf(release, order),
+      ...undoOf(release, order, this.#parts.calls.others()),
     }
     const members = Object.keys(record.members).flatMap((name) => this.#parts.calls.member(name) ?? [])
     if (giver !== undefined) this.#parts.guard?.checkGiver(giver, members)

@@ -20,6 +20,7 @@ import type { Clock } from '../clock.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from './delivery-info.ts'
 import { Absences } from './absences.ts'
 import { Followers } from './followers.ts'
+import { hasHalf } from './heirs/lead.ts'
 import type { OrderCopies } from './heirs/order-copies.ts'
 import type { WatchedDelivery } from './heirs/watched-delivery.ts'
 import type { ReadyResult } from './messages.ts'
@@ -39,6 +40,7 @@ import {
   shownRollout,
   shownTotal,
   tellSoFar,
+  wasTooLate,
 } from './receivers.ts'
 import type { Receiver } from './receivers.ts'
 import { isReceiver, parseSelector } from './selector.ts'
@@ -114,6 +116,8 @@ export class Outbound {
   #hasBegun = false
   #last: DeliveryEvent | undefined
   #notice: string | undefined
+  /** The nodes that have written down that it was stopped. */
+  #toldOfEnd: readonly string[] | undefined
   /** The delivery as it goes on after this has stepped down. */
   #watched: WatchedDelivery | undefined
   /** The end of a rolling delivery has to be decided like a step; this is so once that was asked for. */
@@ -201,9 +205,8 @@ export class Outbound {
         return receipt !== undefined
       },
       moved: () => parts.doubt(order.id),
-      answers: (receiver) => {
-        if (receiver.receipt !== undefined && receiver.receipt.status !== 'failed') this.#offerAgain(receiver)
-      },
+      isListed: (receiver) => this.#receivers.get(receiver.name) === receiver,
+      offerAgain: (receiver) => this.#offerAgain(receiver),
     })
     for (const [name, receipt] of Object.entries(order.members)) {
       const receiver = newReceiver(name, receipt ?? undefined)
@@ -224,6 +227,14 @@ export class Outbound {
   /** Whether its next step waits for nodes that do not answer. */
   get isHeldUp(): boolean {
     return this.#turns?.isDecided === false && this.#notice !== undefined
+  }
+
+  /** Errors: cancel-unconfirmed, where an heir may go on with a rolling delivery that was stopped here. */
+  mustBeOver(): void {
+    const { id, lead, rollout } = this.#order
+    const told = this.#toldOfEnd
+    if (told === undefined || lead === undefined || rollout === undefined || hasHalf(lead.voters, told)) return
+    throw fail('cancel-unconfirmed', { id, names: lead.voters.filter((name) => !told.includes(name)).join(', ') })
   }
 
   /** Says something to those who look at it. */
@@ -343,7 +354,7 @@ export class Outbound {
     receiver.mayRun = false
     if (this.#hasEnded) {
       // It crossed with the end. The catalog tells the truth from now on.
-      if (receipt.status === 'done') this.#note(this.#parts.catalog.record({ t: 'order-receipt', id: this.id, receipt }))
+      if (wasTooLate(receipt)) this.#note(this.#parts.catalog.record({ t: 'order-receipt', id: this.id, receipt }))
       return
     }
     const isStall = isHelpedByTicket(receipt)
@@ -388,11 +399,11 @@ export class Outbound {
       if (receiver === undefined) return
       receiver.endGrace?.()
       receiver.endGrace = undefined
+      // Before the offer, which would fail for lack of the content.
+      if (this.#order.standing !== undefined) this.#rescue()
       const wasGivenUp = receiver.receipt !== undefined && isAbsent(receiver.receipt)
       if (wasGivenUp || (receiver.receipt === undefined && member.status === 'alive')) this.#offerAgain(receiver)
-      if (this.#order.standing === undefined) return this.#goOn()
-      if (receiver.receipt?.status === 'done') void this.#offers.recheck(receiver)
-      else this.#rescue()
+      if (this.#order.standing !== undefined && receiver.receipt?.status === 'done') void this.#offers.recheck(receiver)
       return this.#goOn()
     }
     if (this.#parts.calls.addressOf(member) === this.#order.ticket.trackers[0]) this.#rescue()
@@ -492,7 +503,8 @@ export class Outbound {
     for (const receiver of open) this.#write(receiver, receiptFor(receiver))
     await this.#recordEnd(isCancelled, error ?? partialError(this.#order), this.#untold())
     // An heir must not go on with what was called off.
-    await Promise.all([this.#parts.recalls.ended(this.#order), this.#parts.copies.flush(this.id)])
+    const [, { by }] = await Promise.all([this.#parts.recalls.ended(this.#order), this.#parts.copies.flush(this.id)])
+    this.#toldOfEnd = by
     for (const receiver of open) receiver.receipt = this.#order.members[receiver.name] ?? receiver.receipt
     if (open.some(({ receipt }) => receipt?.status === 'done')) {
       const rest = partialError(this.#order)
@@ -551,7 +563,8 @@ export class Outbound {
     }
     if (this.#isEnding && this.#turns?.isDecided === false) return
     // A standing order that has failed everywhere must not replace one that works.
-    const isUseless = this.#receivers.size > 0 && [...this.#receivers.values()].every(({ receipt }) => receipt?.status === 'failed')
+    const statuses = new Set([...this.#receivers.values()].map(({ receipt }) => receipt?.status))
+    const isUseless = statuses.has('failed') && !statuses.has('done')
     if (this.#order.standing !== undefined && !isUseless) return void this.#beginToStand()
     void this.#recordEnd(false, partialError(this.#order), this.#untold()).then(() => this.#parts.copies.flush(this.id))
     void this.#parts.recalls.ended(this.#order)

@@ -63,6 +63,8 @@ export class Outbounds {
   readonly #running = new Map<string, Outbound>()
   /** Those of them that the last end of this process interrupted, until `start` goes on with them. */
   readonly #interrupted: Outbound[]
+  /** Settles when this node knows whether it still drives an interrupted one. */
+  readonly #unsure = new Map<string, Promise<void>>()
   readonly #ended = { done: 0, partial: 0, failed: 0, cancelled: 0 }
 
   constructor(parts: Parts) {
@@ -111,7 +113,10 @@ export class Outbounds {
 
   /** Goes on with the deliveries that were interrupted, and watches those of other nodes. */
   start(): void {
-    for (const outbound of this.#interrupted.splice(0)) void this.#goOnWith(outbound)
+    for (const outbound of this.#interrupted.splice(0)) {
+      const asked = this.#goOnWith(outbound).finally(() => this.#unsure.delete(outbound.id))
+      this.#unsure.set(outbound.id, asked)
+    }
     void this.#parts.acquainted.then(() => this.cluster.heirs.start())
   }
 
@@ -200,9 +205,11 @@ export class Outbounds {
 
   /** A receiver is to wait for the heir of a delivery that this node has lost or given up. Errors: delivery-moved. */
   async #mustAnswerFor(id: string): Promise<void> {
+    await this.#unsure.get(id)
     if (this.find(id) !== undefined) return
     await this.#parts.acquainted
-    if (await this.cluster.runsElsewhere(id)) throw fail('delivery-moved', { id, driver: 'another node' })
+    if (this.#parts.catalog.orders.has(id) || (await this.cluster.runsElsewhere(id)))
+      throw fail('delivery-moved', { id, driver: 'another node' })
   }
 
   async #serveReceipt({ id, attempt, receipt }: ReceiptParams, member: string): Promise<object> {

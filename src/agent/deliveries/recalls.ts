@@ -15,7 +15,7 @@ import { toldLead } from './heirs/lead.ts'
 import { cancelResult } from './messages.ts'
 import type { ConfirmResult } from './messages.ts'
 import { pause } from '../contents/pause.ts'
-import { givenAtOf } from './receivers.ts'
+import { givenAtOf, wasTooLate } from './receivers.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
 
 interface Parts {
@@ -63,9 +63,13 @@ export class Recalls {
     waited.abort()
   }
 
-  /** What a receiver is told that asks whether an order stands. Errors: delivery-not-found. */
+  /** What a receiver is told that asks whether an order stands. Errors: delivery-not-found, overloaded. */
   standingOf(id: string, member: string): ConfirmResult {
     const order = this.#parts.catalog.orders.get(id)
+    const isStanding = order?.standing !== undefined && order.ended === undefined
+    // A standing order has forgotten a member that has restarted, and includes it again once gossip tells of it.
+    if (isStanding && !Object.hasOwn(order.members, member))
+      throw fail('overloaded', { reason: `it has not heard yet that ${member} is back` })
     if (order === undefined || !Object.hasOwn(order.members, member)) throw fail('delivery-not-found', { id })
     const receipt = order.members[member]
     const isOver = receipt?.status === 'failed' || (order.ended !== undefined && receipt?.status !== 'done')
@@ -133,7 +137,7 @@ export class Recalls {
   async #told(id: string, member: string, receipt: Receipt | undefined): Promise<void> {
     const { catalog } = this.#parts
     // It was too late for that member: the file is there.
-    if (receipt?.status === 'done') await catalog.record({ t: 'order-receipt', id, receipt: { ...receipt, member } })
+    if (receipt !== undefined && wasTooLate(receipt)) await catalog.record({ t: 'order-receipt', id, receipt: { ...receipt, member } })
     await catalog.record({ t: 'order-told', id, member })
   }
 

@@ -72,6 +72,11 @@ export function isAbsent({ status }: Receipt): boolean {
   return status === 'left' || status === 'unreachable'
 }
 
+/** Whether a member had written the content, or switched to it, before it heard that the order was over. */
+export function wasTooLate({ status, hook }: Receipt): boolean {
+  return status === 'done' || hook !== undefined
+}
+
 /**
  * Why a receiver failed that another ticket may help. `path-changed`: the source here is read again. `content-not-found`: this node was killed before
  * what it had read lay on the disk, and its receivers were back at it before it had read the source again. `source-forbidden` and

@@ -1,8 +1,10 @@
 /** Orders that go on for members that come later. */
 import assert from 'node:assert/strict'
+import { rm } from 'node:fs/promises'
 import test from 'node:test'
 import type { DeliveryInfo } from './delivery-info.ts'
-import { Bed } from './test-bed.ts'
+import { until } from '../test-time.ts'
+import { Bed, failsWith } from './test-bed.ts'
 import { ReleaseBed } from './testing/release-bed.ts'
 
 const has = (names: string) => (info: DeliveryInfo) =>
@@ -48,4 +50,43 @@ test('a newer standing release replaces the older one unless it fails, a latecom
   await site.startWeb('web2')
   await bed.shown('ci', newer.id, has('web1,web2'))
   assert.deepEqual(site.runs, ['web1 v1', 'web1 v2', 'web1 v3', 'web1 v2', 'web2 v2'])
+})
+
+test('a dead member does not make a broken release stand, and an undo names a member that is down', async (t) => {
+  const site = await ReleaseBed.open(t, ['ci'], 2)
+  const { bed } = site
+  await bed.shown('ci', (await site.release('ci', 'v1')).id, ({ state }) => state === 'done')
+  const good = await site.release('ci', 'v2', { standing: true })
+  await bed.shown('ci', good.id, has('web1,web2'))
+  bed.kill('web2')
+  await site.fails('web1', 'v3')
+  await bed.shown('ci', (await site.release('ci', 'v3', { standing: true })).id, ({ state }) => state === 'failed')
+  await bed.shown('ci', good.id, has('web1'))
+  const undo = await bed.awaited(bed.of('ci').orders.undo(good.id, {}))
+  const { state, members } = await bed.shown('ci', undo.id, ({ endedAt }) => endedAt !== undefined)
+  assert.deepEqual([state, members.map(({ receipt }) => receipt?.status), site.versions], ['partial', ['done', 'unreachable'], 'v1 v2'])
+})
+
+test('a latecomer that restarts while it fetches gets it, and so does one that comes after the only holder is back', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'web1'])
+  const source = await bed.file('f', Buffer.from('configuration'))
+  const { id } = await bed.of('seed1').send({ source, selector: 'role=web', standing: true })
+  await bed.shown('seed1', id, has('web1'))
+  bed.cluster.pieceGate = () => new Promise(() => undefined)
+  await bed.start('web2', { role: 'web' })
+  await until(() => bed.node('web2').transfers.size === 1)
+  bed.kill('web2')
+  bed.cluster.pieceGate = undefined
+  await assert.rejects(bed.node('seed1').handlers.get('delivery.confirm')!({ id }, { name: 'web2', address: '' }), failsWith('overloaded'))
+  await bed.start('web2', { role: 'web' })
+  await bed.shown('seed1', id, has('web1,web2'))
+
+  for (const name of ['seed1', 'web1', 'web2']) bed.crash(name)
+  bed.cluster.disks.get('seed1')?.contents.clear()
+  await rm(source)
+  await bed.start('seed1', { role: 'seed' })
+  await until(() => bed.logged.some((line) => line.includes('is lost here')))
+  await bed.start('web1', { role: 'web' })
+  await bed.start('web3', { role: 'web' })
+  await bed.shown('seed1', id, ({ members }) => members.some(({ name, receipt }) => name === 'web3' && receipt?.status === 'done'))
 })

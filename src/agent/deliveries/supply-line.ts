@@ -3,6 +3,8 @@ import type { Clock } from '../clock.ts'
 import type { DataPlane, SwarmPeerProgress } from '../data-plane/data-plane.ts'
 import { asPolycastError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
+import { isLive } from '../contents/calls.ts'
+import type { Member } from '../membership/member.ts'
 import type { Calls, ServiceLog } from '../contents/calls.ts'
 import type { Catalog, OrderRecord } from './catalog.ts'
 import { pause } from '../contents/pause.ts'
@@ -59,6 +61,8 @@ export class SupplyLine {
   #renewal: Promise<void> | undefined
   #written: Promise<void> = Promise.resolve()
   #readings = 1
+  /** The member that was last found at the tracker's address. */
+  #tracker = ''
   /** Renewals are counted from this attempt on. */
   #firstAttempt: number
   #unwatch: (() => void) | undefined
@@ -98,10 +102,14 @@ export class SupplyLine {
   /** Looks for another ticket if the tracker of this one is gone, so that no receiver has to stall first. Never rejects. */
   async rescue(): Promise<void> {
     const { order, signal } = this.#delivery
+    if (this.#error !== undefined && order.standing !== undefined) {
+      // Nobody had the content when this node started. A member that has it may have come since.
+      this.#error = undefined
+      await this.reopen()
+      return signal.aborted ? undefined : this.#delivery.renewed()
+    }
     if (this.#current?.isTracker !== false || !this.isRenewable || order.steps?.undoes !== undefined) return
-    const { calls } = this.#parts
-    const isThere = calls.live().some((member) => calls.addressOf(member) === order.ticket.trackers[0])
-    if (isThere && this.#lost !== this.#current && order.orphanedAttempt !== order.attempt) return
+    if (this.#isTrackerThere(this.#current) && this.#lost !== this.#current && order.orphanedAttempt !== order.attempt) return
     try {
       await this.#renewOnce(0)
       if (!signal.aborted) this.#delivery.renewed()
@@ -198,6 +206,16 @@ export class SupplyLine {
     if (swarmId !== this.#countedSwarm || sentBytes < this.#countedBytes) this.#countedBefore += this.#countedBytes
     this.#countedSwarm = swarmId
     this.#countedBytes = sentBytes
+  }
+
+  /** It is asked at each receipt, so the search among all members is made once. */
+  #isTrackerThere({ ticket }: Supply): boolean {
+    const { calls } = this.#parts
+    const isAt = (member: Member | undefined): boolean =>
+      member !== undefined && isLive(member) && calls.addressOf(member) === ticket.trackers[0]
+    if (isAt(calls.member(this.#tracker))) return true
+    this.#tracker = calls.others().find(isAt)?.name ?? ''
+    return this.#tracker !== ''
   }
 
   #renewOnce(delayMs: number): Promise<void> {

@@ -90,10 +90,26 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
       await api.ask('POST', '/v1/deliveries', { body: { selektor: 'all' } }),
     ]
   },
-  listDeliveries: async (api) => [await api.ask('GET', '/v1/deliveries')],
+  listDeliveries: async (api) => [await api.ask('GET', '/v1/deliveries'), await api.ask('GET', '/v1/deliveries?scope=cluster')],
   showDelivery: async (api) => [await api.ask('GET', '/v1/deliveries/d-1'), await api.ask('GET', '/v1/deliveries/none')],
   followDelivery: async (api) => [await api.ask('GET', '/v1/deliveries/d-1/events'), await api.ask('GET', '/v1/deliveries/none/events')],
   cancelDelivery: async (api) => [await api.ask('DELETE', '/v1/deliveries/d-1'), await api.ask('DELETE', '/v1/deliveries/none')],
+  async pauseDelivery(api, { source }) {
+    // A member that never comes keeps it running.
+    const body = { source, selector: 'name=n9', timeoutMs: 60_000, dest: 'app', release: true, batch: '1', id: 'r-1' }
+    await api.ask('POST', '/v1/deliveries?reply=start', { body })
+    return [await api.ask('POST', '/v1/deliveries/r-1/pause'), await api.ask('POST', '/v1/deliveries/d-1/pause')]
+  },
+  resumeDelivery: async (api) => [await api.ask('POST', '/v1/deliveries/r-1/resume'), await api.ask('POST', '/v1/deliveries/none/resume')],
+  async undoDelivery(api, { source }) {
+    await api.ask('POST', '/v1/deliveries?reply=end', { body: { source, selector: 'name=n2', dest: 'app', release: true, id: 'r-2' } })
+    return [
+      await api.ask('POST', '/v1/deliveries/r-1/undo?reply=start', { body: {} }),
+      await api.ask('POST', '/v1/deliveries/r-2/undo', { body: {} }),
+      await api.ask('POST', '/v1/deliveries/d-1/undo', { body: {} }),
+    ]
+  },
+  listDeliveryApis: async (api) => [await api.ask('GET', '/v1/deliveries/d-1/apis')],
   get: async (api) => [
     await api.ask('POST', '/v1/gets', { body: { source: URL_A, id: 'g-1', output: join(api.bed.directory, 'out') } }),
     await api.ask('POST', '/v1/gets?reply=end', { body: { source: URL_A } }),

@@ -149,7 +149,7 @@ export const ORDER_ROUTES: readonly Route[] = [
       'Members that have it keep it; the others are told to give up, and keep what arrived for a later delivery. One that has ended stays as it is. One whose source has not answered yet is forgotten. With the role deliver, only deliveries that were ordered with the same token.',
     pathParams: DELIVERY_ID,
     responses: { 200: json('The delivery as it ended.', deliveryInfo) },
-    errors: ['delivery-not-found'],
+    errors: ['delivery-not-found', 'cancel-unconfirmed', 'order-refused'],
     async handle(request) {
       const { giver } = request.caller
       const id = request.path['id'] ?? ''

@@ -42,7 +42,7 @@ export class Commands {
     parts.calls.handle('delivery.command', commandParams, async (params, from) => (await this.#obey(params, from.name), {}))
   }
 
-  /** Resolves when the driver has obeyed. Errors: delivery-not-found, delivery-undecided, order-refused, usage, member-unreachable. */
+  /** Resolves when the driver has obeyed. Errors: delivery-not-found, delivery-undecided, cancel-unconfirmed, order-refused, usage, member-unreachable. */
   async give(id: string, command: Command, giver?: OrderGiver): Promise<void> {
     const { calls, catalog, guard, lookup, running, closing: signal } = this.#parts
     const signed = guard?.sign(wordsOf(id, command, calls.selfName), { selector: 'all' }, giver)
@@ -85,7 +85,8 @@ export class Commands {
     const outbound = running(id)
     if (command === 'cancel') {
       outbound?.cancel('it was cancelled through the API')
-      return outbound?.ended
+      await outbound?.ended
+      return outbound?.mustBeOver()
     }
     if (outbound === undefined && !isAdrift) throw fail('usage', { reason: `The delivery ${id} has ended; send it again to go on.` })
     await (command === 'pause' ? outbound?.pause() : outbound?.resume())

@@ -115,6 +115,22 @@ test('a cancel at another node holds: before the verdict on the origin, and when
   )
 })
 
+test('an origin that comes back confirms nothing that its heir has cancelled', async (t) => {
+  const { bed } = await underWay(t, SEEDS, ['web2'])
+  for (const name of ['ci', 'web2']) bed.kill(name)
+  await bed.awaited(bed.of('web1').cluster.command('d1', 'cancel'))
+  let asked: Promise<unknown> = Promise.resolve()
+  bed.whileStarting = () => {
+    asked = bed.node('ci').handlers.get('delivery.confirm')!({ id: 'd1' }, { name: 'web2', address: '' })
+  }
+  await bed.start('ci')
+  const answer = await asked.then(
+    (told) => (told as { state: string }).state,
+    (error: { code: string }) => error.code,
+  )
+  assert.ok(answer === 'over' || answer === 'delivery-moved', answer)
+})
+
 test('an origin that was cut off with one receiver brings its receipt into the one history', async (t) => {
   const { bed, letGo } = await underWay(t, SEEDS, ['web1', 'web2'])
   bed.cluster.part('ci', 'web1')

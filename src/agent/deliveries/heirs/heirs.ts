@@ -102,7 +102,10 @@ export class Heirs {
     const isDriver = this.#isDriver(id)
     // The process may have ended between the catalog and the copies.
     if (isDriver) void copies.copyAll(order)
-    else this.look(id)
+    else {
+      this.#parts.stepDown(id)
+      this.look(id)
+    }
     return isDriver
   }
 

@@ -73,6 +73,13 @@ test('a seed that is cut off alone does not take over, even on a plain resume', 
   assert.deepEqual([site.runs, info.driver], [IN_TURN, undefined])
 })
 
+test('a cancel at a driver that is cut off says that the others may go on', async (t) => {
+  const { bed, id, letGo } = await rolling(t, SEEDS)
+  bed.cluster.part('seed1')
+  await assert.rejects(bed.awaited(bed.of('seed1').cluster.command(id, 'cancel')), failsWith('cancel-unconfirmed'))
+  await letGo()
+})
+
 test('two seeds, and the driver dies: it waits, says what to do, and goes on by resume', async (t) => {
   const { site, bed, id, letGo } = await rolling(t, ['seed1', 'seed2'])
   bed.kill('seed1')

@@ -124,3 +124,14 @@ test('a plain file goes in batches with a hook, too', async (t) => {
   await assert.rejects(bed.delivered('web2', 'nginx.conf'), { code: 'ENOENT' })
   await assert.rejects(bed.of('ci').send({ source, selector: 'all', maxFailed: '1' }), failsWith('usage'))
 })
+
+test('a hook that fails after a cancel is in the receipt', async (t) => {
+  const site = await ReleaseBed.open(t, ['ci'], 1)
+  const letGo = await site.holds('web1')
+  await site.fails('web1', 'v1')
+  const release = await site.release('ci', 'v1')
+  await until(() => site.runs.length === 1)
+  await site.bed.awaited(site.bed.of('ci').cluster.command(release.id, 'cancel'))
+  await letGo()
+  await site.bed.shown('ci', release.id, (info) => receiptOf(info, 'web1').hook?.exitCode === 7)
+})

@@ -34,6 +34,9 @@ export interface RollingDelivery {
   changed(hindrance?: string): void
 }
 
+/** With more members than this, their changes are gathered for a moment. */
+const MAX_EAGER_MEMBERS = 200
+const GATHER_MS = 50
 const RETRY_FIRST_MS = 250
 const MAX_RETRY_MS = 5_000
 /** So that web2 has its turn before web10. */
@@ -69,8 +72,9 @@ export class Turns {
     this.#woken.abort()
     if (this.#isWorking) return
     this.#isWorking = true
-    // Later, so that the many changes of one moment are looked at once.
-    queueMicrotask(() => void this.#work())
+    // A look costs as much as there are members, and each member changes twice.
+    if (this.#delivery.receivers.size <= MAX_EAGER_MEMBERS) queueMicrotask(() => void this.#work())
+    else this.#parts.clock.schedule(GATHER_MS, () => void this.#work())
   }
 
   /** Makes the present step count once more: only a driver that still may drive can end a delivery without its silent members. */

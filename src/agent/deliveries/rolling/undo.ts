@@ -6,6 +6,8 @@ import type { Ticket } from '../../data-plane/data-plane.ts'
 import { fail } from '../../errors.ts'
 import type { OrderRecord } from '../catalog.ts'
 import type { DeliveryInfo, DeliveryMember } from '../delivery-info.ts'
+import type { Member } from '../../membership/member.ts'
+import { isReceiver, parseSelector } from '../selector.ts'
 import { stepsOf } from './steps.ts'
 import type { StepWishes } from './steps.ts'
 
@@ -26,10 +28,19 @@ export function mustBeUndoable({ id, isRelease, undoes }: DeliveryInfo, order: U
   stepsOf(order)
 }
 
-/** The undo of a release that has ended. Errors: usage. */
-export function undoOf(release: DeliveryInfo, order: UndoOrder): Omit<OrderRecord, 'id' | 'createdAt' | 'timeoutMs'> {
+/** The undo of a release that has ended. `known` are the members that this node knows, alive or not. Errors: usage. */
+export function undoOf(
+  release: DeliveryInfo,
+  order: UndoOrder,
+  known: readonly Member[],
+): Omit<OrderRecord, 'id' | 'createdAt' | 'timeoutMs'> {
   const { id, name, selector, dest, hook, contentId = NO_TICKET.swarmId } = release
-  const names = release.members.filter(mayHaveSwitched).map((member) => member.name)
+  // A standing order has forgotten the members that are down.
+  const [listed, meant] = [new Set(release.members.map((member) => member.name)), parseSelector(selector)]
+  const forgotten = known.filter(
+    (member) => release.isStanding === true && !listed.has(member.name) && isReceiver(meant, member, release.origin ?? ''),
+  )
+  const names = [...release.members.filter(mayHaveSwitched), ...forgotten].map((member) => member.name)
   if (names.length === 0) throw fail('usage', { reason: `No member has switched to ${id}, so there is nothing to undo.` })
   return {
     source: { kind: 'id', id: contentId },
