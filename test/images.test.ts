@@ -212,7 +212,7 @@ test('a rebuilt layer comes as its difference to the last one, whole and bit for
   await damage(third, builds[build - 1]!, 2 * MIB)
   await pullFirst(++build)
   await pull(third, build)
-  // What it is made of is removed while the rest of the new one is still at the registry.
+  // Its older build is removed while the rest of the new one is still at the registry.
   const layer = builds[build++]!
   const [removed, goOn] = gate()
   registry.faults.set(`/v2/team/app/blobs/${digestOf(layer)}`, (_request, response) => {

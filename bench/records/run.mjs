@@ -1,4 +1,4 @@
-// What records cost real agents: a write, a start, and traffic while idle. See README.md.
+// The cost of records for real agents: a write, a start, and traffic while idle. See README.md.
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'

@@ -3,7 +3,7 @@
  * arrives: from this node's disk, from other members, or from the registry, which is read by one node for the whole cluster.
  */
 
-/** What came of putting a blob together from an older build that is here. With all but `done` the blob, or its rest, comes as it is. */
+/** The outcome of putting a blob together from an older build that is here. With all but `done` the blob, or its rest, comes as it is. */
 export type RebuildOutcome = 'done' | 'slower' | 'no-difference' | 'overtaken' | 'stalled' | 'damaged' | 'busy' | 'failed'
 
 /** A blob that somebody needs. */

@@ -25,7 +25,7 @@ export interface BlobBytes {
   release(): void
 }
 
-/** What a blob needs of the node for its reader. */
+/** The parts of the node that a blob needs for its reader. */
 export interface ReaderHost {
   /** Finds the bytes of a content anew of which this disk has lost some. */
   again(damagedId: string): Promise<BlobBytes>

@@ -65,7 +65,7 @@ export class Publications {
     return published === undefined ? undefined : this.#begun(published)
   }
 
-  /** What was left out when a URL was last asked, and why. Only a prefix of S3 leaves something out. */
+  /** The objects that were left out when a URL was last asked, and why. Only a prefix of S3 leaves something out. */
   async leftOutOf(url: string): Promise<readonly string[]> {
     return this.#s3 !== undefined && isS3(url) ? this.#s3.leftOut(url) : []
   }

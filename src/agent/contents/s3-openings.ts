@@ -56,7 +56,7 @@ const MAX_REGIONS = 1024
 export class S3Openings {
   readonly #parts: S3Parts
   readonly #grants = new Map<string, Grant>()
-  /** What stores have said, by endpoint and bucket. */
+  /** The answers of stores, by endpoint and bucket. */
   readonly #regions = new Map<string, string>()
 
   constructor(parts: S3Parts) {

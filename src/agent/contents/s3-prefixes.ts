@@ -61,7 +61,7 @@ export class S3Prefixes {
     }
   }
 
-  /** What the last listing of a prefix left out, and why. */
+  /** The objects that the last listing of a prefix left out, and why. */
   leftOut(url: string): readonly string[] {
     return this.#leftOut.get(unsignedUrl(url)) ?? []
   }

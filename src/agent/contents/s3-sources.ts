@@ -13,7 +13,7 @@ import type { OpenedS3, S3OpenOptions, S3Openings } from './s3-openings.ts'
 import type { S3Prefixes } from './s3-prefixes.ts'
 import { isS3, type UrlSource } from './source-name.ts'
 
-/** What an agent is configured with. */
+/** The agent's own configuration of S3. */
 export interface S3Settings {
   readonly chosen: S3Choices
   readonly environment: Environment
@@ -68,7 +68,7 @@ export class S3Sources {
     return (await this.#owner()).list(url, held)
   }
 
-  /** What the last listing of a prefix has left out, and why: a sentence each. */
+  /** The objects that the last listing of a prefix has left out, and why: a sentence each. */
   async leftOut(url: string): Promise<readonly string[]> {
     return (await this.#owner()).leftOut(url)
   }

@@ -111,7 +111,7 @@ function parseUrl(text: string, given: Record<string, string>, key: string | und
   return { kind: 'url', url: url.href, headers, ...(key === undefined ? {} : { key }) }
 }
 
-/** The key stays as it was written. Whoever opens the source checks it. */
+/** The key stays as it was written. It is checked when the source is opened. */
 function parseS3(text: string, headers: Record<string, string>, key: string | undefined, s3: S3Access | undefined): SourceName {
   const path = text.slice('s3://'.length)
   // A secret key may hold slashes, and must not get into a log as the key of an object.

@@ -11,7 +11,7 @@ import { remember } from '../remember.ts'
 import type { Calls } from './calls.ts'
 import { bytes, hex } from './messages.ts'
 
-/** What a source gave when it was last read. */
+/** The content that a source gave when it was last read. */
 export interface SourceRecord {
   readonly contentId: string
   readonly totalBytes: number

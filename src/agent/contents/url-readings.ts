@@ -196,7 +196,7 @@ export class UrlReadings {
     return (await this.#publications.url(url, headers, shared.version ?? this.#nameOf(key)?.version)) ?? shared
   }
 
-  /** What a reading that has ended gave; undefined where nobody has that any more. */
+  /** The content of a reading that has ended; undefined where nobody has that any more. */
   async #again({ publication }: Reading, { findHolder }: Question): Promise<UrlContent | undefined> {
     const { sealed, ticket } = await publication
     return this.#wherever({ ...(await sealed), name: ticket.name }, findHolder)

@@ -12,7 +12,7 @@ import type { ListedObject } from '../sources/s3/listing.ts'
 import { markOf } from '../sources/s3/prefix-tree.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
 
-/** What is noted of a version. */
+/** The note about a version. */
 interface Version {
   readonly version: string
   readonly tree: Uint8Array

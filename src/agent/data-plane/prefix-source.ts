@@ -20,7 +20,7 @@ import type { FormerPrefix } from './former-prefixes.ts'
 /** A prefix that was listed, with all that is needed to read it. */
 export interface ListedPrefix {
   readonly bucket: string
-  /** What the directory is called. */
+  /** The name of the directory. */
   readonly name: string
   /** The http(s) URL of the bucket. */
   readonly at: string

@@ -54,7 +54,7 @@ import type { SendOrder } from './orders.ts'
 import { Outbounds } from './outbounds.ts'
 import type { Delivery } from './outbounds.ts'
 
-/** What is read from the disk, or needed for that, before the service is made. */
+/** The parts that are read from the disk, or needed for that, before the service is made. */
 interface Opened {
   readonly catalog: Catalog
   readonly register: BlobRegister

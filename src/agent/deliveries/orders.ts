@@ -41,7 +41,7 @@ export interface SendOrder extends StepWishes {
   timeoutMs?: number
   /** No machine sends more for it than this, bytes per second; 0, the default, is no limit. */
   rateBytesPerSec?: number
-  /** What the content is called for people; by default its base name. */
+  /** The name of the content, for people; by default its base name. */
   name?: string
   /** For the source; they go to the seed that fetches, and nowhere else. */
   headers?: Record<string, string>
@@ -49,7 +49,7 @@ export interface SendOrder extends StepWishes {
   fresh?: boolean
   /** Where the source of a URL can't be reached, deliver the last content that it gave. True by default, unless with `fresh`. */
   staleIfError?: boolean
-  /** What a URL stands for: all URLs of the same key are one source. By default the URL without what signs it. */
+  /** A key for the URL: all URLs of the same key are one source. By default the URL without what signs it. */
   sourceKey?: string
   /** The store of an `s3://` URL, and keys for it; these stay on this node. */
   s3?: S3Access
@@ -233,7 +233,7 @@ export class Orders {
     return this.#outbounds.begin(record, { source, supply, abort, giver })
   }
 
-  /** What a source looks like, as far as it can be told before it is read; who reads it says what is wrong with it. */
+  /** The shape of a source, as far as it can be told before it is read. The reading reports its faults. */
   async #shapeOf(source: SourceName): Promise<Pick<OrderRecord, 'isTree' | 'attributes' | 'expectedBytes' | 'namedContent'>> {
     if (source.kind === 'url') return { isTree: isS3Prefix(source.url) }
     if (source.kind === 'id') {
@@ -247,7 +247,7 @@ export class Orders {
     return { isTree: found.isDirectory(), attributes, ...(found.isFile() ? { expectedBytes: found.size } : {}) }
   }
 
-  /** Opens the source; the end of the service gives that up. What is opened ends with `abort`. */
+  /** Opens the source; the end of the service gives that up. The supply ends with `abort`. */
   async #open(source: SourceName, options: Parameters<Supplies['open']>[1], abort: AbortController): Promise<Supply> {
     const onClosing = (): void => {
       abort.abort()

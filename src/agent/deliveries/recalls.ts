@@ -63,7 +63,7 @@ export class Recalls {
     waited.abort()
   }
 
-  /** What a receiver is told that asks whether an order stands. Errors: delivery-not-found, overloaded. */
+  /** The answer to a receiver that asks whether an order stands. Errors: delivery-not-found, overloaded. */
   standingOf(id: string, member: string): ConfirmResult {
     const order = this.#parts.catalog.orders.get(id)
     const isStanding = order?.standing !== undefined && order.ended === undefined

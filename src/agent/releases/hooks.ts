@@ -22,7 +22,7 @@ export interface HookResult {
   problem?: string
 }
 
-/** What a hook is told. */
+/** The values that a hook gets. */
 export interface HookCall {
   deliveryId: string
   action: 'deliver' | 'rollback' | 'undo'
@@ -42,7 +42,7 @@ export interface Hooks {
   run(name: string, call: HookCall): Promise<HookResult>
 }
 
-/** What the configuration says of hooks at the moment. */
+/** The present configuration of hooks. */
 export interface HookSettings {
   /** Each `NAME=COMMAND`. */
   readonly hooks: readonly string[]

@@ -8,7 +8,7 @@ import type { Folder, Staged } from './history.ts'
 import { linkTo } from './layout.ts'
 import type { Site } from './site.ts'
 
-/** What a delivery wants released. */
+/** The release that a delivery asks for. */
 export interface ReleaseOrder {
   deliveryId: string
   contentId: string

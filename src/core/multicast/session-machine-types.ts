@@ -103,7 +103,7 @@ export interface ReceiverOptions {
 export interface SenderLimits {
   /** Bytes that a datagram has on the wire beside its payload: Ethernet with checksum, IPv4, UDP. Counted into the rate. */
   readonly packetOverheadBytes: number
-  /** What may be sent at once after a pause, ms of the rate. Less spares queues. */
+  /** The burst that may be sent after a pause, ms of the rate. Less spares queues. */
   readonly burstMs: number
   /** The same for a caller that had something to send and was woken late. More keeps the rate on a busier machine. */
   readonly lateBurstMs: number

@@ -1,6 +1,6 @@
 /** How an S3 store is reached, as an order or an agent says it. Types alone: the command line uses them too. */
 
-/** What an order says about its store. The agent fills in what is left out. */
+/** The store as an order names it. The agent fills in missing fields. */
 export interface S3Access {
   /** The URL of a store other than Amazon's. */
   readonly endpoint?: string
@@ -31,7 +31,7 @@ export interface DayKey {
   readonly at: number
 }
 
-/** What a user has chosen by flags, or an operator by options. It goes before the environment and the files of AWS. */
+/** The choices of a user's flags, or of an operator's options. They go before the environment and the files of AWS. */
 export interface S3Choices extends Omit<S3Access, 'credentials'> {
   readonly profile?: string
 }

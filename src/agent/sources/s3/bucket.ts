@@ -29,7 +29,7 @@ export function parseS3Url(url: string): S3Location {
   return { bucket, key }
 }
 
-/** What a content is called: the last name in its key, else its bucket. */
+/** The name of a content: the last name in its key, else its bucket. */
 export function nameOf({ bucket, key }: S3Location): string {
   return safeName(key.replace(/\/+$/, '')) ?? bucket
 }

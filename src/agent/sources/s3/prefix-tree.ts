@@ -13,7 +13,7 @@ export interface PrefixTree {
   readonly tree: Uint8Array
   /** The objects that are its files, in its order. */
   readonly files: readonly ListedObject[]
-  /** What was left out and why, a sentence each. */
+  /** The objects that were left out and why, a sentence each. */
   readonly warnings: readonly string[]
 }
 
@@ -28,7 +28,7 @@ export interface PrefixTreeOptions {
 export const MAX_PREFIX_ENTRIES = 250_000
 /** Their keys together. */
 const MAX_KEYS_BYTES = 64 * 1024 * 1024
-/** What was left out is told one by one up to this number. */
+/** Objects that were left out are named one by one up to this number. */
 const MAX_WARNINGS = 100
 const MAX_SHOWN_CHARACTERS = 300
 const FILE_MODE = 0o644

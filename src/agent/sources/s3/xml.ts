@@ -3,7 +3,7 @@
 const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }
 const MAX_CODE_POINT = 0x10_ffff
 
-/** What stands between `<name>` and `</name>`, for each such element, not decoded. */
+/** The text between `<name>` and `</name>`, for each such element, not decoded. */
 export function* elements(xml: string, name: string): Generator<string, void> {
   const [open, close] = [`<${name}>`, `</${name}>`]
   for (let begin = xml.indexOf(open); begin >= 0;) {
