@@ -53,7 +53,8 @@ test(`a receiver killed ${COUNTED_KILLS} times goes on from where it was`, async
   const cluster = await Cluster.open(t)
   const flags = ['--upload-rate', String(RATE), '--swarm-upload-window', String(WINDOW)]
   const [sender, receiver] = await cluster.startAll(['s', 'n1'], () => ({ flags }))
-  const bytes = sampleBytes('killed', 20 * MIB)
+  // Bytes also flow while the test looks, and on a busy machine that takes long. They must last for all kills.
+  const bytes = sampleBytes('killed', 64 * MIB)
   const { id } = await sender!.begin(await cluster.file('app.bin', bytes), { selector: 'all', dest: 'app.bin' })
   const { directory, chunkCount } = await contentAt(sender!)
   let keptBefore = 0
@@ -67,6 +68,7 @@ test(`a receiver killed ${COUNTED_KILLS} times goes on from where it was`, async
     keptBefore = kept.count
   }
   assert.ok(keptBefore > 0)
+  assert.equal((await sender!.cli('rate', '--upload', '0')).code, 0)
   const delivery = await sender!.ended(id)
   assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
   assert.equal(receiptOf(delivery, 'n1').status, 'done')

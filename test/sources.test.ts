@@ -98,7 +98,10 @@ test('what a URL gives now is what is delivered, and is read only when it has ch
   assert.equal(server.requests.length, 3)
 
   server.on('/app.bin', answer(503))
-  const failed = await member!.cli('send', url, '--to', 'name=n2')
+  const served = await member!.cli('send', url, '--to', 'name=n2')
+  assert.equal(served.code, 0)
+  assert.match(served.stderr, /This is the last known content .*HTTP 503/s)
+  const failed = await member!.cli('send', url, '--to', 'name=n2', '--no-stale-if-error')
   assert.equal(failed.code, 1)
   assert.match(failed.stderr, /HTTP 503.*the last content that it gave is still here/s)
 })

@@ -101,7 +101,7 @@ class Seed {
 
 async function scratch(t: TestContext): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'polycast-trust-'))
-  t.after(() => rm(directory, { recursive: true, force: true }))
+  t.after(() => rm(directory, { recursive: true, force: true, maxRetries: 10 }))
   return directory
 }
 
@@ -242,6 +242,8 @@ test('a seed that was off learns what has changed, and takes no key of an earlie
   const key = (await seed.issuer.authority()).key
   assert.notEqual(key, former.key)
   while ((await files.s2.read('authority.key')) !== key) await new Promise((resolve) => setTimeout(resolve, 5))
+  // The keeper writes more files after the key, and the folder is removed when the test ends.
+  await keeper.issuer.inTurn(() => Promise.resolve())
 
   await keepEnrolment(files.s, { state: earlier, seeds: [], authorityKey: former.key }, await seed.issuer.authorities())
   assert.equal(await files.s.read('authority.key'), key)
