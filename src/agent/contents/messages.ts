@@ -57,7 +57,7 @@ export interface OpenParams {
   /** Members that have failed to give the URL's content to the caller. */
   avoid?: string[]
   id?: string
-  /** A seed asks for the id as the owner of a URL whose source has named this content. */
+  /** A seed asks for the id as the owner of a URL whose source has named this content, or as the heir of its delivery. */
   isForSource?: boolean
 }
 export const openParams: z.ZodType<OpenParams> = z.object({

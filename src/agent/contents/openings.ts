@@ -50,7 +50,7 @@ interface IdOptions {
   readonly avoid: ReadonlySet<string>
   /** Only a member that has all of it will do. */
   readonly isWhole?: boolean
-  /** This node asks as the owner of a URL, and hands the ticket on. */
+  /** This node asks as the owner of a URL or as an heir, and hands the ticket on. */
   readonly isForSource?: boolean
   /** Whom to ask; by default all live members, seeds first. */
   readonly among?: readonly Member[]
@@ -334,7 +334,7 @@ export class Openings {
     if (params.id === undefined) throw fail('bad-request', { reason: 'content.open needs a url or an id' })
     const found = await this.#held(params.id)
     const own = found && this.#mayHave?.(found, params.id, caller)
-    // The owner of a URL has asked the source for the member that it hands the ticket to.
+    // The seed hands the ticket on: to a member for which it has asked the source, or to the receivers of an order that it has inherited.
     const access = own === 'no' && params.isForSource === true && hasSeedRole === true ? 'private' : own
     // A member that may not have it gets the answer for a content that is not here.
     if (found === null || access === 'no') return null

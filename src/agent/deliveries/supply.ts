@@ -45,6 +45,8 @@ interface SupplyOptions {
   readonly avoid?: Set<string>
   /** Only a member that has all of it will do, and none that is still fetching. */
   readonly isWhole?: boolean
+  /** This node hands the ticket on, and need not be among those who may have the content. Holders take that from seeds alone. */
+  readonly isForSource?: boolean
   readonly signal: AbortSignal
 }
 
@@ -84,7 +86,8 @@ export class Supplies {
         if (info !== undefined) return own(publications.ofContent(info))
         const running = publications.running(source.id)
         if (running !== undefined) return own(running)
-        const opened = await openings.id(source.id, { avoid, signal, isWhole: options.isWhole === true })
+        const { isWhole = false, isForSource = false } = options
+        const opened = await openings.id(source.id, { avoid, signal, isWhole, isForSource })
         if (opened === undefined) throw fail('content-not-found', { id: source.id, where: 'on any live member' })
         return { ticket: opened.ticket, isTracker: false, sealed: openings.sealed(opened, signal) }
       }
@@ -133,14 +136,17 @@ export class Supplies {
    */
   async #openAgain(order: OrderRecord, source: SourceName, options: SupplyOptions): Promise<Supply> {
     const { contentId } = order
-    if (source.kind === 'id') return this.open(source, options)
+    const isHeir = !isOwn(order, this.#parts.calls.selfName)
+    // The holders know an heir neither as a receiver nor as the origin.
+    const byId = { ...options, isForSource: isHeir && contentId !== undefined }
+    if (source.kind === 'id') return this.open({ kind: 'id', id: contentId ?? source.id }, byId)
     // A tracker elsewhere may have died after the end of its reading, and before it told this node.
     const id = contentId ?? (order.isTracker ? undefined : order.ticket.swarmId)
     // The same path on an heir's machine is another file.
-    const isOutOfReach = source.kind === 'path' && !isOwn(order, this.#parts.calls.selfName)
+    const isOutOfReach = source.kind === 'path' && isHeir
     if (id !== undefined || isOutOfReach) {
       try {
-        return await this.open({ kind: 'id', id: id ?? order.ticket.swarmId }, { ...options, isWhole: true })
+        return await this.open({ kind: 'id', id: id ?? order.ticket.swarmId }, { ...byId, isWhole: true })
       } catch (error) {
         if (isOutOfReach || !isPolycastError(error, 'content-not-found')) throw error
       }

@@ -9,10 +9,13 @@ import { TrustFixture } from '../../access/testing/trust-fixture.ts'
 import { MemoryDecisions } from '../../etcd/testing/memory-decisions.ts'
 import { pass, until } from '../../test-time.ts'
 import { identityOf } from '../../trust/peer-check.ts'
+import { Catalog } from '../catalog.ts'
 import type { SendOrder } from '../orders.ts'
 import { failsWith } from '../test-bed.ts'
 import type { Bed } from '../test-bed.ts'
 import { ReleaseBed } from '../testing/release-bed.ts'
+import { subjectOf } from './lead.ts'
+import { headOf } from './order-records.ts'
 
 const SEEDS = ['seed1', 'seed2', 'seed3']
 const IN_TURN = ['web1 v1', 'web2 v1', 'web3 v1']
@@ -32,6 +35,17 @@ async function rolling(t: TestContext, nodes: string[], prepare?: (bed: Bed) => 
   const release = await site.release(nodes[0]!, 'v1', { batch: '1', ...order })
   await until(() => site.runs.length === 1 && release.info().members.every(({ state }) => state === 'ready' || state === 'switching'))
   return { site, bed: site.bed, id: release.id, letGo }
+}
+
+/** Gives the three seeds and three members their certificates. */
+function secure(bed: Bed): TrustFixture {
+  const trust = new TrustFixture(bed.clock.now())
+  for (const name of [...SEEDS, 'web1', 'web2', 'web3']) {
+    const material = trust.material(name, name.startsWith('seed') ? 'seed' : 'node')
+    bed.guards.set(name, new OrderGuard(material, { now: () => bed.clock.now(), takesFromMembers: () => false }))
+  }
+  for (const name of SEEDS) bed.cluster.seedRoles.add(name)
+  return trust
 }
 
 async function passMinutes({ clock }: Bed, minutes: number): Promise<void> {
@@ -78,6 +92,17 @@ test('a cancel at a driver that is cut off says that the others may go on', asyn
   bed.cluster.part('seed1')
   await assert.rejects(bed.awaited(bed.of('seed1').cluster.command(id, 'cancel')), failsWith('cancel-unconfirmed'))
   await letGo()
+})
+
+test('a cancel on a slow disk is confirmed, although the copies were written meanwhile', async (t) => {
+  const { bed, id, letGo } = await rolling(t, SEEDS)
+  await bed.of('seed1').cluster.command(id, 'pause')
+  await letGo()
+  await bed.shown('seed1', id, ({ members }) => members[0]?.receipt !== undefined)
+  await pass(bed.clock, 1_000)
+  const sync = t.mock.method(Catalog.prototype, 'sync')
+  sync.mock.mockImplementationOnce(() => pass(bed.clock, 1_000))
+  assert.equal((await bed.awaited(bed.of('seed1').cluster.command(id, 'cancel'))).state, 'cancelled')
 })
 
 test('two seeds, and the driver dies: it waits, says what to do, and goes on by resume', async (t) => {
@@ -141,14 +166,7 @@ test('with etcd one seed of two goes on, and no batch begins while etcd is away'
 
 test('in a secured cluster a seed inherits under the first signature, and other members neither inherit nor steer', async (t) => {
   let trust!: TrustFixture
-  const { site, bed, id, letGo } = await rolling(t, SEEDS, (made) => {
-    trust = new TrustFixture(made.clock.now())
-    for (const name of [...SEEDS, 'web1', 'web2', 'web3']) {
-      const material = trust.material(name, name.startsWith('seed') ? 'seed' : 'node')
-      made.guards.set(name, new OrderGuard(material, { now: () => made.clock.now(), takesFromMembers: () => false }))
-    }
-    for (const name of SEEDS) made.cluster.seedRoles.add(name)
-  })
+  const { site, bed, id, letGo } = await rolling(t, SEEDS, (made) => (trust = secure(made)))
   const giver = (role: 'deliver' | 'admin'): OrderGiver => {
     const credential = readAccessToken(trust.token({ name: 'ci', role }))!
     return { ...credential, identity: identityOf(credential.certificate)! }
@@ -170,4 +188,20 @@ test('in a secured cluster a seed inherits under the first signature, and other 
   await bed.awaited(bed.of('web3').cluster.command(id, 'resume', giver('admin')))
   await bed.shown('web3', id, ({ state }) => state === 'done')
   assert.deepEqual(site.runs, IN_TURN)
+})
+
+test('in a secured cluster an heir that lacks the content has a member give it to a latecomer', async (t) => {
+  const site = await ReleaseBed.open(t, SEEDS, 1, secure)
+  const { bed } = site
+  const { id } = await site.release('seed1', 'v1', { standing: true })
+  await bed.shown('seed2', id, ({ state }) => state === 'standing')
+  await pass(bed.clock, 1_000)
+  bed.kill('seed1')
+  await bed.shown('seed2', id, ({ driver }) => driver !== undefined)
+  await site.startWeb('web2')
+  const { members } = await bed.shown('seed2', id, (info) => info.members[1]?.receipt !== undefined)
+  assert.deepEqual([members[1]?.receipt?.error?.code, site.runs], [undefined, ['web1 v1', 'web2 v1']])
+  await pass(bed.clock, 1_000)
+  // Transfers of the fake cluster do without a tracker; real ones would stall.
+  assert.deepEqual(headOf(bed.of('seed2').records.held(subjectOf(id)))?.ticket.trackers, [bed.node('web1').address])
 })

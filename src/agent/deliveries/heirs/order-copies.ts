@@ -78,22 +78,14 @@ export class OrderCopies {
   async copyAll({ id }: OrderRecord): Promise<Written> {
     const order = this.#driven(id)
     if (order === undefined) return { by: [] }
-    this.#dueOf(id).hasOrder = true
     for (const name of Object.keys(order.members)) this.#dueOf(id).members.add(name)
     return this.flush(id)
   }
 
-  /** Writes the changes of an order now. Never rejects. */
-  async flush(id: string): Promise<Written> {
-    try {
-      return await this.#write(id)
-    } catch (error) {
-      this.#parts.log.error(
-        { delivery: id, reason: asPolycastError(error).message },
-        'a delivery cannot be copied; no other node would go on with it',
-      )
-      return { by: [] }
-    }
+  /** Writes an order and its changes now. It is written also where nothing is due, so that the answer says who has it. Never rejects. */
+  flush(id: string): Promise<Written> {
+    if (this.#driven(id) !== undefined) this.#dueOf(id).hasOrder = true
+    return this.#writeDue(id)
   }
 
   /** Makes the present step of a rolling delivery count. Errors: delivery-undecided, delivery-moved, those of etcd and of the disk. */
@@ -148,7 +140,7 @@ export class OrderCopies {
 
   /** Writes what is due. A keeper that does not answer at once gets it after the next start. */
   close(): void {
-    for (const id of [...this.#due.keys()]) void this.flush(id)
+    for (const id of [...this.#due.keys()]) void this.#writeDue(id)
     this.#isClosed = true
   }
 
@@ -170,10 +162,22 @@ export class OrderCopies {
     let due = this.#due.get(id)
     if (due === undefined) {
       const delayMs = misses === 0 ? GATHER_MS : Math.min(RETRY_FIRST_MS * 2 ** (misses - 1), MAX_RETRY_MS)
-      const cancel = this.#parts.clock.schedule(delayMs, () => void this.flush(id))
+      const cancel = this.#parts.clock.schedule(delayMs, () => void this.#writeDue(id))
       this.#due.set(id, (due = { members: new Set(), hasOrder: false, misses, cancel }))
     }
     return due
+  }
+
+  async #writeDue(id: string): Promise<Written> {
+    try {
+      return await this.#write(id)
+    } catch (error) {
+      this.#parts.log.error(
+        { delivery: id, reason: asPolycastError(error).message },
+        'a delivery cannot be copied; no other node would go on with it',
+      )
+      return { by: [] }
+    }
   }
 
   async #write(id: string, isDone?: (names: readonly string[]) => boolean): Promise<Written> {
