@@ -401,6 +401,8 @@ export class DataNode {
     const existing = this.#sessions.get(swarmId)
     if (existing !== undefined) {
       if (isOrigin) existing.becomeTracker()
+      // Another ticket has begun the session a moment ago, and its tracker may be dead.
+      else existing.addTrackers(trackers)
       return existing
     }
     const session = new Session({ host: this.#host(), swarmId, stored, isOrigin, trackers, multicastWaitMs, receivers })
