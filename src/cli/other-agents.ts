@@ -34,7 +34,7 @@ export class OtherAgents {
       const { apis } = await api.json<{ apis: string[] }>('GET', `${this.#path}/apis`, { signal: this.#signal })
       this.#others = await Promise.all(apis.map((url) => api.other(url)))
     } catch {
-      // An agent of an earlier version knows none. The command then waits for its own, as it always has.
+      // An agent of an earlier version knows none. The command then waits for its own.
     }
   }
 

@@ -8,7 +8,6 @@ import type { AgentInfo } from '../agent/http/api.ts'
 import type { Member } from '../agent/membership/member.ts'
 import { isWithin } from '../outputs/directory.ts'
 import { realPath } from '../outputs/native-path.ts'
-import { plainName } from '../outputs/plain-name.ts'
 import { failure } from './failure.ts'
 
 /** The order as it is, or without `here` where the destination on this machine is the source itself. Errors: usage, selector-invalid. */
@@ -18,8 +17,9 @@ export async function sparingSource(order: SendOrder, agent: AgentInfo): Promise
   // A selector looks at name and tags, and at whether the member has a port for deliveries.
   const self: Member = { ...agent, address: '', gossipPort: 0, swarmPort: 1, status: 'alive', incarnation: 0 }
   if (!isReceiver(selector, self, agent.name, order.here)) return order
+  const { wantedPath } = await import('../agent/deliveries/destination.ts')
   const { dest = '', name = basename(order.source) } = order
-  const wanted = resolve(agent.destRoots[0] ?? '/', dest === '' || dest.endsWith('/') ? `${dest}${plainName(name)}` : dest)
+  const wanted = resolve(agent.destRoots[0] ?? '/', wantedPath({ dest, name }))
   const [source, target] = await Promise.all([realAsFarAsThere(order.source), realAsFarAsThere(wanted)])
   if (!isWithin(source, target)) return order
   const isNamed = isReceiver(selector, self, agent.name)

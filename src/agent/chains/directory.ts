@@ -2,7 +2,7 @@
 import type { z } from 'zod'
 import { covers } from '../../core/live/names.ts'
 import type { Clock } from '../clock.ts'
-import { isLive, type Calls, type ServiceLog } from '../contents/calls.ts'
+import type { Calls, ServiceLog } from '../contents/calls.ts'
 import { rendezvousOrder } from '../contents/rendezvous.ts'
 import { asPolycastError } from '../errors.ts'
 import type { ChainGossip, ChainState } from '../gossip/chain-gossip.ts'
@@ -109,8 +109,7 @@ export class Directory {
   }
 
   isUp(node: string): boolean {
-    const member = this.#calls.member(node)
-    return member !== undefined && isLive(member)
+    return this.#calls.isLive(node)
   }
 
   #take({ node, key, value }: ChainState): void {

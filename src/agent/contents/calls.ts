@@ -122,6 +122,12 @@ export class Calls {
     return name === this.selfName ? this.#membership.self : this.#members.get(name)
   }
 
+  /** Whether a member of this name is known, and live. */
+  isLive(name: string): boolean {
+    const member = this.member(name)
+    return member !== undefined && isLive(member)
+  }
+
   /** Which version of Polycast a member says that it runs; one of 0.1 says none. */
   agentVersion(name: string): string | undefined {
     return this.#membership.agentVersion?.(name)

@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto'
 import { z } from 'zod'
 import type { UrlInput } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail } from '../errors.ts'
+import { Queues } from '../queues.ts'
 import { remember } from '../remember.ts'
 import { Bucket, nameOf, signedBy } from '../sources/s3/bucket.ts'
 import { listObjects } from '../sources/s3/listing.ts'
@@ -39,8 +40,8 @@ const signResult: z.ZodType<SignResult> = z.object({
 export class S3Prefixes {
   readonly #parts: S3Parts
   readonly #signHere: (params: SignParams) => Promise<unknown>
-  /** By what the URL stands for: the last listing that runs or waits. */
-  readonly #listings = new Map<string, Promise<unknown>>()
+  /** By what the URL stands for. */
+  readonly #listings = new Queues()
   readonly #leftOut = new Map<string, readonly string[]>()
 
   constructor(parts: S3Parts, signHere: (params: SignParams) => Promise<unknown>) {
@@ -51,14 +52,7 @@ export class S3Prefixes {
   /** Undefined where the prefix has the version that is held. Listings of one prefix take turns, since each is held in memory. Errors: source-…. */
   async list(url: string, held: string | undefined): Promise<UrlInput | undefined> {
     const key = unsignedUrl(url)
-    const list = (): Promise<UrlInput | undefined> => this.#list(parsePrefixUrl(url), key, held)
-    const listing = (this.#listings.get(key) ?? Promise.resolve()).then(list, list)
-    this.#listings.set(key, listing)
-    try {
-      return await listing
-    } finally {
-      if (this.#listings.get(key) === listing) this.#listings.delete(key)
-    }
+    return this.#listings.run(key, () => this.#list(parsePrefixUrl(url), key, held))
   }
 
   /** The objects that the last listing of a prefix left out, and why. */

@@ -33,11 +33,6 @@ export class Absences {
     this.#giveUp = giveUp
   }
 
-  isLive({ name }: Receiver): boolean {
-    const member = this.#parts.calls.member(name)
-    return member !== undefined && isLive(member)
-  }
-
   /** A receiver is not there when the delivery begins. A member that was down long before a new order, and that it does not name, is not waited for. */
   isMissing(receiver: Receiver, isNewOrder: boolean): void {
     const { calls, graceMs } = this.#parts
@@ -83,7 +78,7 @@ export class Absences {
     if (this.#isWaitedFor || receiver.receipt !== undefined || receiver.endGrace !== undefined) return
     receiver.endGrace = this.#parts.clock.schedule(this.#parts.graceMs, () => {
       receiver.endGrace = undefined
-      if (receiver.receipt === undefined && !this.isLive(receiver)) this.#giveUp(receiver, this.receiptOf(receiver))
+      if (receiver.receipt === undefined && !this.#parts.calls.isLive(receiver.name)) this.#giveUp(receiver, this.receiptOf(receiver))
     })
   }
 

@@ -275,7 +275,7 @@ export class Outbound {
     for (const member of calls.live()) this.#include(member)
     if (this.#receivers.size >= this.#parts.multicast.minReceivers) this.#parts.multicast.wanted()
     for (const receiver of this.#receivers.values()) {
-      if (!this.#absences.isLive(receiver)) this.#absences.isMissing(receiver, supply !== undefined)
+      if (!calls.isLive(receiver.name)) this.#absences.isMissing(receiver, supply !== undefined)
       else if (this.#order.standing !== undefined) this.#memberChanged(calls.member(receiver.name)!)
     }
     this.#hasBegun = true
@@ -487,7 +487,7 @@ export class Outbound {
   #timeOut(): void {
     const { timeoutMs, totalBytes } = this.#order
     void this.#stop((receiver) => {
-      if (!this.#absences.isLive(receiver)) return this.#absences.receiptOf(receiver)
+      if (!this.#parts.calls.isLive(receiver.name)) return this.#absences.receiptOf(receiver)
       const error = fail('delivery-timeout', { timeoutMs, have: receiver.haveBytes, total: totalBytes ?? 'unknown' })
       return this.#receiptFor(receiver, 'failed', error)
     }, false)
@@ -520,7 +520,7 @@ export class Outbound {
 
   #settle(receiver: Receiver, receipt: Receipt): void {
     if (this.#hasEnded || this.#receivers.get(receiver.name) !== receiver) return
-    if (this.#order.standing === 'through' && !this.#absences.isLive(receiver)) return this.#forget(receiver)
+    if (this.#order.standing === 'through' && !this.#parts.calls.isLive(receiver.name)) return this.#forget(receiver)
     this.#write(receiver, receipt)
     this.#tellReceipt(receipt)
     if (receipt.status === 'done' && this.#order.standing !== undefined) this.#supply.served()

@@ -2,44 +2,29 @@
 import { isLoopback, formatAddress } from '../../addresses.ts'
 import type { OrderGiver } from '../../access/api-access.ts'
 import type { OrderGuard } from '../../access/order-guard.ts'
-import type { Clock } from '../../clock.ts'
-import type { Calls, ServiceLog } from '../../contents/calls.ts'
 import { nothing } from '../../contents/messages.ts'
-import type { SteadyTime } from '../../contents/steady-time.ts'
 import { fail, isPolycastError } from '../../errors.ts'
-import type { Records } from '../../records/records.ts'
-import type { Catalog, OrderRecord } from '../catalog.ts'
+import type { OrderRecord } from '../catalog.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
 import { wantedPath } from '../destination.ts'
 import type { Outbound } from '../outbound.ts'
 import { infoOf } from '../receivers.ts'
 import { Commands } from './commands.ts'
 import { Heirs } from './heirs.ts'
+import type { HeirsParts } from './heirs.ts'
 import { subjectOf } from './lead.ts'
 import { apiResult } from './lead-messages.ts'
 import type { ApiPlace, Command } from './lead-messages.ts'
 import { Lookup } from './lookup.ts'
-import type { OrderCopies } from './order-copies.ts'
 import { Showing } from './showing.ts'
 import { WatchedDelivery } from './watched-delivery.ts'
 
-interface Parts {
-  readonly catalog: Catalog
-  readonly records: Records
-  readonly copies: OrderCopies
-  readonly calls: Calls
-  readonly clock: Clock
-  readonly time: SteadyTime
-  readonly log: ServiceLog
+interface Parts extends HeirsParts {
   readonly guard?: OrderGuard | undefined
-  readonly graceMs: number
-  readonly callTimeoutMs: number
   readonly closing: AbortSignal
   /** Where this node's HTTP API listens. */
   readonly apiPlace?: (() => ApiPlace) | undefined
   readonly running: (id: string) => Outbound | undefined
-  readonly drive: (order: OrderRecord) => void
-  readonly stepDown: (id: string) => void
 }
 
 export class ClusterDeliveries {

@@ -5,7 +5,6 @@
 import type { OrderGiver } from '../../access/api-access.ts'
 import type { OrderGuard } from '../../access/order-guard.ts'
 import type { OrderWords } from '../../access/signed-order.ts'
-import { isLive } from '../../contents/calls.ts'
 import type { Calls } from '../../contents/calls.ts'
 import { nothing } from '../../contents/messages.ts'
 import { isOwnersFault } from '../../contents/openings.ts'
@@ -55,8 +54,7 @@ export class Commands {
     const found = await lookup.find(id)
     if (found === undefined) throw fail('delivery-not-found', { id })
     if (!found.isRunning && command === 'cancel') return
-    const driver = calls.member(found.by)
-    const first = driver !== undefined && isLive(driver) ? [() => give(driver.name, false)] : []
+    const first = calls.isLive(found.by) ? [() => give(found.by, false)] : []
     let failure: unknown
     for (const attempt of [...first, ...found.holders.map((name) => () => give(name, true))]) {
       try {

@@ -5,10 +5,10 @@
  * down. The origin takes its order back when it returns: it has the source, and the command that waits.
  */
 import type { Clock } from '../../clock.ts'
-import { isLive } from '../../contents/calls.ts'
 import type { Calls, ServiceLog } from '../../contents/calls.ts'
 import type { SteadyTime } from '../../contents/steady-time.ts'
 import { asPolycastError, isPolycastError } from '../../errors.ts'
+import { Queues } from '../../queues.ts'
 import { ballotOf, compareBallots } from '../../records/record.ts'
 import type { Records } from '../../records/records.ts'
 import type { Catalog, OrderRecord } from '../catalog.ts'
@@ -20,7 +20,7 @@ import type { OrderCopies, Warrant } from './order-copies.ts'
 import { driverIn, headOf, ORDER_KEY, orderOf } from './order-records.ts'
 import type { LedOrder } from './order-records.ts'
 
-interface Parts {
+export interface HeirsParts {
   readonly catalog: Catalog
   readonly records: Records
   readonly copies: OrderCopies
@@ -58,16 +58,16 @@ const PROBE_EVERY_MS = 30_000
 const MAX_IDLE_MS = 7 * 86_400_000
 
 export class Heirs {
-  readonly #parts: Parts
+  readonly #parts: HeirsParts
   readonly #watches = new Map<string, Watch>()
-  readonly #work = new Map<string, Promise<unknown>>()
+  readonly #work = new Queues()
   /** Subjects that are looked at next, and not yet. */
   readonly #queued = new Set<string>()
   readonly #unwatch: (() => void)[] = []
   readonly #closing = new AbortController()
   #startedAt = Infinity
 
-  constructor(parts: Parts) {
+  constructor(parts: HeirsParts) {
     this.#parts = parts
     parts.calls.handle('delivery.drives', askParams, ({ id }) => Promise.resolve({ drives: this.#isDriver(id) }))
   }
@@ -142,21 +142,22 @@ export class Heirs {
     this.#closing.abort()
     for (const end of this.#unwatch.splice(0)) end()
     for (const { cancel } of this.#watches.values()) cancel()
-    await Promise.allSettled(this.#work.values())
+    await this.#work.ended()
   }
 
   /** Most changes are receipts, and need no look. */
   #recordsChanged(subject: string): void {
-    const { records, catalog } = this.#parts
+    const { records, catalog, calls } = this.#parts
     const id = idOf(subject)
     if (id === undefined) return
     const watch = this.#watches.get(id)
     if (catalog.orders.get(id)?.lead !== undefined && !this.#isDriver(id)) return this.look(id)
     if (!records.isPinned(subject)) return this.#forget(id)
     if (this.#isDriver(id)) return
-    if (watch?.driver === driverIn(records.held(subject))) return
+    const driver = driverIn(records.held(subject))
+    if (watch?.driver === driver) return
     // It has just written, so it is not asked whether it knows the order.
-    if (this.#isAlive(driverIn(records.held(subject)))) this.#watch(id, PROBE_EVERY_MS)
+    if (calls.isLive(driver)) this.#watch(id, PROBE_EVERY_MS)
     else this.look(id)
   }
 
@@ -214,15 +215,18 @@ export class Heirs {
     const { driver } = watch
     const member = calls.member(driver)
     const isUnheardOf = member === undefined && time.now() < this.#startedAt + graceMs
-    if (isUnheardOf || (this.#isAlive(driver) && (await this.#drives(driver, head.id)))) {
+    if (isUnheardOf || (calls.isLive(driver) && (await this.#drives(driver, head.id)))) {
       watch.goneAt = watch.hindrance = undefined
       return isUnheardOf ? this.#startedAt + graceMs - time.now() : Infinity
     }
-    watch.hindrance = this.#personNeeded(head, driver) ?? watch.hindrance
-    if (this.#personNeeded(head, driver) !== undefined) return Infinity
+    const hindrance = this.#personNeeded(head, driver)
+    if (hindrance !== undefined) {
+      watch.hindrance = hindrance
+      return Infinity
+    }
     watch.goneAt ??= time.now()
     const heirs = [...new Set([...head.lead.voters, ...records.keepers.of(subjectOf(head.id)).map(({ name }) => name)])]
-    const rank = heirs.filter((name) => name !== driver && this.#isAlive(name)).indexOf(calls.selfName)
+    const rank = heirs.filter((name) => name !== driver && calls.isLive(name)).indexOf(calls.selfName)
     const waitMs = (member?.status === 'left' ? RESTART_MS : 0) + (rank < 0 ? heirs.length : rank) * STAGGER_MS
     return watch.goneAt + waitMs - time.now()
   }
@@ -234,7 +238,7 @@ export class Heirs {
     const advice = `It goes on when ${driver} is back, or by: polycast deliveries resume ${id}`
     if (standing === undefined && time.now() - (held?.get(ORDER_KEY)?.at ?? 0) > MAX_IDLE_MS)
       return `${driver} has driven it, and nothing was heard of it for a week. ${advice}`
-    const isOld = (name: string): boolean => name !== calls.selfName && this.#isAlive(name) && calls.agentVersion(name) === undefined
+    const isOld = (name: string): boolean => name !== calls.selfName && calls.isLive(name) && calls.agentVersion(name) === undefined
     const old = Object.entries(orderOf(held)?.members ?? {}).find(([name, receipt]) => receipt === null && isOld(name))
     return old && `${driver} is gone, and the agent of ${old[0]} is too old to tell another node its receipt. ${advice}`
   }
@@ -272,11 +276,6 @@ export class Heirs {
     return compareBallots({ term: lead.term, by: lead.driver }, ballotOf(records.held(subjectOf(id)))) >= 0
   }
 
-  #isAlive(name: string): boolean {
-    const member = this.#parts.calls.member(name)
-    return member !== undefined && isLive(member)
-  }
-
   /** Looks at an order again after a time. Undefined once this node stops. */
   #watch(id: string, delayMs: number): Watch | undefined {
     const { records, clock } = this.#parts
@@ -297,10 +296,6 @@ export class Heirs {
 
   /** One thing at a time for each order. */
   #inTurn(id: string, work: () => Promise<void>): Promise<void> {
-    const result = (this.#work.get(id) ?? Promise.resolve()).then(() => (this.#closing.signal.aborted ? undefined : work()))
-    const last = result.catch(() => undefined) // The caller gets the error.
-    this.#work.set(id, last)
-    void last.then(() => this.#work.get(id) === last && this.#work.delete(id))
-    return result
+    return this.#work.run(id, () => (this.#closing.signal.aborted ? undefined : work()))
   }
 }

@@ -5,7 +5,6 @@
  * knows the progress; without a driver the copy will do.
  */
 import type { z } from 'zod'
-import { isLive } from '../../contents/calls.ts'
 import type { Calls } from '../../contents/calls.ts'
 import { fail } from '../../errors.ts'
 import { compareBallots } from '../../records/record.ts'
@@ -89,9 +88,8 @@ export class Lookup {
   /** Reads each from the first of its nodes that gives it. */
   async #read(all: readonly Found[]): Promise<DeliveryInfo[]> {
     const { calls } = this.#parts
-    const isThere = (name: string): boolean => calls.member(name) !== undefined && isLive(calls.member(name)!)
     const open = new Map(
-      all.map(({ id, by, isRunning, holders }) => [id, [...new Set([...(isRunning && isThere(by) ? [by] : []), ...holders])]]),
+      all.map(({ id, by, isRunning, holders }) => [id, [...new Set([...(isRunning && calls.isLive(by) ? [by] : []), ...holders])]]),
     )
     const infos: DeliveryInfo[] = []
     while (open.size > 0) {

@@ -5,7 +5,6 @@
  * driver that was cut off can make no further one. docs/specs/17-records.md §8.
  */
 import type { Clock } from '../../clock.ts'
-import { isLive } from '../../contents/calls.ts'
 import type { Calls } from '../../contents/calls.ts'
 import { pause } from '../../contents/pause.ts'
 import { asPolycastError } from '../../errors.ts'
@@ -39,12 +38,12 @@ const MAX_EAGER_MEMBERS = 200
 const GATHER_MS = 50
 const RETRY_FIRST_MS = 250
 const MAX_RETRY_MS = 5_000
-/** So that web2 has its turn before web10. */
-const BY_NAME = new Intl.Collator('en', { numeric: true })
 
 export class Turns {
   readonly #parts: Parts
   readonly #delivery: RollingDelivery
+  /** So that web2 has its turn before web10. It is made here, because the first collator would slow down the start of every agent. */
+  readonly #byName = new Intl.Collator('en', { numeric: true })
   /** The last step that is known to count. After a restart the catalog may have one that never did. */
   #decided: Rollout | undefined
   #turn: ReadonlySet<string> = new Set()
@@ -151,14 +150,13 @@ export class Turns {
   #standings(): Map<string, Standing> {
     const { receivers } = this.#delivery
     if (this.#inOrder.length !== receivers.size || !this.#inOrder.every((name) => receivers.has(name)))
-      this.#inOrder = [...receivers.keys()].toSorted(BY_NAME.compare)
+      this.#inOrder = [...receivers.keys()].toSorted(this.#byName.compare)
     return new Map(this.#inOrder.map((name) => [name, this.#standingOf(receivers.get(name)!)]))
   }
 
   #standingOf({ name, receipt, state }: Receiver): Standing {
     if (receipt !== undefined) return receipt.status === 'done' ? 'done' : 'failed'
-    const member = this.#parts.calls.member(name)
-    if (member === undefined || !isLive(member)) return 'silent'
+    if (!this.#parts.calls.isLive(name)) return 'silent'
     return state === 'ready' || state === 'switching' ? 'ready' : 'fetching'
   }
 }
