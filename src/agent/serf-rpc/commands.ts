@@ -1,4 +1,4 @@
-/** The commands of Serf's RPC, one row each: what its request has, what its response has, and what it does. */
+/** The table of Serf's RPC commands. Each row has the type of the request, the type of the response, and the code that runs it. */
 import type { Kind } from '../../core/gossip/msgpack-kinds.ts'
 import type { QueryFilter } from '../../core/gossip/serf-messages.ts'
 import { isWireError, type WireError } from '../../core/wire/wire-error.ts'
@@ -13,11 +13,11 @@ import { bodyOf, decodeValue, encodeResponse, errorText, ERROR_TEXTS } from './p
 import type { Opening, Session } from './session.ts'
 import { stats } from './stats.ts'
 
-/** What a command came to. Where responses have a body and it gives none, the body says zero: clients wait for one in any case. */
+/** The result of a command. If the response has a body and `reply` is missing, a zero value is sent: clients always wait for a body. */
 interface Outcome<Reply> {
   readonly error?: string | undefined
   readonly reply?: Reply
-  /** What is to happen once the response was sent. */
+  /** Runs after the response was sent. */
   readonly begin?: (() => void) | undefined
 }
 
@@ -27,7 +27,7 @@ interface Row<Request, Reply> {
   run(session: Session, request: Request, seq: number): Outcome<Reply> | Promise<Outcome<Reply>>
 }
 
-/** A response, and what is to happen once it was sent. */
+/** An encoded response, and a callback that runs after it was sent. */
 export interface Response {
   readonly bytes: Uint8Array
   readonly begin: (() => void) | undefined
@@ -39,11 +39,11 @@ export interface Command {
   call(session: Session, seq: number, body: Uint8Array): Promise<Response> | WireError
 }
 
-/** What the longest query may take. */
+/** The upper limit for a query's timeout. */
 const MAX_QUERY_MS = 3_600_000
 const NS_PER_MS = 1_000_000
 
-/** By name. */
+/** The commands by name. */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map([
   [
     'handshake',
@@ -83,7 +83,7 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map([
     command({
       request: messages.FORCE_LEAVE,
       async run({ parts }, { Node, Prune }) {
-        // As with Serf, a member that is not known is no error; others may know one that is to be forgotten.
+        // As in Serf, an unknown member is no error. A prune is sent anyway, since other nodes may know the member.
         const isKnown = parts.gossip.gossipMembers().some(({ name }) => name === Node)
         if (isKnown || Prune) await parts.gossip.forget(Node, { isPrune: Prune })
         return {}
@@ -161,7 +161,7 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map([
       request: messages.QUERY_REQUEST,
       async run(session, request, seq) {
         const { Name, Payload } = request
-        // The one query of Serf's own that clients may send: `serf reachability` counts who acknowledges it.
+        // This is the only internal query that clients may send: `serf reachability` counts its acknowledgements.
         const isPing = Name === '_serf_ping' && Payload.length === 0
         if (Name.startsWith('_serf_') && !isPing) return { error: ERROR_TEXTS.internalQuery }
         const opening = await session.openQuery(seq, Name, Payload, {

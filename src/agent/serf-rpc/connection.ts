@@ -1,8 +1,8 @@
 /**
- * One client of Serf's RPC: cuts what it sends into requests, carries them out one after the other, and sends the responses.
+ * The connection to one client of Serf's RPC. It splits the input into requests, runs them one at a time, and sends the responses.
  *
- * While a request is carried out nothing more is read, so a client's requests wait in its own socket. A client that does not read what
- * it is sent is closed once too much waits for it.
+ * The socket is paused while a request runs, so further requests wait in the client's own socket. A client that does not read its responses
+ * is disconnected once too many bytes are queued for it.
  */
 import type { Socket } from 'node:net'
 import { MsgpackSplitter } from '../../core/gossip/msgpack-splitter.ts'
@@ -13,13 +13,13 @@ import type { RpcParts } from './parts.ts'
 import { decodeValue, encodeResponse, ERROR_TEXTS } from './protocol.ts'
 import { Session } from './session.ts'
 
-/** What may wait for a client to read it before a further message; with more, it is closed. */
+/** A client is disconnected if more than this is still queued for it when the next message is due. */
 export const MAX_QUEUED_BYTES: number = 8 * 1024 * 1024
-/** For the handshake, and for the authentication where there is one. */
+/** The timeout for the handshake, including the authentication if a key is set. */
 const GREETING_TIMEOUT_MS = 10_000
-/** Silence after which the kernel looks whether the client is still there. */
+/** After this much silence the kernel starts TCP keep-alive probes. */
 const KEEP_ALIVE_MS = 60_000
-/** For a client to read what it was sent before its connection ends. */
+/** The time that a client gets to read its last responses before the socket is destroyed. */
 const CLOSE_GRACE_MS = 1000
 
 interface Pending {
@@ -55,7 +55,7 @@ export class Connection {
       this.#splitter.push(bytes)
       void this.#work()
     })
-    // It comes when all requests before it are answered, for nothing is read while one is carried out.
+    // 'end' comes only after all earlier requests are answered, because the socket is paused while one runs.
     socket.on('end', () => this.#finish())
     socket.on('error', (error) => parts.log.debug({ reason: error.message }, 'a connection of the Serf RPC broke'))
     socket.on('close', () => {
@@ -103,7 +103,7 @@ export class Connection {
       return
     }
     const command = COMMANDS.get(name)
-    // Whether it has a body is not known, so nothing that follows could be understood.
+    // An unknown command may or may not have a body, so the rest of the stream cannot be parsed.
     if (command === undefined) {
       this.#end(seq, ERROR_TEXTS.unsupportedCommand)
       return
@@ -130,7 +130,7 @@ export class Connection {
   #write(bytes: Uint8Array): void {
     if (this.#isClosed) return
     if (this.#socket.writableLength > MAX_QUEUED_BYTES) {
-      // Closed before it is logged: this client may be one that listens to the log.
+      // Close before logging: this client may be monitoring the log.
       this.close()
       this.#parts.counters.closedForQueue++
       this.#parts.log.warn({ queuedBytes: MAX_QUEUED_BYTES }, 'a client of the Serf RPC does not read what it asked for; it is closed')
@@ -139,13 +139,13 @@ export class Connection {
     this.#socket.write(bytes)
   }
 
-  /** Sends an error and closes when the client has it. */
+  /** Sends an error, then closes the connection. */
   #end(seq: number, error: string): void {
     this.#write(encodeResponse(seq, error, undefined))
     this.#finish()
   }
 
-  /** Closes when the client has what it was sent, or does not take it. */
+  /** Closes the connection once the client has read everything, or after the grace period. */
   #finish(): void {
     if (this.#isClosed) return
     this.#isClosed = true

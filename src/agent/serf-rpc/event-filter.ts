@@ -1,14 +1,14 @@
-/** Which events a stream of Serf's RPC is for: `member-join,user:deploy,query`, or `*` for all. */
+/** Parses the filter of an RPC event stream: `member-join,user:deploy,query`, or `*` for all. */
 
-/** What happens in a cluster, as Serf calls it. */
+/** The types of cluster events, by Serf's names. */
 export const EVENT_TYPES = ['member-join', 'member-leave', 'member-failed', 'member-update', 'member-reap', 'user', 'query'] as const
 
 export type EventType = (typeof EVENT_TYPES)[number]
 
-/** Says whether events of a type, and where it is `user` or `query` of a name, are wanted. */
+/** Says whether an event is wanted. Events of the types `user` and `query` also have a name. */
 export type EventFilter = (type: EventType, name?: string) => boolean
 
-/** The filter that the text means, empty for all; undefined where Serf has no such type of event. */
+/** Parses a filter; an empty text matches all events. Returns undefined if the text names a type that Serf does not have. */
 export function parseEventFilter(given: string): EventFilter | undefined {
   const rows: { readonly type: string; readonly name: string }[] = (given === '' ? '*' : given).split(',').map((part) => {
     const match = /^(user|query):(.*)$/s.exec(part)

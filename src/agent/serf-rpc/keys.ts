@@ -38,7 +38,7 @@ function complaint({ members, responses, errors }: KeyReport): string | undefine
   return responses === members ? undefined : `${responses}/${members} nodes reported success`
 }
 
-/** Where a text stops to be padded base64 (RFC 4648 §4); undefined if it is all of it. */
+/** The offset at which a text stops being padded base64 (RFC 4648 §4); undefined if all of it is valid. */
 function badBase64At(text: string): number | undefined {
   const valid = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?/.exec(text)?.[0].length ?? 0
   return valid === text.length ? undefined : valid

@@ -1,8 +1,8 @@
 /**
- * The agent's last log lines and those to come, for `serf monitor`: in Serf's form, `2026/11/22 09:07:50 [INFO] membership: joined`.
+ * Supplies the agent's log to `serf monitor`, in Serf's format: `2026/11/22 09:07:50 [INFO] membership: joined`.
  *
- * It keeps a ring of lines, so that who begins to listen sees what just happened. Lines that the agent does not log are not here: the
- * option log-level is the least that can be listened to.
+ * A ring keeps the last lines, so that a new listener sees recent history. It only gets the lines that the agent logs, so a listener cannot
+ * go below the option log-level.
  */
 
 /** Serf's levels, from the least to the most severe. */
@@ -10,14 +10,14 @@ const LEVELS = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERR'] as const
 
 export type SerfLevel = (typeof LEVELS)[number]
 
-/** Lines that are kept; Serf's own number. The oldest one goes. */
+/** The size of the ring, as in Serf. The oldest line is dropped. */
 const MAX_LINES = 512
-/** Characters of a line; the rest is cut off. */
+/** Longer lines are truncated. */
 const MAX_LINE_LENGTH = 8192
 
-/** Where a logger puts its lines. */
+/** Receives the lines of a logger. */
 export interface LogTap {
-  /** `level` is the logger's (`info`, `error` …), `line` what follows the level. */
+  /** `level` is the logger's (`info`, `error` …); `line` is the text after the level. */
   onLine(level: string, line: string): void
 }
 
@@ -51,7 +51,7 @@ export class LogRing implements LogTap {
     this.onLine(String(level), `${typeof room === 'string' ? room : 'agent'}: ${typeof msg === 'string' ? msg : ''}${rest.join('')}`)
   }
 
-  /** Calls back with the lines that are kept and with those to come, of a level at least; the function returned ends it. */
+  /** Calls the listener with the kept lines and all later ones, from level `least` up. Returns a function that unsubscribes. */
   listen(least: SerfLevel, listener: (line: string) => void): () => void {
     const from = LEVELS.indexOf(least)
     const take = ({ level, text }: Line): void => {
@@ -65,7 +65,7 @@ export class LogRing implements LogTap {
   }
 }
 
-/** Serf's level of that name, in capitals; undefined if it has none. */
+/** Looks up a Serf level by its name in capitals; undefined if there is none. */
 export function serfLevel(name: string): SerfLevel | undefined {
   return LEVELS.find((level) => level === name)
 }

@@ -1,16 +1,16 @@
-/** Which members `serf members -status … -name … -tag …` shows. */
+/** Filters members for `serf members -status … -name … -tag …`. */
 import { compileExpression, type Expression } from '../../core/lib/expression.ts'
 import type { GossipMember } from '../gossip/gossip.ts'
 
 export interface MemberFilter {
-  /** By tag: an expression for its value; a member without the tag has an empty one. */
+  /** By tag: a regular expression for its value. A missing tag counts as an empty value. */
   readonly tags: ReadonlyMap<string, string>
-  /** Expressions; empty for any. */
+  /** Regular expressions; an empty one matches everything. */
   readonly status: string
   readonly name: string
 }
 
-/** The members that all parts of the filter match; a text that says which expression is wrong. */
+/** Returns the members that match all parts of the filter, or an error text if an expression is invalid. */
 export function filterMembers(members: readonly GossipMember[], filter: MemberFilter): GossipMember[] | string {
   const conditions: { readonly expression: Expression; readonly valueOf: (member: GossipMember) => string }[] = []
   const wanted: [source: string, valueOf: (member: GossipMember) => string][] = [...filter.tags].map(([tag, source]) => [
@@ -20,7 +20,7 @@ export function filterMembers(members: readonly GossipMember[], filter: MemberFi
   if (filter.status !== '') wanted.push([filter.status, ({ status }) => status])
   if (filter.name !== '') wanted.push([filter.name, ({ name }) => name])
   for (const [source, valueOf] of wanted) {
-    // As Serf does it: the anchors belong to the first and the last of alternatives.
+    // As in Serf, there are no parentheses: the anchors bind only to the first and the last alternative.
     const expression = compileExpression(`^${source}$`)
     if (typeof expression === 'string') return `Failed to compile regex: ${expression}`
     conditions.push({ expression, valueOf })

@@ -1,4 +1,4 @@
-/** A member as Serf's RPC tells it. */
+/** Converts a member to the form that Serf's RPC sends. */
 import type { GossipMember } from '../gossip/gossip.ts'
 import { ipBytes } from '../gossip/ip-bytes.ts'
 import type { MemberRecord } from './messages.ts'

@@ -1,6 +1,6 @@
 /**
- * What Serf's RPC says, as values and msgpack (docs/serf-rpc.md): maps of fields by their names in Go. A field that is missing reads as
- * zero, one that nobody knows is gone past. Which of them belong together is the table in `commands.ts`.
+ * The messages of Serf's RPC, as types and msgpack codecs (docs/serf-rpc.md). Each is a map whose keys are the field names in Go. A missing
+ * field reads as zero, and an unknown field is skipped. The table in `commands.ts` pairs requests with responses.
  */
 import {
   BOOLEAN,
@@ -19,7 +19,7 @@ import {
   type Kind,
 } from '../../core/gossip/msgpack-kinds.ts'
 
-/** The most that a header has, and a body. */
+/** The size limit for a header, and for a body. */
 export const MAX_REQUEST_BYTES: number = 1024 * 1024
 
 const MAX_NAME_BYTES = 4096
@@ -32,14 +32,14 @@ export type Texts = ReadonlyMap<string, string>
 
 const NAME = text(MAX_NAME_BYTES)
 const SHORT_TEXT = text(4096)
-/** Only said by this side, which cuts what may be long. */
+/** Only this side sends such texts, and it truncates those that may be long. */
 const TEXT = text(256 * 1024)
 const LONG_TEXT: Kind<string> = text(MAX_REQUEST_BYTES)
 const PAYLOAD = bytes(MAX_REQUEST_BYTES)
 const TEXTS = dictionary(TEXT, MAX_MEMBERS, MAX_NAME_BYTES)
 const FILTERS = dictionary(SHORT_TEXT, MAX_TAGS, MAX_NAME_BYTES)
 
-// Before every request and response.
+// Headers, which precede every request and response.
 
 export interface RequestHeader {
   readonly Command: string
@@ -205,7 +205,7 @@ export const KEYS_REPLY: Kind<KeysReply> = struct({
   NumResp: U32,
 })
 
-/** By group and name. */
+/** Values by group and name. */
 export const STATS: Kind<ReadonlyMap<string, Texts>> = dictionary(TEXTS, 64, MAX_NAME_BYTES)
 
 export interface CoordinateValue {

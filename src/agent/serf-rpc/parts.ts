@@ -1,23 +1,23 @@
-/** What the parts of Serf's RPC are given, and what they count. */
+/** The dependencies and counters that the parts of the RPC server share. */
 import type { Gossip } from '../gossip/gossip.ts'
 import type { LogRing } from './log-tap.ts'
 
-/** What commands act on. */
+/** Everything that commands need. */
 export interface RpcParts {
   readonly gossip: Gossip
   readonly log: RpcLog
-  /** Lines for `monitor`; without it there are none. */
+  /** The source of lines for `monitor`. Without it a monitor stays empty. */
   readonly logTap: LogRing | undefined
-  /** What clients have to know; undefined where whoever reaches the port may give commands. */
+  /** The key that clients must send. If undefined, any client that reaches the port may give commands. */
   readonly authKey: string | undefined
   /** Whether gossip is encrypted, for `stats`. */
   readonly isEncrypted: boolean
-  /** The node has left because a client said so; the answer is on its way. */
+  /** Called after a client made the node leave, once the response is written. */
   readonly onLeft: () => void
   readonly counters: RpcCounters
 }
 
-/** The agent's logger, as far as it is used. */
+/** The part of the agent's logger that is used here. */
 export interface RpcLog {
   debug(fields: object, message: string): void
   info(fields: object, message: string): void
@@ -25,19 +25,19 @@ export interface RpcLog {
   error(fields: object, message: string): void
 }
 
-/** Since the start. */
+/** Totals since the server started. */
 export interface RpcCounters {
   /** Connections taken, and refused because there were too many. */
   accepted: number
   refused: number
   /** Commands that were carried out. */
   requests: number
-  /** Connections ended because what came is no request, or because nobody said who he is in time. */
+  /** Connections closed for a malformed request, and for a handshake or authentication that came too late. */
   malformed: number
   late: number
   /** Connections ended because the client did not read. */
   closedForQueue: number
-  /** Streams, monitors and queries refused because there were too many, and queries forgotten that wait for an answer. */
+  /** Streams, monitors and queries refused at the limit; and incoming queries dropped at the limit before the client answered. */
   refusedStreams: number
   forgottenQueries: number
 }

@@ -1,8 +1,8 @@
 /**
- * How Serf's RPC says it (docs/serf-rpc.md). A connection carries msgpack values without anything between them:
+ * The framing of Serf's RPC (docs/serf-rpc.md). A connection carries msgpack values back to back:
  *
- *   request  = header {Command, Seq}  [body]     which command has a body: `commands.ts`
- *   response = header {Seq, Error}    [body]     with the Seq of the request; streams go on to send such pairs under theirs
+ *   request  = header {Command, Seq}  [body]     `commands.ts` says which commands have a body
+ *   response = header {Seq, Error}    [body]     Seq is the request's; a stream sends further such pairs with the same Seq
  */
 import type { Kind } from '../../core/gossip/msgpack-kinds.ts'
 import { MsgpackReader, MsgpackWriter } from '../../core/gossip/msgpack.ts'
@@ -10,7 +10,7 @@ import { wireError, type WireError } from '../../core/wire/wire-error.ts'
 import type { PolycastError } from '../errors.ts'
 import { RESPONSE_HEADER } from './messages.ts'
 
-/** Errors, in the words that clients of Serf look for. */
+/** Error texts, worded exactly as Serf's clients expect them. */
 export const ERROR_TEXTS = {
   unsupportedCommand: 'Unsupported command',
   unsupportedVersion: 'Unsupported IPC version',
@@ -23,27 +23,27 @@ export const ERROR_TEXTS = {
   authRequired: 'Authentication required',
   invalidAuthToken: 'Invalid authentication token',
   internalQuery: "Queries cannot contain the '_serf_' prefix",
-  /** A limit of this side's own. */
+  /** Polycast's own limit; Serf has no such error. */
   tooManyStreams: 'Too many streams, monitors and queries on this connection',
 } as const
 
-/** Characters of an error that are passed on: an error of somebody else's may be of any length. */
+/** Error texts are truncated to this length, since errors from other sources can be of any length. */
 const MAX_ERROR_LENGTH = 4096
 
-/** What clients are told of an operation that failed. */
+/** The text that a client gets for a failed operation. */
 export function errorText({ code, message, params }: PolycastError): string {
-  // The sentence around the reason speaks of requests of the HTTP API.
+  // The full message of bad-request refers to the HTTP API, so only its reason is sent.
   return code === 'bad-request' ? String(params['reason']) : message
 }
 
-/** One value of a kind, which has to be all of the bytes. */
+/** Decodes one value, which must use up all the bytes. */
 export function decodeValue<T>(kind: Kind<T>, value: Uint8Array): T | WireError {
   const reader = new MsgpackReader(value)
   const decoded = kind.read(reader)
   return reader.failed || reader.at !== value.length ? wireError('disconnect', 'a value that is not what belongs there') : decoded
 }
 
-/** A value with the kind to write it by. */
+/** A value bound to its encoder. */
 export interface Body {
   write(writer: MsgpackWriter): void
 }

@@ -366,7 +366,7 @@ test('what is no request ends the connection', async (t) => {
     (client) => client.send('event', [1]),
     (client) => client.send('event', { Name: 'e', Payload: 'x'.repeat(1024 * 1024) }),
     (client) => client.socket.write(Uint8Array.of(0xc1)),
-    // What a browser that was sent here would say.
+    // A request from a browser that was directed to this port.
     (client) => client.socket.write('POST / HTTP/1.1\r\n\r\n'),
   ]
   for (const attempt of attempts) {
@@ -427,7 +427,7 @@ test('a client that does not read is closed', async (t) => {
   await client.next()
   client.socket.pause()
   const payload = new Uint8Array(512 * 1024)
-  // The kernel takes some of it.
+  // The kernel's socket buffers absorb some of it.
   for (let sent = 0; sent < 8 * MAX_QUEUED_BYTES && server.counters.closedForQueue === 0; sent += payload.length) {
     cluster.sendEvent('big', payload, false)
   }

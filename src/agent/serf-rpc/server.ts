@@ -1,8 +1,8 @@
 /**
- * Serf's RPC, served by an agent of Polycast: what `serf members` and its like talk to (docs/serf-rpc.md).
+ * The server for Serf's RPC, so that `serf members` and similar tools work with a Polycast agent (docs/serf-rpc.md).
  *
- * Off unless it is asked for. Whoever reaches the port can send events, change tags and make the node leave, so it is for loopback alone
- * where nothing else was said, and may ask for a key.
+ * It is off by default. Any client that reaches the port can send events, change tags and make the node leave. So the server listens only
+ * on loopback unless told otherwise, and can require a key.
  */
 import { lookup } from 'node:dns/promises'
 import { createServer, isIP, type AddressInfo } from 'node:net'
@@ -13,21 +13,21 @@ import { Connection } from './connection.ts'
 import type { LogRing } from './log-tap.ts'
 import { newCounters, type RpcCounters, type RpcLog } from './parts.ts'
 
-/** Clients at a time; more are closed at once. */
+/** The most simultaneous clients. Further connections are closed at once. */
 export const MAX_CLIENTS = 64
 
 export interface SerfRpcOptions {
   /** IP address to listen at, or a name such as localhost. */
   readonly host: string
-  /** 0 takes any free one. */
+  /** 0 picks a free port. */
   readonly port: number
   /** Allows addresses that other machines can reach. */
   readonly isInsecure?: boolean
   readonly gossip: Gossip
   readonly log: RpcLog
-  /** Where `serf monitor` has its lines from. */
+  /** The source of lines for `serf monitor`. */
   readonly logTap?: LogRing
-  /** What clients have to know; whoever reaches the port may give commands where it isn't given. */
+  /** The key that clients must send. Without it, any client that reaches the port may give commands. */
   readonly authKey?: string
   /** Whether gossip is encrypted. */
   readonly isEncrypted?: boolean
@@ -80,7 +80,7 @@ export async function startSerfRpc(options: SerfRpcOptions): Promise<SerfRpcServ
   }
 }
 
-/** What is checked must be what is listened at, so a name is looked up once. */
+/** Resolves a name once, so that the address that is checked is the address that is bound. */
 async function addressOf(host: string): Promise<string> {
   return isIP(host) === 0 ? (await lookup(host)).address : host
 }

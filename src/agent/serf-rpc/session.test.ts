@@ -44,7 +44,7 @@ test('what begins after the client has gone listens to nothing', () => {
 test('a query that gossip refuses some time later is refused before it begins', async () => {
   const { session, gossip } = open()
   const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
-  // As a worker does it: what is asked first is answered first, and not at once.
+  // Like a worker, this answers requests in order and asynchronously.
   let previous: Promise<unknown> = Promise.resolve()
   const inOrder = <T>(answer: () => T): Promise<T> => {
     const mine = previous.then(turn).then(answer)

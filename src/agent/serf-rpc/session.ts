@@ -1,8 +1,8 @@
 /**
- * What a client of Serf's RPC has under way: its streams, its monitor, its queries, and the queries of others that it may answer.
+ * The state of one RPC client: its streams, its monitor, its own queries, and the incoming queries that it may answer.
  *
- * A stream sends records under the number of the request that opened it, until the client stops it or goes. What is opened here begins to
- * send when the response to its request has been sent (`begin`), so that the response comes first.
+ * A stream sends records under the sequence number of the request that opened it, until the client stops it or disconnects. Streams,
+ * monitors and queries send nothing until `begin` is called, so the response to the opening request always comes first.
  */
 import { asPolycastError } from '../errors.ts'
 import type { IncomingQuery, MemberEvent, QueryOptions } from '../gossip/gossip.ts'
@@ -13,25 +13,25 @@ import { LOG_RECORD, MEMBER_EVENT_RECORD, QUERY_EVENT_RECORD, QUERY_REPLY_RECORD
 import type { RpcParts } from './parts.ts'
 import { bodyOf, encodeResponse, errorText, ERROR_TEXTS, type Body } from './protocol.ts'
 
-/** Streams, monitors and queries that one client has under way; more are refused. */
+/** The most streams, monitors and queries that one client can have open. Further ones are refused. */
 export const MAX_STREAMS = 64
-/** Queries that one client may still answer; the oldest one is forgotten. */
+/** The most incoming queries that one client may still answer. The oldest one is dropped. */
 const MAX_PENDING_QUERIES = 1024
 
-/** What opening something came to: why not, or how it begins. */
+/** The result of opening a stream, monitor or query: an error, or the function that starts it. */
 export type Opening = { readonly error: string } | { readonly error: undefined; readonly begin: () => void }
 
 export class Session {
-  /** The version of the protocol that was agreed on; 0 before that. */
+  /** The protocol version from the handshake; 0 before it. */
   version = 0
   isAuthenticated: boolean
   readonly parts: RpcParts
   readonly #write: (bytes: Uint8Array) => void
-  /** How each stream is ended, by its number. */
+  /** The function that ends each stream, by sequence number. */
   readonly #streams: Map<number, () => void> = new Map()
   #monitor: { readonly seq: number; readonly end: () => void } | undefined
   readonly #queries: Set<AbortController> = new Set()
-  /** By the number that the client knows it by. */
+  /** Incoming queries, by the id that the client was given. */
   readonly #pending: Map<number, IncomingQuery> = new Map()
   #lastQueryId = 0
   #isClosed = false
@@ -90,8 +90,8 @@ export class Session {
   }
 
   /**
-   * Asks the members. A query that gossip refuses is an error; to know that before the response, it waits until gossip has answered a
-   * question that was put after the query.
+   * Sends a query to the members. If gossip refuses the query, the response must carry that error. So this waits until gossip has answered
+   * a later request: gossip answers in order, and a refusal has arrived by then.
    */
   async openQuery(seq: number, name: string, payload: Uint8Array, options: QueryOptions): Promise<Opening> {
     if (this.#isFull()) return { error: ERROR_TEXTS.tooManyStreams }
@@ -127,7 +127,7 @@ export class Session {
     }
   }
 
-  /** Answers a query that a stream of this client told of. */
+  /** Answers a query that this client received on a stream. */
   async respond(id: number, payload: Uint8Array): Promise<string | undefined> {
     const query = this.#pending.get(id)
     if (query === undefined || query.deadlineAt < Date.now()) return ERROR_TEXTS.invalidQueryId
@@ -135,7 +135,7 @@ export class Session {
     return undefined
   }
 
-  /** Ends the streams and the monitor of that number, if there are any. */
+  /** Ends the stream and the monitor with that sequence number, if any. */
   stop(seq: number): void {
     this.#streams.get(seq)?.()
     this.#streams.delete(seq)
@@ -190,7 +190,7 @@ export class Session {
 
 const NOTHING: Uint8Array = new Uint8Array(0)
 
-/** Serf tells nothing of suspicions, nor of a member that is about to leave. */
+/** Serf has no events for suspicions, nor for a member that is about to leave. */
 const TYPE_OF_CHANGE: Readonly<Record<MemberEvent['change'], EventType | undefined>> = {
   joined: 'member-join',
   updated: 'member-update',

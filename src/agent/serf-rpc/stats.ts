@@ -1,9 +1,9 @@
-/** What `serf info` shows: groups of names and values, all of them text. */
+/** The output of `serf info`: groups of names and values, all of them text. */
 import { availableParallelism, cpus } from 'node:os'
 import type { Texts } from './messages.ts'
 import type { RpcParts } from './parts.ts'
 
-/** Serf's names of what gossip counts under a name of ours; 0 where gossip does not count it. */
+/** Maps Serf's counter names to gossip's. A counter that gossip lacks is reported as 0. */
 const SERF_COUNTERS = {
   health_score: 'serf.healthScore',
   member_time: 'serf.memberTime',

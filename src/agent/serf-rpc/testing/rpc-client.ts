@@ -1,10 +1,10 @@
-/** A client of Serf's RPC for tests: sends requests as maps and gives what comes back as plain values, in the order in which it comes. */
+/** An RPC client for tests. It sends requests as maps, and returns the server's messages as plain values, in order. */
 import { connect, type Socket } from 'node:net'
 import { MsgpackSplitter } from '../../../core/gossip/msgpack-splitter.ts'
 import { MsgpackWriter } from '../../../core/gossip/msgpack.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
 
-/** What tests send and get. Bytes and texts are one in this dialect: both come back as text. */
+/** A value that tests send or receive. This msgpack dialect does not tell bytes from text, so both come back as text. */
 export type Value = null | boolean | number | string | Uint8Array | readonly Value[] | { readonly [key: string]: Value }
 
 export class RpcClient {
@@ -38,7 +38,7 @@ export class RpcClient {
     })
   }
 
-  /** Sends a request and gives its number. */
+  /** Sends a request and returns its sequence number. */
   send(command: string, body?: Value, seq: number = ++this.#seq): number {
     this.write({ Command: command, Seq: seq }, ...(body === undefined ? [] : [body]))
     return seq
@@ -50,7 +50,7 @@ export class RpcClient {
     this.socket.write(writer.finish())
   }
 
-  /** The next value that comes; 'closed' where the connection ends before. */
+  /** The next value from the server, or 'closed' if the connection ends first. */
   async next(): Promise<Value> {
     while (this.#values.length === 0 && !this.#isClosed) {
       await new Promise<void>((resolve) => {
@@ -60,7 +60,7 @@ export class RpcClient {
     return this.#values.shift() ?? 'closed'
   }
 
-  /** Sends a request and gives the error of its response. */
+  /** Sends a request and returns the error field of its response. */
   async ask(command: string, body?: Value): Promise<Value> {
     const seq = this.send(command, body)
     return errorOf(await this.next(), seq)
