@@ -1,31 +1,31 @@
 /**
- * What a node asks others in the doctor's query about deliveries, and what they answer: JSON, as short as a query of Serf has to be. All of it
- * comes from other nodes: what cannot be read says nothing. docs/specs/04-gossip.md §7.4.
+ * The question and the reply of the doctor's query about deliveries (docs/specs/04-gossip.md §7.4). Both are JSON, short enough for a Serf
+ * query. They come from other nodes, so unreadable ones are ignored.
  */
 import { utf8Encode } from '../../core/lib/bytes.ts'
 import type { LinkRate, PortAnswer } from '../data-plane/data-plane.ts'
 import { lazySchema, type LazySchema } from '../lazy-schema.ts'
 
-/** What is asked. */
+/** The payload of the query. */
 export interface Question {
-  /** Connect to the port for deliveries of the node that asks. */
+  /** Asks the member to connect to the asker's port for deliveries. */
   readonly port?: boolean
-  /** How fast did your links carry what you sent last: that to this member alone, or those that the asker would want to know of. */
+  /** Asks how fast the member's links carried its last transfers: the link to the named member, or (`true`) those that matter most. */
   readonly links?: string | true
 }
 
-/** How fast a link carried something, and how long ago. */
+/** The rate of a link's last transfer, and how long ago that was. */
 export interface ToldRate extends Omit<LinkRate, 'at'> {
   readonly agoMs: number
 }
 
-/** What is answered. */
+/** The payload of a response. */
 export interface Reply {
   readonly port?: PortAnswer
   readonly links?: readonly ToldRate[]
 }
 
-/** A response has room for 1024 bytes with all its fields; a reason is cut to this. */
+/** A Serf response has room for 1024 bytes with all its fields. A reply and the reason in it are cut to these limits. */
 const MAX_REPLY_BYTES = 640
 const MAX_REASON = 200
 
@@ -52,12 +52,12 @@ export function encodeQuestion(asked: Question): Uint8Array {
   return utf8Encode(JSON.stringify(asked))
 }
 
-/** Undefined where it cannot be read. */
+/** Returns undefined for an unreadable question. */
 export function decodeQuestion(payload: Uint8Array): Question | undefined {
   return question.acceptJson(payload)
 }
 
-/** As many of the links as there is room for, the first ones first. */
+/** Encodes a reply. Links that do not fit are dropped from the end. */
 export function encodeReply({ port, links = [] }: Reply): Uint8Array {
   const told: { port?: PortAnswer; links: ToldRate[] } = { links: [] }
   if (port !== undefined) told.port = { result: port.result, reason: port.reason.slice(0, MAX_REASON) }
@@ -70,7 +70,7 @@ export function encodeReply({ port, links = [] }: Reply): Uint8Array {
   return utf8Encode(JSON.stringify(told))
 }
 
-/** Nothing for one who does not know the question. */
+/** Returns an empty reply for a member that does not understand the question. */
 export function decodeReply(payload: Uint8Array): Reply {
   return reply.acceptJson(payload) ?? {}
 }

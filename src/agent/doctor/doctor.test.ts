@@ -15,16 +15,16 @@ function memberOf(name: string, at: number): Member {
   return { name, address, gossipPort: 7946, swarmPort: 7947, status: 'alive', tags: {}, incarnation: 1, isSeed: false }
 }
 
-/** A cluster as the first member's doctor meets it. */
+/** A fake cluster, as seen by the doctor of its first member. */
 class Ward {
   readonly members: Member[]
   readonly doctor: Doctor
-  /** By member: how its port answers this node, and what it says of this node's. */
+  /** By member: how its port answers this node, and its reply about this node's port. */
   readonly ports = new Map<string, PortAnswer>()
   readonly replies = new Map<string, Uint8Array>()
-  /** Of this node. */
+  /** The link rates of this node. */
   rates: LinkRate[] = []
-  /** What others tell of their links to the member that is asked about. */
+  /** The replies of other members about their links to the target. */
   readonly told = new Map<string, Uint8Array>()
   readonly tried: string[] = []
   readonly asked: string[][] = []
@@ -177,7 +177,7 @@ test('where many links were busy, a machine is judged by its fastest one all the
   for (const [at, name] of names.entries()) {
     const links = [1, 2, 3, 4, 5, 6].map((k) => {
       const member = names[(at + k) % names.length]!
-      // Of the links to m0 one was slow, and the others were the fastest of all.
+      // One link to m0 was slow; its other links were the fastest of all.
       const bytesPerSec = member !== 'm0' ? 5_000_000 + 100_000 * k : k === 1 ? 500_000 : 9_000_000
       return { member, bytesPerSec, bytes: bytesPerSec, agoMs: 1000 }
     })

@@ -1,7 +1,9 @@
 /**
- * The doctor as the API asks it: gossip examines the members (`agent/gossip/doctor.ts`), then their ports for deliveries are tried, from here
- * and, as each of them is asked by gossip to do, from there. Gossip has ports of its own, and a firewall may know only those. How fast links
- * are is not tried: members tell how fast they carried what was delivered last.
+ * The doctor behind the API. First gossip examines the members (`agent/gossip/doctor.ts`). Then the ports for deliveries are tried in both
+ * directions: this node connects to each member, and asks it by gossip to connect back. This is needed because gossip has its own ports,
+ * and a firewall may allow only those.
+ *
+ * Link speeds are not measured here. Members report how fast their links carried the last deliveries.
  */
 import { formatAddress } from '../addresses.ts'
 import type { AgentDataPlane } from '../data-plane/client.ts'
@@ -16,18 +18,18 @@ import { closedToAll, isClosedToAll, portFindings } from './port-findings.ts'
 import type { FullExamination, FullReport, LinkSpeed, PortTrial } from './report.ts'
 import { machineSpeeds, slowLinks } from './slow-links.ts'
 
-/** What a connection may take, ms; a member's answer, which waits for one; and an answer that waits for nothing. */
+/** Timeouts: for a connection, for a reply that waits for a connection, and for a reply that waits for nothing. */
 const TRY_MS = 4000
 const ASK_MS = 6000
 const ASK_LINKS_MS = 1500
-/** Names in one query, bytes: it has room for 1024 with all its fields. */
+/** The room for member names in one query. A Serf query has 1024 bytes for all its fields. */
 const MAX_NAMES_BYTES = 500
-/** Connections that others have asked for and that are being tried. */
+/** The most connection attempts that run at once on behalf of other members. */
 const MAX_ASKED = 32
-/** Links in a report, and machines that received something. */
+/** The most links in a report, and the most receivers. */
 const MAX_LINKS = 256
 
-/** Why a member is not reached at all: its port is no news then. */
+/** These findings already explain why a member is unreachable, so its port for deliveries is not tried. */
 const EXPLAINED: readonly FindingCode[] = [
   'another-node',
   'host-gone',
@@ -44,14 +46,14 @@ type DoctorDataPlane = Pick<AgentDataPlane, 'linkRates' | 'swarmPort' | 'tryPort
 export class Doctor {
   readonly #gossip: DoctorGossip
   readonly #dataPlane: DoctorDataPlane
-  /** By who asked. */
+  /** Running connection attempts, by the name of the member that asked. */
   readonly #asked: Map<string, Promise<PortAnswer>> = new Map()
 
-  /** Answers others from now on. */
+  /** Starts to answer the queries of other members. */
   constructor(gossip: DoctorGossip, dataPlane: DoctorDataPlane) {
     this.#gossip = gossip
     this.#dataPlane = dataPlane
-    // A node that stops meanwhile answers nobody.
+    // Answering fails if this node stops meanwhile; the asker then times out.
     gossip.onConsultation((query) => void this.#answer(query).catch(() => undefined))
   }
 
@@ -64,7 +66,7 @@ export class Doctor {
       const isExplained = findings.some(({ code }) => EXPLAINED.includes(code))
       return status !== 'alive' || member === undefined || member.swarmPort === 0 || isExplained ? [] : [member]
     })
-    // Others may know how fast a member is to which this node has sent nothing.
+    // Other members may know the target's speed even if this node has sent it nothing.
     const meant = target === undefined ? undefined : report.examined.find(({ status }) => status !== 'self')?.name
     const [to, replies, told, own] = await Promise.all([
       Promise.all(tried.map((member) => this.#try(member))),
@@ -76,7 +78,7 @@ export class Doctor {
       tried.map(({ name, swarmPort }, at) => [name, { port: swarmPort, to: to[at]!, from: wayBack(replies.get(name)) }]),
     )
     const links = [[this.#gossip.self.name, { links: own }] as const, ...replies, ...told].flatMap(([name, reply]) => speedsOf(name, reply))
-    // All of them count, also those that the report has no room for: a machine can do what its fastest link did.
+    // Judge by all links, also those that the report has no room for: a machine is at least as fast as its fastest link.
     const slow = slowLinks(slowestFirst(links, undefined), Date.now())
     const wanted = slowestFirst(links, meant)
     const examined = this.#judge(report, members, trials).map((one) => {
@@ -118,14 +120,14 @@ export class Doctor {
 
   // ---- asking ----
 
-  /** Has members try the port of this node, and tell of their links. */
+  /** Asks members to try this node's port and to report their links. */
   async #askAll(members: readonly Member[]): Promise<ReadonlyMap<string, Reply>> {
     const batches = batchesOf(members.map(({ name }) => name))
     const replies = await Promise.all(batches.map((nodes) => this.#ask({ port: true, links: true }, nodes, ASK_MS)))
     return new Map(replies.flatMap((some) => [...some]))
   }
 
-  /** Asks these members, or all; resolves when they have answered or the time is over. */
+  /** Asks the named members, or all. Resolves when the named ones have answered, or at the timeout. */
   async #ask(question: Question, nodes: readonly string[] | undefined, timeoutMs: number): Promise<ReadonlyMap<string, Reply>> {
     const replies = new Map<string, Reply>()
     const done = new AbortController()
@@ -158,7 +160,7 @@ export class Doctor {
     await this.#gossip.respond(id, encodeReply({ ...(port === undefined ? {} : { port }), links }))
   }
 
-  /** Undefined where too many want it, or the member has no such port. */
+  /** Tries the asker's port. Returns undefined if too many attempts are running, or the member has no port for deliveries. */
   async #tryFor(member: Member): Promise<PortAnswer | undefined> {
     const running = this.#asked.get(member.name)
     if (running !== undefined || member.swarmPort === 0 || this.#asked.size >= MAX_ASKED) return running
@@ -175,7 +177,7 @@ function wayBack(reply: Reply | undefined): PortTrial['from'] {
   return reply.port ?? { result: 'unknown', reason: 'it is of a version that cannot be asked' }
 }
 
-/** The link to whom it matters most, then the slowest. */
+/** Sorts the link to the asker first, then the others from the slowest up. */
 function slowestOf(rates: readonly ToldRate[], asker: string): ToldRate[] {
   const weight = ({ member, bytesPerSec }: ToldRate): number => (member === asker ? -1 : bytesPerSec)
   return rates.toSorted((a, b) => weight(a) - weight(b))
@@ -191,7 +193,7 @@ function speedsOf(from: string, { links = [] }: Reply): LinkSpeed[] {
   }))
 }
 
-/** Each link once: a member may have told of it twice. */
+/** The target's links, or all, slowest first. Duplicates are dropped: a member may have reported a link twice. */
 function slowestFirst(links: readonly LinkSpeed[], target: string | undefined): LinkSpeed[] {
   const wanted = links.filter(({ from, to }) => target === undefined || from === target || to === target)
   const each = new Map(wanted.map((link) => [JSON.stringify([link.from, link.to]), link]))

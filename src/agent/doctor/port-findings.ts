@@ -1,19 +1,19 @@
-/** What is wrong with the ports that deliveries go by: from what was tried to findings, as pure functions. */
+/** Turns connection attempts to the ports for deliveries into findings. These are pure functions. */
 import { formatAddress } from '../addresses.ts'
 import type { Finding } from '../gossip/diagnosis.ts'
 import type { PortTrial } from './report.ts'
 
-/** One end of a connection: who it is, and where its port for deliveries is. */
+/** One end of a connection: a member and its port for deliveries. */
 export interface PortOwner {
   readonly name: string
   readonly address: string
   readonly port: number
 }
 
-/** Members that the evidence names. */
+/** The most members that a finding's evidence names. */
 const MAX_NAMED = 8
 
-/** What keeps deliveries from going between this node and a member. */
+/** The problems that block deliveries between this node and a member. */
 export function portFindings(self: PortOwner, member: PortOwner, { to, from }: Omit<PortTrial, 'port'>): Finding[] {
   return [
     ...(to.result === 'answered' ? [] : [closed('deliveries-blocked-to', self, member, to)]),
@@ -21,12 +21,12 @@ export function portFindings(self: PortOwner, member: PortOwner, { to, from }: O
   ]
 }
 
-/** Whether several members were asked, and none of them reaches this node: then it is this node's port, and no matter of theirs. */
+/** Whether several members failed to reach this node and none succeeded. The fault is then at this node's port. */
 export function isClosedToAll(trials: readonly Pick<PortTrial, 'from'>[]): boolean {
   return trials.filter(({ from }) => isClosed(from)).length > 1 && !trials.some(({ from }) => from.result === 'answered')
 }
 
-/** That nobody reaches this node; `tried` are those who said so. */
+/** The finding that no member reaches this node. `tried` holds the result of each member that was asked. */
 export function closedToAll(self: PortOwner, tried: readonly { readonly name: string; readonly from: PortTrial['from'] }[]): Finding {
   const asked = tried.filter(({ from }) => isClosed(from))
   const more = asked.length > MAX_NAMED ? [`and ${asked.length - MAX_NAMED} more`] : []
@@ -56,7 +56,7 @@ function closed(code: Finding['code'], by: PortOwner, at: PortOwner, { result, r
         `${allow} If there is none, see whether the agent of ${at.name} listens at that port (ss -ltn).`,
       )
     case 'unreachable':
-      // What firewalld answers looks like a missing route, and gossip finds one.
+      // A rejection by firewalld looks like a missing route, but gossip gets through, so there is a route.
       return told(`${at.name} turns ${by.name} away at ${where}, and not for gossip: a firewall that rejects it?`, allow)
     case 'closed':
       return told(

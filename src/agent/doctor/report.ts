@@ -1,48 +1,48 @@
-/** What the doctor says of the network and of deliveries: what gossip found, and what was tried and asked beside it. */
+/** The doctor's report: the findings of gossip, plus the trials of ports and the speeds of links. */
 import type { PortAnswer } from '../data-plane/data-plane.ts'
 import type { DoctorReport, Examination } from '../gossip/gossip.ts'
 
-/** New connections between this node and a member, to the ports that deliveries go by. */
+/** The results of new connections between this node and a member, to their ports for deliveries. */
 export interface PortTrial {
-  /** The member's. */
+  /** The member's port. */
   readonly port: number
   /** From this node to the member. */
   readonly to: PortAnswer
-  /** From the member to this node; unknown where it could not be asked to try. */
+  /** From the member to this node; unknown if the member could not be asked to try. */
   readonly from: PortAnswer | { readonly result: 'unknown'; readonly reason: string }
 }
 
-/** How fast a link carried what one member sent to another last. */
+/** The speed of the last transfer from one member to another. */
 export interface LinkSpeed {
   readonly from: string
   readonly to: string
   readonly bytesPerSec: number
   readonly bytes: number
-  /** When the last of it arrived, ms since 1970. */
+  /** When its last byte arrived, ms since 1970. */
   readonly at: number
 }
 
-/** How fast a machine took what others sent it last: over the fastest link, or over all together where that is more. */
+/** A machine's speed in its last transfers: that of its fastest link, or of all its links together if that is higher. */
 export interface MachineSpeed {
   readonly name: string
   readonly bytesPerSec: number
   readonly bytes: number
-  /** Those that sent it. */
+  /** The number of members at the other ends of these links. */
   readonly members: number
   readonly at: number
 }
 
-/** One member or address with all that was found. */
+/** One member or address with all its findings. */
 export interface FullExamination extends Examination {
-  /** Not there for this node itself, and where gossip has found already why the member is not reached. */
+  /** Absent for this node itself, and if gossip has already found why the member is unreachable. */
   readonly deliveries?: PortTrial
 }
 
 /** The whole report. */
 export interface FullReport extends DoctorReport {
   readonly examined: readonly FullExamination[]
-  /** Of the last transfers, the slowest first; those with the target where one was named. */
+  /** The links of the last transfers, slowest first. If a target was named, only its links. */
   readonly links: readonly LinkSpeed[]
-  /** The same by the machine that received, the slowest first; what came by multicast is not in it. */
+  /** The same figures per receiving machine, slowest first. They leave out multicast. */
   readonly receivers: readonly MachineSpeed[]
 }

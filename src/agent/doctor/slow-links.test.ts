@@ -10,12 +10,12 @@ function link(from: string, to: string, mbits: number, bytes: number = 2 ** 20):
   return { from, to, bytesPerSec: mbits * MBIT, bytes, at: NOW - 1000 }
 }
 
-/** What four machines told after a delivery, one of them at 4 Mbit/s, which its links share. */
+/** Reports of four machines after a delivery. One of them is limited to 4 Mbit/s, which its links share. */
 const MEASURED = [
   ...[link('h2', 'h1', 0.5), link('h1', 'h2', 1.6), link('h2', 'h3', 2.1), link('h3', 'h2', 2.8), link('h0', 'h2', 3.3)],
   ...[link('h3', 'h1', 72), link('h1', 'h3', 74), link('h0', 'h1', 82), link('h0', 'h3', 86)],
 ]
-/** The same where multicast served all others. */
+/** The same, but multicast served all the other machines. */
 const BESIDE_MULTICAST = [
   ...[link('h1', 'h2', 0.51, 1_200_000), link('h3', 'h2', 0.58, 1_500_000), link('h5', 'h2', 0.73, 1_700_000)],
   ...[link('h4', 'h2', 0.81, 2_000_000), link('h0', 'h2', 1.6, 5_300_000)],

@@ -1,25 +1,31 @@
 /**
- * Which machine has a slow link: from how fast members carried what they sent each other last, as pure functions.
+ * Finds machines with a slow link, from the speeds of the last transfers between members. These are pure functions.
  *
- * A link between two is as slow as the slower of them, and links at the same time share what a machine has. So a machine can do at least what
- * the fastest of its links did, and what all of them did together; by that it is judged, each direction for itself, against the others. Those
- * whom multicast serves have no such links: then a machine is slow that several members could not send more to.
+ * A transfer is as slow as the slower of its two machines, and simultaneous transfers share a machine's capacity. So that capacity is at
+ * least the speed of the machine's fastest link, and at least the speed of all its links together. This estimate is compared with those of
+ * the other machines, separately for each direction.
+ *
+ * Machines that multicast serves have no such links, so there may be none to compare with. A machine is then slow if several members
+ * together stayed below a fixed rate to it.
  */
 import type { Finding } from '../gossip/diagnosis.ts'
 import type { LinkSpeed, MachineSpeed } from './report.ts'
 
-/** Slower than the others by this factor, and than 100 Mbit/s: above, a busy machine looks the same as a slow link. */
+/**
+ * A machine is slow if it is this many times slower than the others, and below 100 Mbit/s. Above that rate a busy machine looks the same as
+ * a slow link.
+ */
 const FACTOR = 4
 const MAX_BYTES_PER_SEC = 12_500_000
-/** Where there are no others to compare it with: 10 Mbit/s. */
+/** The threshold when there are too few machines to compare with: 10 Mbit/s. */
 const MAX_ALONE_BYTES_PER_SEC = 1_250_000
-/** A machine is judged by no less than this, bytes, and compared with so many others. */
+/** A verdict needs at least this many transferred bytes, and a comparison needs at least this many other machines. */
 const LEAST_BYTES = 512 * 1024
 const LEAST_OTHERS = 2
-/** What was longer ago says nothing of now, ms. */
+/** Older transfers say nothing about the present and are ignored. */
 const INTEREST_MS = 60 * 60_000
 
-/** A machine that looks slow in one direction, and how fast the others usually are, bytes/s; undefined where there are too few others. */
+/** A machine that looks slow in one direction. `usual` is the median of the others, bytes/s; undefined if there are too few others. */
 interface Suspect {
   readonly speed: MachineSpeed
   readonly end: 'from' | 'to'
@@ -27,10 +33,10 @@ interface Suspect {
 }
 
 /**
- * By member: that its link is slow.
+ * Returns a finding for each member with a slow link.
  *
- * Those with the most partners are judged first. A link to a machine that was found slow says nothing about its other end, so it doesn't count
- * there: a machine that sent to nobody but a slow one is not slow.
+ * Machines with the most partners are judged first. A link to a machine that was found slow says nothing about its other end, and is
+ * ignored there. So a machine that sent only to a slow one does not count as slow.
  */
 export function slowLinks(links: readonly LinkSpeed[], now: number): ReadonlyMap<string, Finding> {
   const recent = links.filter(({ at }) => now - at < INTEREST_MS)
@@ -50,7 +56,7 @@ export function slowLinks(links: readonly LinkSpeed[], now: number): ReadonlyMap
 function suspectsOf(links: readonly LinkSpeed[], end: 'from' | 'to'): Suspect[] {
   const machines = machineSpeeds(links, end)
   return machines.flatMap((speed, k) => {
-    // The machines are in order of their speed, so the median of the others is found without looking at them.
+    // The machines are sorted by speed, so the median of the others follows from the indexes.
     const middle = Math.floor((machines.length - 1) / 2)
     const usual = machines.length - 1 < LEAST_OTHERS ? undefined : machines[middle < k ? middle : middle + 1]!.bytesPerSec
     return isSlow(speed, usual) ? [{ speed, end, usual }] : []
@@ -78,7 +84,7 @@ function findingOf({ speed, end, usual }: Suspect): Finding {
   }
 }
 
-/** How fast each machine could take (`to`) or send (`from`) what went over its links last, the slowest first. */
+/** How fast each machine received (`to`) or sent (`from`) in its last transfers, slowest first. */
 export function machineSpeeds(links: readonly LinkSpeed[], end: 'from' | 'to'): MachineSpeed[] {
   const machines = new Map<string, LinkSpeed[]>()
   for (const link of links) {
