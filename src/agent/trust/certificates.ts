@@ -1,7 +1,9 @@
 /**
- * Makes the certificates of a cluster: its authority, and what that issues to members and to those who give orders (X.509 v3, RFC 5280,
- * with keys on P-256). The owner's name is the common name, the role the organisational unit; the limits of the role `deliver` are a URI
- * among the subject's other names. `PeerCheck` reads them.
+ * Creates the certificates of a cluster: its authority, and those that the authority issues to members and to givers of orders. They are
+ * X.509 v3 (RFC 5280) with keys on P-256.
+ *
+ * The common name holds the owner's name, and the organisational unit holds the role. The limits of the role `deliver` are a URI among the
+ * subject alternative names. `PeerCheck` reads all of these.
  */
 import { createHash, createPrivateKey, createPublicKey, generateKeyPairSync, randomBytes, sign, X509Certificate } from 'node:crypto'
 import type { KeyObject } from 'node:crypto'
@@ -11,11 +13,11 @@ import { bits, encode, field, identifier, integer, octets, sequence, set, text, 
 import type { Identity } from './material.ts'
 
 const DAY_MS = 86_400_000
-/** How long a member's certificate is good for. */
+/** How long a member's certificate is valid. */
 export const CERTIFICATE_LIFETIME_MS: number = 30 * DAY_MS
-/** Clocks may differ by this much before a new certificate is refused as one of the future. */
+/** Certificates are backdated by this much, so that a node with a slow clock does not refuse a new one. */
 export const CLOCK_TOLERANCE_MS = 3_600_000
-/** Replacing an authority is an order of the operator's, and never a matter of time. */
+/** An authority practically never expires: only the operator replaces it. */
 const AUTHORITY_LIFETIME_MS = 20 * 365 * DAY_MS
 
 /** An authority with its key, both PEM. */
@@ -24,14 +26,14 @@ export interface Authority {
   readonly key: string
 }
 
-/** What a certificate is issued for. */
+/** The contents of a certificate that is to be issued. */
 export interface Grant {
   readonly publicKey: KeyObject
-  /** As the authority decides it, never as the asker wishes. */
+  /** The authority decides this, never the applicant. */
   readonly owner: Omit<Identity, 'serial'>
   readonly now: number
   readonly lifetimeMs?: number
-  /** IP addresses at which programs that know nothing of members may find the owner, as browsers do. */
+  /** The owner's IP addresses, for ordinary TLS clients such as browsers. */
   readonly addresses?: readonly string[]
 }
 
@@ -40,7 +42,7 @@ export function makeKey(): string {
   return generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ type: 'pkcs8', format: 'pem' }) as string
 }
 
-/** A new authority, which vouches for itself. */
+/** A new, self-signed authority. */
 export function makeAuthority(now: number): Authority {
   const key = makeKey()
   const publicKey = createPublicKey(key)
@@ -57,7 +59,7 @@ export function makeAuthority(now: number): Authority {
   return { certificate, key }
 }
 
-/** A certificate by which an authority vouches for a newer one: members that know the older one alone accept the newer by it. */
+/** Signs a newer authority with an older one. Members that know only the older one accept the newer by this certificate. */
 export function vouch(older: Authority, newer: string, now: number): string {
   const { publicKey } = new X509Certificate(newer)
   const issuer = new X509Certificate(older.certificate)
@@ -72,11 +74,11 @@ export function vouch(older: Authority, newer: string, now: number): string {
   })
 }
 
-/** A certificate for a member, or for somebody who gives orders, PEM. */
+/** Issues a certificate to a member or to a giver of orders, PEM. */
 export function issue(authority: Authority, grant: Grant): string {
   const { publicKey, owner, now, lifetimeMs = CERTIFICATE_LIFETIME_MS, addresses = [] } = grant
   const names = [
-    // Programs that know nothing of members look here for the host.
+    // Ordinary TLS clients check the host against these names.
     ...(HOST_NAME.test(owner.name) ? [encode(0x82, Buffer.from(owner.name))] : []),
     ...addresses.filter((address) => isIP(address) !== 0).map((address) => encode(0x87, ipBytes(address)!)),
     ...(owner.role === 'deliver' ? [encode(0x86, Buffer.from(limitsUri(owner)))] : []),
@@ -106,7 +108,7 @@ function limitsUri({ to, destinations }: Omit<Identity, 'serial'>): string {
   return `${LIMITS_URI}${limits.toString()}`
 }
 
-/** What the URI with the limits of the role `deliver` begins with. */
+/** The prefix of the URI that holds the limits of the role `deliver`. */
 export const LIMITS_URI = 'polycast:deliver?'
 
 const HOST_NAME = /^(?=.{1,253}$)[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?(?:\.[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*$/
@@ -126,7 +128,7 @@ interface Certificate {
 
 function certify({ subject, issuer, publicKey, issuerKey, from, until, extensions }: Certificate): string {
   const serial = randomBytes(16)
-  // Neither negative nor with a zero in front, so that every program writes the same digits for it.
+  // The serial is positive and has no leading zero, so that every program prints the same digits for it.
   serial[0] = 0x40 | (serial[0]! & 0x3f)
   const body = sequence(
     field(0, integer(Buffer.of(2))),
@@ -145,13 +147,13 @@ function certify({ subject, issuer, publicKey, issuerKey, from, until, extension
 function authorityExtensions(publicKey: KeyObject): Uint8Array[] {
   return [
     extension('2.5.29.19', sequence(TRUE), true),
-    // Signing certificates, and nothing else.
+    // Key usage: signing certificates only.
     extension('2.5.29.15', bits(Buffer.of(0x04), 2), true),
     extension('2.5.29.14', octets(keyId(publicKey))),
   ]
 }
 
-/** Authorities of one cluster differ by their names, by which programs look for the issuer. */
+/** Each authority of a cluster gets a distinct name, because TLS libraries look up an issuer by name. */
 function authorityName(publicKey: KeyObject): Buffer {
   return sequence(attribute('2.5.4.3', `Polycast authority ${keyId(publicKey).toString('hex').slice(0, 8)}`))
 }

@@ -1,6 +1,6 @@
 /**
- * What all members of a secured cluster know alike: its authorities, whose certificates count no more, and the keys of gossip. A seed changes
- * it and signs the whole with the authority's key, so that members can pass it on to each other without being able to change it.
+ * The state that all members of a secured cluster share: its authorities, the revocations, and the keys of gossip. A seed changes the state
+ * and signs all of it with the authority's key. So members can pass it on but cannot alter it.
  */
 import { createPrivateKey, sign, verify, X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { vouchedFor } from './peer-check.ts'
 import type { TrustFiles } from './trust-files.ts'
 
 export interface ClusterState {
-  /** Ms since 1970, and always later than that of the state before: of two the later one counts. */
+  /** Ms since 1970, always later than in the previous state. Of two states the later one wins. */
   readonly changedAt: number
   /** PEM, the newest first. */
   readonly authorities: readonly string[]
@@ -30,10 +30,10 @@ export interface SignedState {
   readonly signature: string
 }
 
-/** Keeps the signature from being one of something else. */
+/** This prefix keeps a signature made for another purpose from passing as that of a state. */
 const PURPOSE = 'polycast cluster state\n'
 
-/** The state as the files of a node have it. */
+/** Reads the state from a node's files. */
 export async function readState(files: TrustFiles): Promise<ClusterState> {
   const [changed, authorities, certificates, revoked] = await Promise.all(
     (['changed', 'authorities.pem', 'node.pem', 'revoked'] as const).map((name) => files.read(name)),
@@ -49,13 +49,13 @@ export async function readState(files: TrustFiles): Promise<ClusterState> {
   }
 }
 
-/** @param key that of an authority, PEM */
+/** @param key an authority's private key, PEM */
 export function signState(state: ClusterState, key: string): SignedState {
   const text = JSON.stringify(state)
   return { state: text, signature: sign('sha256', Buffer.from(PURPOSE + text), createPrivateKey(key)).toString('base64') }
 }
 
-/** The state, where an authority has signed it that is known, or that those known vouch for. Errors: certificate-foreign. */
+/** Returns the state if a known authority has signed it, or one that known authorities vouch for. Errors: certificate-foreign. */
 export function openState({ state, signature }: SignedState, authorities: readonly string[]): ClusterState {
   const opened = JSON.parse(state) as ClusterState
   const known = authorities.map((pem) => new X509Certificate(pem))
@@ -68,7 +68,7 @@ export function openState({ state, signature }: SignedState, authorities: readon
   return opened
 }
 
-/** Writes a state into the files of a node, unless they have a later one; says whether anything is new. Revocations are kept either way. */
+/** Writes a state to a node's files, unless they hold a later one. Revocations are added either way. Returns whether anything changed. */
 export async function adoptState(files: TrustFiles, state: ClusterState): Promise<boolean> {
   const before = await readState(files)
   const added = state.revocations.filter((line) => !before.revocations.includes(line))

@@ -5,7 +5,7 @@
  *   value = tag, length (one byte below 128, else 0x80 + how many bytes follow, and these), content
  */
 
-/** One value: its tag, and what is in it. */
+/** Encodes one value from its tag and its content. */
 export function encode(tag: number, ...parts: readonly Uint8Array[]): Buffer {
   const content = Buffer.concat(parts)
   if (content.length < 0x80) return Buffer.concat([Buffer.of(tag, content.length), content])
@@ -21,10 +21,10 @@ export const text = (content: string): Buffer => encode(0x0c, Buffer.from(conten
 export const field = (number: number, content: Uint8Array): Buffer => encode(0xa0 | number, content)
 export const TRUE: Buffer = encode(0x01, Buffer.of(0xff))
 
-/** Whole bytes, of which the last `unused` bits say nothing. */
+/** A bit string. The last `unused` bits are padding. */
 export const bits = (content: Uint8Array, unused = 0): Buffer => encode(0x03, Buffer.of(unused), content)
 
-/** A number that is not negative, from its bytes, the highest first; the first is not 0. */
+/** A non-negative integer from its big-endian bytes. The first byte must not be 0. */
 export function integer(bytes: Uint8Array): Buffer {
   return bytes[0]! < 0x80 ? encode(0x02, bytes) : encode(0x02, Buffer.of(0), bytes)
 }
@@ -40,7 +40,7 @@ export function identifier(dotted: string): Buffer {
   return encode(0x06, Buffer.from(bytes))
 }
 
-/** A moment, to the second; the years from 2050 on have another form (RFC 5280 §4.1.2.5). */
+/** A time, to the second. Years from 2050 on use another form (RFC 5280 §4.1.2.5). */
 export function time(ms: number): Buffer {
   const digits = new Date(ms).toISOString().replace(/\.\d+|[-:T]/g, '')
   return digits < '2050' ? encode(0x17, Buffer.from(digits.slice(2))) : encode(0x18, Buffer.from(digits))

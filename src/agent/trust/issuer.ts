@@ -1,6 +1,6 @@
 /**
- * Issues certificates: to machines that come with a token, and again to members whose certificate gets old. A seed does, which has the
- * authority's key; it decides names and roles itself.
+ * Issues certificates to machines that come with a token, and renews the ageing certificates of members. Only a seed can do this, since it
+ * has the authority's key. The seed decides names and roles itself.
  */
 import { createPrivateKey, createPublicKey, hash, X509Certificate } from 'node:crypto'
 import { fail } from '../errors.ts'
@@ -20,28 +20,28 @@ import { TrustFiles } from './trust-files.ts'
 const DAY_MS = 86_400_000
 /** Certificates are renewed after a third of their life: seeds may be away for weeks. */
 export const RENEW_AFTER_MS: number = 10 * DAY_MS
-/** Machines that were off may renew for so long after their certificate has expired. */
+/** A machine that was off may still renew its certificate this long after it has expired. */
 const LATE_MS = 365 * DAY_MS
 const NAME = /^[A-Za-z0-9._-]{1,128}$/
 
-/** All that makes a node a member. */
+/** Everything that a node needs to be a member. */
 export interface Enrolment {
-  /** PEM, with what leads from it to earlier authorities; left out where the present one is new enough. */
+  /** PEM, followed by the bridges to earlier authorities. Absent if the node's present certificate is new enough. */
   readonly certificate?: string
   readonly state: SignedState
   readonly seeds: readonly SeedPlace[]
-  /** For seeds alone, PEM. */
+  /** Sent only to seeds, PEM. */
   readonly authorityKey?: string
 }
 
 /** A machine that comes with a token. */
 export interface Application {
   readonly secretHash: string
-  /** The name that it would like. */
+  /** The name that the machine asks for. */
   readonly wish: string
-  /** Of the key that it has proved to have. */
+  /** The hash of the public key that the machine used in the handshake. */
   readonly keyHash: string
-  /** The name in an earlier certificate of this cluster, where it has shown one. */
+  /** The name in an earlier certificate of this cluster, if the machine has shown one. */
   readonly certifiedName?: string
 }
 
@@ -70,7 +70,7 @@ export class Issuer {
     return (await this.files.read('authority.key')) !== ''
   }
 
-  /** The authority by which this node issues. Errors: not-a-seed. */
+  /** The authority whose key this node has. Errors: not-a-seed. */
   async authority(): Promise<Authority> {
     const key = await this.files.read('authority.key')
     if (key === '') throw fail('not-a-seed', { name: await this.#ownName() })
@@ -90,8 +90,8 @@ export class Issuer {
   }
 
   /**
-   * Lets a machine in. `shown` is the certificate by which it has proved to have its key: one that it made itself, or an earlier one of this cluster.
-   * Errors: those of `admit`, not-a-seed.
+   * Lets a machine join. `shown` is the certificate from its handshake, which proves that it has the key. That certificate is either
+   * self-made or an earlier one of this cluster. Errors: those of `admit`, not-a-seed.
    */
   async join(request: { secret: string; wish: string; shown: X509Certificate; address: string }, admit: Admit): Promise<Enrolment> {
     const { secret, wish, shown, address } = request
@@ -108,7 +108,7 @@ export class Issuer {
     return this.#enrolment(authority, { publicKey: shown.publicKey, owner, addresses: [address] })
   }
 
-  /** For a member that shows its certificate, though that may have expired. Errors: those of `PeerCheck`, certificate-lapsed, not-a-seed. */
+  /** Renews a member's certificate, even an expired one. Errors: those of `PeerCheck`, certificate-lapsed, not-a-seed. */
   async renew(shown: X509Certificate, address: string): Promise<Enrolment> {
     const authority = await this.authority()
     const now = this.#now()
@@ -122,12 +122,12 @@ export class Issuer {
     return this.#enrolment(authority, grant, isDue(shown, authority.certificate, now))
   }
 
-  /** A certificate for whoever may give orders, or look. */
+  /** Issues the certificate of an access token. */
   async issueForOrders(grant: Omit<Grant, 'now'>): Promise<string> {
     return issue(await this.authority(), { ...grant, now: await this.#timeFor(grant.owner.name) })
   }
 
-  /** This node's own certificate, anew where it is time for it. */
+  /** Renews this node's own certificate if it is due. Returns whether it did. */
   async renewOwn(address?: string): Promise<boolean> {
     const authority = await this.authority()
     const [own = '', ...bridges] = pemsOf(await this.files.read('node.pem'))
@@ -148,7 +148,7 @@ export class Issuer {
     return signState({ ...state, revocations }, (await this.authority()).key)
   }
 
-  /** Whether the last certificates of a name were revoked, and nobody has come back by it. */
+  /** Whether a name was revoked and no machine has joined under it since. */
   async isRevoked(name: string): Promise<boolean> {
     const { revokedNames } = readRevocations(await this.files.read('revoked'))
     return revokedNames.has(name) && !(await this.hasName(name))
@@ -159,7 +159,7 @@ export class Issuer {
     return readRevocations(await this.files.read('revoked')).revokedNames.get(name) ?? 0
   }
 
-  /** The names that this seed has given or seen, and that were not revoked since; each with the time of that. */
+  /** The names that this seed has given or seen and that were not revoked since, each with the time at which it was noted. */
   async names(): Promise<ReadonlyMap<string, number>> {
     const { revokedNames } = readRevocations(await this.files.read('revoked'))
     const lines = (await this.files.read('names')).split('\n').map((line) => line.split(' '))
@@ -172,7 +172,7 @@ export class Issuer {
     return (await this.names()).has(name)
   }
 
-  /** Names that machines have, so that no other one gets them. */
+  /** Records names that are in use, so that no other machine gets them. */
   async noteNames(names: readonly string[]): Promise<void> {
     const since = await this.names()
     const time = new Date(this.#now()).toISOString()
@@ -193,7 +193,7 @@ export class Issuer {
     }
   }
 
-  /** A machine that comes back after its name was revoked gets a certificate that is later than that. */
+  /** The time of issue. It is later than any revocation of the name, so that a machine that joins again gets a valid certificate. */
   async #timeFor(name: string): Promise<number> {
     return Math.max(this.#now(), (await this.revokedAt(name)) + 1000)
   }
@@ -214,7 +214,7 @@ export class Issuer {
     return (own === undefined ? undefined : identityOf(new X509Certificate(own))?.name) ?? 'this node'
   }
 
-  /** Runs one thing after the other, where several would write the same files. */
+  /** Runs tasks one at a time, because they write the same files. */
   inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
     const result = this.#turn.then(work)
     this.#turn = result.catch(() => undefined)
@@ -227,7 +227,7 @@ export function checkName(name: string): void {
   if (!NAME.test(name)) throw fail('bad-request', { reason: 'a name has 1 to 128 letters, digits, dots, hyphens and underscores' })
 }
 
-/** Whether a certificate gets old, or another authority than the newest has issued it. */
+/** Whether a certificate needs renewal: it is old, or its issuer is not the given (newest) authority. */
 export function isDue(certificate: X509Certificate, authority: string, now: number): boolean {
   const issuedAt = Date.parse(certificate.validFrom) + CLOCK_TOLERANCE_MS
   return now > issuedAt + RENEW_AFTER_MS || !certificate.verify(createPublicKey(authority))

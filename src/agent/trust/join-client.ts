@@ -17,27 +17,27 @@ import { jsonLine, jsonLines } from './json-lines.ts'
 import type { TrustMaterial } from './material.ts'
 import { PeerCheck } from './peer-check.ts'
 
-/** A state with thousands of revocations fits. */
+/** Large enough for a state with thousands of revocations. */
 const MAX_ANSWER_CHARACTERS = 8 * 1024 * 1024
 
-/** Where a seed takes deliveries. */
+/** The address of a seed's port for deliveries. */
 export interface SwarmPlace {
   readonly host: string
   readonly port: number
 }
 
-/** What a machine has of its own when it asks. */
+/** The name and credentials of a machine that asks to join. */
 export interface Applicant {
   readonly name: string
   /** PEM. */
   readonly key: string
-  /** PEM, where it has had one of this cluster. */
+  /** PEM, if the machine has an earlier certificate of this cluster. */
   readonly certificate?: string
 }
 
 /**
- * Becomes a member by a token. Gives the authority that the token names, too, by which the rest is to be checked. Errors: seed-unreachable,
- * join-token-foreign, join-token-refused, clocks-differ, name-taken, not-a-seed.
+ * Joins with a token. Also returns the authority that the token names, against which the caller checks the enrolment. Errors:
+ * seed-unreachable, join-token-foreign, join-token-refused, clocks-differ, name-taken, not-a-seed.
  */
 export async function requestJoin(
   place: SwarmPlace,
@@ -56,7 +56,7 @@ export async function requestJoin(
   return { enrolment, authority }
 }
 
-/** Has a member's certificate renewed where it is time for that, and gives the present state of the cluster. Errors: as above, and those of `PeerCheck`. */
+/** Fetches the cluster's present state, and a new certificate if one is due. Errors: as above, and those of `PeerCheck`. */
 export function requestRenewal(place: SwarmPlace, material: TrustMaterial): Promise<Enrolment> {
   return converse(place, new PeerCheck(material).context(), (greeting, seed) => {
     checkSeed(place, seed, greeting, material)
@@ -64,13 +64,19 @@ export function requestRenewal(place: SwarmPlace, material: TrustMaterial): Prom
   })
 }
 
-/** A certificate that nobody has to believe: it brings the key to the seed, and the handshake proves that it is the machine's own. */
+/**
+ * A throwaway certificate that nobody has to trust. It carries the public key to the seed, and the handshake proves that the machine owns
+ * that key.
+ */
 function ownWord({ name, key }: Applicant): string {
   const now = Date.now()
   return issue(makeAuthority(now), { publicKey: createPublicKey(key), owner: { name, role: 'node' }, now })
 }
 
-/** By the seed's time at first: where the clocks differ, that is the news, and not that a certificate is of the future. */
+/**
+ * Checks the seed's certificate against the seed's own time. If the clocks differ, the error then says so, instead of calling the
+ * certificate not yet valid.
+ */
 function checkSeed({ host, port }: SwarmPlace, seed: X509Certificate | undefined, greeting: Greeting, material: TrustMaterial): void {
   const identity = new PeerCheck(material).examine(seed, greeting.now)
   const isDated = isPolycastError(identity, 'certificate-early') || isPolycastError(identity, 'certificate-expired')
@@ -92,7 +98,7 @@ async function converse(
   const unreachable = (reason: string, cause?: unknown): Error =>
     fail('seed-unreachable', { address: formatAddress(host, port), reason }, cause)
   const socket = connect({ host, port, secureContext, ALPNProtocols: [JOIN_PROTOCOL], rejectUnauthorized: false })
-  // Each step says itself what has gone wrong.
+  // The steps below report errors themselves.
   socket.on('error', () => undefined)
   const timer = setTimeout(() => socket.destroy(unreachable(`it says nothing for ${formatDuration(CONVERSATION_MS)}`)), CONVERSATION_MS)
   try {

@@ -1,12 +1,13 @@
 /**
- * What a seed and a machine that wants a certificate say to each other, over TLS on the port for deliveries, a JSON document a line:
+ * The protocol between a seed and a machine that wants a certificate. It runs over TLS on the port for deliveries, with one JSON document
+ * per line:
  *
  *   seed     greeting: its time and its authorities
- *   machine  request: a token's secret and the name that it would like, or nothing but its certificate, which is to be renewed
+ *   machine  request: to join (a token's secret and the name that it asks for), or to renew the certificate that it has shown
  *   seed     answer: the enrolment, or an error
  *
- * The machine has proved by the handshake to have the key for which it gets a certificate. It says nothing before it has found the
- * authority of its token behind the seed's certificate, and the seed's time near its own.
+ * The TLS handshake proves that the machine owns the key that gets certified. The machine sends its request only after two checks: the
+ * authority named by its token has issued the seed's certificate, and the seed's clock is close to its own.
  */
 import type { ErrorBody } from '../errors.ts'
 import type { Enrolment } from './issuer.ts'
@@ -14,7 +15,7 @@ import type { Enrolment } from './issuer.ts'
 /** The name of the protocol (ALPN). */
 export const JOIN_PROTOCOL = 'polycast-join'
 
-/** The call by which a seed's data plane, which speaks with the machine, has the seed's main thread decide. No other node may make it. */
+/** A seed's data plane talks to the machine, and uses this call to let the main thread decide. No other node may make the call. */
 export const ADMIT = 'trust.admit'
 
 export interface Greeting {
@@ -28,5 +29,5 @@ export type EnrolmentRequest = { readonly type: 'join'; readonly secret: string;
 
 export type EnrolmentAnswer = { readonly enrolment: Enrolment } | { readonly error: ErrorBody }
 
-/** Nobody is waited for longer, ms. */
+/** The timeout for the whole conversation. */
 export const CONVERSATION_MS = 5000

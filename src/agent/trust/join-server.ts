@@ -9,11 +9,11 @@ import { jsonLine, jsonLines } from './json-lines.ts'
 const MAX_REQUEST_CHARACTERS = 4096
 
 /**
- * Serves a connection that was accepted, encrypted, for `JOIN_PROTOCOL`, until it ends. The certificate of the other end was asked for, and neither
- * read nor judged. Never rejects: whoever asks is told what is wrong.
+ * Serves a TLS connection that was accepted for `JOIN_PROTOCOL`. The handshake must have requested the client's certificate, and the caller
+ * must not have read or checked it. Never rejects: errors are sent to the client.
  */
 export async function serveJoin(socket: TLSSocket, issuer: Issuer, admit: Admit, now: () => number = Date.now): Promise<void> {
-  // Whoever goes has nothing to be told.
+  // A client that has disconnected needs no answer.
   socket.on('error', () => undefined)
   const timer = setTimeout(() => socket.destroy(), CONVERSATION_MS)
   socket.once('close', () => clearTimeout(timer))

@@ -1,10 +1,10 @@
 /**
- * What lets a machine into a cluster: a line of text with the hash of the cluster's authority, by which the machine knows whom it speaks with,
- * and a secret, by which the seed knows that it was invited.
+ * A join token lets a machine into a cluster. It is a line of text with two parts. The hash of the cluster's authority lets the machine
+ * verify the seed. The secret proves to the seed that the machine was invited.
  *
  *   token = "pc1." base64url(32 bytes SHA-256 of the authority's certificate, 16 bytes secret, 2 bytes check)
  *
- * The check is the beginning of the SHA-256 of what is before it: text that was cut or mistyped is told from a token of another cluster.
+ * The check is the start of the SHA-256 of the bytes before it. It tells a truncated or mistyped token from a token of another cluster.
  */
 import { createHash, randomBytes, X509Certificate } from 'node:crypto'
 import { fail } from '../errors.ts'
@@ -22,13 +22,13 @@ const SECRET_BYTES = 16
 const CHECK_BYTES = 2
 const TOKEN_CHARACTERS = PREFIX.length + Math.ceil(((HASH_BYTES + SECRET_BYTES + CHECK_BYTES) * 8) / 6)
 
-/** A new token for the cluster of an authority, PEM. */
+/** Makes a token for the cluster of the given authority (PEM). */
 export function makeJoinToken(authority: string): string {
   const body = Buffer.concat([Buffer.from(authorityHash(authority), 'hex'), randomBytes(SECRET_BYTES)])
   return PREFIX + Buffer.concat([body, checkOf(body)]).toString('base64url')
 }
 
-/** Errors: join-token-damaged, which does not say what the token is. */
+/** Parses a token. Errors: join-token-damaged, which does not quote the token. */
 export function readJoinToken(text: string): JoinToken {
   const refuse = (reason: string): Error => fail('join-token-damaged', { reason })
   if (!text.startsWith(PREFIX)) throw refuse(`one begins with "${PREFIX}"`)
@@ -39,7 +39,7 @@ export function readJoinToken(text: string): JoinToken {
   return { authority: body.toString('hex', 0, HASH_BYTES), secret: body.toString('hex', HASH_BYTES) }
 }
 
-/** What tokens have of an authority, PEM. */
+/** The hash by which tokens name an authority (given as PEM). */
 export function authorityHash(authority: string): string {
   return createHash('sha256').update(new X509Certificate(authority).raw).digest('hex')
 }

@@ -35,7 +35,7 @@ import { TrustOffice } from './trust-office.ts'
 
 const DAY_MS = 86_400_000
 
-/** The first seed of a cluster; its clock may be wrong, and `heard` is all that it was told. */
+/** The first seed of a cluster. Its clock may be wrong, and `heard` collects everything that it receives. */
 class Seed {
   readonly dataDirectory: string
   readonly issuer: Issuer
@@ -93,7 +93,7 @@ class Seed {
     return invite(this.issuer, { role: 'node', ...terms }, (made, secretHash) => this.tokens.add(made, secretHash))
   }
 
-  /** A machine joins; gives the name that it got. */
+  /** Joins a machine and returns the name that it got. */
   async joined(directory: string, name: string, token: string): Promise<string> {
     return (await joinCluster(join(directory, name), { wish: undefined, name }, [this.place], token)).name
   }

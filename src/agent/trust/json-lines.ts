@@ -1,10 +1,10 @@
 /** One JSON document a line, over a connection. */
 import type { Socket } from 'node:net'
 
-/** The documents that come, until the other end has said all. Rejects for what is no JSON, or too long. */
+/** Yields the incoming documents until the other side ends. Rejects if a line is not JSON or is too long. */
 export async function* jsonLines(socket: Socket, maxCharacters: number): AsyncGenerator<unknown, undefined> {
   let rest = ''
-  // Whoever stops reading may still have something to say.
+  // Keep the socket open: the caller may still write after it stops reading.
   const pieces = socket.setEncoding('utf8').iterator({ destroyOnReturn: false }) as AsyncIterable<string>
   for await (const piece of pieces) {
     const lines = (rest + piece).split('\n')

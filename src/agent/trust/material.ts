@@ -1,28 +1,28 @@
-/** What threads hand to each other of a secured cluster, as plain values, and what a certificate says of its owner. */
+/** A node's certificates and key as plain values that threads can exchange, and the identity that a certificate states. */
 
 export interface TrustMaterial {
   /** PEM, the newest first. */
   readonly authorities: readonly string[]
-  /** PEM of this node's certificate, and of those that lead from it to earlier authorities; and of its key. */
+  /** PEM: this node's certificate followed by the bridges to earlier authorities, and its private key. */
   readonly certificate: string
   readonly key: string
-  /** Serial numbers, hex, lower case. */
+  /** The serial numbers of revoked certificates, in lower-case hex. */
   readonly revoked: readonly string[]
-  /** By name, ms since 1970: certificates that were issued until then count no more. */
+  /** By name, ms since 1970: certificates issued up to that time are revoked. */
   readonly revokedNames?: ReadonlyMap<string, number>
 }
 
-/** What the holder of a certificate may do: be a member, also issue certificates, order everything, order some deliveries, look. */
+/** The roles. Their holders may, in this order: be a member, also issue certificates, order everything, order some deliveries, read. */
 export const ROLES = ['node', 'seed', 'admin', 'deliver', 'read'] as const
 
 export type Role = (typeof ROLES)[number]
 
-/** What a certificate says of its owner. */
+/** The owner of a certificate. */
 export interface Identity {
   readonly name: string
   readonly role: Role
   readonly serial: string
-  /** For role `deliver`: to whom and below which destinations; undefined for all. */
+  /** For the role `deliver`: the allowed receivers (a selector) and destination directories. Undefined allows all. */
   readonly to?: string
   readonly destinations?: readonly string[]
 }

@@ -1,4 +1,4 @@
-/** Where other machines find the first seed of a cluster, as far as it can be known before its agent runs. */
+/** Works out the address of a cluster's first seed, as far as that is possible before its agent runs. */
 import { chooseAddress } from '../address-choice.ts'
 import { isUnspecified, parseAddress } from '../addresses.ts'
 import type { AgentConfig } from '../config/options.ts'
@@ -8,7 +8,7 @@ import type { SeedPlace } from './seed-places.ts'
 
 const DEFAULT_PORT = 7947
 
-/** @returns undefined where the given address, `HOST` or `HOST:PORT`, is none */
+/** @returns undefined if `given` is not a valid `HOST` or `HOST:PORT` */
 export function ownPlace(config: AgentConfig, isAddressGiven: boolean, given?: string): SeedPlace | undefined {
   const { bind, advertise, gossipPort } = config
   const swarmPort = config.swarmPort === 0 ? DEFAULT_PORT : config.swarmPort
@@ -16,7 +16,7 @@ export function ownPlace(config: AgentConfig, isAddressGiven: boolean, given?: s
     const address = parseAddress(given, swarmPort)
     return address === undefined ? undefined : { host: address.host, gossipPort, swarmPort: address.port }
   }
-  // An agent that is told nothing listens on all addresses, once it is in a secured cluster.
+  // In a secured cluster an agent listens on all addresses by default.
   const isToldWhere = isAddressGiven || !isUnspecified(bind)
   const wish = { bind: '::', current: undefined, members: [], sources: [], defaultInterface: readDefaultInterface() }
   const host = isToldWhere ? advertise : (chooseAddress(listAddresses(), wish)?.address ?? '127.0.0.1')

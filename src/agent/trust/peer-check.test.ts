@@ -24,7 +24,7 @@ function material(owner: Omit<Identity, 'serial'>, by: Authority = authority, at
 
 const own = material({ name: 'n1', role: 'node' })
 
-/** What a node finds out about a certificate: the identity, or the code of the error. */
+/** A node's verdict on a certificate: the identity, or the code of the error. */
 function verdict({ certificate }: TrustMaterial, at = now, node: TrustMaterial = own): Omit<Identity, 'serial'> | string {
   const found = new PeerCheck(node).examine(new X509Certificate(certificate), at)
   if (found instanceof PolycastError) return found.code

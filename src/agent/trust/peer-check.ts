@@ -1,9 +1,9 @@
 /**
- * Says who is at the other end of a connection, from its certificate and this node's trust material.
+ * Identifies the other end of a connection, from its certificate and this node's trust material.
  *
- * Node's own verdict is not enough: it is about the handshake, and a resumed session has none; it calls a forged certificate that has
- * expired an expired one; and with `rejectUnauthorized` neither side learns the reason. So connections are made with `rejectUnauthorized:
- * false`, and each of them, resumed ones too, is examined here before anything is said or believed.
+ * Node's own verdict is not enough, for three reasons. It covers the handshake, which a resumed session skips. It reports a forged
+ * certificate that has also expired as merely expired. And with `rejectUnauthorized` neither side learns the reason for a refusal. So
+ * connections use `rejectUnauthorized: false`, and each one, resumed or not, is examined here before any data is sent or trusted.
  */
 import { X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
@@ -16,7 +16,7 @@ import type { Identity, TrustMaterial } from './material.ts'
 
 /** The cheapest first. */
 const CIPHERS = 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256'
-/** How many authorities may have followed each other between the one that is known here and the one that issued a certificate. */
+/** The longest chain of authorities between a known one and the issuer of a certificate. */
 const MAX_SUCCESSIONS = 8
 
 export class PeerCheck {
@@ -31,7 +31,7 @@ export class PeerCheck {
     this.#revoked = new Set(material.revoked)
   }
 
-  /** For both sides of connections of this node: TLS 1.3 alone, with its certificate. */
+  /** The TLS context for this node's incoming and outgoing connections: TLS 1.3 only, with the node's certificate. */
   context(): SecureContext {
     const { authorities, certificate, key } = this.#material
     this.#context ??= createSecureContext({
@@ -40,18 +40,18 @@ export class PeerCheck {
       key,
       minVersion: 'TLSv1.3',
       ciphers: CIPHERS,
-      // Without one, servers that ask for certificates refuse each session that is to be resumed.
+      // Without this, a server that requests client certificates refuses to resume sessions.
       sessionIdContext: 'polycast',
     })
     return this.#context
   }
 
   /**
-   * The owner of a certificate that the other end has shown, or why it is not taken.
+   * Returns the owner of the peer's certificate, or the reason why it is refused.
    *
-   * @param certificate as `getPeerX509Certificate` gives it. Node gives it once for each connection, and not at all to the side that
-   * has dialled with a resumed session: that side keeps the one of the first handshake beside the session.
-   * @param bridges by which earlier authorities vouch for later ones, where they have not come in a handshake.
+   * @param certificate from `getPeerX509Certificate`. Node returns it only once per connection, and never to a client that resumed a
+   * session. So a client keeps the certificate of the first handshake with the session.
+   * @param bridges certificates by which earlier authorities vouch for later ones, if no handshake has brought them.
    */
   examine(certificate: X509Certificate | undefined, now: number, bridges: readonly X509Certificate[] = []): Identity | PolycastError {
     if (certificate === undefined) return fail('certificate-missing', {})
@@ -75,14 +75,14 @@ export class PeerCheck {
       shown.push(next)
     }
     const valid = [...shown, ...bridges].filter(({ validTo }) => now <= Date.parse(validTo))
-    // From now on these are known as well: a resumed session shows the certificate alone, without what leads to it.
+    // Remember these authorities: a resumed session shows only the certificate, without its chain.
     for (const vouched of vouchedFor(valid, this.#authorities))
       if (!this.#authorities.some(({ publicKey }) => publicKey.equals(vouched.publicKey))) this.#authorities.push(vouched)
     return isKnown()
   }
 }
 
-/** Of these certificates those of authorities that known ones vouch for, directly or by one of the others. */
+/** Selects the authority certificates that a known authority vouches for, directly or through others in the list. */
 export function vouchedFor(certificates: readonly X509Certificate[], known: readonly X509Certificate[]): X509Certificate[] {
   const found: X509Certificate[] = []
   let left = certificates.filter(({ ca }) => ca).slice(0, MAX_SUCCESSIONS)
@@ -98,9 +98,9 @@ function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): bool
   return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
 }
 
-/** What a certificate says, whoever issued it; undefined where it is none of a member or of somebody who gives orders. */
+/** Reads the identity without checking the issuer. Returns undefined unless the certificate has a name and a Polycast role. */
 export function identityOf(certificate: X509Certificate): Identity | undefined {
-  // In Node 20 this breaks `node:tls` where that was not loaded before; here it was.
+  // In Node 20 `toLegacyObject()` breaks `node:tls` unless that is already loaded. This module has loaded it.
   const subject: Partial<Record<string, string | string[]>> = { ...certificate.toLegacyObject().subject }
   const { CN: name, OU: unit } = subject
   const role = ROLES.find((one) => one === unit)
@@ -109,7 +109,7 @@ export function identityOf(certificate: X509Certificate): Identity | undefined {
   return role === 'deliver' ? withLimits(identity, certificate.subjectAltName ?? '') : identity
 }
 
-/** Without its limits a certificate of this role is good for nothing, rather than for everything. */
+/** Adds the limits of the role `deliver`. A certificate of this role that lacks them is refused rather than unlimited. */
 function withLimits(identity: Identity, names: string): Identity | undefined {
   const uri = names.split(', ').find((one) => one.startsWith(`URI:${LIMITS_URI}`))
   if (uri === undefined) return undefined
@@ -123,7 +123,7 @@ function withLimits(identity: Identity, names: string): Identity | undefined {
   }
 }
 
-/** The name in a certificate that nobody has vouched for yet, fit for a message. */
+/** The name in a certificate that is not verified yet, made safe for an error message. */
 function shownName(certificate: X509Certificate): string {
   const name: unknown = certificate.toLegacyObject().subject?.CN
   return typeof name === 'string' && name !== '' ? name.replace(/\p{Cc}/gu, ' ').slice(0, 128) : '(without a name)'

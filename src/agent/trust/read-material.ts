@@ -1,4 +1,4 @@
-/** Reads what a data directory has of a secured cluster: `trust/` with `authorities.pem`, `node.pem`, `node.key` and `revoked`. */
+/** Reads the trust material of a data directory: `authorities.pem`, `node.pem`, `node.key` and `revoked` in `trust/`. */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errnoOf, fromErrno } from '../errors.ts'
@@ -7,12 +7,15 @@ import { readRevocations } from './revocations.ts'
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g
 
-/** The certificates of a text, one by one. */
+/** Splits a PEM text into its certificates. */
 export function pemsOf(text: string): string[] {
   return text.match(CERTIFICATE) ?? []
 }
 
-/** Undefined where the node has no certificate, and so is in no secured cluster. Where only a part is there, nothing goes on without: data-dir-unusable. */
+/**
+ * Returns undefined if the node has no certificate, and so is not in a secured cluster. Fails with data-dir-unusable if it has a
+ * certificate but lacks the key or the authorities.
+ */
 export async function readMaterial(dataDirectory: string): Promise<TrustMaterial | undefined> {
   const read = async (name: string, isNeeded: boolean): Promise<string | undefined> => {
     const path = join(dataDirectory, 'trust', name)

@@ -1,14 +1,14 @@
 /**
- * The log of certificates that count no more, which is only ever added to. A line is
+ * The append-only log of revoked certificates. A line has one of two forms:
  *
- *   SERIAL NAME TIME      this one certificate, as of a token for orders
- *   * NAME TIME           each that was issued to NAME until then, as of a machine that was stolen
+ *   SERIAL NAME TIME      revokes one certificate, such as that of an access token
+ *   * NAME TIME           revokes every certificate issued to NAME up to that time, as for a stolen machine
  */
 
 export interface Revocations {
-  /** Hex, lower case. */
+  /** Serial numbers, in lower-case hex. */
   readonly revoked: readonly string[]
-  /** By name, ms since 1970: certificates that were issued until then count no more. */
+  /** By name, ms since 1970: certificates issued up to that time are revoked. */
   readonly revokedNames: ReadonlyMap<string, number>
 }
 
@@ -25,15 +25,15 @@ export function readRevocations(log: string): Revocations {
   return { revoked, revokedNames }
 }
 
-/** Certificates live for a year at the most, and members may renew theirs for another one. */
+/** A certificate lives for at most a year, and a member may renew it up to a year after that. */
 const OF_USE_MS = 2 * 366 * 86_400_000
 
-/** Whether a line can still be about a certificate that would count without it: others need not be passed on. */
+/** Whether a line may still concern a certificate that would otherwise be accepted. Older lines need not be passed on. */
 export function isOfUse(line: string, now: number): boolean {
   return Date.parse(line.slice(line.lastIndexOf(' ') + 1)) > now - OF_USE_MS
 }
 
-/** The line by which one certificate counts no more, or without a serial number all of a name. */
+/** The line that revokes one certificate or, without a serial number, all certificates of a name. */
 export function revocation(name: string, now: number, serial: string = '*'): string {
   return `${serial} ${name} ${new Date(now).toISOString()}`
 }

@@ -1,6 +1,6 @@
 /**
- * Makes the node of a data directory a member of a secured cluster: the first one of a new cluster, or one more by a token. All that the node
- * needs is written beside the place where it belongs and put there at once, so that a node has either all of it or nothing.
+ * Makes a node a member of a secured cluster: either the first one of a new cluster, or a further one that joins with a token. The files
+ * are written to a temporary folder, which is then renamed into place. So a node has either all of them or none.
  */
 import { createPrivateKey, createPublicKey, randomBytes, X509Certificate } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
@@ -25,7 +25,7 @@ import { hashOfSecret } from './token-log.ts'
 import type { MadeToken } from './token-log.ts'
 import { TrustFiles } from './trust-files.ts'
 
-/** The first tokens, and others by default, are good for so long, ms. */
+/** The lifetime of a cluster's first tokens, and the default for later ones. */
 export const TOKEN_LIFETIME_MS = 86_400_000
 const GOSSIP_KEY_BYTES = 32
 
@@ -34,7 +34,7 @@ export function newGossipKey(): string {
   return randomBytes(GOSSIP_KEY_BYTES).toString('base64')
 }
 
-/** Begins a cluster. `place` is where its first seed is found. Errors: bad-request, already-secured, data-dir-unusable, no-space. */
+/** Creates a cluster. `place` is the address of its first seed. Errors: bad-request, already-secured, data-dir-unusable, no-space. */
 export async function beginCluster(dataDirectory: string, name: string, place: SeedPlace): Promise<void> {
   checkName(name)
   const former = await readMaterial(dataDirectory)
@@ -55,7 +55,7 @@ export async function beginCluster(dataDirectory: string, name: string, place: S
   await files.takePlace()
 }
 
-/** How a machine may join: all that a seed's operator decides. */
+/** The terms of a join token, as a seed's operator sets them. */
 export interface Invitation {
   readonly role: 'node' | 'seed'
   readonly name?: string
@@ -81,25 +81,25 @@ export async function invite(
   return { id, token, expiresAt }
 }
 
-/** What a machine would like to be called: as somebody has said, or as it is called anyway. */
+/** The name that a machine asks for: `wish` if the operator gave one, else its usual `name`. */
 export interface NameWish {
   readonly wish: string | undefined
   readonly name: string
 }
 
-/** What came of joining. */
+/** The result of joining. */
 export interface Joined {
-  /** The seed has decided it. */
+  /** The name that the seed has assigned. */
   readonly name: string
   /** False where the node was a member already. */
   readonly isNew: boolean
   /** The seed that has answered, `host:port`. */
   readonly seed: string
-  /** The folder in which the secrets of an earlier cluster are kept. */
+  /** The folder to which the secrets of an earlier cluster were moved. */
   readonly former?: string
 }
 
-/** After these errors of one seed the next one is asked. */
+/** These errors concern only one seed, so the next seed is tried. */
 const OF_ONE_SEED: readonly ErrorCode[] = [
   'seed-unreachable',
   'not-a-seed',
@@ -110,12 +110,12 @@ const OF_ONE_SEED: readonly ErrorCode[] = [
 ]
 
 /**
- * Joins a cluster at the first of its seeds that can let machines in. The secrets of another cluster, or of one that has revoked this node,
- * are put aside. Errors: those of `requestJoin` at the first seed, or the refusal of a later one; join-token-damaged.
+ * Joins a cluster at the first of its seeds that can admit machines. Secrets of another cluster, or of one that has revoked this node, are
+ * moved aside. Errors: those of `requestJoin` at the first seed, or the refusal of a later one; join-token-damaged.
  */
 export async function joinCluster(dataDirectory: string, wish: NameWish, places: readonly SwarmPlace[], text: string): Promise<Joined> {
   const token = readJoinToken(text)
-  // One key for all seeds: a seed whose answer was lost has noted the use for this key.
+  // Use one key for all seeds: a seed whose answer was lost has recorded the token's use under this key.
   const key = makeKey()
   let first: unknown
   for (const place of places) {
@@ -140,7 +140,7 @@ async function joinAt(
   const isOfCluster = material?.authorities.some((pem) => authorityHash(pem) === token.authority) === true
   if (material !== undefined && isOfCluster && (wish === undefined || wish === nameOf(material))) {
     const renewed = await requestRenewal(place, material).catch((error: unknown) => {
-      // It was a member, and the token makes it one again.
+      // The node is no longer a member, so it joins again with the token.
       if (isPolycastError(error, 'certificate-revoked') || isPolycastError(error, 'certificate-lapsed')) return undefined
       throw error
     })
@@ -155,7 +155,7 @@ async function joinAt(
   const files = await newFolder(dataDirectory)
   await files.write('node.key', known.key)
   const [first, ...others] = enrolment.seeds
-  // As this machine has found it: behind address translation the seed does not know that itself.
+  // Keep the address at which this machine reached the seed. Behind NAT the seed does not know that address.
   const answering = { gossipPort: DEFAULT_GOSSIP_PORT, ...first, host: place.host, swarmPort: place.port }
   await keepEnrolment(files, { ...enrolment, seeds: [answering, ...others] }, [authority])
   const former = await files.takePlace()
@@ -167,7 +167,9 @@ async function joinAt(
   }
 }
 
-/** Writes what a seed has given, after a look at who has signed it; says whether anything is new. Errors: certificate-foreign, data-dir-unusable. */
+/**
+ * Verifies the signature of an enrolment and writes it. Returns whether anything changed. Errors: certificate-foreign, data-dir-unusable.
+ */
 export async function keepEnrolment(files: TrustFiles, enrolment: Enrolment, authorities: readonly string[]): Promise<boolean> {
   const { certificate, authorityKey, seeds } = enrolment
   const state = openState(enrolment.state, authorities)
@@ -179,20 +181,20 @@ export async function keepEnrolment(files: TrustFiles, enrolment: Enrolment, aut
   return true
 }
 
-/** Any other key is that of an earlier authority: a seed that was off may give it. */
+/** Whether this node has the newest authority's key. That key must not be replaced: a seed that was off may send an earlier one. */
 async function hasNewestKey(files: TrustFiles): Promise<boolean> {
   const [key, authorities] = [await files.read('authority.key'), await files.read('authorities.pem')]
   return key !== '' && new X509Certificate(authorities).checkPrivateKey(createPrivateKey(key))
 }
 
-/** A seed that does not know the newest authority yet issues by an earlier one. */
+/** Whether the new certificate is from an earlier authority than the present one. That happens if the seed has missed a rotation. */
 async function isStepBack(files: TrustFiles, certificate: string): Promise<boolean> {
   const [present, authorities] = [await files.read('node.pem'), await files.read('authorities.pem')]
   const newest = new X509Certificate(authorities).publicKey
   return present !== '' && new X509Certificate(present).verify(newest) && !new X509Certificate(certificate).verify(newest)
 }
 
-/** The line that makes another machine a member. The seeds are one word, so that scripts find the token at the same place. */
+/** The command that joins another machine. The seeds form one word, so that scripts always find the token at the same position. */
 export function joinLine(places: readonly SwarmPlace[], token: string): string {
   return `polycast join ${places.map(({ host, port }) => formatAddress(host, port)).join(',')} --token ${token}`
 }

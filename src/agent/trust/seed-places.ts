@@ -1,4 +1,4 @@
-/** Where seeds of a secured cluster were last: whom a node asks for its certificate, and for the other members. */
+/** The last known addresses of a secured cluster's seeds. A node asks there for its certificate and for the other members. */
 import type { TrustFiles } from './trust-files.ts'
 
 export interface SeedPlace {
@@ -8,7 +8,7 @@ export interface SeedPlace {
   readonly swarmPort: number
 }
 
-/** More are of no use. */
+/** Further addresses are dropped; a node never needs that many. */
 const MAX_PLACES = 16
 
 export async function readSeedPlaces(files: TrustFiles): Promise<readonly SeedPlace[]> {
@@ -16,7 +16,7 @@ export async function readSeedPlaces(files: TrustFiles): Promise<readonly SeedPl
   return text === '' ? [] : (JSON.parse(text) as SeedPlace[])
 }
 
-/** Notes where they are, the most useful first; with nobody there those of before are kept. */
+/** Stores the addresses, the most useful first. An empty list leaves the stored ones as they are. */
 export async function keepSeedPlaces(files: TrustFiles, places: readonly SeedPlace[]): Promise<void> {
   const text = JSON.stringify(places.slice(0, MAX_PLACES))
   if (places.length > 0 && text !== (await files.read('seeds'))) await files.write('seeds', text)

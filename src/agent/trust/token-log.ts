@@ -1,6 +1,6 @@
 /**
- * The file `tokens`: the tokens that were made while no agent ran, a line of JSON each. The agent takes them over into its records at its
- * start (tokens.ts). Earlier versions noted uses and removals here, too. The file has the hashes of secrets, never the secrets.
+ * The file `tokens` holds the tokens that were made while no agent ran, one JSON line each. The agent moves them into its records when it
+ * starts (tokens.ts). Files from earlier versions also hold uses and removals. Secrets are stored only as hashes.
  */
 import { createHash } from 'node:crypto'
 import type { Role } from './material.ts'
@@ -10,20 +10,20 @@ import type { TrustFiles } from './trust-files.ts'
 export interface MadeToken {
   readonly id: string
   readonly role: Role
-  /** The one that its bearer gets, whatever he calls himself. */
+  /** The name that the bearer gets, regardless of the name that it asks for. */
   readonly name?: string
-  /** How many machines may come by it; any number by default. */
+  /** How many machines may join with it; any number by default. */
   readonly uses?: number
   /** Ms since 1970. */
   readonly createdAt: number
   readonly expiresAt: number
-  /** Of a token for orders: its certificate. */
+  /** For an access token: the serial number of its certificate. */
   readonly serial?: string
 }
 
 /** A token as it is now. */
 export interface ListedToken extends MadeToken {
-  /** Names of the machines that have come by it. */
+  /** The names of the machines that have joined with it. */
   readonly usedBy: readonly string[]
 }
 
@@ -39,7 +39,7 @@ export class TokenLog {
     this.#files = files
   }
 
-  /** Notes a token; one by which machines join has the hash of a secret. */
+  /** Appends a token. A join token comes with the hash of its secret. */
   async add(made: MadeToken, hash?: string): Promise<void> {
     const entry: Entry = { made, ...(hash === undefined ? {} : { hash }) }
     await this.#files.add('tokens', [JSON.stringify(entry)])
@@ -49,7 +49,7 @@ export class TokenLog {
     await this.#files.write('tokens', '')
   }
 
-  /** Those that have not been removed. */
+  /** Returns the tokens that have not been removed. */
   async read(): Promise<{ readonly token: ListedToken; readonly hash: string | undefined }[]> {
     const tokens = new Map<string, { token: ListedToken & { usedBy: string[] }; hash: string | undefined }>()
     for (const line of (await this.#files.read('tokens')).split('\n')) {
@@ -63,12 +63,12 @@ export class TokenLog {
   }
 }
 
-/** All that seeds keep of a secret, hex. */
+/** The hash of a secret, hex. Seeds keep only this. */
 export function hashOfSecret(secret: string): string {
   return createHash('sha256').update(secret).digest('hex')
 }
 
-/** Undefined for a line that a crash has cut. */
+/** Returns undefined for a line that a crash has truncated. */
 function entryOf(line: string): Entry | undefined {
   try {
     return JSON.parse(line) as Entry

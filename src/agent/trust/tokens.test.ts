@@ -1,4 +1,4 @@
-/** Tokens and names at several seeds, which crash and are parted. */
+/** Tokens and names at several seeds, with crashes and partitions. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import test from 'node:test'
@@ -30,12 +30,12 @@ class Seeds {
     return new Tokens(this.bed.of(seed), this.issuer(seed))
   }
 
-  /** The id of a token stands for the hash of its secret, too. */
+  /** A token's id also serves as the hash of its secret. */
   make(seed: string, id: string, terms: Partial<MadeToken> = {}): Promise<readonly string[]> {
     return this.at(seed).add(made(id, terms), id)
   }
 
-  /** Gives the name of the machine, or the code of the error. */
+  /** Returns the name of the machine, or the code of the error. */
   join(seed: string, id: string, wish: string, keyHash: string = wish): Promise<string> {
     return this.at(seed)
       .admit({ secretHash: id, wish, keyHash })

@@ -1,8 +1,8 @@
 /**
- * The tokens of a cluster and the names that they have given, as records on the seeds: every seed knows them. docs/specs/17-records.md §7.
+ * Keeps a cluster's tokens and the names given out with them as records, so that every seed knows them (docs/specs/17-records.md §7).
  *
- * A seed *claims* a name or a use before it gives it: it writes the claim to most of the keepers, and then reads from most of them. Of two
- * seeds that do so at once, one at least sees the other. A seed that sees too many claims takes its own back.
+ * A seed *claims* a name, or a use of a token, before it gives it out. It writes the claim to a majority of the keepers, and then reads
+ * from a majority. If two seeds do so at once, at least one sees the other's claim. A seed that sees too many claims withdraws its own.
  */
 import { hash, randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -20,7 +20,7 @@ import type { ListedToken, MadeToken } from './token-log.ts'
 /** A machine's hold on a name, or on one use of a token. */
 interface Claim {
   readonly name: string
-  /** The same for a machine that asks again with the same key, as at another seed. */
+  /** Identifies the machine. It stays the same if the machine asks again with the same key, for example at another seed. */
   readonly who: string
   /** Ms since 1970. */
   readonly at: number
@@ -42,11 +42,11 @@ const madeToken: z.ZodType<MadeToken> = z.object({
 const MADE = 'made'
 const REMOVED = 'removed'
 const CLAIM = 'claim/'
-/** A token that has expired so long ago is not listed any more, ms. */
+/** A token is still listed for this long after it has expired. */
 const LISTED_EXPIRED_MS = 30 * 86_400_000
-/** A seed that is silent for so long counts as parted for this machine's join, which may take 5 s in all. */
+/** A seed that is silent for this long counts as cut off for the rest of one join. A join may take 5 s in all. */
 const SILENT_MS = 2_000
-/** Tries of a claim that meets others, and the longest pause between two of them. */
+/** How often a claim that collides with others is tried, and the longest pause between two tries. */
 const MAX_TRIES = 6
 const MAX_PAUSE_MS = 150
 
@@ -63,8 +63,8 @@ export class Tokens {
   }
 
   /**
-   * Takes over the tokens that were made without an agent. From now on nothing is decided before `acquainted`, as other seeds may know more.
-   * Only the first seed at its first start has nobody to wait for. Errors: data-dir-unusable, no-space.
+   * Moves the tokens that were made without an agent into the records. Later decisions wait for `acquainted`, since other seeds may know
+   * more. Only the first seed at its first start does not wait. Errors: data-dir-unusable, no-space.
    */
   async start(acquainted: Promise<void>, hasHadMembers: boolean): Promise<void> {
     const logged = await this.#issuer.tokenLog.read()
@@ -84,7 +84,7 @@ export class Tokens {
     if (hasHadMembers || [...this.#records.subjects('token')].length === 0) this.#acquainted = acquainted
   }
 
-  /** Decides about the machines that come to this node's data plane. */
+  /** Answers the data plane's calls about machines that ask to join. */
   serve(dataPlane: Pick<DataPlane, 'onCall'>, selfName: string): void {
     dataPlane.onCall(ADMIT, async (application, { name, hasSeedRole }) => {
       if (name !== selfName || hasSeedRole !== true) throw fail('not-a-seed', { name })
@@ -92,11 +92,11 @@ export class Tokens {
     })
   }
 
-  /** Keeps a token; one by which machines join has the hash of a secret. Gives the nodes that have it. */
+  /** Stores a token; a join token comes with the hash of its secret. Returns the nodes that have stored it. */
   async add(made: MadeToken, secretHash?: string): Promise<readonly string[]> {
     const [by] = await Promise.all([
       this.#write(subjectOf(made, secretHash), { key: MADE, value: made }),
-      // No machine may get the name of somebody who orders.
+      // Reserve the name of an access token, so that no machine can get it.
       secretHash === undefined && made.name !== undefined
         ? this.#write(`machine/${made.name}`, noted(made.name, made.createdAt))
         : undefined,
@@ -104,12 +104,12 @@ export class Tokens {
     return by
   }
 
-  /** Those that have not been removed, the newest last. */
+  /** Returns the tokens that have not been removed, the newest last. */
   async list(): Promise<ListedToken[]> {
     const found = await this.#all()
     const uses = new Map(found.map(({ token, records }) => [token.id, claimsOf(records)]))
     const unlimited = new Set(found.filter(({ token }) => token.uses === undefined).map(({ token }) => token.id))
-    // A token for any number of machines does not count them. Their names say by which token they came.
+    // A token with unlimited uses does not record them. The claims on the machines' names say which token each one used.
     for (const records of unlimited.size === 0 ? [] : (await this.#records.list('machine')).subjects.values())
       for (const one of claimsOf(records)) if (unlimited.has(one.token)) uses.get(one.token)!.push(one)
     return found
@@ -124,12 +124,12 @@ export class Tokens {
     return found
   }
 
-  /** Removes the token that `find` has found. Gives the nodes that know it. */
+  /** Removes the token that `find` has found. Returns the nodes that have stored the removal. */
   remove(subject: string): Promise<readonly string[]> {
     return this.#write(subject, { key: REMOVED, value: true })
   }
 
-  /** Decides whether a machine comes in, and as whom. Errors: join-token-refused, name-taken, bad-request, overloaded. */
+  /** Decides whether a machine may join, and with which name and role. Errors: join-token-refused, name-taken, bad-request, overloaded. */
   async admit({ secretHash, wish, keyHash, certifiedName }: Application): Promise<Admission> {
     await this.#acquainted
     const subject = `token/${secretHash}`
@@ -142,7 +142,7 @@ export class Tokens {
     const { keepers } = this.#records
     const silent = keepers.areMost(from, subject) ? [] : keepers.of(subject).flatMap((one) => (from.includes(one.name) ? [] : one.name))
     const revokedAt = await this.#issuer.revokedAt(name)
-    // A machine that was revoked is another one afterwards, and needs another use.
+    // After a revocation the machine counts as a new one, and needs another use of the token.
     const who = hash('sha256', `${keyHash} ${name} ${revokedAt}`).slice(0, 32)
     const own = { name, who, at: Math.max(this.#now(), revokedAt + 1), token: token.id }
     const { uses } = token
@@ -154,7 +154,7 @@ export class Tokens {
             return others.length < uses ? undefined : refusal(`it was used up by ${others.join(', ')}`)
           })
     try {
-      // A token for a name says that its machine may be another one now.
+      // A token made for a name lets a new machine take that name over.
       const isEntitled = token.name !== undefined || certifiedName === name
       const isNotedHere = await this.#issuer.hasName(name)
       await this.#claim(`machine/${name}`, own, silent, (claims) => {
@@ -169,7 +169,7 @@ export class Tokens {
     return { name, role: token.role }
   }
 
-  /** Makes a claim, unless `objection` has an error for the claims that are there. Gives the function that takes it back. */
+  /** Makes a claim, unless `objection` returns an error for the existing claims. Returns a function that withdraws the claim. */
   async #claim(
     subject: string,
     own: Claim,
@@ -179,7 +179,7 @@ export class Tokens {
     const reach = this.#most(subject, silent)
     const key = `${CLAIM}${randomBytes(8).toString('hex')}`
     const takeBack = (): Promise<unknown> => this.#records.write(subject, [{ key, value: undefined }], reach)
-    // The copy here has the claims that this seed has made while the others were asked.
+    // The local copy adds the claims that this seed made while it waited for the other keepers.
     const objectionTo = (records: Subject): Error | undefined =>
       objection(claimsOf(new Map([...records, ...(this.#records.held(subject) ?? [])])))
     for (let tries = 0; tries < MAX_TRIES; tries++) {
@@ -206,7 +206,7 @@ export class Tokens {
     return (await this.#records.write(subject, [change], this.#most(subject))).by
   }
 
-  /** Waits for most of the keepers, or for all of them but the silent ones. */
+  /** A quorum: a majority of the keepers, or all of them except the silent ones. */
   #most(subject: string, silent: readonly string[] = []): Reach {
     const { keepers } = this.#records
     const areAll = (names: readonly string[]): boolean => keepers.of(subject).every(({ name }) => [...names, ...silent].includes(name))
@@ -226,13 +226,13 @@ function claimsOf(records: Subject): Claim[] {
   return [...records.values()].flatMap((record) => (record.key.startsWith(CLAIM) ? (claim.safeParse(valueOf(record)).data ?? []) : []))
 }
 
-/** Each machine once, the first one first. */
+/** The name of each machine once, in the order of their claims. */
 function namesOf(claims: readonly Claim[]): string[] {
   const inOrder = claims.toSorted((a, b) => a.at - b.at || (a.who < b.who ? -1 : 1))
   return [...new Map(inOrder.map(({ who, name }) => [who, name])).values()]
 }
 
-/** The claim for a name that no machine has come for by these records. */
+/** A claim that reserves a name which was not given out through these records. */
 function noted(name: string, at: number): Change {
   return { key: `${CLAIM}noted`, value: { name, who: '', at, token: '' } satisfies Claim }
 }

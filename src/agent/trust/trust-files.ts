@@ -1,6 +1,6 @@
 /**
- * The folder `trust/` of a data directory: the secrets of a node in a secured cluster, and what it knows of the others. Files are written
- * whole or only ever added to, for the agent's user alone, so that a crash leaves each as it was before or after.
+ * The folder `trust/` of a data directory. It holds the secrets of a node in a secured cluster, and its knowledge of the other members.
+ * Only the agent's user can read the files. Each is replaced atomically or only appended to, so a crash leaves the old or the new state.
  */
 import { randomBytes } from 'node:crypto'
 import { appendFile, chown, mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises'
@@ -9,7 +9,7 @@ import { errnoOf, fromErrno } from '../errors.ts'
 
 const OWNER_ALONE = 0o600
 
-/** `authority.key`, `tokens` and `names` are on seeds alone. */
+/** Only seeds have `authority.key`, `tokens` and `names`. */
 export type TrustFile =
   | 'authorities.pem'
   | 'node.pem'
@@ -36,7 +36,7 @@ export class TrustFiles {
     return join(this.directory, name)
   }
 
-  /** Empty where there is no such file. */
+  /** Returns an empty text if the file does not exist. */
   async read(name: TrustFile): Promise<string> {
     try {
       return await readFile(this.path(name), 'utf8')
@@ -66,7 +66,7 @@ export class TrustFiles {
     })
   }
 
-  /** Puts this folder in the place of `trust/`; one that is there is kept beside it, under the name that is given back. */
+  /** Renames this folder to `trust/`. An existing `trust/` is moved aside first, and its new path is returned. */
   async takePlace(): Promise<string | undefined> {
     const place = join(this.dataDirectory, 'trust')
     const former = `${place}-until-${new Date().toISOString().replace(/[:.]/g, '-')}`
@@ -94,7 +94,7 @@ export class TrustFiles {
     }
   }
 
-  /** What root writes belongs to whom the data directory belongs: the agent's user. */
+  /** When running as root, gives the file to the owner of the data directory, which is the agent's user. */
   async #handOver(path: string): Promise<void> {
     if (process.getuid?.() !== 0) return
     const { uid, gid } = await stat(this.dataDirectory)

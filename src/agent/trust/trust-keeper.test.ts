@@ -1,4 +1,4 @@
-/** Changes of a cluster on their way through many members, whose calls to each other are function calls here. */
+/** Spreads changes of a cluster through many members. Their calls to each other are plain function calls here. */
 import assert from 'node:assert/strict'
 import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -25,7 +25,7 @@ type Handler = (params: unknown) => Promise<unknown>
 class Members {
   readonly keepers: Map<string, TrustKeeper> = new Map()
   readonly handlers: Map<string, Handler> = new Map()
-  /** By the name of who was called. */
+  /** The number of calls that each member received. */
   readonly calls: Map<string, number> = new Map()
   readonly down: Set<string> = new Set()
   readonly #directory: string
@@ -40,7 +40,7 @@ class Members {
     }))
   }
 
-  /** The first one is a seed; all others have what it has, but its secrets. */
+  /** The first member is a seed. The others get copies of its files, without its secrets. */
   static async open(t: TestContext, names: readonly string[]): Promise<Members> {
     const directory = await mkdtemp(join(tmpdir(), 'polycast-keepers-'))
     t.after(() => rm(directory, { recursive: true }))

@@ -1,8 +1,8 @@
 /**
- * Keeps a running node of a secured cluster in it: renews its certificate, takes what seeds change, and passes that on.
+ * Keeps a running node in its secured cluster: it renews the node's certificate, adopts the changes that seeds make, and passes them on.
  *
- * A change goes from member to member: each tells a few, and gives each of them a part of the others to tell. It is signed, so that none of
- * them can change it. Whoever is not reached, as it was off, asks a seed at its next start, and now and then.
+ * A change spreads along a tree. Each member tells a few others, and gives each of them a share of the remaining members to tell. The
+ * change is signed, so no member can alter it. A member that misses it, because it was off, asks a seed at its next start and periodically.
  */
 import { createPublicKey, X509Certificate } from 'node:crypto'
 import { formatAddress } from '../addresses.ts'
@@ -26,32 +26,35 @@ export interface TrustKeeperOptions {
   readonly dataPlane: Pick<AgentDataPlane, 'call' | 'onCall' | 'setTrust' | 'swarmPort'>
   readonly clock: Clock
   readonly log: Record<'debug' | 'info' | 'warn', (fields: object, message: string) => void>
-  /** Told of each change, for those who judge callers and orders. */
+  /** Called after each change, for the parts that check callers and orders. */
   readonly onMaterial: (material: TrustMaterial) => void
 }
 
-/** What became of a change on its way to the members. */
+/** The result of spreading a change to the members. */
 export interface Spread {
-  /** Names of those who have not got it. */
+  /** The members that did not get the change. */
   readonly missing: readonly string[]
-  /** Names of those whose certificate is not of the newest authority. */
+  /** The members whose certificate is not from the newest authority. */
   readonly behind: readonly string[]
 }
 
-/** The call by which a change goes on: the signed state, and the names of those who are to be told. */
+/** The call that passes a change on. It carries the signed state and the names of the members still to be told. */
 const TELL = 'trust.tell'
-/** Members that one tells itself. */
+/** The number of members that one node tells directly. */
 const FAN_OUT = 8
 const TELL_TIMEOUT_MS = 5000
-/** Between two looks at whether something is to be renewed, ms; when nobody else is there, this node may have missed a change. */
+/** The interval between checks for renewal. It is shorter while this node sees no other member, since it may have missed a change. */
 const UPKEEP_MS = 15 * 60_000
 const LONELY_UPKEEP_MS = 30_000
-/** The half of the first pause after an attempt that failed, ms; each further one is twice as long. */
+/** The base of the exponential backoff: the pause after the first failure is twice this, and doubles with each further one. */
 const RETRY_MS = 500
-/** After a new authority each member has its certificate renewed some time within so long for each of them, ms: seeds issue some hundred a second. */
+/**
+ * After a new authority, renewals are spread at random over this time multiplied by the number of members. Seeds issue some hundred
+ * certificates a second.
+ */
 const RENEWAL_SPREAD_MS = 20
 const SEEDS_ASKED = 4
-/** Names of new members are written down together after so long, ms. */
+/** The names of new members are collected for this long, then written together. */
 const NOTE_MS = 1000
 
 export class TrustKeeper {
@@ -60,7 +63,7 @@ export class TrustKeeper {
   #cancelUpkeep: () => void = () => undefined
   #isClosed = false
   readonly #newNames: Set<string> = new Set()
-  /** Attempts that have failed since the last one that did not. */
+  /** The number of consecutive failed attempts. */
   #failures = 0
 
   constructor(options: TrustKeeperOptions) {
@@ -68,7 +71,7 @@ export class TrustKeeper {
     this.issuer = new Issuer(options.dataDirectory, () => options.clock.now())
   }
 
-  /** Members may tell this one of changes from now on. */
+  /** Starts to accept changes from other members. */
   serve(): void {
     const { dataPlane, gossip } = this.#options
     dataPlane.onCall(TELL, async (params) => {
@@ -79,7 +82,7 @@ export class TrustKeeper {
     })
   }
 
-  /** Renews what gets old, now and then. Gossip runs by now. */
+  /** Starts the periodic renewal. Gossip must be running. */
   start(): void {
     this.#options.gossip.onMemberEvent(({ change, member }) => {
       if (change === 'joined') this.#noteSoon(member.name)
@@ -93,7 +96,7 @@ export class TrustKeeper {
     this.#cancelUpkeep()
   }
 
-  /** Takes a change of the cluster, and has this node go by it at once. Errors: certificate-foreign. */
+  /** Adopts a change of the cluster and applies it at once. Errors: certificate-foreign. */
   async adopt(signed: SignedState): Promise<void> {
     const { files } = this.issuer
     const before = await this.issuer.authorities()
@@ -106,7 +109,7 @@ export class TrustKeeper {
     this.#scheduleUpkeep(isSeed ? 0 : Math.random() * RENEWAL_SPREAD_MS * this.#options.gossip.members().length)
   }
 
-  /** Tells members by way of each other; whoever is passed over is told directly. */
+  /** Tells the named members along a tree. If one does not answer, this node tells that member's share itself. */
   async tell(state: SignedState, names: readonly string[]): Promise<Spread> {
     const members = this.#options.gossip.members()
     const wanted = new Set(names)
@@ -143,7 +146,7 @@ export class TrustKeeper {
     }
   }
 
-  /** Has all parts of this node go by what its files have now. */
+  /** Makes all parts of this node use the present contents of its trust files. */
   async apply(): Promise<void> {
     const { dataDirectory, dataPlane, gossip } = this.#options
     const material = await readMaterial(dataDirectory)
@@ -181,7 +184,10 @@ export class TrustKeeper {
     this.#cancelUpkeep = this.#options.clock.schedule(delayMs, () => void this.#upkeep())
   }
 
-  /** A seed with the newest authority's key issues its own certificate. Like all others it asks seeds, until one answers, what has changed while it was off. */
+  /**
+   * A seed with the newest authority's key issues its own certificate. Like every other node, it also asks seeds for the changes that it
+   * missed while it was off, until one answers.
+   */
   async #renew(): Promise<boolean> {
     const { dataDirectory, gossip } = this.#options
     const [newest] = await this.issuer.authorities()
@@ -206,7 +212,7 @@ export class TrustKeeper {
     throw last
   }
 
-  /** In any order, so that they share the work. */
+  /** The other seeds in random order, so that they share the load. */
   async #seeds(): Promise<SeedPlace[]> {
     const places = new Map(
       [...(await readSeedPlaces(this.issuer.files)), ...this.#liveSeeds()].map((place) => [
@@ -227,7 +233,7 @@ export class TrustKeeper {
       .map(({ address: host, gossipPort, swarmPort }) => ({ host, gossipPort, swarmPort }))
   }
 
-  /** Seeds tell joiners where they are themselves, first of all. */
+  /** Stores the addresses of the seeds. A seed puts itself first, since it passes this list to joining machines. */
   async #noteSeeds(): Promise<void> {
     const { gossip, dataPlane } = this.#options
     const isSeed = await this.issuer.isSeed()
@@ -237,7 +243,7 @@ export class TrustKeeper {
     if (isSeed) this.#note(gossip.members().map(({ name }) => name))
   }
 
-  /** Thousands may come at once. */
+  /** Batches the names, since thousands of members may join at once. */
   #noteSoon(name: string): void {
     if (this.#newNames.size === 0) {
       this.#options.clock.schedule(NOTE_MS, () => {
@@ -248,7 +254,7 @@ export class TrustKeeper {
     this.#newNames.add(name)
   }
 
-  /** Names that other seeds have given are taken here, too. */
+  /** On a seed, marks names as taken, including those that other seeds have given out. */
   #note(names: readonly string[]): void {
     this.issuer
       .isSeed()
@@ -256,7 +262,7 @@ export class TrustKeeper {
       .catch((error: unknown) => this.#options.log.debug({ reason: asPolycastError(error).message }, 'names of members are not noted'))
   }
 
-  /** Whoever was shut out is not waited for. */
+  /** Removes a failed member from the list if it was revoked, since it will not come back. */
   async #forgetRevoked(name: string): Promise<void> {
     try {
       if (!(await this.issuer.isSeed()) || !(await this.issuer.isRevoked(name))) return

@@ -1,4 +1,4 @@
-/** What operators order at a seed of a secured cluster: tokens, revocations, another authority (docs/operating/trust.md). */
+/** The operator's commands at a seed of a secured cluster: tokens, revocations, and replacing the authority (docs/operating/trust.md). */
 import { createPublicKey, randomBytes, X509Certificate } from 'node:crypto'
 import { writeAccessToken } from '../access/access-token.ts'
 import { parseSelector } from '../deliveries/selector.ts'
@@ -20,7 +20,7 @@ import type { Spread, TrustKeeper } from './trust-keeper.ts'
 /** A token that is to be made. */
 export interface TokenOrder {
   role?: Role
-  /** Whose it is; a machine has this name then. */
+  /** The token's owner. A machine that joins with the token gets this name. */
   name?: string
   uses?: number
   lifetimeMs?: number
@@ -33,20 +33,20 @@ export interface NewToken {
   id: string
   token: string
   expiresAt: number
-  /** What makes a machine a member; there for the roles node and seed. */
+  /** The command that joins a machine; only for the roles node and seed. */
   command?: string
-  /** The other seeds, where none of them could be told: until one is back, the token is on this seed alone. */
+  /** The other seeds, if none of them could be told. Until one is back, only this seed has the token. */
   missing?: string[]
 }
 
 export interface Revoked {
-  /** Members that have not been told: they learn it from a seed when they are back. */
+  /** Members that have not been told. They learn of the revocation from a seed when they are back. */
   missing: string[]
-  /** Agents of Serf among the members: they need the new key by hand. */
+  /** Serf agents among the members. They must be given the new key by hand. */
   serf: string[]
-  /** It could issue certificates: a new authority is needed. */
+  /** The machine could issue certificates, so a new authority is needed. */
   wasSeed: boolean
-  /** False where nobody of that name was ever seen here. */
+  /** False if this seed has never seen that name. */
   isKnown: boolean
 }
 
@@ -56,9 +56,9 @@ export interface Rotated {
 
 type Keep = (made: MadeToken, secretHash?: string) => Promise<void>
 
-/** Authorities that one can follow back. */
+/** The most bridges to earlier authorities that are kept. */
 const MAX_BRIDGES = 8
-/** Seeds in the command by which a machine joins. */
+/** The most seeds named in a join command. */
 const MAX_NAMED_SEEDS = 3
 
 export class TrustOffice {
@@ -113,13 +113,13 @@ export class TrustOffice {
     return this.#createAccessToken({ role, name: name ?? role, ...limits }, lifetimeMs ?? TOKEN_LIFETIME_MS, keep)
   }
 
-  /** Those of all seeds. */
+  /** Lists the tokens of all seeds. */
   async tokens(): Promise<ListedToken[]> {
     await this.#keeper.issuer.authority()
     return this.#tokens.list()
   }
 
-  /** Lets nobody in by a token any more; one for orders is revoked everywhere. Errors: not-a-seed, token-not-found. */
+  /** Removes a token, so that no machine can join with it. An access token is revoked everywhere. Errors: not-a-seed, token-not-found. */
   async removeToken(id: string): Promise<Rotated> {
     await this.#keeper.issuer.authority()
     const { token, subject } = await this.#tokens.find(id)
@@ -129,15 +129,15 @@ export class TrustOffice {
       ...state,
       revocations: [...state.revocations, revocation(name, now, serial)],
     })
-    // It leaves the list only once it counts no more: after a crash in between, the command can be given again.
+    // Revoke first, then remove from the list: after a crash in between, the command can be repeated.
     const { missing } = await this.#change(revoke)
     await this.#tokens.remove(subject)
     return { missing: [...new Set([...missing, ...this.#seedsDown()])] }
   }
 
   /**
-   * Shuts a machine out: its certificates count no more, links with it end, and the others get a new key of gossip. First all of them learn the new key, then
-   * they forget the old one, which the machine has. Errors: not-a-seed, bad-request.
+   * Shuts a machine out: its certificates are revoked, its links are closed, and the other members get a new key of gossip. They all learn
+   * the new key first, and then drop the old one, which the machine knows. Errors: not-a-seed, bad-request.
    */
   async revoke(name: string): Promise<Revoked> {
     if (name === this.#gossip.self.name) throw fail('bad-request', { reason: `${name} is this seed itself: order it at another one` })
@@ -161,7 +161,10 @@ export class TrustOffice {
     }
   }
 
-  /** Replaces the authority. The earlier one vouches for it, and counts until it is forgotten, so that machines that are off now can come back. Errors: not-a-seed. */
+  /**
+   * Replaces the authority. The earlier one vouches for the new one and stays valid until it is forgotten, so that machines that are off
+   * now can come back. Errors: not-a-seed.
+   */
   async rotate(): Promise<Rotated> {
     const { issuer } = this.#keeper
     const { files } = issuer
@@ -181,7 +184,7 @@ export class TrustOffice {
   /** Ends the trust in all authorities but the newest. Errors: not-a-seed, members-not-renewed. */
   async forgetAuthorities(): Promise<Rotated> {
     const found = await this.#change((state) => state)
-    // Of those that do not answer nobody knows which certificate they have.
+    // Members that do not answer may still have an old certificate.
     const waiting = [...found.behind, ...found.missing]
     if (waiting.length > 0) throw fail('members-not-renewed', { names: waiting.slice(0, 10).join(', ') })
     const { missing } = await this.#change((state) => ({ ...state, authorities: state.authorities.slice(0, 1) }))
@@ -206,17 +209,23 @@ export class TrustOffice {
     return this.#gossip.members().filter(({ name, isSeed }) => isSeed && name !== this.#gossip.self.name)
   }
 
-  /** The other seeds, unless two nodes have a record. */
+  /** The names of the other seeds, if fewer than two nodes hold a record. */
   #seedsWithout(holders: readonly string[]): string[] {
     return holders.length >= 2 ? [] : this.#otherSeeds().map(({ name }) => name)
   }
 
-  /** A change is told to live members alone. A seed that has missed it could undo it, were this one lost, so it is named. */
+  /**
+   * The seeds that are down. Only live members are told of a change. A seed that missed it could undo it if this seed were lost, so the
+   * operator gets its name.
+   */
   #seedsDown(): string[] {
     return this.#otherSeeds().flatMap(({ name, status }) => (status === 'alive' ? [] : name))
   }
 
-  /** Changes the state of the cluster here and at all members but some. `before` runs when it is signed and kept here, and nobody else knows it yet. */
+  /**
+   * Changes the cluster's state here and at all members but those in `except`. `before` runs after the state is signed and stored here, and
+   * before any other node is told.
+   */
   async #change(
     change: (state: ClusterState, now: number) => ClusterState,
     except: readonly string[] = [],

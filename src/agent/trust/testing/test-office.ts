@@ -1,4 +1,4 @@
-/** A seed whose other members are fakes, for tests of what is ordered there and of what it learns. */
+/** A seed among fake members, for tests of an operator's orders and of the changes that a seed learns. */
 import { join } from 'node:path'
 import { ManualClock } from '../../manual-clock.ts'
 import type { Gossip } from '../../gossip/gossip.ts'
@@ -15,7 +15,7 @@ export async function testOffice(directory: string, gossip: Gossip, records: Rec
   return new TrustOffice(keeper, new Tokens(records, keeper.issuer), gossip, 2)
 }
 
-/** Calls to members fail: whom a change does not reach is part of the answers. */
+/** A keeper whose calls to members fail, so that its answers list the members that a change did not reach. */
 export function testKeeper(dataDirectory: string, gossip: Pick<Gossip, 'self' | 'members'>): TrustKeeper {
   return new TrustKeeper({
     dataDirectory,
