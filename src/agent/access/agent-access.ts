@@ -1,4 +1,7 @@
-/** Who may do what at one node of a secured cluster: all that goes by its certificates, so that new ones count everywhere at once. */
+/**
+ * Access control at one node of a secured cluster. It holds all parts that depend on certificates, so that they switch to new ones
+ * together.
+ */
 import type { SecureContext } from 'node:tls'
 import type { TrustMaterial } from '../trust/material.ts'
 import { PeerCheck } from '../trust/peer-check.ts'
@@ -17,10 +20,10 @@ export class AgentAccess {
     this.#context = new PeerCheck(material).context()
   }
 
-  /** By which the API answers other machines. */
+  /** The TLS context with which the API answers other machines. */
   readonly context = (): SecureContext => this.#context
 
-  /** Goes on with other certificates. */
+  /** Switches to new certificates. */
   use(material: TrustMaterial): void {
     this.api.use(material)
     this.orders.use(material)

@@ -20,7 +20,7 @@ async function directoryOf(t: TestContext): Promise<string> {
   return directory
 }
 
-/** The role of whoever shows this, or the code of the error. */
+/** The role that this token is granted, or the code of the error. */
 function verdict(access: ApiAccess, token: string | undefined, needed: ApiRole): string {
   try {
     return access.admit({ authorization: token === undefined ? undefined : `Bearer ${token}`, isFromHere: true }, needed).role

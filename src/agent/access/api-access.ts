@@ -1,6 +1,6 @@
 /**
- * Who calls the API of a node in a secured cluster, and what he may do there: by the token of the node itself, which makes him its operator, or by
- * one with a role, which a seed has made for him (access-token.ts).
+ * Authenticates and authorises callers of the API in a secured cluster. A caller shows either the node's own token, which makes it the
+ * operator, or a token with a role, which a seed has issued (access-token.ts).
  */
 import { fail } from '../errors.ts'
 import type { Identity, TrustMaterial } from '../trust/material.ts'
@@ -9,32 +9,32 @@ import { readAccessToken } from './access-token.ts'
 import type { Credential } from './access-token.ts'
 import { apiTokenFile, isApiToken } from './api-token.ts'
 
-/** What a route asks for, each more than the one before: nothing, to look, to order deliveries, to do everything. */
+/** The roles that a route can require, in rising order: none, reading, ordering deliveries, everything. */
 export const API_ROLES = ['none', 'read', 'deliver', 'admin'] as const
 
 export type ApiRole = (typeof API_ROLES)[number]
 
-/** Somebody who gives orders with a token of his own: they stand under his name. */
+/** A caller with an access token. Its orders are signed in its own name. */
 export interface OrderGiver extends Credential {
   readonly identity: Identity
 }
 
-/** Who calls. */
+/** An authenticated caller. */
 export interface ApiCaller {
   readonly role: ApiRole
   /** Undefined for the operator of this node. */
   readonly giver?: OrderGiver
-  /** Asks from another machine, where nothing is known of the files of this one. */
+  /** The caller is on another machine, which knows nothing of this machine's files. */
   readonly isRemote?: boolean
 }
 
-/** Whoever reaches the API of a node that is in no secured cluster, and the operator of one that is. */
+/** The operator of a node. Outside a secured cluster, every caller that reaches the API counts as the operator. */
 export const OPERATOR: ApiCaller = { role: 'admin' }
 
-/** What a request shows. */
+/** The parts of a request that decide about access. */
 interface Shown {
   readonly authorization: string | undefined
-  /** Whether it comes from this machine: then it is told where the token lies. */
+  /** Whether the request comes from this machine. Only then does an error reveal the path of the token file. */
   readonly isFromHere: boolean
 }
 
@@ -49,12 +49,12 @@ export class ApiAccess {
     this.#peers = new PeerCheck(material)
   }
 
-  /** Goes on with other certificates. */
+  /** Switches to new certificates. */
   use(material: TrustMaterial): void {
     this.#peers = new PeerCheck(material)
   }
 
-  /** Who calls, where he may do what the role is needed for. Errors: token-needed, token-refused, role-too-small. */
+  /** Returns the caller if it has at least the needed role. Errors: token-needed, token-refused, role-too-small. */
   admit({ authorization, isFromHere }: Shown, needed: ApiRole): ApiCaller {
     if (needed === 'none') return { role: 'none' }
     const token = /^bearer +(\S+) *$/i.exec(authorization ?? '')?.[1]
@@ -76,7 +76,7 @@ export class ApiAccess {
     const identity = this.#peers.examine(credential.certificate, this.#now())
     if (identity instanceof Error)
       throw fail('token-refused', { reason: identity.message.replace(/^The/, 'the').replace(/\.$/, '') }, identity)
-    // A machine's certificate says who it is: its key has no business in a token.
+    // A machine's certificate only identifies the machine. Its key must never be used as a token.
     if (identity.role === 'node' || identity.role === 'seed') throw fail('token-refused', { reason: 'it is the certificate of a machine' })
     return { ...credential, identity }
   }

@@ -1,6 +1,6 @@
 /**
- * The token of a node's own API: a file in its data directory that root and the agent's group can read. Whoever can read it orders at this
- * node as its operator does; no other node knows it.
+ * The token of a node's own API. It is a file in the data directory that root and the agent's group can read. Its holder has the operator's
+ * rights at this node. No other node knows it.
  */
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -10,16 +10,16 @@ import { errnoOf, fromErrno } from '../errors.ts'
 import { isSameSecret } from '../same-secret.ts'
 
 const OWNER_AND_GROUP = 0o640
-/** By its beginning, programs that look for secrets in code and logs know it. */
+/** A fixed prefix lets secret scanners find the token in code and logs. */
 const PREFIX = 'pcl1.'
 const TOKEN_BYTES = 32
 
-/** Where the token of a data directory lies. */
+/** The path of a data directory's token file. */
 export function apiTokenFile(dataDirectory: string): string {
   return join(dataDirectory, 'api-token')
 }
 
-/** Makes the token of a data directory, unless it has one; the file belongs to whom the directory belongs. Errors: data-dir-unusable, no-space. */
+/** Creates the token file unless it exists. The file gets the owner of the data directory. Errors: data-dir-unusable, no-space. */
 export async function makeApiToken(dataDirectory: string): Promise<void> {
   const path = apiTokenFile(dataDirectory)
   const draft = `${path}.${randomBytes(6).toString('hex')}`
@@ -32,7 +32,7 @@ export async function makeApiToken(dataDirectory: string): Promise<void> {
       await file.sync()
       const { uid, gid } = await stat(dataDirectory)
       if (process.getuid?.() === 0) await chown(draft, uid, gid)
-      // Nobody sees half a token, and one that somebody else has made meanwhile stays.
+      // A hard link makes the whole token appear at once, and does not replace a token that another process has just created.
       await link(draft, path)
     } finally {
       await file.close()
@@ -43,14 +43,14 @@ export async function makeApiToken(dataDirectory: string): Promise<void> {
   }
 }
 
-/** Whether this is the token of the data directory, as the file has it now: one that was replaced counts at once. */
+/** Whether `shown` is the data directory's token. The file is read each time, so a replaced token takes effect at once. */
 export function isApiToken(shown: string, dataDirectory: string): boolean {
   if (!shown.startsWith(PREFIX)) return false
   try {
-    // A few bytes, which every request needs: they are in the memory of the machine.
+    // A synchronous read is cheap here: the file is tiny and every request reads it, so it stays in the page cache.
     const token = readFileSync(apiTokenFile(dataDirectory), 'utf8').trim()
     return token.length > PREFIX.length && isSameSecret(shown, token)
   } catch {
-    return false // Without the file nobody has it.
+    return false // Without the file no token is valid.
   }
 }

@@ -1,7 +1,8 @@
 /**
- * Who may order what in a secured cluster, judged by each receiver itself: from the signature of the order, the certificate of whoever signed it,
- * and what this node knows of itself. So no node in between can order more than it was told to, and a captured one orders nothing.
- * docs/specs/14-access.md §3.
+ * Decides whether an order is allowed in a secured cluster (docs/specs/14-access.md §3).
+ *
+ * Each receiver decides for itself, from the order's signature, the signer's certificate, and its own name and tags. So a node that relays
+ * an order cannot widen it, and a captured node cannot order anything.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { matches, isReceiver, parseSelector } from '../deliveries/selector.ts'
@@ -18,7 +19,7 @@ import type { OrderSignature, OrderTerms, OrderWords } from './signed-order.ts'
 
 export interface OrderGuardOptions {
   readonly now: () => number
-  /** Whether members that are no seeds may order something here by their own word. */
+  /** Whether this node accepts orders signed by members that are not seeds. */
   readonly takesFromMembers: () => boolean
 }
 
@@ -26,10 +27,10 @@ interface OwnCredential extends Credential {
   readonly bridges: readonly string[]
 }
 
-/** A signature is good for so long: a machine that was off may still get what was ordered meanwhile. */
+/** How long an order's signature is valid. It is long, so that a machine that was off can still get the deliveries that it missed. */
 const MAX_AGE_MS = 30 * 86_400_000
 const DAY_MS = 86_400_000
-/** A signed command is good for so long, or it could be given again much later. Clocks may differ by minutes. */
+/** How long a signed command is valid. It is short to limit replays, but allows for clocks that differ by minutes. */
 const MAX_COMMAND_AGE_MS = 15 * 60_000
 
 const ORDER_ELSEWHERE =
@@ -48,26 +49,26 @@ export class OrderGuard {
     this.#self = credentialOf(material)
   }
 
-  /** Goes on with other certificates. */
+  /** Switches to new certificates. */
   use(material: TrustMaterial): void {
     this.#peers = new PeerCheck(material)
     this.#self = credentialOf(material)
   }
 
-  /** Signs an order for whoever gave it; by default that is the operator of this node, in its name. */
+  /** Signs an order with the giver's credential. The default is this node's own, for orders of its operator. */
   sign(words: OrderWords, terms: OrderTerms, giver: Credential = this.#self): OrderSignature {
     const { bridges } = this.#self
     return { ...signOrder(words, terms, giver, this.#options.now()), ...(bridges.length === 0 ? {} : { bridges }) }
   }
 
-  /** Refuses, before anything is read, what some of the receivers would refuse. Errors: order-refused. */
+  /** Refuses an order early, before its source is read, if any receiver would refuse the giver's token. Errors: order-refused. */
   checkGiver({ identity }: OrderGiver, receivers: readonly Member[]): void {
     for (const member of receivers) checkLimits(identity, member)
   }
 
   /**
-   * Refuses an order that whoever signed it may not give to this member, which is the node itself. Gives below which destinations it may write,
-   * where the signer is limited to some. Errors: order-refused.
+   * Refuses an order that its signer may not give to `self`, this node. Returns the destinations below which the order may write, or
+   * undefined if the signer has no such limit. Errors: order-refused.
    */
   check(words: OrderWords, signature: OrderSignature | undefined, self: Member): readonly string[] | undefined {
     mustBeSigned(words, signature, self)
@@ -88,8 +89,8 @@ export class OrderGuard {
   }
 
   /**
-   * Refuses a command, such as a cancel, from somebody who may not steer that order. Seeds and the role admin may steer all. A token may steer
-   * what was ordered with it, and a member what was ordered at it or is driven by it. Errors: order-refused.
+   * Refuses a command, such as a cancel, whose signer may not control that order. Seeds and the role admin may control every order. A token
+   * may control the orders given with it. A member may control the orders that were given at it or that it drives. Errors: order-refused.
    */
   checkCommand(
     words: OrderWords,
@@ -117,7 +118,10 @@ export class OrderGuard {
     return identity
   }
 
-  /** A seed issues certificates, so nothing that it orders could be kept from it. Any other node speaks for itself alone, unless this one takes more. */
+  /**
+   * A seed may order anything, since it could issue itself any certificate. Another node may give orders only to itself, unless this node
+   * accepts orders from members.
+   */
   #checkMember({ name, role }: Identity, origin: string, self: Member): void {
     if (name !== origin) throw refusal(self, `${origin} gives it, and ${name} has signed it`, `Find out what runs on ${origin}.`)
     if (role === 'seed' || name === self.name || this.#options.takesFromMembers()) return
@@ -129,7 +133,7 @@ function mustBeSigned({ origin }: OrderWords, signature: OrderSignature | undefi
   if (signature === undefined) throw refusal(self, `${origin} has not signed it`, `Bring the agent of ${origin} up to date.`)
 }
 
-/** Refuses what somebody with a token may not order to a member. */
+/** Refuses an order if the token's role or selector does not allow it for this member. */
 function checkLimits({ name, role, to }: Identity, member: Member): void {
   if (role === 'read') throw refusal(member, `${name} has the role read, which orders nothing`, WIDER_TOKEN)
   if (to !== undefined && !matches(parseSelector(to), member)) throw refusal(member, `${name} may deliver to ${to} alone`, WIDER_TOKEN)

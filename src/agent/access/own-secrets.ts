@@ -1,14 +1,14 @@
-/** The secrets of a node in a secured cluster: they never leave it, whoever orders that. */
+/** Keeps the secrets of a node in a secured cluster from being sent, no matter who gives the order. */
 import { relative } from 'node:path'
 import { realPath } from '../../outputs/native-path.ts'
 import { fail } from '../errors.ts'
 
-/** Folders of certificates, earlier ones too, and the token of the API, by what their names begin with. */
+/** The name prefixes of the certificate folders (earlier ones included) and of the API token. */
 const SECRETS = /^(?:trust|api-token)/
 
-/** Refuses to send a path in which keys of this node lie. Errors: path-holds-keys. */
+/** Refuses a path that is, contains or lies within this node's secrets. Errors: path-holds-keys. */
 export async function refuseSecrets(dataDirectory: string, path: string): Promise<void> {
-  // One that is not there is somebody else's matter.
+  // A missing path is reported by the code that reads it.
   const [data, wanted] = await Promise.all([dataDirectory, path].map((one) => realPath(one).catch(() => one)))
   const way = relative(data!, wanted!)
   const isAround = way === '' || /^\.\.(?:\/\.\.)*$/.test(way)

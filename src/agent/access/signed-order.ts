@@ -1,18 +1,18 @@
 /**
- * What is signed of an order to other members, and how (docs/specs/14-access.md §3).
+ * Signs orders to other members and verifies their signatures (docs/specs/14-access.md §3).
  *
- * The signature covers a text that both sides make from the order itself, so nothing of it travels twice. The origin is a part of it: the
- * same order from another node is another order, and what a path or a URL gives is the origin's word.
+ * The signature covers a text that both sides derive from the order, so no field travels twice. The text includes the origin, because the
+ * origin decides which bytes a path or URL stands for. The same order from another node is therefore a different order.
  */
 import { sign, verify, X509Certificate } from 'node:crypto'
 import type { Placing } from '../data-plane/placing.ts'
 import type { Credential } from './access-token.ts'
 
-/** What the order says in any cluster. */
+/** The signed fields that an order has in any cluster, secured or not. */
 export interface OrderWords {
   readonly kind: 'delivery' | 'image' | 'command'
   readonly id: string
-  /** The node that gives it to the others. */
+  /** The node that sends the order to the others. */
   readonly origin: string
   readonly name: string
   readonly dest: string
@@ -22,20 +22,20 @@ export interface OrderWords {
   readonly steps?: object | undefined
 }
 
-/** What else is signed. */
+/** The signed fields that only a secured cluster needs. */
 export interface OrderTerms {
   readonly selector: string
-  /** The origin is a receiver too, where its tags match. */
+  /** The origin is a receiver too, if its tags match. */
   readonly here?: boolean
-  /** The content, where the order names one by its id. */
+  /** The content's id, if the order names one. */
   readonly content?: string
 }
 
-/** Goes with the order to each receiver. */
+/** Travels with the order to each receiver. */
 export interface OrderSignature extends OrderTerms {
-  /** When it was signed, by the clock of that machine, ms since 1970. */
+  /** The time of signing by the signer's clock, ms since 1970. */
   readonly at: number
-  /** Of whoever signed, base64 of its DER. */
+  /** The signer's certificate: DER in base64. */
   readonly certificate: string
   /** ECDSA with SHA-256 as DER, in base64. */
   readonly signature: string
@@ -48,22 +48,22 @@ export function signOrder(words: OrderWords, terms: OrderTerms, { certificate, k
   return { ...terms, at, certificate: certificate.raw.toString('base64'), signature }
 }
 
-/** The certificate whose key has signed exactly this; undefined where that is not so. */
+/** Returns the signer's certificate if the signature matches exactly this order, else undefined. */
 export function signerOf(words: OrderWords, { certificate: der, signature, at, ...terms }: OrderSignature): X509Certificate | undefined {
   try {
     const certificate = new X509Certificate(Buffer.from(der, 'base64'))
     return verify('sha256', textOf(words, terms, at), certificate.publicKey, Buffer.from(signature, 'base64')) ? certificate : undefined
   } catch {
-    return undefined // It is no certificate at all, or one of another kind of key.
+    return undefined // The certificate is malformed, or has another type of key.
   }
 }
 
-/** The bridges that come with a signature; none where one of them is no certificate. */
+/** The bridges that come with a signature; none if any of them is malformed. */
 export function bridgesOf({ bridges = [] }: OrderSignature): X509Certificate[] {
   try {
     return bridges.map((pem) => new X509Certificate(pem))
   } catch {
-    return [] // The signer then counts only by an authority that is known here.
+    return [] // The signer is then accepted only if this node already knows its authority.
   }
 }
 

@@ -15,12 +15,12 @@ export class TrustFixture {
     this.authority = makeAuthority(now)
   }
 
-  /** What a member has of its own. */
+  /** The trust material of one member. */
   material(name: string, role: 'node' | 'seed' = 'node'): TrustMaterial {
     return { authorities: [this.authority.certificate], ...this.#issued({ name, role }), revoked: this.revoked }
   }
 
-  /** A token, good for a day. */
+  /** A token that is valid for a day. */
   token(owner: Omit<Identity, 'serial'>): string {
     const { certificate, key } = this.#issued(owner, 86_400_000)
     return writeAccessToken(certificate, key, this.authority.certificate)
