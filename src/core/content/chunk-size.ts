@@ -1,6 +1,6 @@
 /**
- * How large chunks are on average: decided by the content's size alone, so that equal files give equal chunks on every
- * node (docs/specs/01-manifest.md §2.1; why these numbers: docs/decisions/0001-chunk-sizes.md).
+ * The average chunk size. It depends on the content's size alone, so equal files give equal chunks on every node (docs/specs/01-manifest.md
+ * §2.1; reasons for the numbers: docs/decisions/0001-chunk-sizes.md).
  */
 
 /** The smallest average that a manifest may state. */
@@ -15,8 +15,8 @@ const UNKNOWN_SIZE_AVERAGE = 64 * 1024
 const AIMED_CHUNKS = 8 * 1024
 
 /**
- * Average chunk length in bytes, a power of two, for a content of `totalBytes`: 16 KiB up to 128 MiB, then doubled so that
- * there are at most 8 Ki chunks, at most 4 MiB; 64 KiB when the size is not known.
+ * Average chunk length in bytes, a power of two, for a content of `totalBytes`. It is 16 KiB up to 128 MiB. Above that it doubles so that
+ * there are at most 8 Ki chunks, until it reaches 4 MiB. It is 64 KiB when the size is not known.
  */
 export function averageChunkBytes(totalBytes: number | undefined): number {
   if (totalBytes === undefined) return UNKNOWN_SIZE_AVERAGE

@@ -5,7 +5,7 @@ import { Random } from '../lib/random.ts'
 import { Chunker, GEAR } from './chunker.ts'
 import { randomBytes } from './fixtures.test.ts'
 
-/** Chunk lengths by the rule of §2.2, written as the spec says it, with numbers that have no 32 bits. */
+/** Chunk lengths by the rule of §2.2, written as in the spec, without relying on 32-bit arithmetic. */
 function chunksBySpec(bytes: Uint8Array, average: number): number[] {
   const lengths: number[] = []
   for (let start = 0; start < bytes.length;) {
@@ -54,7 +54,7 @@ test('the gear table is that of §2.3', () => {
 })
 
 test('boundaries are those of the rule in §2.2', () => {
-  // Bytes of few values and runs of one value reach the longest chunk; random ones the rest.
+  // Data with few distinct bytes, or runs of one byte, reaches the longest chunk. Random data covers the other lengths.
   const kinds = fc.record({
     seed: fc.integer(),
     count: fc.nat(12_000),

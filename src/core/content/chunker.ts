@@ -1,13 +1,17 @@
 /**
- * Cuts a stream of bytes into chunks at places that its content decides, so that an insertion moves no boundary but those
- * around it. Not a buffer: the bytes stay with the caller, who gets lengths.
+ * Cuts a stream of bytes into chunks. The content decides the boundaries, so an insertion moves only the boundaries near it. The chunker
+ * does not buffer: the caller keeps the bytes and gets lengths.
  *
- * FastCDC (Xia et al., "FastCDC: a Fast and Efficient Content-Defined Chunking Approach for Data Deduplication", USENIX
- * ATC 2016, §3): a gear hash rolls over the bytes; a chunk ends where its mask bits are all 0; the first quarter of the
- * average is skipped, and the mask has two bits more before the average and two fewer after it (normalised chunking,
- * level 2). Departures: the hash has 32 bits, not 64, since that is what an engine computes fast; the mask is the hash's top
- * bits, which depend on the most bytes, instead of bits spread over the word; the longest chunk is 4 averages, not 8.
- * The exact rule with vectors: docs/specs/01-manifest.md §2.
+ * The algorithm is FastCDC (Xia et al., "FastCDC: a Fast and Efficient Content-Defined Chunking Approach for Data Deduplication", USENIX
+ * ATC 2016, §3). A gear hash rolls over the bytes, and a chunk ends where all masked bits of the hash are 0. The first quarter of the
+ * average is skipped. The mask has two bits more before the average and two fewer after it (normalised chunking, level 2).
+ *
+ * Departures from the paper:
+ * - The hash has 32 bits, not 64, because JavaScript engines compute 32 bits fast.
+ * - The mask covers the top bits of the hash, which depend on the most bytes. The paper spreads it over the word.
+ * - The longest chunk is 4 averages, not 8.
+ *
+ * The exact rule, with vectors: docs/specs/01-manifest.md §2.
  */
 import { assert } from '../lib/assert.ts'
 import { isAverageChunkBytes, MAX_CHUNK_FACTOR } from './chunk-size.ts'
@@ -16,12 +20,12 @@ const GEAR_SEED = 0x506f6c79 // "Poly"
 const NORMALISATION_BITS = 2
 
 /**
- * The gear table: 256 words, the outputs of splitmix32 from the seed 0x506f6c79 on, in order of the byte that they stand
- * for; as signed 32-bit integers, the fastest to add.
+ * The gear table: one word for each byte value. The words are the first 256 outputs of splitmix32 with the seed 0x506f6c79. They are signed
+ * 32-bit integers, which are the fastest to add.
  */
 export const GEAR: Int32Array = gearTable(GEAR_SEED)
 
-/** Cuts one stream; feed it in pieces of any size, the boundaries are the same. */
+/** Cuts one stream. The boundaries do not depend on the size of the pieces that are pushed. */
 export class Chunker {
   readonly #minBytes: number
   readonly #averageBytes: number
@@ -31,7 +35,10 @@ export class Chunker {
   #pending = 0
   #hash = 0
 
-  /** `averageBytes`: a power of two from 256 to 4 Mi; chunks have more than a quarter of it and up to 4 times, but for the last. */
+  /**
+   * `averageBytes` is a power of two from 256 to 4 Mi. Every chunk but the last is longer than a quarter of it. No chunk is longer than 4
+   * times the average.
+   */
   constructor(averageBytes: number) {
     assert(isAverageChunkBytes(averageBytes), 'an average chunk length that manifests allow')
     const bits = Math.log2(averageBytes)
@@ -71,15 +78,17 @@ export class Chunker {
     return ended
   }
 
-  /** Ends the chunk that is open, if there is one, and returns its length; the chunker then begins anew. */
+  /** Ends the open chunk, if there is one, and returns its length. The chunker then starts afresh. */
   finish(): number[] {
     return this.#pending > 0 ? [this.#end()] : []
   }
 
   /**
-   * Rolls over bytes from `start` to `end`: the complement of the position after a boundary, or `end`. Two bytes a turn,
-   * since then one shift and one addition a turn depend on the turn before; `| 0` keeps the loop in 32-bit integers
-   * wherever the engine inlines it. Measured on one core, Node 20: 1.7 GB/s; byte by byte 1.4; without `| 0` down to 0.35.
+   * Rolls the hash over the bytes from `start` to `end`. Returns the complement of the position after a boundary, or `end` if there is
+   * none.
+   *
+   * Each iteration takes two bytes, so only one shift and one addition depend on the previous iteration. `| 0` keeps the loop in 32-bit
+   * integers wherever the engine inlines it. Measured on one core with Node 20: 1.7 GB/s; byte by byte 1.4; without `| 0` down to 0.35.
    */
   #scan(bytes: Uint8Array, start: number, end: number, mask: number): number {
     const gear = GEAR

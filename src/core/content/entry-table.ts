@@ -1,9 +1,9 @@
 /**
- * The entries of one manifest in memory, contiguous from chunk 0 on: all hashes in one array, all offsets in another, no
- * object for a chunk (64 Ki chunks cost 2.6 MB, at most half as much again while growing). Not a judge: who appends has verified.
+ * The entries of one manifest in memory, contiguous from chunk 0. All hashes are in one array and all offsets in another, with no object
+ * per chunk: 64 Ki chunks cost 2.6 MB, and up to 50 % more while the table grows. The caller verifies entries before it appends them.
  *
- * Checks stand in place, and ranges are gone through in one call: a delivery is over before the engine has optimised its code, and until then each
- * call costs (there were 280 for each chunk).
+ * Bounds checks are inlined, and one call handles a whole range. A delivery ends before the engine has optimised this code, so every call
+ * costs time (without these measures, 280 calls per chunk).
  */
 import { assert, AssertionError } from '../lib/assert.ts'
 import { equalBytes } from '../lib/bytes.ts'
@@ -12,7 +12,7 @@ import { HASH_BYTES, type HashFunction } from './primitives.ts'
 
 export class EntryTable {
   #hashes: Uint8Array = new Uint8Array(0)
-  /** Where each chunk begins, and at last where the known bytes end. */
+  /** The offset of each chunk, followed by the end of the known bytes. */
   #offsets: Float64Array = new Float64Array(1)
   #count = 0
 
@@ -24,7 +24,7 @@ export class EntryTable {
     return this.#offsets[this.#count] as number
   }
 
-  /** What the arrays take, filled or not. */
+  /** Size of the arrays, including their unused capacity. */
   get memoryBytes(): number {
     return this.#hashes.byteLength + this.#offsets.byteLength
   }
@@ -34,37 +34,37 @@ export class EntryTable {
     return (this.#offsets[chunk + 1] as number) - (this.#offsets[chunk] as number)
   }
 
-  /** Where a chunk begins; for the count, where the known bytes end. */
+  /** The offset of a chunk. For `chunk` = `count`, the end of the known bytes. */
   offset(chunk: number): number {
     if (chunk < 0 || chunk > this.#count) unknown()
     return this.#offsets[chunk] as number
   }
 
-  /** How long `count` chunks are together. */
+  /** Total length of `count` chunks. */
   rangeBytes(first: number, count: number): number {
     if (first < 0 || count < 0 || first + count > this.#count) unknown()
     return (this.#offsets[first + count] as number) - (this.#offsets[first] as number)
   }
 
-  /** A view: valid for ever, since an entry never changes. */
+  /** Returns a view. It stays valid, because an entry never changes. */
   hash(chunk: number): Uint8Array {
     return this.hashes(chunk, 1)
   }
 
-  /** The hashes of `count` chunks, one after the other: a view, as that of one. */
+  /** A view of the hashes of `count` consecutive chunks. */
   hashes(first: number, count: number): Uint8Array {
     if (first < 0 || first + count > this.#count) unknown()
     return this.#hashes.subarray(first * HASH_BYTES, (first + count) * HASH_BYTES)
   }
 
-  /** The first of the chunks from `first` on that `bytes` are not; -1 when they are all that many chunks. */
+  /** Checks `bytes` against `count` chunks from `first` on. Returns the first chunk that does not match, or -1 if all match. */
   firstWrong(first: number, count: number, bytes: Uint8Array, hash: HashFunction): number {
     if (first < 0 || first + count > this.#count) unknown()
     const hashes = this.#hashes
     const offsets = this.#offsets
     const begin = offsets[first] as number
     if (bytes.length !== (offsets[first + count] as number) - begin) return first
-    // Parts of a Buffer would be Buffers, which take the engine much longer to make.
+    // Subarrays of a Buffer are Buffers, which are much slower to create.
     const plain = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
     for (let chunk = first; chunk < first + count; chunk++) {
       const actual = hash(plain.subarray((offsets[chunk] as number) - begin, (offsets[chunk + 1] as number) - begin))
@@ -95,7 +95,7 @@ export class EntryTable {
     return { firstChunk: first, lengths, hashes }
   }
 
-  /** Whether those of `entries` that are known already say the same. */
+  /** Whether `entries` match the table where the two overlap. */
   agrees(entries: Entries): boolean {
     const overlap = Math.min(this.#count - entries.firstChunk, entries.lengths.length)
     for (let i = 0; i < overlap; i++) if (this.length(entries.firstChunk + i) !== entries.lengths[i]) return false
@@ -104,7 +104,7 @@ export class EntryTable {
     return equalBytes(known, entries.hashes.subarray(0, overlap * HASH_BYTES))
   }
 
-  /** Appends those of `entries` that are not known yet, no gap before them; `most` is how many entries there can ever be. */
+  /** Appends the new ones among `entries`, which must not leave a gap. `most` is the largest count that the table can reach. */
   append(entries: Entries, most: number): number {
     const skipped = this.#count - entries.firstChunk
     const added = entries.lengths.length - skipped
@@ -121,7 +121,7 @@ export class EntryTable {
     return added
   }
 
-  /** Takes back entries that turned out to contradict others. */
+  /** Removes the entries from `count` on, after they turned out to contradict others. */
   truncate(count: number): void {
     assert(count <= this.#count, 'a count of entries that are there')
     this.#count = count

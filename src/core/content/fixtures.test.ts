@@ -1,6 +1,6 @@
 /**
- * What the tests of this folder share: the agent's hash, an author with a fixed key, contents from a seed. Named as a test so
- * that it is compiled with Node's types; the tests here hold it to published vectors.
+ * Shared by the tests of this folder: the agent's hash, an author with a fixed key, and contents from a seed. The file is named as a test
+ * so that it is compiled with Node's types. Its own tests check it against published vectors.
  */
 import { blake3 } from '@napi-rs/blake-hash'
 import assert from 'node:assert/strict'
@@ -31,12 +31,12 @@ export const verifySignature: VerifySignature = (publicKey, message, signature) 
 
 /** The author of the tests: the secret key is 32 times 0x01. */
 export const author: Signer = signerOf(new Uint8Array(32).fill(1))
-/** Somebody else: 32 times 0x02. */
+/** Another signer: the secret key is 32 times 0x02. */
 export const stranger: Signer = signerOf(new Uint8Array(32).fill(2))
 /** The nonce of the tests: 16 times 0x03. */
 export const nonce: Uint8Array = new Uint8Array(16).fill(3)
 
-/** Bytes that a seed decides. */
+/** Random bytes from a seed. */
 export function randomBytes(seed: number | string, count: number): Uint8Array {
   const random = new Random(seed)
   const words = Uint32Array.from({ length: Math.ceil(count / 4) }, () => random.uint32())
@@ -52,7 +52,7 @@ export function randomEntries(seed: number | string, count: number, longest: num
   return { lengths: Array.from({ length: count }, () => 1 + random.below(longest)), hashes: randomBytes(seed, 32 * count) }
 }
 
-/** The value that is no wire error. */
+/** Returns the value, and fails the test if it is a wire error. */
 export function valid<T>(value: T | WireError): T {
   if (isWireError(value)) assert.fail(`a wire error: ${value.message}`)
   return value

@@ -1,11 +1,10 @@
 /**
- * What the formats of this folder have in common: the four bytes that each begins with, and entries of chunks. Not
- * exported from `polycast/content`.
+ * The parts that the formats of this folder share: the four-byte prefix, and the entries of chunks. Not exported from `polycast/content`.
  *
  *   prefix  = "PC" kind version        kind: one of the letters below; version: 1
  *   entries = firstChunk varint, count varint, count × length varint, count × 32 bytes of hash
  *
- * The kinds keep a root, a page and a header from ever having the same hash (docs/specs/01-manifest.md §1).
+ * The kinds ensure that a root, a page and a header never have the same hash (docs/specs/01-manifest.md §1).
  */
 import { MAX_AVERAGE_CHUNK_BYTES, MAX_CHUNK_FACTOR } from './chunk-size.ts'
 import { CHUNKS_PER_PAGE, MAX_CHUNKS, MAX_MEDIA_TYPE_BYTES } from './limits.ts'
@@ -40,7 +39,7 @@ export function writePrefix(writer: Writer, kind: number): void {
   writer.u8(VERSION)
 }
 
-/** Reads a prefix; the reader fails when it is another. */
+/** Reads a prefix. The reader fails if it is not the prefix of `kind`. */
 export function readPrefix(reader: Reader, kind: number): void {
   if (reader.u16() !== MARK || reader.u8() !== kind || reader.u8() !== VERSION) reader.fail()
 }
@@ -63,7 +62,7 @@ export function readEntries(reader: Reader): Entries {
   const lengths: number[] = []
   for (let i = 0; i < count; i++) {
     const length = reader.varint()
-    // So is what reads as 0 behind a failure.
+    // A failed reader returns 0, so this check also ends the loop after a failure.
     if (length < 1 || length > MAX_CHUNK_BYTES) {
       reader.fail()
       break
@@ -73,7 +72,7 @@ export function readEntries(reader: Reader): Entries {
   return { firstChunk, lengths, hashes: reader.bytes(count * HASH_BYTES) }
 }
 
-/** Reads a media type; the reader fails unless it is printable ASCII, so that it may go into a header or a terminal as it is. */
+/** Reads a media type. The reader fails unless it is printable ASCII, which is safe in a header or on a terminal. */
 export function readMediaType(reader: Reader): string {
   const text = reader.text(MAX_MEDIA_TYPE_BYTES)
   if (!isMediaType(text)) reader.fail()

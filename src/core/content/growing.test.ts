@@ -30,7 +30,7 @@ const header: GrowingHeader = {
 }
 const id = growingId(header, hash)
 
-/** The bytes of a growing header that nobody checked. */
+/** Encodes a growing header without checking it. */
 function forged(changes: Partial<Record<'averageBytes' | 'treeBytes' | 'expected', number>>): Uint8Array {
   const writer = new Writer()
   writer.u32(0x50434701)

@@ -1,13 +1,13 @@
 /**
- * Growing header, segment and seal: the formats of a manifest whose content is still being read by its author
- * (docs/specs/01-manifest.md §4). A codec and the signed messages; `Manifest` decides what is accepted when.
+ * Growing header, segment and seal: the formats of a manifest whose author is still reading the content (docs/specs/01-manifest.md §4).
+ * This file has the codec and the signed messages. `Manifest` decides whether to accept them.
  *
  *   header  = "PCG" 1, publicKey 32 bytes, nonce 16 bytes, averageBytes varint, mediaType text, treeBytes varint,
  *             expected varint                 (0: the size is not known; else the expected size + 1)
  *   segment = "PCS" 1, entries, signature 64 bytes             (entries: see format.ts)
  *   seal    = "PCE" 1, root lengthBytes, signature 64 bytes
  *
- * The growing id is the hash of the header. Signed is, with Ed25519 and the header's key:
+ * The growing id is the hash of the header. The header's key signs these messages with Ed25519:
  *   segment:  "polycast segment v1" 0, growing id, the segment without its signature
  *   seal:     "polycast seal v1" 0, growing id, root
  */
@@ -29,16 +29,16 @@ import {
 } from './limits.ts'
 import { HASH_BYTES, NONCE_BYTES, PUBLIC_KEY_BYTES, SIGNATURE_BYTES, type HashFunction, type Signer } from './primitives.ts'
 
-/** What is known of a content before it has an end; its hash is the growing id. */
+/** Describes a content that has no end yet. Its hash is the growing id. */
 export interface GrowingHeader {
   /** The author's Ed25519 key, which signs every segment and the seal; 32 bytes. */
   publicKey: Uint8Array
-  /** 16 random bytes: a content begun anew has another id. */
+  /** 16 random bytes, so that a restarted content gets another id. */
   nonce: Uint8Array
   averageBytes: number
   mediaType: string
   treeBytes: number
-  /** What the source announced: for progress only, the root decides. */
+  /** The size that the source announced. It only serves to show progress: the root has the real size. */
   expectedBytes: number | undefined
 }
 
@@ -52,7 +52,7 @@ export interface Segment {
   signature: Uint8Array
 }
 
-/** The author's word that the content has ended, and as what. */
+/** The author's signed statement that the content has ended, with its root. */
 export interface Seal {
   /** The encoded root. */
   root: Uint8Array
@@ -124,7 +124,7 @@ export function signSegment(signer: Signer, growing: Uint8Array, entries: Entrie
   return { firstChunk: entries.firstChunk, lengths: [...entries.lengths], hashes: entries.hashes, signature }
 }
 
-/** The message that an encoded segment's signature is over. */
+/** The message that the signature of an encoded segment covers. */
 export function segmentMessage(growing: Uint8Array, segmentBytes: Uint8Array): Uint8Array {
   return concatBytes([SEGMENT_DOMAIN, growing, segmentBytes.subarray(0, segmentBytes.length - SIGNATURE_BYTES)])
 }
@@ -154,7 +154,7 @@ export function signSeal(signer: Signer, growing: Uint8Array, root: Uint8Array):
   return { root, signature: signer.sign(sealMessage(growing, root)) }
 }
 
-/** The message that a seal's signature is over. */
+/** The message that the signature of a seal covers. */
 export function sealMessage(growing: Uint8Array, root: Uint8Array): Uint8Array {
   return concatBytes([SEAL_DOMAIN, growing, root])
 }

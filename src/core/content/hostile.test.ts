@@ -1,6 +1,6 @@
 /**
- * Every decoder of this folder against bytes that nobody honest sends: cut off, longer, changed, made up. None throws, none
- * allocates by a length that it did not check, and none takes what it would not write itself (§1.2, §7).
+ * Feeds every decoder of this folder hostile bytes: truncated, extended, changed or made up. No decoder may throw, allocate by an unchecked
+ * length, or accept bytes that its encoder would not write (§1.2, §7).
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -107,7 +107,7 @@ function changed(sample: Uint8Array, changes: readonly { kind: string; at: numbe
 }
 
 for (const { name, samples, recode } of formats) {
-  /** Takes bytes only if they are the one encoding of something. */
+  /** The decoder may accept bytes only if they are a canonical encoding. */
   const check = (bytes: Uint8Array): void => {
     const result = recode(bytes)
     if (isWireError(result)) assert.equal(result.disposition, 'disconnect')

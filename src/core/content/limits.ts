@@ -1,6 +1,4 @@
-/**
- * What no manifest exceeds: a decoder refuses more before it allocates for it (docs/specs/01-manifest.md §7).
- */
+/** The limits of a manifest. A decoder checks them before it allocates (docs/specs/01-manifest.md §7). */
 
 /** Entries of a page; only a content's last page has fewer. Also the most entries of one segment. */
 export const CHUNKS_PER_PAGE = 1024
@@ -12,7 +10,7 @@ export const MAX_TOTAL_BYTES: number = 2 ** 48
 export const MAX_TREE_BYTES: number = 256 * 1024 * 1024
 /** Bytes of a media type. */
 export const MAX_MEDIA_TYPE_BYTES = 255
-/** Bytes of an encoded root: 16 Ki page hashes and what stands before them. */
+/** Bytes of an encoded root: 16 Ki page hashes and the fields before them. */
 export const MAX_ROOT_BYTES: number = 512 * 1024 + 512
 /** Bytes of an encoded page. */
 export const MAX_PAGE_BYTES: number = 40 * 1024

@@ -1,7 +1,7 @@
 /**
- * The author's side of a manifest: turns the lengths and hashes of chunks, as they are cut, into signed segments, and at the
- * end into root and seal (docs/specs/01-manifest.md §4); or, for a content that is known whole, into root and pages. Does
- * neither cut nor hash the content.
+ * The author's side of a manifest. It turns the lengths and hashes of chunks into signed segments as they are cut, and into root and seal
+ * at the end (docs/specs/01-manifest.md §4). If the whole content is known, it makes root and pages directly. The caller cuts and hashes
+ * the content.
  */
 import { assert } from '../lib/assert.ts'
 import { concatBytes } from '../lib/bytes.ts'
@@ -12,13 +12,13 @@ import { Manifest } from './manifest.ts'
 import { HASH_BYTES, type HashFunction, type Signer } from './primitives.ts'
 import { encodePage, encodeRoot, pageCount, type Page } from './root.ts'
 
-/** What an author knows before the first chunk. */
+/** The facts that an author knows before the first chunk. */
 export interface ManifestAuthorOptions {
   averageBytes: number
   mediaType: string
   /** Length of the encoded tree that the content begins with; 0 for a file. */
   treeBytes: number
-  /** What the source announced, if it did. */
+  /** The size that the source announced, if any. */
   expectedBytes: number | undefined
   signer: Signer
   /** 16 random bytes. */
@@ -29,7 +29,7 @@ export interface ManifestAuthorOptions {
 /** Makes the manifest of a content while it is being read. */
 export class ManifestAuthor {
   readonly headerBytes: Uint8Array
-  /** What is signed so far. It accepts segments and a seal from this author alone, never those that a peer sends. */
+  /** The entries signed so far. This manifest accepts segments and a seal only from this author, never from a peer. */
   readonly manifest: Manifest
   readonly #options: ManifestAuthorOptions
   #lengths: number[] = []
@@ -68,7 +68,7 @@ export class ManifestAuthor {
     return segment
   }
 
-  /** Signs what is left (see `manifest.segmentsFrom`) and ends the content. */
+  /** Signs the remaining entries (see `manifest.segmentsFrom`) and ends the content. */
   finish(): { sealBytes: Uint8Array; rootBytes: Uint8Array; contentId: Uint8Array } {
     while (this.#lengths.length > 0) this.flush()
     this.#isFinished = true
@@ -94,8 +94,8 @@ export class ManifestAuthor {
 }
 
 /**
- * The complete manifest of a content that is known whole at once, without growing header: `lengths[i]` and 32 bytes at
- * 32 i of `hashes` for each chunk.
+ * Builds the complete manifest, without a growing header, of a content whose chunks are all known. Chunk i has the length `lengths[i]` and
+ * the 32-byte hash at offset 32 i of `hashes`.
  */
 export function buildSealed(
   entries: { readonly lengths: readonly number[]; readonly hashes: Uint8Array },
@@ -118,7 +118,7 @@ function pageOf(lengths: readonly number[], hashes: Uint8Array, index: number): 
   return { firstChunk, lengths: lengths.slice(firstChunk, end), hashes: hashes.subarray(firstChunk * HASH_BYTES, end * HASH_BYTES) }
 }
 
-/** What an author makes himself is right, or it is a bug. */
+/** Unwraps a result. An error in the author's own output is a bug. */
 function accepted<T>(result: T | WireError): T {
   assert(!isWireError(result), `a manifest of our own: ${isWireError(result) ? result.message : ''}`)
   return result

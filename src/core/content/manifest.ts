@@ -1,12 +1,10 @@
 /**
- * The manifest that a node knows of one content, in whatever part. It grows by signed segments while its author still
- * reads the content, and by pages once the root is known; never by anything unverified. Not the content itself, nor who
- * has which chunk.
+ * The part of a content's manifest that a node knows. Signed segments extend it while the author is still reading the content, and pages
+ * extend it once the root is known. Nothing unverified is added. It holds no chunks and does not know which peer has them.
  *
- * Entries are known from chunk 0 on without a gap: what would leave one is ignored and asked for later. Signed entries that
- * are known before the seal are held against the root's page hashes as soon as a page is full; if they differ the author
- * signed both, no peer is to blame, and `fault` says that this content cannot be completed
- * (docs/specs/01-manifest.md §3, §4, §5).
+ * Entries are known from chunk 0 on, without a gap. A segment or page that would leave a gap is ignored and requested again later. Signed
+ * entries that arrived before the seal are compared with the root's page hashes as soon as a page is full. If they differ, the author
+ * signed both and no peer is to blame. `fault` then says that the content cannot be completed (docs/specs/01-manifest.md §3, §4, §5).
  */
 import { assert } from '../lib/assert.ts'
 import { copyBytes, equalBytes } from '../lib/bytes.ts'
@@ -28,9 +26,9 @@ import type { HashFunction, VerifySignature } from './primitives.ts'
 import { decodePage, decodeRoot, encodePage, type Root } from './root.ts'
 import { SegmentLog } from './segment-log.ts'
 
-/** What is known of one content's chunks, all of it verified. */
+/** The verified entries of one content's chunks. */
 export class Manifest {
-  /** The growing id, else the content id: what the manifest was created with; it never changes. */
+  /** The id that the manifest was created with: the growing id, else the content id. It never changes. */
   readonly swarmId: Uint8Array
   /** The growing header; undefined when the manifest was created from a root. */
   readonly header: GrowingHeader | undefined
@@ -79,7 +77,7 @@ export class Manifest {
     return this.#contentId
   }
 
-  /** What the content is; undefined while growing. */
+  /** The decoded root; undefined while growing. */
   root(): Root | undefined {
     return this.#root
   }
@@ -114,7 +112,7 @@ export class Manifest {
     return this.#entries.count
   }
 
-  /** Length of the known chunks together. */
+  /** Total length of the known chunks. */
   get knownBytes(): number {
     return this.#entries.bytes
   }
@@ -129,7 +127,7 @@ export class Manifest {
     return this.#root !== undefined && this.#entries.count === this.#root.chunkCount
   }
 
-  /** How the author contradicted what he had signed before; once set the content cannot be completed by anybody. */
+  /** Describes how the author contradicted an earlier signature. Once it is set, no node can complete the content. */
   get fault(): string | undefined {
     return this.#fault
   }
@@ -139,12 +137,12 @@ export class Manifest {
     return this.#entries.length(chunk)
   }
 
-  /** Where a known chunk begins in the content; for `knownChunks`, where the known bytes end. */
+  /** Offset of a known chunk in the content. For `chunk` = `knownChunks`, the end of the known bytes. */
   chunkOffset(chunk: number): number {
     return this.#entries.offset(chunk)
   }
 
-  /** How long `count` known chunks are together. */
+  /** Total length of `count` known chunks. */
   rangeBytes(first: number, count: number): number {
     return this.#entries.rangeBytes(first, count)
   }
@@ -174,12 +172,12 @@ export class Manifest {
     return this.#entries.firstWrong(chunk, 1, bytes, this.#hash) < 0
   }
 
-  /** The first of `count` known chunks that `bytes` are not, by length and hash; -1 when they are those chunks. */
+  /** Checks `bytes` against `count` known chunks, by length and hash. Returns the first chunk that does not match, or -1. */
   firstWrong(first: number, count: number, bytes: Uint8Array): number {
     return this.#entries.firstWrong(first, count, bytes, this.#hash)
   }
 
-  /** Takes an encoded segment; returns how many entries it added, 0 when they were known. A gap before it is `ignore`. */
+  /** Adds an encoded segment. Returns the number of new entries, which may be 0. A gap before the segment gives `ignore`. */
   addSegment(segmentBytes: Uint8Array): WireError | number {
     if (this.header === undefined || this.#verify === undefined) return wireError('ignore', 'this content has no segments')
     const segment = decodeSegment(segmentBytes)
@@ -195,7 +193,7 @@ export class Manifest {
     return added
   }
 
-  /** Takes the encoded page of that index; returns how many entries it added, 0 when they were known. A gap before it is `ignore`. */
+  /** Adds an encoded page. Returns the number of new entries, which may be 0. A gap before the page gives `ignore`. */
   addPage(pageIndex: number, pageBytes: Uint8Array): WireError | number {
     const root = this.#root
     if (root === undefined) return wireError('ignore', 'this content has no pages before it is sealed')
@@ -214,7 +212,7 @@ export class Manifest {
     return this.#append(page)
   }
 
-  /** Takes the encoded seal, which ends the growing; undefined when it is accepted or was known. */
+  /** Adds the encoded seal, which ends the growing. Returns undefined if the seal is accepted or already known. */
   seal(sealBytes: Uint8Array): WireError | undefined {
     if (this.header === undefined || this.#verify === undefined) return wireError('ignore', 'this content was sealed from the start')
     if (this.#sealBytes !== undefined && equalBytes(this.#sealBytes, sealBytes)) return undefined
@@ -235,7 +233,7 @@ export class Manifest {
     return undefined
   }
 
-  /** The encoded page of that index, made anew; undefined unless all its entries are known. */
+  /** Encodes the page of that index; undefined unless all its entries are known. */
   page(pageIndex: number): Uint8Array | undefined {
     const first = pageIndex * CHUNKS_PER_PAGE
     const end = Math.min(first + CHUNKS_PER_PAGE, this.#root?.chunkCount ?? Infinity)
@@ -244,14 +242,14 @@ export class Manifest {
   }
 
   /**
-   * The encoded segments, at most `most`, from the one that holds `chunk` on, without a gap: what somebody who knows the
-   * entries before it can add. Empty when that entry is not known, or known from a page.
+   * Up to `most` consecutive encoded segments, beginning with the one that holds `chunk`. A peer that knows the entries before `chunk` can
+   * add them. Empty if that entry is unknown or came from a page.
    */
   segmentsFrom(chunk: number, most: number = Infinity): Uint8Array[] {
     return this.signedFrom(chunk, most).map(({ bytes }) => bytes)
   }
 
-  /** The same segments, each with the number of entries that are known with it. */
+  /** Like `segmentsFrom`, but each segment comes with `end`: the number of entries known once it is added. */
   signedFrom(chunk: number, most: number = Infinity): { readonly bytes: Uint8Array; readonly end: number }[] {
     const segments: { bytes: Uint8Array; end: number }[] = []
     for (const { firstChunk, count, signature } of this.#segments.from(chunk)) {
@@ -261,7 +259,7 @@ export class Manifest {
     return segments
   }
 
-  /** Appends verified entries, unless they contradict what was verified before. */
+  /** Appends verified entries, unless they contradict earlier ones. */
   #append(entries: Entries): WireError | number {
     const known = this.knownChunks
     const longest = this.averageBytes * MAX_CHUNK_FACTOR
@@ -285,7 +283,7 @@ export class Manifest {
     return this.#rootProblem(root, 0)
   }
 
-  /** Why the entries that are known, those before `from` checked already, cannot be those of `root`. */
+  /** Says why the known entries do not fit `root`, if they don't. Entries before `from` were checked already. */
   #rootProblem(root: Root, from: number): string | undefined {
     if (this.knownChunks > root.chunkCount) return 'there are entries beyond the end'
     if (this.knownChunks === root.chunkCount ? this.knownBytes !== root.totalBytes : this.knownBytes >= root.totalBytes) {

@@ -1,6 +1,4 @@
-/**
- * The cryptography that contents are built on, as functions that the shell hands in; core computes none itself.
- */
+/** The cryptography that contents need, as functions that the caller passes in. Core implements none of it. */
 
 /** A 32-byte hash of the bytes: BLAKE3-256 in the agent. Must not throw, nor keep or change its argument. */
 export type HashFunction = (bytes: Uint8Array) => Uint8Array
@@ -11,7 +9,7 @@ export interface Signer {
   sign(message: Uint8Array): Uint8Array
 }
 
-/** Whether a 64-byte Ed25519 signature fits; must give false, not throw, for a public key that is none. */
+/** Whether a 64-byte Ed25519 signature is valid. For a malformed public key it must return false, not throw. */
 export type VerifySignature = (publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array) => boolean
 
 /** Length of a hash, and so of a content id and a growing id. */

@@ -44,7 +44,7 @@ const anyRoot: fc.Arbitrary<Root> = fc
     return { totalBytes, chunkCount, averageBytes, mediaType: 'a'.repeat(media), treeBytes, pageHashes }
   })
 
-/** The bytes of a page that nobody checked. */
+/** Encodes a page without checking it. */
 function forgedPage(firstChunk: number, lengths: number[], count: number = lengths.length): Uint8Array {
   const writer = new Writer()
   writer.u32(0x50435001)

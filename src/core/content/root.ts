@@ -1,6 +1,6 @@
 /**
- * Root and page: the formats of a manifest whose content has an end (docs/specs/01-manifest.md §3). A codec and nothing
- * more: `Manifest` holds what they say against each other.
+ * Root and page: the formats of a manifest whose content has an end (docs/specs/01-manifest.md §3). This is only the
+ * codec: `Manifest` checks root and pages against each other.
  *
  *   root = "PCR" 1, totalBytes varint, chunkCount varint, averageBytes varint, mediaType text, treeBytes varint,
  *          ⌈chunkCount / 1024⌉ × 32 bytes of page hash
@@ -18,7 +18,7 @@ import { isMediaType, KIND, readEntries, readMediaType, readPrefix, writeEntries
 import { CHUNKS_PER_PAGE, MAX_CHUNKS, MAX_PAGE_BYTES, MAX_ROOT_BYTES, MAX_TOTAL_BYTES, MAX_TREE_BYTES } from './limits.ts'
 import { HASH_BYTES } from './primitives.ts'
 
-/** What a content is: its hash is the content id. */
+/** Describes a complete content. Its hash is the content id. */
 export interface Root {
   totalBytes: number
   chunkCount: number
@@ -28,7 +28,7 @@ export interface Root {
   mediaType: string
   /** Leading bytes of the content that are the encoded tree of a directory; 0 for a file. */
   treeBytes: number
-  /** One hash for every 1024 chunks begun, 32 bytes each. */
+  /** One 32-byte hash for each page of up to 1024 chunks. */
   pageHashes: Uint8Array[]
 }
 
@@ -73,7 +73,7 @@ export function decodeRoot(bytes: Uint8Array): Root | WireError {
   return problem === undefined ? root : wireError('disconnect', `a manifest root is invalid: ${problem}`)
 }
 
-/** How many pages a manifest of so many chunks has. */
+/** The number of pages in a manifest of `chunkCount` chunks. */
 export function pageCount(chunkCount: number): number {
   return Math.ceil(chunkCount / CHUNKS_PER_PAGE)
 }

@@ -1,6 +1,6 @@
 /**
- * Which signed segments a growing manifest was made of, for those who join in the middle: first chunk, count and signature
- * of each; the entries are in the manifest already. Signatures lie in one array, so that many small segments stay cheap.
+ * Remembers the signed segments of a growing manifest, so that they can be sent to peers that join later. It keeps the first chunk, count
+ * and signature of each; the manifest has the entries. All signatures share one array, so that many small segments stay cheap.
  */
 import { SIGNATURE_BYTES } from './primitives.ts'
 

@@ -25,7 +25,7 @@ function forged(entries: readonly TreeEntry[], count: number = entries.length): 
   return writer.finish()
 }
 
-/** A tree that a file system could hold, as `seed` has it: names with every sort of odd characters. */
+/** A random tree that a file system could hold. Its names have all sorts of odd characters. */
 function randomTree(seed: number, names: readonly string[]): TreeEntry[] {
   const random = new Random(seed)
   const fill = (parent: string, depth: number): TreeEntry[] => {
@@ -57,7 +57,7 @@ const ODD_NAMES = [
   'con',
   '\u0001',
   'x'.repeat(255),
-  // Latin-1, a character cut off, and a byte beside a character: names that are no UTF-8.
+  // Names that are not UTF-8: Latin-1, a truncated character, and a stray byte beside a character.
   'Caf\udce9',
   'a\udce2\udc82',
   '\udcff😀',
@@ -186,7 +186,7 @@ test('what is no entry is refused', () => {
   assert.match(treeProblem([{ ...file('a'), bytes: 0.5 }])!, /length that is none/)
   assert.match(treeProblem([{ ...file('a'), target: 'b' }])!, /no symbolic link/)
   assert.match(treeProblem([file('\ud800')])!, /not Unicode/)
-  // The bytes of "é" as if they were none: the file would have two names.
+  // The bytes of "é", escaped as if they were invalid. The file would have two names.
   assert.match(treeProblem([file('\udcc3\udca9')])!, /not Unicode/)
   assert.match(treeProblem([symlink('a', '\udcc3\udca9')])!, /without a proper target/)
   const unknownKind = forged([file('a')])

@@ -1,15 +1,15 @@
 /**
- * Directories: the tree that a directory's content begins with; after it come the bytes of all files, in the tree's order
- * (docs/specs/01-manifest.md §6). Not the walking or the writing of a directory: that is the agent's.
+ * The tree of a directory. A directory's content begins with the encoded tree, followed by the bytes of all files in the tree's order
+ * (docs/specs/01-manifest.md §6). Walking and writing directories is done outside core.
  *
  *   tree  = "PCT" 1, count varint, count × entry
  *   entry = kind u8 (0 file, 1 directory, 2 symbolic link; 4 more with a time), path lengthBytes, mode varint (≤ 0o777),
  *           file: bytes varint | symbolic link: target lengthBytes,
  *           with a time: modifiedAtUs varint
  *
- * Paths and targets are bytes, which is what they are on Linux; lib/path-bytes.ts says how they stand in a string. Entries are
- * in depth-first order, names by their bytes: each after the directory that holds it, which must be listed. So one look at the stack of open directories refuses duplicates, a file used as a directory, and a path through
- * a symbolic link.
+ * Paths and targets are bytes, as on Linux; lib/path-bytes.ts says how a string represents them. Entries are in depth-first order, with
+ * names sorted by their bytes. Each entry follows its parent directory, which must be listed. So a stack of open directories is enough to
+ * refuse duplicates, a file used as a directory, and a path through a symbolic link.
  */
 import { assert } from '../lib/assert.ts'
 import { pathFromBytes, pathToBytes } from '../lib/path-bytes.ts'
@@ -19,13 +19,13 @@ import { Writer } from '../wire/writer.ts'
 import { KIND, readPrefix, writePrefix } from './format.ts'
 import { MAX_TOTAL_BYTES, MAX_TREE_BYTES } from './limits.ts'
 
-/** What the contents that are directories say they are. */
+/** The media type of a content that is a directory. */
 export const TREE_MEDIA_TYPE = 'application/vnd.polycast.tree'
 
-/** One thing in a directory. */
+/** A file, directory or symbolic link in a tree. */
 export interface TreeEntry {
   kind: 'file' | 'directory' | 'symlink'
-  /** Relative to the directory that is delivered, names separated by '/'; bytes that are no UTF-8 stand as lone surrogates. */
+  /** Relative to the delivered directory, with '/' between names. Bytes that are not UTF-8 appear as lone surrogates. */
   path: string
   /** Permission bits, 0 to 0o777; 0o777 for a symbolic link. */
   mode: number
@@ -34,8 +34,8 @@ export interface TreeEntry {
   /** Where a symbolic link points: any path, never followed by the receiver. */
   target?: string
   /**
-   * Microseconds since 1970 at its last change. Only where whoever ordered the tree asked for times: the same files would
-   * be another content each time that one of them is touched.
+   * Time of the last change, in microseconds since 1970. Present only if the order asked for times, because with times, touching a file
+   * makes the tree a different content.
    */
   modifiedAtUs?: number
 }
@@ -60,17 +60,17 @@ export function sortTree<T extends TreeEntry>(entries: readonly T[]): T[] {
   return keyed.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0)).map(({ entry }) => entry)
 }
 
-/** Length of all files of the tree together: what follows the tree in the content. */
+/** Total length of the tree's files, whose bytes follow the tree in the content. */
 export function treeFileBytes(entries: readonly TreeEntry[]): number {
   return entries.reduce((sum, entry) => sum + entry.bytes, 0)
 }
 
-/** Why these entries, in any order, are no tree that can be delivered, and which one; undefined when they are. */
+/** Says which entry keeps these entries, in any order, from being a valid tree, and why. Undefined if they are valid. */
 export function treeProblem(entries: readonly TreeEntry[]): string | undefined {
   return sortedProblem(sortTree(entries))
 }
 
-/** The bytes of a tree, its entries in any order; one with a `treeProblem` is a bug. Set-uid, set-gid and sticky bits are dropped. */
+/** Encodes entries given in any order. A `treeProblem` in them is a bug. Set-uid, set-gid and sticky bits are dropped. */
 export function encodeTree(entries: readonly TreeEntry[]): Uint8Array {
   const sorted = sortTree(entries).map((entry) => ({ ...entry, mode: entry.mode & 0o777 }))
   const problem = sortedProblem(sorted)
@@ -104,7 +104,7 @@ export function decodeTree(bytes: Uint8Array): TreeEntry[] | WireError {
   return problem === undefined ? entries : wireError('disconnect', `a tree is invalid: ${problem}`)
 }
 
-/** How long the tree is that `bytes` begin with; undefined when they end before it does, or begin with none. */
+/** Length of the tree at the start of `bytes`; undefined if the tree is cut off or malformed. */
 export function treeLength(bytes: Uint8Array): number | undefined {
   const reader = new Reader(bytes)
   readPrefix(reader, KIND.tree)
@@ -124,7 +124,7 @@ function readEntry(reader: Reader): TreeEntry {
   return entry
 }
 
-/** Why entries are no tree in order. */
+/** Says why the entries are not a valid, sorted tree, if they aren't. */
 function sortedProblem(entries: readonly TreeEntry[]): string | undefined {
   if (entries.length > MAX_TREE_ENTRIES) return 'there are more entries than the limit'
   const open: string[] = []
@@ -168,14 +168,14 @@ function entryProblem(entry: TreeEntry, key: string): string | undefined {
   return undefined
 }
 
-/** Whether it is the one string for its bytes: two strings for the same bytes would be one file under two names. */
+/** Whether `path` is the canonical string for its bytes. Two strings for the same bytes would give one file two names. */
 function isPath(path: string): boolean {
   return !LONE_SURROGATE.test(path) || pathFromBytes(pathToBytes(path)) === path
 }
 
 /**
- * The path's bytes as a string, one character each, every '/' as 0: in the order of these strings a directory's entries come
- * right after it. Strings are compared several times as fast as arrays.
+ * A sort key: one character for each byte of the path, with '/' as 0. In this order a directory's entries come right after it. The key is a
+ * string because strings compare several times faster than arrays.
  */
 function orderKey(path: string): string {
   if (IS_ASCII.test(path)) return path.replaceAll('/', '\0')
@@ -184,7 +184,7 @@ function orderKey(path: string): string {
   return key
 }
 
-/** A path for a message: without what a terminal would act on, and not endless. */
+/** Quotes a path for a message: shortened, and without characters that a terminal would act on. */
 function quote(path: string): string {
   return JSON.stringify(path.length > 120 ? `${path.slice(0, 117)}...` : path).replace(/[\p{Cc}\p{Cf}]/gu, '\ufffd')
 }

@@ -1,6 +1,6 @@
 /**
- * Holds code and spec together both ways: computes the vectors of docs/specs/01-manifest.md §9 and compares them with what
- * stands there. After a change of format that is meant, the failing test's `actual` is the new text.
+ * Keeps code and spec in step: computes the vectors of docs/specs/01-manifest.md §9 and compares them with the text there. After a
+ * deliberate change of format, the failing test's `actual` is the new text.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

@@ -1,9 +1,9 @@
 /**
- * Checks of what this program itself promises, on in production. Not for what a peer or a user sends: that is a
+ * Checks of this program's own invariants. They stay on in production. Bad input from a peer or a user is not asserted: it gives a
  * `WireError` or a named error of an operation.
  */
 
-/** A promise of this program that did not hold: a bug, never a peer's or a user's doing. */
+/** An invariant did not hold. This is always a bug, never the fault of a peer or a user. */
 export class AssertionError extends Error {
   override readonly name: string = 'AssertionError'
 }

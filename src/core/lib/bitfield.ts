@@ -1,9 +1,9 @@
 /**
- * A set of small integers below a length that may grow, one bit each: which chunks somebody has. Not a wire format:
+ * A set of small integers, one bit each, below a length that may grow. It typically says which chunks a peer has. It is not a wire format:
  * on the wire a set travels as ranges.
  *
- * 32 bits to a word; ranges are set, tested and searched word by word. Bits at and after `length` are always clear,
- * so that counting and searching need no special case for the last word.
+ * A word holds 32 bits, and ranges are set, tested and searched word by word. Bits at and after `length` are always clear, so counting and
+ * searching need no special case for the last word.
  */
 import { assert } from './assert.ts'
 
@@ -78,7 +78,7 @@ export class Bitfield {
     return added
   }
 
-  /** Raises the length; what is in the set stays. */
+  /** Raises the length and keeps the members. */
   grow(length: number): void {
     assert(Number.isSafeInteger(length) && length >= this.#length, 'a bitfield does not shrink')
     const needed = wordsFor(length)
@@ -126,7 +126,7 @@ export class Bitfield {
     return ranges
   }
 
-  /** A set of its own with the same length and members. */
+  /** An independent copy with the same length and members. */
   clone(): Bitfield {
     const copy = new Bitfield(this.#length)
     copy.#words.set(this.#words.subarray(0, copy.#words.length))
@@ -134,7 +134,10 @@ export class Bitfield {
     return copy
   }
 
-  /** The first bit from `from` on that is set once words are combined with `flip`; at most the length, where a clear bit follows. */
+  /**
+   * The first bit from `from` on that is set after each word is XORed with `flip`. The result is at most the length, because the stored bit
+   * at the length is always clear.
+   */
   #next(from: number, flip: number): number {
     const start = Math.max(0, from)
     if (start >= this.#length) return this.#length

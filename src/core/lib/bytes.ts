@@ -25,7 +25,7 @@ export function fromHex(text: string): Uint8Array | undefined {
   return bytes
 }
 
-/** Whether both hold the same bytes. Its time tells where they differ: never for secrets. */
+/** Whether both hold the same bytes. Not constant-time, so never use it for secrets. */
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false
@@ -45,7 +45,7 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   return joined
 }
 
-/** A copy in memory of its own. Not `bytes.slice()`, which is a mere view where `bytes` is a Node Buffer. */
+/** A real copy. `bytes.slice()` will not do: on a Node Buffer it returns a view. */
 export function copyBytes(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes)
 }
@@ -117,7 +117,7 @@ export function utf8Decode(bytes: Uint8Array): string | undefined {
   return text + String.fromCharCode(...units)
 }
 
-/** The least code point that needs as many continuation bytes as the index says. */
+/** The smallest valid code point, indexed by the number of continuation bytes. */
 const LEAST_POINT: readonly number[] = [0, 0x80, 0x800, 0x10000]
 
 function hexDigit(code: number): number {

@@ -1,6 +1,4 @@
-/**
- * The agenda of whoever runs virtual time: a binary heap of events by time, those of one time in the order they were put in.
- */
+/** The event queue of a simulation in virtual time: a binary heap ordered by time. Events with equal times keep their insertion order. */
 export class EventQueue<T> {
   readonly #times: number[] = []
   readonly #orders: number[] = []
@@ -11,7 +9,7 @@ export class EventQueue<T> {
     return this.#events.length
   }
 
-  /** What is to come, in no order; a view. */
+  /** A view of the pending events, in no particular order. */
   get pending(): readonly T[] {
     return this.#events
   }
@@ -48,7 +46,7 @@ export class EventQueue<T> {
     return first
   }
 
-  /** Puts an event where the first one was, and down to its place. */
+  /** Puts an event at the root of the heap and sifts it down. */
   #sink(time: number, order: number, event: T): void {
     const times = this.#times
     const length = times.length

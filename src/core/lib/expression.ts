@@ -1,13 +1,13 @@
 /**
- * Regular expressions as Go has them (RE2 syntax, https://golang.org/s/re2syntax), matched in time that grows with the text and the
- * expression alone: they come from the network, and a backtracking engine would let one expression stop a node.
+ * Regular expressions as in Go (RE2 syntax, https://golang.org/s/re2syntax). Matching time is linear in both the text and the expression.
+ * This matters because expressions come from the network: with a backtracking engine, one of them could stop a node.
  *
- * An expression becomes a program of steps (Thompson, 1968); matching follows all ways through it at once, one character after the other
- * (Cox, "Regular Expression Matching: the Virtual Machine Approach"). Only whether it matches is told, so groups capture nothing and lazy
- * repetitions are like greedy ones. Left out: `\C`. Case is folded character by character.
+ * An expression is compiled to a program of steps (Thompson, 1968). Matching follows all paths through the program at once, one character
+ * at a time (Cox, "Regular Expression Matching: the Virtual Machine Approach"). The result is only yes or no, so groups capture nothing and
+ * lazy repetitions behave like greedy ones. `\C` is not supported. Case is folded character by character.
  */
 
-/** Characters of an expression, steps of its program, groups within each other. */
+/** Limits for the characters of an expression, the steps of its program, and the nesting of groups. */
 const MAX_SOURCE_LENGTH = 1024
 const MAX_STEPS = 4096
 const MAX_DEPTH = 64
@@ -34,11 +34,11 @@ type Step =
 
 /** A compiled expression. */
 export interface Expression {
-  /** Whether it matches somewhere in the text; put it between ^ and $ for all of it. */
+  /** Whether the expression matches anywhere in the text. Anchor it with ^ and $ to match the whole text. */
   matches(text: string): boolean
 }
 
-/** Compiles an expression; a text that says what is wrong with it if it isn't one, or is beyond the limits. */
+/** Compiles an expression. Returns an error message if it is invalid or exceeds the limits. */
 export function compileExpression(source: string): Expression | string {
   if (source.length > MAX_SOURCE_LENGTH) return `error parsing regexp: expression of more than ${MAX_SOURCE_LENGTH} characters`
   const problem = (what: string): string => `error parsing regexp: ${what}: \`${source}\``
@@ -51,10 +51,10 @@ export function compileExpression(source: string): Expression | string {
   return { matches: (text) => text.length <= MAX_TEXT_LENGTH && run(steps, text) }
 }
 
-/** Follows all ways at once; a way that begins later is a match somewhere in the text. */
+/** Follows all paths at once. A new path starts at every character, so a match can begin anywhere. */
 function run(steps: readonly Step[], text: string): boolean {
   const points = Array.from(text, (character) => character.codePointAt(0) as number)
-  // When a step was last put on the list, so that none is there twice for one character.
+  // The position at which each step was last visited, so that no step is visited twice for one character.
   const addedAt = new Int32Array(steps.length).fill(-1)
   let current: number[] = []
   for (let at = 0; at <= points.length; at++) {
@@ -103,7 +103,7 @@ function isAt(place: Place, points: readonly number[], at: number): boolean {
   }
 }
 
-/** Appends the steps of a node, which go on at the step after them; false when there are too many. */
+/** Appends the steps of a node; matching continues at the step after them. Returns false if there are too many steps. */
 function emit(node: Node, steps: Step[]): boolean {
   if (steps.length > MAX_STEPS) return false
   switch (node.type) {
@@ -205,7 +205,7 @@ class Parser {
     }
   }
 
-  /** `\Q…\E`: every character of it for itself. */
+  /** `\Q…\E`: every character in it is a literal. */
   #quotation(): Node[] | undefined {
     if (this.#peek() !== '\\' || this.#points[this.#at + 1] !== 'Q') return undefined
     this.#at += 2
@@ -280,7 +280,7 @@ class Parser {
         isMultiline: set('m', outer.isMultiline),
         dotIsAll: set('s', outer.dotIsAll),
       }
-      // (?i) alone is for the rest of the group that it stands in.
+      // A bare (?i) applies to the rest of the enclosing group.
       if (end === ')') return { type: 'empty' }
     }
     const node = this.#choice(depth + 1)
@@ -323,7 +323,7 @@ class Parser {
     return isNegated ? (point) => !property(point) : property
   }
 
-  /** The character that an escape stands for, after the backslash: of ASCII, all but letters and digits stand for themselves. */
+  /** Reads the character of an escape, after the backslash. ASCII characters other than letters and digits stand for themselves. */
   #escapedPoint(): number {
     const match =
       /^(?:x\{(?<wide>[0-9A-Fa-f]{1,6})\}|x(?<hex>[0-9A-Fa-f]{2})|(?<octal>0[0-7]{0,2}|[1-7][0-7]{1,2})|(?<control>[aftnrv])|(?<self>[^0-9A-Za-z\u{80}-\u{10FFFF}]))/u.exec(
@@ -342,7 +342,7 @@ class Parser {
     return point
   }
 
-  /** What is between brackets. */
+  /** Reads a character class in brackets. */
   #set(): CharacterTest {
     const isNegated = this.#take('^')
     const tests: CharacterTest[] = []
@@ -430,7 +430,7 @@ const LOWER = [0x61, 0x7a] as const
 const DIGIT = [0x30, 0x39] as const
 const isWord = oneOf(UPPER, LOWER, DIGIT, [0x5f, 0x5f])
 const isDigit = oneOf(DIGIT)
-/** Tab, newline, form feed, carriage return, space: Go's has no vertical tab. */
+/** Tab, newline, form feed, carriage return, space. Go's `\s` does not include the vertical tab. */
 const isSpace = oneOf([9, 10], [12, 13], [32, 32])
 
 const CLASSES: Readonly<Record<string, CharacterTest | undefined>> = {
@@ -459,14 +459,14 @@ const POSIX: Readonly<Record<string, CharacterTest | undefined>> = {
   xdigit: oneOf(DIGIT, [0x41, 0x46], [0x61, 0x66]),
 }
 
-/** A category or script of Unicode. One character at a time leaves the engine nothing to go back over. */
+/** A Unicode category or script. The native engine tests one character at a time, so it cannot backtrack. */
 function unicodeClass(name: string): CharacterTest | undefined {
   for (const property of [name, `Script=${name}`]) {
     try {
       const pattern = new RegExp(`^\\p{${property}}$`, 'u')
       return (point) => pattern.test(String.fromCodePoint(point))
     } catch {
-      // It is not one of these: perhaps one of the others.
+      // The name is not valid in this form. Try the next one.
     }
   }
   return undefined

@@ -1,13 +1,13 @@
 /**
- * File names and paths as bytes, which they are on Linux, and as JavaScript strings, which the rest of the code handles. Not
- * for text in general: that is UTF-8 or refused.
+ * Converts file names and paths between bytes, as Linux has them, and JavaScript strings, as the rest of the code has them. Other text does
+ * not go through here: it is either UTF-8 or refused.
  *
- * Each byte that is not part of valid UTF-8 stands in the string as the lone surrogate U+DC00 + byte. So a name in Latin-1
- * keeps its bytes, and every other name looks as usual. This is Python's `surrogateescape` (PEP 383). NUL is in no path.
+ * Each byte that is not part of valid UTF-8 becomes the lone surrogate U+DC00 + byte. So a name in Latin-1 keeps its bytes, and every other
+ * name looks as usual. This is Python's `surrogateescape` (PEP 383). No path contains NUL.
  */
 import { concatBytes, utf8Decode, utf8Encode } from './bytes.ts'
 
-/** A byte that stands by itself. The flag `u` keeps halves of real pairs out. */
+/** An escaped byte. The flag `u` keeps it from matching half of a real surrogate pair. */
 const LONE_BYTE = /([\udc80-\udcff])/u
 
 /** The bytes of `path`. A lone surrogate that stands for no byte becomes U+FFFD, as in `utf8Encode`. */
@@ -17,7 +17,7 @@ export function pathToBytes(path: string): Uint8Array {
   return concatBytes(parts.map((part, i) => (i % 2 === 0 ? utf8Encode(part) : Uint8Array.of(part.charCodeAt(0) - 0xdc00))))
 }
 
-/** The one string for these bytes: `pathToBytes` gives them back, and equal bytes are equal strings. */
+/** The canonical string for these bytes. `pathToBytes` returns them unchanged, and equal bytes give equal strings. */
 export function pathFromBytes(bytes: Uint8Array): string {
   const text = utf8Decode(bytes)
   if (text !== undefined) return text

@@ -1,14 +1,14 @@
 /**
- * Random numbers that a seed decides wholly: the same seed gives the same numbers on every engine and machine. Not for
- * keys, nonces or anything that must not be guessed.
+ * Deterministic random numbers: the same seed gives the same numbers on every engine and machine. Not for keys, nonces or anything else
+ * that must not be guessed.
  *
- * sfc32 (Chris Doty-Humphrey, PractRand): 128 bits of state, adds, shifts and exclusive-ors of 32-bit words alone. The
- * state comes from the seed's text by four FNV-1a hashes that start apart, stirred by the generator's own first steps.
+ * The generator is sfc32 (Chris Doty-Humphrey, PractRand). It has 128 bits of state and uses only adds, shifts and XORs of 32-bit words.
+ * The state starts as four FNV-1a hashes of the seed's text, each with another basis. The generator's first steps then mix it.
  */
 import { assert } from './assert.ts'
 import { hashText } from './text-hash.ts'
 
-/** A stream of random numbers that its seed decides. */
+/** A stream of random numbers, determined by its seed. */
 export class Random {
   readonly #seed: string
   #a: number
@@ -68,8 +68,8 @@ export class Random {
   }
 
   /**
-   * A stream of its own, decided by this one's seed and `name` alone: not by how many numbers were drawn before, so that
-   * one part drawing more often changes nothing for the others. The same name gives the same stream again.
+   * An independent stream, determined by this stream's seed and `name` alone. Earlier draws do not affect it, so one part that draws more
+   * often changes nothing for the others. The same name gives the same stream again.
    */
   fork(name: string): Random {
     return new Random(`${this.#seed}/${name}`)

@@ -1,11 +1,12 @@
 /**
- * A number for a text, the same everywhere: FNV-1a over its 16-bit units and murmur3's last mix, so that texts that are alike stand apart.
- * It spreads and keeps nothing safe: who chooses the text chooses the hash.
+ * A portable hash of a text: FNV-1a over its 16-bit units, then murmur3's final mix, so that similar texts hash far apart. It is not
+ * cryptographic: an attacker who chooses the text can choose the hash.
  *
- * There are two, since what either of them gave is in protocols: `hashText` takes a unit in two steps, low byte first, `hashUnits` in one.
+ * There are two variants, because protocols depend on the values of both. `hashText` hashes a unit in two steps, low byte first.
+ * `hashUnits` hashes it in one step.
  */
 
-/** The basis of FNV-1a; another one gives a hash that has nothing to do with this one. */
+/** The offset basis of FNV-1a. Another basis gives an unrelated hash. */
 const BASIS = 0x811c9dc5
 
 /** 32 bits, unsigned. */

@@ -1,21 +1,21 @@
-/** How quickly bytes come, and how long the rest will take, from what is told now and then. */
+/** Estimates a transfer's rate and remaining time from occasional progress reports. */
 
-/** The time over which the rate is taken, ms: long enough to be read, short enough to follow a change. */
+/** The window over which the rate is averaged, ms. It is long enough to give a steady figure and short enough to follow a change. */
 const WINDOW_MS = 10_000
 
 export class TransferPace {
   readonly #points: { readonly at: number; readonly bytes: number }[] = []
 
-  /** So many bytes are there at a time, ms. */
+  /** Records that `bytes` had arrived in total by the time `at`, ms. */
   note(bytes: number, at: number): void {
     const last = this.#points.at(-1)
-    if (last !== undefined && bytes < last.bytes) this.#points.length = 0 // it began anew
+    if (last !== undefined && bytes < last.bytes) this.#points.length = 0 // the transfer restarted
     this.#points.push({ at, bytes })
-    // One point from before the window stays, so that it is always full.
+    // Keep one point from before the window, so that the points always span all of it.
     while ((this.#points[1]?.at ?? Infinity) <= at - WINDOW_MS) this.#points.shift()
   }
 
-  /** Bytes per second; undefined while nothing can be said. */
+  /** Bytes per second; undefined while there is too little data. */
   rate(now: number): number | undefined {
     const [first] = this.#points
     const last = this.#points.at(-1)

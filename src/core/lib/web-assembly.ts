@@ -1,4 +1,7 @@
-/** WebAssembly, which browsers, Node, Deno and Bun share: all that core needs of it, as neither the language's types nor Node's have it. */
+/**
+ * The part of the WebAssembly API that core needs. Browsers, Node, Deno and Bun all have it, but neither TypeScript's base types nor Node's
+ * declare it.
+ */
 interface WebAssemblyLike {
   readonly Module: new (bytes: Uint8Array) => object
   readonly Instance: new (module: object) => { readonly exports: unknown }
@@ -6,12 +9,12 @@ interface WebAssemblyLike {
 
 declare const WebAssembly: WebAssemblyLike | undefined
 
-/** Gives the exports of a WebAssembly module; throws where that cannot be. */
+/** Returns the exports of a WebAssembly module. Throws if it cannot be instantiated. */
 export type Instantiate = (bytes: Uint8Array) => unknown
 
 const modules: WeakMap<Uint8Array, object> = new WeakMap()
 
-/** Compiles the same array once, however many instances there are. Throws where there is no WebAssembly, or it refuses the bytes. */
+/** Compiles each array only once, however many instances there are. Throws if WebAssembly is missing or refuses the bytes. */
 export function instantiateHere(bytes: Uint8Array): unknown {
   if (typeof WebAssembly === 'undefined') throw new Error('no WebAssembly')
   const module = modules.get(bytes) ?? new WebAssembly.Module(bytes)

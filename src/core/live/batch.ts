@@ -1,6 +1,6 @@
 /**
- * A batch is the unit of a chain: some messages of a topic, or a piece of a stream. It is one chunk of a growing content, and says itself
- * where it belongs, so it can come by any way (docs/specs/16-chains.md §2).
+ * A batch is the unit of a chain: some messages of a topic, or a piece of a stream. It is one chunk of a growing content. It carries its
+ * own place in the chain, so it can arrive by any route (docs/specs/16-chains.md §2).
  *
  *     batch = u8 version = 1, u8 isStart, varint number, varint firstSeq, varint count, varint time, varint at, varint ttlMs, body
  */
@@ -17,11 +17,11 @@ const VERSION = 1
 
 /** A batch before it has its place in a chain. */
 export interface Draft {
-  /** A reader can begin here: it is no rest of a long message, or it begins with a key frame. */
+  /** A reader can begin here: the batch does not continue a long message, or it begins with a key frame. */
   readonly isStart: boolean
-  /** Messages that end in it; 1 for a piece of a stream. */
+  /** The number of messages that end in this batch; 1 for a piece of a stream. */
   readonly count: number
-  /** Its messages are not handed out once they are older; 0 for no limit. */
+  /** Messages older than this are not handed out; 0 for no limit. */
   readonly ttlMs: number
   readonly body: Uint8Array
 }
@@ -31,31 +31,31 @@ export interface Batch extends Draft {
   readonly number: number
   /** Counts the messages of the chain from 1. */
   readonly firstSeq: number
-  /** The publisher's steady time, ms. All ages go by it, so a clock that is set changes nothing. */
+  /** The publisher's monotonic time, ms. All ages are computed from it, so setting the clock changes nothing. */
   readonly time: number
-  /** The publisher's clock, ms since 1970, for people. */
+  /** The publisher's wall clock, ms since 1970. For display. */
   readonly at: number
 }
 
-/** How far a chain is. */
+/** The current end of a chain. */
 export interface Tip {
   /** Number and first sequence number of the next batch. */
   readonly number: number
   readonly seq: number
   /** The newest batch that is known to be a start. */
   readonly start: number
-  /** Of the newest batch. */
+  /** The `time` of the newest batch. */
   readonly time: number
 }
 
 export const EMPTY_TIP: Tip = { number: 0, seq: 1, start: 0, time: 0 }
 
-/** The tip that a batch proves. */
+/** The tip of a chain that ends with this batch. */
 export function tipAfter({ number, firstSeq, count, isStart, time }: Batch): Tip {
   return { number: number + 1, seq: firstSeq + count, start: isStart ? number : 0, time }
 }
 
-/** Two tips of one chain as one; they may come in any order. */
+/** Merges two tips of one chain, given in any order. */
 export function laterTip(a: Tip, b: Tip): Tip {
   return { ...(b.number > a.number ? b : a), start: Math.max(a.start, b.start) }
 }

@@ -1,4 +1,4 @@
-/** Vectors of docs/specs/16-chains.md, round trips, and bytes that are anything. */
+/** Vectors of docs/specs/16-chains.md, round trips, and arbitrary bytes. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import * as fc from 'fast-check'

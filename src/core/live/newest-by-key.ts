@@ -1,8 +1,8 @@
-/** Keeps the newest message of each key, for a subscriber that is slow and has asked for that. Messages without a key count as one key. */
+/** Keeps only the newest message of each key, for a slow subscriber that asked for this. Messages without a key share one key. */
 import { copyBytes, toHex } from '../lib/bytes.ts'
 import { RecordReader, type Records } from './records.ts'
 
-/** A subscriber is slow when a message has waited so long for it, ms. */
+/** A subscriber counts as slow when a message has waited this long for it, ms. */
 export const SLOW_MS = 1000
 
 const MAX_KEYS = 65_536
@@ -12,7 +12,7 @@ export class NewestByKey {
   readonly #newest: Map<string, Records> = new Map()
   #bytes = 0
 
-  /** It holds as much as it may: the caller takes that before it adds more. */
+  /** A limit is reached. The caller must take the messages before it adds more. */
   get isFull(): boolean {
     return this.#newest.size >= MAX_KEYS || this.#bytes >= MAX_BYTES
   }

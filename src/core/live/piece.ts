@@ -13,9 +13,9 @@ export interface Piece {
   readonly isBreak: boolean
   /** The source has ended. */
   readonly isEnd: boolean
-  /** Playing time before it, since the source began. */
+  /** Playing time from the start of the source to this piece. */
   readonly mediaMs: number
-  /** Packets that a player needs first if it begins here; empty where the source has put them there itself. */
+  /** The packets that a player needs first if it starts here. Empty if the source already put them at the start of the piece. */
   readonly tables: Uint8Array
   /** The source's packets, unchanged. */
   readonly packets: Uint8Array

@@ -7,9 +7,9 @@
  *              | "t" ms since 1970             chains without an entry are read from this time on
  */
 
-/** An epoch begins with so many digits that stand for publisher and topic; the other 8 are random. */
+/** The first digits of an epoch identify publisher and topic. The other 8 are random. */
 export const CHAIN_DIGITS = 12
-/** So many entries fit the headers of a request. */
+/** This many entries fit in the headers of a request. */
 export const MAX_SENT_ENTRIES = 256
 
 const ENTRY = /^(?:([0-9a-f]{20}):(\d{1,15})|t(\d{1,15}))$/
@@ -21,11 +21,11 @@ export interface Mark {
 
 export class Position {
   since: number | undefined
-  /** By chain; the one that has moved last comes last. */
+  /** One mark per chain. The most recently advanced chain comes last. */
   readonly #marks: Map<string, Mark> = new Map()
   #last: { readonly epoch: string; seq: number } | undefined
 
-  /** Takes over the entries of a text; false where it is no position. */
+  /** Adds the entries of a text. Returns false if the text is not a position. */
   add(text: string): boolean {
     for (const entry of text === '' ? [] : text.split(',')) {
       const [found, epoch, seq, since] = ENTRY.exec(entry.trim()) ?? []
@@ -52,7 +52,10 @@ export class Position {
     return this.#marks.get(epoch.slice(0, CHAIN_DIGITS))
   }
 
-  /** As text. Beyond `maxEntries` the chains that have rested longest are left out, and would be read again from `since` on. */
+  /**
+   * The position as text. Beyond `maxEntries`, the chains that have been idle longest are left out. They would be read again from `since`
+   * on.
+   */
   text(maxEntries: number = Infinity): string {
     const entries = [...this.#marks.values()].slice(-maxEntries).map(({ epoch, seq }) => `${epoch}:${seq}`)
     return [...(this.since === undefined ? [] : [`t${this.since}`]), ...entries].join(',')

@@ -1,6 +1,6 @@
 /**
- * Records are messages as bytes, one after the other (docs/specs/16-chains.md §6). They stay in this form from the publishing program to the
- * subscribing one, so agents make no object for a message.
+ * Records are consecutive messages as bytes (docs/specs/16-chains.md §6). They stay in this form from the publishing program to the
+ * subscribing one, so agents create no object per message.
  *
  *     record = varint 2 × payloadBytes + hasKey, [u8 keyBytes, key], payload
  */
@@ -27,7 +27,7 @@ export interface Records {
   readonly body: Uint8Array
 }
 
-/** Goes through records without allocating. The fields say where the parts of the present record lie; its key ends where its payload begins. */
+/** Iterates over records without allocating. The fields are offsets of the current record. Its key ends at `payloadStart`. */
 export class RecordReader {
   start = 0
   keyStart = 0
@@ -39,7 +39,7 @@ export class RecordReader {
     this.#body = body
   }
 
-  /** Goes to the next record. False at the end, and at a record that is cut off: then `end` is before the end of the bytes. */
+  /** Moves to the next record. Returns false at the end, and at a truncated record, where `end` stays before the end of the bytes. */
   next(): boolean {
     const body = this.#body
     let at = this.end
@@ -60,12 +60,12 @@ export class RecordReader {
   }
 }
 
-/** Collects records. The caller keeps to the limits of key and payload. */
+/** Collects records. The caller checks the limits of key and payload. */
 export class RecordWriter {
   bytes = 0
   #buffer = new Uint8Array(64)
 
-  /** An empty key is none. */
+  /** An empty key means no key. */
   add(payload: Uint8Array, key: Uint8Array = NO_KEY): void {
     const needed = this.bytes + payload.length + key.length + 6
     if (needed > this.#buffer.length) {
@@ -113,7 +113,7 @@ export function splitRecords({ firstSeq, count: all, at, body }: Records, count:
   ]
 }
 
-/** Cuts records into batches. A record that is longer than a batch gets several to itself. */
+/** Cuts records into batches. A record that is longer than a batch gets several batches of its own. */
 export function draftsOf(body: Uint8Array, ttlMs: number): Draft[] | 'cut-off' | 'too-long' {
   const drafts: Draft[] = []
   const reader = new RecordReader(body)
@@ -136,7 +136,7 @@ export function draftsOf(body: Uint8Array, ttlMs: number): Draft[] | 'cut-off' |
   return reader.end === body.length ? drafts : 'cut-off'
 }
 
-/** Joins drafts of whole messages as far as they fit one batch: each batch costs every receiver the same, however short it is. */
+/** Joins drafts of whole messages while they fit in one batch. A short batch costs every receiver as much as a long one. */
 export function joinDrafts(drafts: readonly Draft[]): Draft[] {
   const groups: { first: Draft; bodies: Uint8Array[]; bytes: number; count: number }[] = []
   const isWhole = ({ isStart, count }: Draft): boolean => isStart && count > 0

@@ -7,21 +7,21 @@ import type { Piece } from './piece.ts'
 import { isKeyFrame, isUnitStart, isVideo, PACKET_BYTES, pidAt, SYNC_BYTE, timeStampOf } from './ts-packets.ts'
 import { TsTables, type Track } from './ts-tables.ts'
 
-/** Shorter pieces reach players sooner, and each costs every node a signature to check. */
+/** Shorter pieces reach players sooner, but each piece costs every node a signature check. */
 export const PIECE_MS = 100
 
 const MAX_PIECE_BYTES = 2048 * PACKET_BYTES
-/** Sound can be joined at any frame: one start in so many ms is enough. */
+/** A player can join audio at any frame, so one start per this many ms is enough. */
 const SOUND_START_MS = 1000
-/** Video that refreshes its picture bit by bit has no key frames, and is joined after so long all the same, ms. */
+/** Video with gradual refresh has no key frames. It gets a start after this long anyway, ms. */
 const MAX_START_MS = 12_000
 /** A longer step between two time stamps is a break, ms. */
 const MAX_STEP_MS = 5000
 const STAMPS_PER_MS = 90
 const STAMP_RANGE = 2 ** 33
-/** Ids below this are those of tables. */
+/** Packet ids below this belong to tables. */
 const FIRST_TRACK_PID = 32
-/** So many packets in a row show where packets begin. */
+/** This many sync bytes in a row, one packet apart, establish the packet boundary. */
 const SYNC_PACKETS = 4
 const NOTHING = new Uint8Array(0)
 
@@ -31,12 +31,12 @@ export interface CutPiece extends Piece {
 }
 
 export class TsCutter {
-  /** Bytes since the last packet that belong to none. */
+  /** Bytes skipped since the last packet. */
   strayBytes = 0
   readonly #tables = new TsTables()
   #isInSync = false
   #rest: Uint8Array = NOTHING
-  /** The packets of the piece that has begun; those from `#tablesFrom` on are tables. */
+  /** The packets of the open piece. Those from `#tablesFrom` on are tables. */
   readonly #packets = new Uint8Array(MAX_PIECE_BYTES)
   #bytes = 0
   #tablesFrom = 0
@@ -51,7 +51,7 @@ export class TsCutter {
     return this.#begun.mediaMs
   }
 
-  /** Takes the next bytes, and gives the pieces that they end. */
+  /** Takes the next bytes and returns the pieces that they complete. */
   push(next: Uint8Array): CutPiece[] {
     const bytes = this.#rest.length === 0 ? next : concatBytes([this.#rest, next])
     let at = 0
@@ -65,7 +65,7 @@ export class TsCutter {
     return this.#pieces.splice(0)
   }
 
-  /** Ends the piece that has begun, for a source that pauses. */
+  /** Ends the open piece. Used when the source pauses. */
   flush(): CutPiece[] {
     this.#cut(this.#bytes)
     return this.#pieces.splice(0)
@@ -88,7 +88,7 @@ export class TsCutter {
     if (!isTable && pid >= FIRST_TRACK_PID) this.#tablesFrom = this.#bytes
   }
 
-  /** A frame begins. Tables right before it go with it. */
+  /** Handles the start of a frame. Tables directly before the frame go into the same piece. */
   #frame(packet: Uint8Array, { streamType }: Track): void {
     const isBreak = !this.#advance(timeStampOf(packet))
     const sinceStartMs = this.#mediaMs - (this.#startMs ?? 0)
@@ -102,11 +102,11 @@ export class TsCutter {
     this.#begun = { isStart, isBreak: isBreak || this.#begun.isBreak, isEnd: false, mediaMs: Math.round(this.#mediaMs), tables }
   }
 
-  /** Counts playing time on; false where the time stamps jump. */
+  /** Advances the playing time. Returns false if the time stamps jump. */
   #advance(stamp: number | undefined): boolean {
     if (stamp === undefined) return true
     const stepMs = (((stamp - (this.#stamp ?? stamp) + 1.5 * STAMP_RANGE) % STAMP_RANGE) - STAMP_RANGE / 2) / STAMPS_PER_MS
-    // Frames without a time of decoding come a little out of order.
+    // Frames without a decoding time arrive slightly out of order.
     if (stepMs < 0 && stepMs > -SOUND_START_MS) return true
     this.#stamp = stamp
     if (stepMs < 0 || stepMs > MAX_STEP_MS) return false

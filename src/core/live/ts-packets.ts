@@ -7,7 +7,7 @@ export const SYNC_BYTE = 0x47
 const DISCONTINUITY = 0x80
 const RANDOM_ACCESS = 0x40
 
-/** By stream type of video: whether the byte behind a start code begins something that a decoder can start with. */
+/** For each video stream type, a test of the byte after a start code: can a decoder start here? */
 const VIDEO_STARTS: ReadonlyMap<number, (code: number) => boolean> = new Map<number, (code: number) => boolean>([
   // MPEG-1 and MPEG-2: a sequence header. MPEG-4: a visual object sequence.
   [0x01, (code) => code === 0xb3],
@@ -22,7 +22,7 @@ export function isVideo(streamType: number): boolean {
   return VIDEO_STARTS.has(streamType)
 }
 
-/** The 13 bits of a packet id that begin at a byte. */
+/** The 13-bit packet id at offset `at`. */
 export function pidAt(bytes: Uint8Array, at: number): number {
   return ((bytes[at]! & 31) << 8) | bytes[at + 1]!
 }
@@ -46,7 +46,7 @@ export function isKeyFrame(packet: Uint8Array, streamType: number): boolean {
   return false
 }
 
-/** When the frame that begins in a packet is decoded, in 90,000ths of a second modulo 2^33; undefined where it does not say. */
+/** Decoding time of the frame that begins in a packet, in 90,000ths of a second modulo 2^33; undefined if it has no time stamp. */
 export function timeStampOf(packet: Uint8Array): number | undefined {
   const pes = payloadOf(packet)
   const stamps = (pes[7] ?? 0) >> 6
@@ -55,7 +55,7 @@ export function timeStampOf(packet: Uint8Array): number | undefined {
   return ((pes[at]! >> 1) & 7) * 2 ** 30 + ((pes[at + 1]! << 22) | ((pes[at + 2]! >> 1) << 15) | (pes[at + 3]! << 7) | (pes[at + 4]! >> 1))
 }
 
-/** A copy of packets that tells players of a gap before them, in the first packet of each id that has room for the flag. */
+/** Copies packets and tells players of a gap before them. The flag is set in the first packet of each id that has room for it. */
 export function afterGap(packets: Uint8Array): Uint8Array {
   const copy = copyBytes(packets)
   const marked = new Set<number>()

@@ -1,11 +1,11 @@
-/** Follows the two tables of a transport stream that say what is in it: PAT and the first programme's PMT (ISO/IEC 13818-1 §2.4.4). */
+/** Tracks the two tables that describe a transport stream: the PAT and the first programme's PMT (ISO/IEC 13818-1 §2.4.4). */
 import { concatBytes, copyBytes } from '../lib/bytes.ts'
 import { isUnitStart, isVideo, payloadOf, pidAt } from './ts-packets.ts'
 
 const PAT_PID = 0
 const PMT_TABLE = 2
 const CRC_BYTES = 4
-/** A section has 1,024 bytes at the most. */
+/** A section has at most 1,024 bytes. */
 const MAX_SECTION_PACKETS = 8
 
 /** One of a programme's elementary streams. */
@@ -15,10 +15,10 @@ export interface Track {
 }
 
 export class TsTables {
-  /** The track whose frames the stream is cut by: the first video, else the first of all. */
+  /** The track whose frames decide the cuts: the first video track, else the first track. */
   lead: Track | undefined
   #pmtPid = -1
-  /** Of PAT and PMT: the packets of the last whole one, and of the one that has begun. */
+  /** For PAT and PMT: the packets of the last complete table, and those of the table being received. */
   readonly #whole: [Uint8Array[], Uint8Array[]] = [[], []]
   readonly #begun: [Uint8Array[], Uint8Array[]] = [[], []]
 
@@ -26,12 +26,12 @@ export class TsTables {
     return pid === PAT_PID || pid === this.#pmtPid
   }
 
-  /** The packets of both tables as they came last. */
+  /** The packets of the latest complete PAT and PMT. */
   packets(): Uint8Array {
     return concatBytes(this.#whole.flat())
   }
 
-  /** Takes a packet of one of them. */
+  /** Takes a packet of the PAT or the PMT. */
   add(packet: Uint8Array): void {
     const table = pidAt(packet, 1) === PAT_PID ? 0 : 1
     if (isUnitStart(packet, 0)) this.#begun[table] = []

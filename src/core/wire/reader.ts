@@ -1,18 +1,17 @@
 /**
- * Reads the primitive fields of `Writer` from bytes that anybody may have sent. Not a judge of what the fields mean: that
- * is the decoder's.
+ * Reads the primitive fields of `Writer` from untrusted bytes. The decoder that uses it checks their meaning.
  *
- * Nothing throws. The first field that is cut off, too long or not canonical sets `failed`; from then on every field
- * reads as 0 or empty and `remaining` is 0, so that a decoder reads straight through, its loops end, and it checks once.
- * No field allocates by a length that was not first held against the bytes that are there.
+ * Nothing throws. The first field that is cut off, too long or not canonical sets `failed`. From then on every field reads as 0 or empty,
+ * and `remaining` is 0. So a decoder reads straight through, its loops end, and it checks for failure once. No field allocates before its
+ * length was checked against the remaining bytes.
  */
 import { utf8Decode } from '../lib/bytes.ts'
 
 const EMPTY: Uint8Array = new Uint8Array(0)
 
 /**
- * A position in bytes, moved forward by reading fields. Behind a failure the position is the end, so that looking at it is all that a field of fixed
- * length needs.
+ * A position in bytes that advances as fields are read. A failure moves the position to the end, so a fixed-length field only has to check
+ * the position.
  */
 export class Reader {
   readonly #bytes: Uint8Array
@@ -23,7 +22,7 @@ export class Reader {
     this.#bytes = bytes
   }
 
-  /** Whether some field so far was not there or not allowed. */
+  /** Whether any field so far was missing or invalid. */
   get failed(): boolean {
     return this.#failed
   }
@@ -38,7 +37,7 @@ export class Reader {
     return !this.#failed && this.remaining === 0
   }
 
-  /** Makes the reader fail, for a rule of the decoder's own. */
+  /** Marks the reader as failed. A decoder calls this when one of its own rules is broken. */
   fail(): void {
     this.#failed = true
     this.#at = this.#bytes.length

@@ -1,11 +1,13 @@
 /**
- * What a decoder returns for bytes that a correct peer would not have sent. Not for a failed operation (those are the
- * agent's named errors) and not for a bug (`assert`).
+ * The value that a decoder returns for bytes that a correct peer would not have sent. Failed operations use the agent's named errors
+ * instead, and bugs use `assert`.
  */
 
 /**
- * What to do about the peer: `ignore` says drop the message, nobody did wrong (late, early, or the author's own fault);
- * `penalise` says that its data did not verify; `disconnect` says that it does not speak the protocol.
+ * How to treat the peer:
+ * - `ignore`: drop the message. The peer did no wrong: the message is late, early, or the author's fault.
+ * - `penalise`: the peer's data failed verification.
+ * - `disconnect`: the peer does not speak the protocol.
  */
 export type Disposition = 'ignore' | 'penalise' | 'disconnect'
 

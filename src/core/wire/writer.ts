@@ -1,6 +1,6 @@
 /**
- * Writes the primitive fields that every format of the project is made of. Not bounded by itself: who writes knows what
- * it writes, and a value outside of its field is a bug.
+ * Writes the primitive fields that every format of the project is made of. The writer has no size limit, because the caller controls the
+ * data. A value that does not fit its field is a bug.
  *
  *   u8, u16, u32, u48   big endian
  *   varint         0 to 2^53 − 1, LEB128: 7 bits to a byte, low ones first, top bit = more follow, no needless bytes
@@ -11,8 +11,8 @@ import { AssertionError } from '../lib/assert.ts'
 import { utf8Encode } from '../lib/bytes.ts'
 
 /**
- * Collects fields in one buffer that doubles when it is full. Most numbers fit a byte, and room is mostly there: both are looked at in place, for
- * a call costs more than either.
+ * Collects fields in one buffer that doubles when it is full. Most numbers fit in one byte, and there is usually room. Both checks are
+ * inlined, because a call would cost more than either.
  */
 export class Writer {
   #buffer: Uint8Array
@@ -91,7 +91,7 @@ export class Writer {
     this.lengthBytes(utf8Encode(text))
   }
 
-  /** What was written: a view, so the writer is not used afterwards. */
+  /** A view of the written bytes. Do not use the writer afterwards. */
   finish(): Uint8Array {
     return this.#buffer.subarray(0, this.#length)
   }
