@@ -1,8 +1,9 @@
 /**
- * A content of chunks that have a length and no bytes: what the swarm's machines see of one, without what it would cost.
+ * A simulated content whose chunks have a length but no bytes. The swarm's machines treat it like a real one, but it costs no memory or
+ * hashing.
  *
- * It is known whole from the beginning, or grows at its origin and is sealed at its end. Bytes that are wrong are told by the
- * buffer that they lie in.
+ * It is either complete from the start, or grows at its origin and is sealed at the end. A corrupt payload is recognised by the identity of
+ * its buffer.
  */
 import type { ContentView, ManifestParts } from '../core/swarm/content-view.ts'
 import type { ManifestPart } from '../core/swarm/frames.ts'
@@ -11,19 +12,19 @@ import { runChunksFor } from '../core/swarm/geometry.ts'
 export interface ContentOptions {
   readonly contentBytes: number
   readonly chunkBytes: number
-  /** Those that are to have it. */
+  /** The receivers. Only their number is used. */
   readonly peers: readonly unknown[]
-  /** What a source brings to the origin per second; none: the origin has all of it when it starts. */
+  /** The rate at which the source feeds the origin. Without it, the origin has the whole content at the start. */
   readonly sourceBytesPerSec?: number
 }
 
 const ENTRIES_PER_PART = 1024
 const ENTRY_BYTES = 34
 const SEAL_BYTES = 160
-/** The bytes of every part: only their number says something. */
+/** The bytes of every manifest part. Only their length matters. */
 const ENTRIES = new Uint8Array(ENTRIES_PER_PART * ENTRY_BYTES)
 
-/** The payload of chunks that are as the manifest says. */
+/** The payload of chunks that match the manifest. */
 export const RIGHT_BYTES: Uint8Array = new Uint8Array(0)
 const WRONG = new ArrayBuffer(0)
 /** The payload of chunks that fail their hash. */
@@ -36,7 +37,7 @@ export function isWrong(payload: Uint8Array): boolean {
 
 export class BytesOnlyContent implements ContentView {
   readonly runChunks: number
-  /** Chunks of the whole content. */
+  /** The number of chunks in the whole content. */
   readonly chunks: number
   knownChunks: number
   readonly #totalBytes: number
@@ -44,7 +45,7 @@ export class BytesOnlyContent implements ContentView {
   readonly #isGrowing: boolean
   #isSealed: boolean
 
-  /** @param isOrigin it is the origin's, which knows at once all there is at the beginning */
+  /** @param isOrigin this is the origin's copy, which knows all chunks at once unless the content grows */
   constructor(options: ContentOptions, isOrigin: boolean) {
     this.#totalBytes = options.contentBytes
     this.#chunkBytes = options.chunkBytes

@@ -1,11 +1,15 @@
 /**
- * Runs the scenarios of all simulators: `run [NAME …]` prints what comes out, `check` holds it against figures.json, `update` writes that
- * file; `seeds` runs each scenario from ten other seeds, to find what one seed doesn't show. A name is `swarm/loss`, or `swarm` for all
- * of them; without names all run but those that take long.
+ * Runs the scenarios of all simulators.
  *
- * A scenario is exact: the same seed gives the same trace, on every machine and version of Node. A change of the machines that
- * changes a trace is no error in itself, but is to be looked at and committed with the figures. What a scenario must hold to
- * (`world-checks.ts`) is an error in all of them.
+ * - `run [NAME …]` prints the results.
+ * - `check` compares them with figures.json, and `update` writes that file.
+ * - `seeds` runs each scenario from ten other seeds, to find faults that its own seed does not show.
+ *
+ * A name is a scenario, as `swarm/loss`, or a whole simulator, as `swarm`. Without names all scenarios run except the long ones.
+ *
+ * A scenario is deterministic: the same seed gives the same trace on every machine and version of Node. A change to the machines may change
+ * a trace. That is no error in itself, but the new figures must be reviewed and committed. A violated invariant (`world-checks.ts`) is an
+ * error with every command.
  */
 import { readFile, writeFile } from 'node:fs/promises'
 import { GOSSIP_RUNNABLES } from './gossip/scenarios.ts'
@@ -17,7 +21,7 @@ import { SWARM_RUNNABLES } from './simulate.ts'
 
 const FILE = new URL('../../src/sim/figures.json', import.meta.url)
 
-/** Other seeds that `seeds` runs of each scenario. */
+/** The number of other seeds from which `seeds` runs each scenario. */
 const SEEDS = 10
 
 const [command = 'run', ...names] = process.argv.slice(2)
@@ -28,7 +32,7 @@ if (!['run', 'check', 'update', 'seeds'].includes(command) || chosen.length === 
   process.exitCode = 2
 } else process.exitCode = command === 'seeds' ? runSeeds() : await main(command)
 
-/** Whether a scenario is one of a simulator that was named, or of any if nothing was. */
+/** Whether a scenario's simulator was named, or no name was given. */
 function isGroup(name: string): boolean {
   return names.length === 0 || names.includes(name.slice(0, name.indexOf('/')))
 }
@@ -72,7 +76,7 @@ function hasFailed(scenario: Runnable, seed: string): boolean {
   return violations.length > 0
 }
 
-/** The scenarios' figures in the scenarios' order; those of scenarios that are no more are left out. */
+/** Puts the figures in the order of the scenarios, and drops those of scenarios that no longer exist. */
 function inOrder(figures: Record<string, Figures>): Record<string, Figures> {
   return Object.fromEntries(all.flatMap(({ name }) => (figures[name] === undefined ? [] : [[name, figures[name]]])))
 }

@@ -1,22 +1,22 @@
-/** A host as the network sees it, with its connections and what they have under way. What happens to it is in `network.ts`. */
+/** The network's record of a host, with its connections and their frames in flight. The logic is in `network.ts`. */
 import { BYTE_MS, FRAME_MS, TURN_MS, type Processor, type Work } from './processor.ts'
 
 export interface HostOptions {
   readonly upBytesPerSec: number
   readonly downBytesPerSec: number
   readonly zone?: string
-  /** What the disk can write; beyond 16 MiB of backlog the host stops reading from the network. */
+  /** The disk's write rate. Beyond 16 MiB of backlog the host stops reading from the network. */
   readonly diskBytesPerSec?: number
-  /** The machine that it runs on, whose cores it shares with all others of this name; without one it never waits for a core. */
+  /** Hosts with the same machine name share its cores. A host without one never waits for a core. */
   readonly machine?: string
 }
 
-/** What a host does; called by the network. */
+/** The callbacks by which the network drives a host. */
 export interface HostHandler {
   receive(from: number, frame: unknown, now: number): void
   /** The host's timer. */
   timeout(now: number): void
-  /** The connection with the other host was ended there, or refused. */
+  /** The other host has closed or refused the connection. */
   down(other: number, now: number): void
 }
 
@@ -29,30 +29,30 @@ export class Host implements Work {
   readonly processor: Processor<Host> | undefined
   /** By receiver; made when first used. */
   readonly pipes: Map<number, Pipe> = new Map()
-  /** Pipes with something that may be sent now, in turn. */
+  /** Pipes that may send now, served round-robin. */
   readonly ready: Pipe[] = []
   isUp = true
-  /** Down without a word: nobody is told, and dials are not refused. */
+  /** The host went down silently: its peers are not told, and dials are not refused. */
   isSilent = false
   sending: Transit | undefined = undefined
   upFreeAt = 0
   downFreeAt = 0
   diskFreeAt = 0
-  /** When its timer is due, and when the event that looks at it comes: not later. */
+  /** When the timer is due, and the time of the queued event that checks it. The event is never later than the timer. */
   timerAt: number = Infinity
   timerEventAt: number = Infinity
   sentBytes = 0
   receivedBytes = 0
-  /** Acknowledgements of frames that came, which pass its uplink before the next frame. */
+  /** Acknowledgements of received frames. They pass the uplink before the next frame. */
   owedBytes = 0
-  /** Frames that wait for the process to read them; those of the turn that it has now come first. */
+  /** Frames that wait for the process to read them. The first `turnFrames` belong to its present turn. */
   readonly unread: Transit[] = []
   turnFrames = 0
   /** It waits for a core, or has one. */
   isBusy = false
-  /** What it has sent since its last turn costs this much of the next one, ms. */
+  /** The cost of the frames sent since the last turn, which is charged to the next one. */
   owedMs = 0
-  /** What all its turns took, ms. */
+  /** The total time of all its turns. */
   busyMs = 0
 
   constructor(index: number, options: HostOptions, zone: Zone, handler: HostHandler, processor: Processor<Host> | undefined) {
@@ -84,9 +84,9 @@ export interface Pipe {
   inFlightBytes: number
   /** When the last frame arrives, so that order is kept. */
   lastArrival: number
-  /** When what was sent so far is through, where loss holds the connection back. */
+  /** When the bytes sent so far are through, at the rate to which loss limits the connection. */
   pacedAt: number
-  /** The other end has not ended the connection, whether this one knows it or not. */
+  /** False once the other end has closed the connection, even if this end does not know yet. */
   isOpen: boolean
 }
 

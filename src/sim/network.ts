@@ -1,16 +1,22 @@
 /**
- * A virtual network of hosts: rates up and down, latency, loss, zones behind a core link, partitions, crashes, slow disks, busy processors.
+ * A virtual network of hosts, with uplink and downlink rates, latency, loss, zones behind a core link, partitions, crashes, slow disks and
+ * busy processors.
  *
- * The model: what a host sends lies in the send buffer of its connection until the uplink takes it, one frame at a time, the connections in
- * turn; those go first whose next frame is one packet, as between packets of long frames they would. Then the frame passes, where sender
- * and receiver are in different zones, its zone's link to the core and the other zone's; then the receiver's downlink. Each of these takes
- * frames in the order in which they come to it. A frame begins to arrive while it is still being sent (packets), so the slowest link on the
- * way sets the pace and the others add nothing. A connection has at most `windowBytes` on the way that the receiver has not read, which is
- * TCP's window: a slow receiver holds its senders back. Each frame that arrives costs the receiver's uplink an acknowledgement of TCP, which
- * does not count as sent. Loss is what it does to TCP (`tcp.ts`): a connection gets slower, and frames wait for what is sent again. What is
- * lost for good is only what a connection had under way when it ended. Who loses power says nothing: silence is for the hosts to notice.
+ * A frame lies in its connection's send buffer until the uplink takes it. The uplink sends one frame at a time and serves the connections
+ * round-robin. Frames of one packet go first, since in reality they would slip in between the packets of long frames.
  *
- * Hosts that share the cores of a machine read a frame when they have their turn (`processor.ts`); all others read it when it comes.
+ * Between zones, the frame then passes the sender's zone link and the receiver's zone link. Last it passes the receiver's downlink. Each of
+ * these links is first in, first out. A frame begins to arrive while it is still being sent, as packets do, so the slowest link sets the
+ * pace and the others add no delay.
+ *
+ * TCP is modelled in three ways:
+ * - A connection has at most `windowBytes` that the receiver has not read, so a slow receiver holds its senders back.
+ * - Each frame that arrives costs an acknowledgement on the receiver's uplink. This does not count as sent.
+ * - Loss slows a connection and delays frames by retransmissions (`tcp.ts`). Data is lost for good only if it was in flight when its
+ *   connection ended.
+ *
+ * A host that loses power sends no notice: the others must detect its silence. Hosts that share a machine's cores read a frame when they
+ * have their turn (`processor.ts`). All other hosts read it when it arrives.
  */
 import { assert } from '../core/lib/assert.ts'
 import { Random } from '../core/lib/random.ts'
@@ -28,7 +34,7 @@ export interface NetworkOptions {
   /** Rate of each zone's link to the core, both ways, bytes/s; none: unlimited. */
   readonly coreBytesPerSec?: number
   readonly windowBytes?: number
-  /** Of each machine; 2 unless given. */
+  /** The cores of each shared machine; 2 by default. */
   readonly cores?: number
 }
 
@@ -44,7 +50,7 @@ type Event =
   | { readonly kind: 'turned'; readonly host: Host }
   | { readonly kind: 'call'; readonly run: (now: number) => void }
 
-/** What goes back for a frame that comes: an acknowledgement of TCP. */
+/** The size of the TCP acknowledgement for one frame. */
 const ACKNOWLEDGEMENT_BYTES = 66
 /** Frames up to this are one packet. */
 const PACKET_BYTES = 1514
@@ -54,10 +60,10 @@ const CORES = 2
 export class Network {
   now = 0
   readonly hosts: Host[] = []
-  /** A hash of everything that arrived, and when: equal runs have equal hashes. */
+  /** A hash of all arrivals and their times. Equal runs have equal hashes. */
   traceHash = 0x811c9dc5
   events = 0
-  /** What was sent and will not arrive: packets that were sent again, and what was under way on connections that ended. */
+  /** Bytes that were sent but will not arrive: lost packets, and frames in flight on connections that ended. */
   lostBytes = 0
   readonly #options: NetworkOptions
   readonly #queue: EventQueue<Event> = new EventQueue()
@@ -65,7 +71,7 @@ export class Network {
   readonly #zones: Map<string, Zone> = new Map()
   readonly #machines: Map<string, Processor<Host>> = new Map()
   readonly #windowBytes: number
-  /** What loss leaves of a connection, bytes/ms. */
+  /** The rate to which loss limits a connection, bytes/ms. */
   readonly #pace: number
   #groups: ReadonlyMap<number, number> | undefined
   #held: Transit[] = []
@@ -88,7 +94,7 @@ export class Network {
     this.#queue.push(Math.max(time, this.now), { kind: 'call', run })
   }
 
-  /** Sets when a host's `timeout` is called, in place of what was set before; Infinity for never. */
+  /** Sets or replaces the time at which a host's `timeout` is called; Infinity for never. */
   setTimer(index: number, time: number): void {
     const host = this.hosts[index]!
     host.timerAt = time
@@ -98,12 +104,12 @@ export class Network {
     this.#queue.push(at, { kind: 'timer', host, at })
   }
 
-  /** Puts a frame into the send buffer of the connection with another host, which is made where there is none. */
+  /** Puts a frame into the send buffer of the connection to another host. Connects first if needed. */
   send(from: number, to: number, bytes: number, frame: unknown): void {
     const host = this.hosts[from]!
     const pipe = host.pipes.get(to) ?? this.#connect(host, this.hosts[to]!)
     if (host.processor !== undefined) host.owedMs += FRAME_MS + bytes * BYTE_MS
-    // The other end answers what comes for a connection that it does not know (any more) by ending it.
+    // The other end resets a connection that it does not know, or no longer knows.
     if (!pipe.isOpen) return this.#tellLater(pipe, 2 * this.#options.latencyMs)
     pipe.queue.push({ bytes, frame })
     this.#makeReady(pipe)
@@ -114,12 +120,12 @@ export class Network {
     return [...this.hosts[index]!.pipes.values()].flatMap(({ queue }) => queue.map(({ frame }) => frame))
   }
 
-  /** Events that are still to come; for checks of how many there are. */
+  /** The number of pending events, for the checks. */
   get pendingEvents(): number {
     return this.#queue.length
   }
 
-  /** Sums over all hosts: what was sent is what was received, what is lost, and what is on the way. */
+  /** Sums over all hosts. `sent` must equal `received` + `lost` + `onTheWay`. */
   balance(): { readonly sent: number; readonly received: number; readonly lost: number; readonly onTheWay: number } {
     let sent = 0
     let received = 0
@@ -137,7 +143,7 @@ export class Network {
 
   // ---- failures ----
 
-  /** Takes a host off: processes that end close their connections at once, hosts that lose power don't. */
+  /** Takes a host down. A process that ends closes its connections at once; a host that loses power (`isSilent`) does not. */
   crash(index: number, isSilent: boolean): void {
     const host = this.hosts[index]!
     host.isUp = false
@@ -151,7 +157,7 @@ export class Network {
     for (const other of host.pipes.keys()) this.disconnect(index, other)
   }
 
-  /** A host that was taken off is there again, with nothing under way. */
+  /** Brings a crashed host back, with nothing in flight. */
   restart(index: number): void {
     const host = this.hosts[index]!
     host.isUp = true
@@ -161,7 +167,10 @@ export class Network {
     host.diskFreeAt = this.now
   }
 
-  /** A host ends its connection with another one, which hears of it after the latency where it can; the host itself is not called. */
+  /**
+   * Closes a host's connection to another. If the other can be reached, it learns of that after the latency. The closing host is not
+   * called.
+   */
   disconnect(index: number, other: number): void {
     const host = this.hosts[index]!
     const mine = host.pipes.get(other)
@@ -173,13 +182,13 @@ export class Network {
     this.#tellLater(theirs, this.#options.latencyMs)
   }
 
-  /** What is on its way is lost when it arrives. */
+  /** Frames in flight are counted as lost when they arrive. */
   #close(pipe: Pipe): void {
     pipe.isOpen = false
     pipe.queue.length = 0
   }
 
-  /** The sender of a pipe that was closed at the other end learns of it, unless nobody is there who could say so. */
+  /** Tells a pipe's sender that the other end has closed it, unless that end is cut off or silently down. */
   #tellLater(pipe: Pipe, afterMs: number): void {
     const { from, to } = pipe
     if (this.#isCut(from, to) || (!to.isUp && to.isSilent)) return
@@ -214,7 +223,7 @@ export class Network {
     return this.#groups !== undefined && (this.#groups.get(a.index) ?? 0) !== (this.#groups.get(b.index) ?? 0)
   }
 
-  /** What passed a zone's link to the core, bytes. */
+  /** The bytes that have passed a zone's link to the core. */
   zoneBytes(zone: string): { up: number; down: number } {
     const { up, down } = this.#zone(zone)
     return { up: up.bytes, down: down.bytes }
@@ -267,7 +276,7 @@ export class Network {
 
   // ---- out ----
 
-  /** The pipe has its turn, if it has something to send and may. */
+  /** Queues the pipe for the uplink, if it has a frame and room in its window. */
   #makeReady(pipe: Pipe): void {
     if (pipe.isReady || pipe.queue.length === 0 || pipe.inFlightBytes >= this.#windowBytes) return
     pipe.isReady = true
@@ -322,7 +331,7 @@ export class Network {
     this.#arriveAt(transit, time + this.#options.latencyMs)
   }
 
-  /** The frame is through the links: now TCP decides when it is there. */
+  /** The frame has passed all links. Now TCP's pacing and retransmissions decide when it arrives. */
   #arriveAt(transit: Transit, time: number): void {
     const { pipe, bytes } = transit
     let arrival = time
@@ -382,7 +391,7 @@ export class Network {
     }
   }
 
-  /** What the host took up is done. */
+  /** Ends a host's turn: it reads the frames of that turn and handles its timer. */
   #turned(host: Host): void {
     const { processor, unread, handler } = host
     for (const transit of unread.splice(0, host.turnFrames)) {

@@ -1,27 +1,27 @@
 /**
- * The cores of a machine that several hosts share: each host is a process with one thread, which waits for its turn, reads what has come
- * meanwhile, and leaves the core when it has done that or its slice is over.
+ * The cores of a machine that several hosts share. Each host is a single-threaded process. It waits for its turn, reads the frames that
+ * have arrived, and leaves the core when it is done or its slice is over.
  *
- * What work costs is measured at agents (docs/simulator.md). A turn costs more than a frame, so that processes that have to wait do more in
- * one go; and a process that delivers nothing takes its share, too.
+ * The costs were measured on real agents (docs/simulator.md). A turn costs more than a frame, so processes that have to wait work in
+ * larger, cheaper batches. A process that delivers nothing still takes a share of the cores.
  */
 
-/** Switching, the event loop, and caches that others have used meanwhile, ms. */
+/** The fixed cost of a turn: the context switch, the event loop, and cold caches. */
 export const TURN_MS = 0.55
-/** Each frame that comes or goes: system call, decoding, the machines, ms. */
+/** The cost of each frame sent or received: system call, decoding, the machines. */
 export const FRAME_MS = 0.03
 /** Copying, hashing, writing and passing on, ms per byte. */
 export const BYTE_MS: number = 0.1 / 65_536
-/** What a process takes of one core for membership and whatever else is not in the model. */
+/** The share of one core that a process uses for membership and other work outside the model. */
 const IDLE_SHARE = 0.005
-/** Of all cores, so much is always left for those with something to deliver. */
+/** The share of all cores that is always left for deliveries. */
 const LEAST_SHARE = 0.1
-/** After so long the next one has the core, ms. */
+/** The length of a time slice. */
 const SLICE_MS = 3
 
-/** What a host wants to do when it has a core. */
+/** The work that a host does when it has a core. */
 export interface Work {
-  /** Takes up as much as may be done in so long, ms, and says how long that takes. */
+  /** Takes on as much work as fits into the slice, and returns how long it takes, ms. */
   begin(sliceMs: number): number
 }
 
@@ -46,7 +46,10 @@ export class Processor<Process extends Work> {
     this.#waiting.push(process)
   }
 
-  /** The next one that gets a core, with how long it has it, ms; undefined where there is none, or no core. `leave` follows. */
+  /**
+   * Gives a free core to the next waiting process, and returns the length of its turn. Returns undefined if no core is free or no process
+   * waits. The caller calls `leave` after the turn.
+   */
   next(): { readonly process: Process; readonly ms: number } | undefined {
     if (this.#freeCores === 0) return undefined
     const process = this.#waiting.shift()

@@ -1,4 +1,4 @@
-/** What is simulated: named swarms with their bounds, run by `main.ts`; the figures they gave are in figures.json. */
+/** The swarm scenarios with their bounds. `main.ts` runs them, and figures.json holds their figures. F is the size of the content. */
 import type { HostOptions } from './network-host.ts'
 import type { SwarmWorld, SwarmWorldOptions } from './swarm-world.ts'
 
@@ -6,15 +6,15 @@ export interface Scenario {
   readonly name: string
   readonly what: string
   readonly options: SwarmWorldOptions
-  /** The time that the figures are given in: what the transfer takes at the least, ms. */
+  /** The shortest possible time of the transfer. The figures give times as multiples of it. */
   readonly boundMs: number
-  /** When everybody who can has everything, in bounds. */
+  /** The limit for every peer to have all that it can get, as a multiple of `boundMs`. */
   readonly within: number
-  /** What the origin may send at the most, over F. */
+  /** The limit for the origin's bytes, as a multiple of F. */
   readonly originAtMost: number
   /** Peers whose times count. */
   readonly counted: (peer: number) => boolean
-  /** Arranges what goes wrong on the way. */
+  /** Schedules the faults. */
   readonly befall: (world: SwarmWorld, boundMs: number) => void
 }
 
@@ -24,17 +24,17 @@ const KIB = 1024
 const MIB = 1024 * KIB
 /** 100 Mbit/s. */
 const RATE = 12_500_000
-/** Of it, 1 Mbit/s and 200 kbit/s. */
+/** Shares of `RATE`: 1 Mbit/s and 200 kbit/s. */
 const LOW_SHARE = 0.01
 const LOWEST_SHARE = 0.002
 const LAN_MS = 0.2
-/** Of what a link carries, the share that is not headers. */
+/** The share of a link's bytes that is not headers. */
 const PAYLOAD = 0.956
 
 const MANY = 1000
 const SOME = 200
 const ZONES = 4
-/** Of those about failures, and what they exchange. */
+/** The number of peers in the scenarios about failures, and the sizes of their contents. */
 const FEW = 60
 const SMALL_BYTES = 64 * MIB
 const FAST_BYTES = 256 * MIB
@@ -72,7 +72,7 @@ function large(name: string, what: string, count: number, host: (peer: number) =
   return scenario(name, what, peers, false, variation)
 }
 
-/** Peers on links of so many Mbit/s, which exchange so many MB; where there are `cores`, all of them and the origin share these. */
+/** `count` peers with the given link rate and content size. If `cores` is set, all peers and the origin share those cores. */
 function crowded(name: string, what: string, count: number, rateMbits: number, contentMb: number, variation: Variation): Scenario {
   const rate = (rateMbits * 1e6 * PAYLOAD) / 8
   const machine = variation.options?.cores === undefined ? {} : { machine: 'shared' }
@@ -106,7 +106,7 @@ const hasSlowDisk = every(5, 3)
 const isBad = every(10, 4)
 const JOIN_AT = [0, 0, 0.3, 0.6, 1, 1.5]
 
-/** Peers of every sixth crash, half of them without a word, and start again. */
+/** Every sixth peer crashes, half of them silently, and restarts. */
 function crashAndRestart(world: SwarmWorld, boundMs: number): void {
   for (let peer = 1; peer < FEW; peer += 6) {
     const at = boundMs * (0.1 + (0.7 * peer) / FEW)

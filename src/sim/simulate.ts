@@ -1,23 +1,23 @@
-/** Runs one scenario and says what came of it: figures that are exact for its seed, and what did not hold. */
+/** Runs one swarm scenario. The result has its figures, which are exact for its seed, and its violations. F is the size of the content. */
 import { rounded, type Figures, type Outcome, type Runnable } from './scenario.ts'
 import { SCENARIOS, type Scenario } from './scenarios.ts'
 import { SwarmWorld } from './swarm-world.ts'
 
 export interface SwarmFigures extends Figures {
-  /** Times from joining to the last chunk, over the bound. */
+  /** Times from joining to the last chunk, as multiples of the bound. */
   readonly median: number
   readonly last: number
-  /** What the origin sent, over F. */
+  /** The origin's sent bytes, as a multiple of F. */
   readonly originSent: number
-  /** The most that any zone's link to the core carried, one way, over F. */
+  /** The traffic of the busiest zone link in one direction, as a multiple of F. */
   readonly zoneLink: number
-  /** What arrived at those who had it, over what all peers need. */
+  /** The bytes that reached peers that already had them, as a share of the bytes that all peers need. */
   readonly duplicates: number
-  /** Peers of those that count that lack something at the end. */
+  /** The number of counted peers that lack chunks at the end. */
   readonly unfinished: number
-  /** The least that one of them has, over F. */
+  /** The smallest share of the content that a counted peer holds. */
   readonly leastHeld: number
-  /** How often one dropped another. */
+  /** How often a node dropped another. */
   readonly dropped: number
   readonly trace: string
 }

@@ -1,6 +1,6 @@
 /**
- * One node of a simulated swarm: the shipping peer machine, at the origin the tracker machine as well, driven as the agent's
- * session drives them; or a node that misbehaves.
+ * One node of a simulated swarm. It runs the production peer machine, and at the origin also the tracker machine, and drives them as the
+ * agent's session does. It can also be set to misbehave.
  */
 import { Bitfield } from '../core/lib/bitfield.ts'
 import { Random } from '../core/lib/random.ts'
@@ -15,8 +15,11 @@ import { SwarmLinks, type Frame, type SwarmLinksOwner } from './swarm-links.ts'
 import type { SwarmWorld } from './swarm-world.ts'
 
 /**
- * How a node behaves: as it should; it announces to neighbours and tracker that it has everything, and sends nothing (liar); it takes,
- * announces what it has, and sends nothing (silent); one in eight of its runs is wrong (wrong-bytes).
+ * How a node behaves:
+ * - `honest`: as it should.
+ * - `liar`: tells neighbours and tracker that it has everything, and sends nothing.
+ * - `silent`: takes chunks and announces them, but sends nothing.
+ * - `wrong-bytes`: corrupts one in eight of its runs.
  */
 export type Behaviour = 'honest' | 'liar' | 'silent' | 'wrong-bytes'
 
@@ -32,7 +35,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   readonly isOrigin: boolean
   readonly behaviour: Behaviour
   readonly content: BytesOnlyContent
-  /** What this node's disk holds: what the machine wrote, through all of the node's lives. */
+  /** The chunks on this node's disk, written in any of its lives. */
   readonly disk: Bitfield
   peer: SwarmPeer
   tracker: SwarmTracker | undefined
@@ -40,11 +43,11 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   /** When it first joined, ms; Infinity as long as it hasn't. */
   joinedAt: number = Infinity
   links: SwarmLinks
-  /** Whom the peer knows as neighbours. */
+  /** The hosts that the peer machine knows as neighbours. */
   readonly neighbours: Set<number> = new Set()
   readonly #random: Random
   #trackers: TrackerDials
-  /** Counts its lives: what was arranged in an earlier one is void. */
+  /** Counts its lives, so that callbacks from an earlier life are ignored. */
   #life = 0
 
   constructor(world: SwarmWorld, index: number, zone: string, behaviour: Behaviour) {
@@ -110,7 +113,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
 
   // ---- its lives ----
 
-  /** Starts the node, for the first time or again, with what its disk holds. */
+  /** Starts or restarts the node with the chunks on its disk. */
   start(now: number): void {
     if (this.#life > 0) this.peer = this.#newPeer(now)
     this.#life++
@@ -121,7 +124,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     this.flush(now)
   }
 
-  /** The node is gone, with all that was only in memory. */
+  /** Stops the node, which loses its state in memory. */
   stop(): void {
     this.#life++
     this.links.stop()
@@ -137,7 +140,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     })
   }
 
-  /** At the origin of a growing content: takes what the source brings, a segment at a time. */
+  /** At the origin of a growing content: takes chunks from the source, one segment at a time. */
   #feed(now: number): void {
     const { sourceBytesPerSec } = this.world.options
     const { content } = this
@@ -152,7 +155,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     })
   }
 
-  // ---- what links and network call ----
+  // ---- callbacks of the links and the network ----
 
   nextData(to: number, now: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined {
     const range = this.peer.nextUpload(idOf(to), now)
@@ -199,7 +202,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     if (this.#forget(other)) this.peer.handle({ type: 'neighbour-down', id }, now)
   }
 
-  /** The channel for the content is closed; the tracker's is another matter. Whether there was one. */
+  /** Closes the content's channel to a neighbour, but not the tracker's. Returns whether there was one. */
   #forget(other: number): boolean {
     if (!this.neighbours.delete(other)) return false
     this.world.checks.ended(this, other)
@@ -212,9 +215,9 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     this.peer.handle({ type: 'neighbour-up', id: idOf(other), address: idOf(other) }, now)
   }
 
-  // ---- what the machines want ----
+  // ---- outputs of the machines ----
 
-  /** Carries out what the machines want. */
+  /** Carries out the machines' outputs and sets the timer. */
   flush(now: number): void {
     if (now >= this.#trackers.nextDeadline()) this.#reachTracker(now)
     this.#carryOutAll(now)
@@ -260,7 +263,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     }
   }
 
-  /** A liar has everything. */
+  /** A liar's messages claim that it has everything. */
   #said<M extends SwarmMessage>(message: M): M {
     if (this.behaviour !== 'liar') return message
     if (message.type === 'have') return { ...message, ranges: [0, this.content.chunks] }

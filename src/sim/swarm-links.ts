@@ -1,6 +1,6 @@
 /**
- * The links of a simulated node: the machines that ship, with the send buffers of the virtual network in place of sockets. Here is what
- * the agent's data plane has in `links.ts`, `link.ts` and `pump.ts`, for one content and without bytes.
+ * The links of a simulated node. They run the production link machines, with the virtual network's send buffers in place of sockets. This
+ * mirrors `links.ts`, `link.ts` and `pump.ts` of the agent's data plane, for one content and without bytes.
  */
 import { encodeFrame, type SwarmMessage } from '../core/swarm/frames.ts'
 import { DialPatience } from '../core/swarm/link-dials.ts'
@@ -10,12 +10,12 @@ import type { WindowLimits } from '../core/swarm/link-window.ts'
 import { LinksMachine } from '../core/swarm/links-machine.ts'
 import type { Network } from './network.ts'
 
-/** What goes from node to node; `bytes` are those of the chunks in it. */
+/** A frame between two nodes. `bytes` is the size of the chunks in it. */
 export type Frame =
   | { readonly kind: 'link'; readonly message: LinkMessage }
   | { readonly kind: 'swarm'; readonly message: SwarmMessage; readonly bytes: number }
 
-/** Ethernet, IP and TCP around a packet; for data they are in the rate, since its packets are full. */
+/** The Ethernet, IP and TCP headers of a packet. Data travels in full packets, so its headers are part of the link rate instead. */
 const PACKET_HEADER_BYTES = 66
 const DATA_HEADER_BYTES = 16
 /** The agent's defaults, `swarm-upload-window` and `dial-timeout`. */
@@ -25,10 +25,10 @@ const DIAL_TIMEOUT_MS = 5000
 export interface SwarmLinksOwner {
   readonly index: number
   readonly id: string
-  /** The next chunks for a neighbour, with their message and size; undefined where it has nothing for it now. */
+  /** The next chunks for a neighbour, as a message and its size; undefined if there are none now. */
   nextData(to: number, now: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined
   linkDown(other: number, now: number): void
-  /** Something may have come of what the network has not called for. */
+  /** Carries out pending outputs after a change that did not come from a callback of the network. */
   flush(now: number): void
 }
 
@@ -36,11 +36,11 @@ export interface SwarmLinksOwner {
 class SwarmLink implements LinkOutlet {
   readonly other: number
   readonly machine: LinkMachine
-  /** The peer has something for it. */
+  /** The peer machine has data for this link. */
   isOffered = false
   /** The other side has lost this connection and made another one. */
   isReplaced = false
-  /** Who waits for the hello of the other side. */
+  /** Callbacks that wait for the other side's hello. */
   readonly dialled: ((isUp: boolean, now: number) => void)[] = []
   readonly #links: SwarmLinks
 
@@ -83,7 +83,7 @@ export class SwarmLinks {
   readonly #machine: LinksMachine = new LinksMachine(WINDOWS)
   readonly #patience: DialPatience = new DialPatience(DIAL_TIMEOUT_MS)
   readonly #all: Map<number, SwarmLink> = new Map()
-  /** Links that were offered something since they were filled last. */
+  /** Links that were offered data since they were last filled. */
   readonly #due: Set<SwarmLink> = new Set()
 
   constructor(owner: SwarmLinksOwner, network: Network) {
@@ -103,7 +103,7 @@ export class SwarmLinks {
     this.#machine.handleTimeout(now)
   }
 
-  /** The most that is under way on any link, bytes; for checks. */
+  /** The most bytes in flight on any one link, for the checks. */
   mostUnderWay(): number {
     let most = 0
     for (const { machine } of this.#all.values()) most = Math.max(most, machine.window.underWayBytes)
@@ -112,7 +112,7 @@ export class SwarmLinks {
 
   // ---- connections ----
 
-  /** Calls back once there is a link to a host, or none came about in time. */
+  /** Calls back when the link to a host is up, or when the dial has failed. */
   dial(other: number, onEnd: (isUp: boolean, now: number) => void): void {
     const known = this.#all.get(other)
     if (known?.machine.remote !== undefined) return onEnd(true, this.#network.now)
@@ -140,7 +140,7 @@ export class SwarmLinks {
     this.#all.get(other)?.machine.end(reason, this.#network.now)
   }
 
-  /** The process is gone, and says nothing. */
+  /** The process ends without closing its links. */
   stop(): void {
     this.#all.clear()
   }
@@ -168,7 +168,7 @@ export class SwarmLinks {
 
   // ---- in ----
 
-  /** What a frame says about the content, where it does; the link's own is dealt with. */
+  /** Handles a link's own frames, and returns the message of a frame about the content. */
   receive(from: number, frame: Frame, now: number): SwarmMessage | undefined {
     const isHello = frame.kind === 'link' && frame.message.type === 'hello'
     const known = this.#all.get(from)
@@ -198,7 +198,7 @@ export class SwarmLinks {
     if (this.has(to)) this.put(to, encodeFrame(0, message).length + PACKET_HEADER_BYTES, { kind: 'swarm', message, bytes: 0 })
   }
 
-  /** The peer has something for a neighbour. */
+  /** The peer machine has data for a neighbour. */
   offer(to: number): void {
     const link = this.#all.get(to)
     if (link === undefined) return
@@ -206,7 +206,7 @@ export class SwarmLinks {
     this.#due.add(link)
   }
 
-  /** Fills all links that something was offered for. */
+  /** Fills all links that were offered data. */
   fillAll(): void {
     for (const link of this.#due) this.fill(link)
   }

@@ -1,6 +1,4 @@
-/**
- * A swarm in the virtual network: nodes that run the shipping machines, what befalls them, and what came of it.
- */
+/** A swarm in the virtual network: nodes that run the production machines, injected faults, and the results. */
 import type { HostOptions } from './network-host.ts'
 import { Network, type NetworkOptions } from './network.ts'
 import type { ContentOptions } from './bytes-only-content.ts'
@@ -30,7 +28,7 @@ export interface Misbehaviour {
   readonly reason: string
 }
 
-/** How often the bounds are looked at, ms. */
+/** The interval between checks of the bounds. */
 const SAMPLE_MS = 1000
 
 export class SwarmWorld {
@@ -38,7 +36,7 @@ export class SwarmWorld {
   readonly network: Network
   /** The origin, then the peers: peer i is host i + 1. */
   readonly hosts: SwarmHost[] = []
-  /** Who dropped whom, and why. */
+  /** Every case in which a node dropped another. */
   readonly misbehaviours: Misbehaviour[] = []
   readonly checks: WorldChecks
   /** Honest nodes that are still expected to get everything. */
@@ -71,7 +69,7 @@ export class SwarmWorld {
     })
   }
 
-  /** Whether a host, as long as it is up, is to get all that there is. */
+  /** Whether a host must get all available chunks, as long as it is up. */
   isExpected({ index, behaviour }: SwarmHost): boolean {
     return behaviour === 'honest' && (index === 0 || (this.options.isAwaited?.(index - 1) ?? true))
   }
@@ -82,15 +80,15 @@ export class SwarmWorld {
     this.#awaited.delete(host.index)
   }
 
-  // ---- what befalls them ----
+  // ---- faults ----
 
-  /** The host with this index is gone for good: a process that ends closes its connections, a machine that loses power (`isSilent`) doesn't. */
+  /** Stops a host for good. A process that ends closes its connections; a machine that loses power (`isSilent`) does not. */
   crash(index: number, isSilent = false): void {
     this.#awaited.delete(index)
     this.#stop(index, isSilent)
   }
 
-  /** The host is gone as in `crash`, and starts again after some time with what it had. */
+  /** Stops a host as `crash` does, and restarts it later with the chunks that it had. */
   outage(index: number, isSilent: boolean, forMs: number): void {
     const host = this.hosts[index]!
     this.#stop(index, isSilent)
@@ -106,20 +104,20 @@ export class SwarmWorld {
     this.network.crash(index, isSilent)
   }
 
-  /** From now on these hosts and the others don't reach each other, for so long. */
+  /** Cuts these hosts off from the others for a while. */
   partition(indices: readonly number[], forMs: number): void {
     this.network.partition(new Map(indices.map((index) => [index, 1])))
     this.network.at(this.network.now + forMs, () => this.network.heal())
   }
 
-  /** Whether what a host says of another one may be true, or comes from one that lies. */
+  /** Whether one host may drop another: only if at least one of the two is dishonest. */
   mayBeDropped(who: number, by: number): boolean {
     return this.hosts[by]!.behaviour !== 'honest' || this.hosts[who]!.behaviour !== 'honest'
   }
 
   // ---- the run ----
 
-  /** Runs until all honest hosts that are expected to have everything do, or the time is over; then looks at what came of it. */
+  /** Runs until all awaited hosts have everything, or until `untilMs`. Then runs the final checks. */
   run(untilMs: number): void {
     this.network.run(untilMs, () => this.#awaited.size === 0)
     this.checks.finish()

@@ -1,21 +1,21 @@
 /**
- * What loss does to a TCP connection, as far as the simulator needs it: how fast it can be, and how long what was lost takes to
- * come. Every lost packet is sent again, so that nothing is lost for good.
+ * The effect of loss on a TCP connection, as far as the simulator needs it: a limit on the rate, and delays. Every lost packet is
+ * retransmitted, so no data is lost.
  *
- * Rate: Mathis, Semke, Mahdavi, Ott, "The macroscopic behavior of the TCP congestion avoidance algorithm" (1997). Delay: one round
- * trip by fast retransmit; where the packet that was sent again is lost as well, a time-out that doubles (RFC 6298).
+ * The rate follows Mathis, Semke, Mahdavi, Ott, "The macroscopic behavior of the TCP congestion avoidance algorithm" (1997). A lost packet
+ * costs one round trip by fast retransmit. If the retransmission is lost too, it costs a timeout that doubles (RFC 6298).
  */
 import type { Random } from '../core/lib/random.ts'
 
 const PACKET_BYTES = 1460
 const MIN_TIMEOUT_MS = 200
 
-/** What a connection carries at the most, bytes/ms; Infinity without loss. `loss` is the share of packets lost. */
+/** The highest rate of a connection, bytes/ms; Infinity without loss. `loss` is the share of packets lost. */
 export function lossyRate(loss: number, roundTripMs: number): number {
   return loss === 0 || roundTripMs === 0 ? Infinity : (PACKET_BYTES / roundTripMs) * Math.sqrt(1.5 / loss)
 }
 
-/** What is sent again of a frame, and by how much its last byte comes later for it. */
+/** Draws the retransmitted bytes of a frame, and the delay that they cause to its last byte. */
 export function retransmission(random: Random, bytes: number, loss: number, roundTripMs: number): { bytes: number; delayMs: number } {
   let again = 0
   let delayMs = 0

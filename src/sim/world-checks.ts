@@ -1,13 +1,17 @@
 /**
- * What must hold in every simulated swarm, whatever fails in it. Kept apart from the machines: by what was written, said and sent,
- * not by what they think of it.
+ * The invariants of every simulated swarm, under any fault. The checks go by the writes and messages that they observe, not by the
+ * machines' own view.
  *
- * Safety, at every step: nothing is written that fails its hash, lies beyond the content or was there already; nobody counts a chunk as
- * here that was not written, or is complete without all of them; nobody sends what it lacks, or what the receiver has said it has and
- * has not asked for since; nobody is dropped for what it sent unless it misbehaves. Bounds, at every sample: bytes are conserved, and
- * queues and tables keep to their limits.
- * Liveness, at the end: what the live nodes hold together, each of them holds; and where that is not everything, they are still: no
- * chunk has come for a while, which is what the agent ends a transfer by that cannot go on, and next to nothing is sent.
+ * Safety, at every step:
+ * - No node writes a chunk that fails its hash, lies beyond the content, or was already there.
+ * - No node counts an unwritten chunk as present, or is complete without all chunks.
+ * - No node sends a chunk that it lacks, or one that the receiver has announced and not requested since.
+ * - No node is dropped for its messages unless it misbehaves.
+ *
+ * Bounds, at every sample: bytes are conserved, and queues and tables keep to their limits.
+ *
+ * Liveness, at the end: each live node holds every chunk that any live node holds. If chunks are missing from all of them, the swarm must
+ * be quiet: it sends almost nothing, and no chunk has arrived for a while. The agent ends a stuck transfer by that sign.
  */
 import { assert } from '../core/lib/assert.ts'
 import { Bitfield } from '../core/lib/bitfield.ts'
@@ -20,21 +24,24 @@ import type { SwarmHost } from './swarm-host.ts'
 import { WINDOWS } from './swarm-links.ts'
 import type { SwarmWorld } from './swarm-world.ts'
 
-/** Violations that are kept; the run has failed with the first one. */
+/** The most violations that are kept. The first one already fails the run. */
 const MOST_KEPT = 20
 /** Frames besides data that may wait at a peer, and at the origin for each peer that it tracks. */
 export const MOST_WAITING_FRAMES = 1024
 export const MOST_WAITING_FRAMES_PER_TRACKED = 8
-/** Runs of the subscription that may wait for one child, and numbers in what it has asked for: those of the machines. */
+/** The machines' own limits: subscribed runs that wait for one child, and numbers in the ranges that a neighbour has requested. */
 const MOST_FRESH_RUNS = 256
 const MOST_ASKED_NUMBERS = 16_384
-/** What may be asked for and not here: 1 MiB, or what the downlink brings in this time, ms, twice for what is asked twice. */
+/**
+ * The limit for requested bytes that have not arrived: 1 MiB, or as much as the downlink brings in this time. The check allows double,
+ * since a chunk may be requested twice.
+ */
 const MOST_OUTSTANDING_BYTES = 1024 * 1024
 const MOST_OUTSTANDING_MS = 500
-/** Nothing has come for this long at nodes that cannot get everything, ms; and what each of them may still send per sample. */
+/** In a swarm that cannot finish: how long no chunk may have arrived, and how much each node may still send per sample. */
 const STILL_MS = 5000
 const STILL_BYTES_PER_NODE = 16 * 1024
-/** Events in the network's agenda for each node. */
+/** The most pending network events per node. */
 const MOST_EVENTS_PER_NODE = 512
 
 export class WorldChecks {
@@ -44,7 +51,7 @@ export class WorldChecks {
   readonly #said: Map<number, Bitfield>[] = []
 
   #sentBytes = 0
-  /** What all nodes sent between the last two samples. */
+  /** The bytes that all nodes sent between the last two samples. */
   #lastSentBytes = 0
 
   constructor(world: SwarmWorld) {
@@ -82,7 +89,7 @@ export class WorldChecks {
     }
   }
 
-  /** A connection of the node has ended: what was said on it counts no more. */
+  /** A connection of the node has ended, so the announcements made on it no longer count. */
   ended(host: SwarmHost, other: number): void {
     this.#said[host.index]?.delete(other)
   }
@@ -141,7 +148,7 @@ export class WorldChecks {
 
   // ---- at the end ----
 
-  /** Who, of the nodes that should, does not hold what the live nodes hold together, and what each lacks of it. */
+  /** Checks liveness: reports each expected node that lacks chunks which other live nodes hold. */
   finish(): void {
     const lastSentBytes = this.#lastSentBytes
     this.sample()
@@ -171,12 +178,12 @@ export class WorldChecks {
   }
 }
 
-/** Who seems silent is dropped for a while only, and may have been slow. */
+/** A peer that seems silent may only have been slow, and is dropped only for a while. */
 function isSilence(reason: string): boolean {
   return reason.includes('unanswered')
 }
 
-/** Which chunks a node lacks, of those that there are. */
+/** Describes the chunks that a node lacks, out of `of` or the whole content. */
 export function lacking(host: SwarmHost, of?: Bitfield): string {
   const ranges: string[] = []
   let count = 0

@@ -1,27 +1,28 @@
 /**
- * What must hold in every simulated cluster, whatever befalls it, and what is counted for the figures. Kept apart from the machines: by
- * what really runs, not by what they think of it.
+ * The invariants of every simulated gossip cluster, and the counts for its figures. The checks go by the real state of the hosts, not by
+ * the machines' view of it.
  *
- * At every step: incarnations only grow, a node's own in each of its runs and every other one's as seen by each; a node that is well is
- * declared failed by another that is well no more often than the scenario allows. At every sample: no node that is well is held for dead
- * by another one for longer than a limit; queues and the agenda keep to their limits. At the end, where the scenario wants it: all have
- * one view, of those that run. Events (of machines that have them) come exactly once.
+ * - At every step: incarnations only grow, both a node's own within one life and those that it sees of others. A healthy node declares
+ *   another healthy node failed no more often than the scenario allows. No node delivers an event twice.
+ * - At every sample: no healthy node has considered another healthy node dead for longer than a limit. The nodes' queues and the
+ *   simulator's event queue keep to their limits.
+ * - At the end, if the scenario asks for it: all nodes have the same view, which holds exactly the running nodes.
  */
 import type { SwimOutput } from '../../core/gossip/swim-types.ts'
 import { SOCKET_BUFFER_BYTES, type GossipHost } from './gossip-host.ts'
 import type { GossipWorld } from './gossip-world.ts'
 import type { SimOutput } from './sim-node.ts'
 
-/** Violations that are kept; the run has failed with the first one. */
+/** The most violations that are kept. The first one already fails the run. */
 const MOST_KEPT = 20
-/** What may be under way for each node. */
+/** The most pending simulator events per node. */
 const MOST_EVENTS_PER_NODE = 512
-/** News that may wait at a node beside one for each member. */
+/** The most broadcasts that may be queued at a node, on top of one per member. */
 const MOST_NEWS = 16
-/** Above this many nodes views are compared by their counts alone. */
+/** Above this many nodes, views are compared only by their counts. */
 const MOST_COMPARED = 1000
 
-/** When each node heard of something. */
+/** Records when each node first heard of something. */
 export class Spread {
   readonly startedAt: number
   readonly #heardAt: Map<GossipHost, number> = new Map()
@@ -38,7 +39,7 @@ export class Spread {
     return this.#heardAt.size
   }
 
-  /** Times from its start, ms, in order; of those hosts alone that are asked for, or of all. */
+  /** The delays from the start, ms, ascending, for the hosts that the filter accepts. */
   times(isAskedFor: (host: GossipHost) => boolean = () => true): number[] {
     return [...this.#heardAt].flatMap(([host, time]) => (isAskedFor(host) ? [time] : [])).sort((a, b) => a - b)
   }
@@ -46,27 +47,27 @@ export class Spread {
 
 export class GossipChecks {
   readonly violations: string[] = []
-  /** How often a node that is well declared another one failed that is well. */
+  /** How often a healthy node declared another healthy node failed. */
   falseFailures = 0
-  /** The same of any node that runs, whatever is the matter with the two. */
+  /** How often a running node was declared failed, healthy or not. */
   failuresOfRunning = 0
-  /** Those whom it was said of. */
+  /** The running nodes that were declared failed. */
   readonly failedThoughUp: Set<GossipHost> = new Set()
-  /** Probes that nothing answered. */
+  /** Probes that got no answer. */
   accusations = 0
   refutations = 0
-  /** How often it was told that a member answers on streams and not to packets. */
+  /** How often a node reported that a member answers on streams but not to packets. */
   packetsLost = 0
   mostQueued = 0
-  /** For how long one that is well may be held for dead by another that is well, ms. */
+  /** How long a healthy node may consider another healthy node dead. */
   mostHeldDeadMs = 15_000
   readonly #world: GossipWorld
-  /** By what is said, and of whom or what. */
+  /** The followed spreads, by type of output and its subject. */
   readonly #followed: Map<string, Spread[]> = new Map()
-  /** By observer: the incarnations that it has told of. */
+  /** By observer: the last incarnation that it reported for each member. */
   readonly #incarnations: Map<string, number>[] = []
   readonly #own: { life: number; incarnation: number }[] = []
-  /** By observer: who is up and held for dead, and since when. */
+  /** By observer: the running nodes that it considers dead, and since when. */
   readonly #heldDead: Map<GossipHost, Map<GossipHost, number>> = new Map()
   readonly #events: Map<GossipHost, Set<string>> = new Map()
 
@@ -74,7 +75,10 @@ export class GossipChecks {
     this.#world = world
   }
 
-  /** From now on it is noted who says this of a node, gives out an event, or has news of a key (a node's name, a space, the key). */
+  /**
+   * Starts to record which nodes give an output of this type about `what`. That is a node's name, an event's key, or for state a node's
+   * name, a space and the key.
+   */
   follow(type: SimOutput['type'], what: string): Spread {
     const spread = new Spread(this.#world.now)
     const key = `${type} ${what}`
@@ -89,7 +93,7 @@ export class GossipChecks {
     for (const spread of this.#followed.get(`${type} ${what}`) ?? []) spread.heard(host, this.#world.now)
   }
 
-  /** Whether a node runs and nothing was the matter with it lately. */
+  /** Whether a node is running and has had no fault lately. */
   isWell(host: GossipHost): boolean {
     return host.isUp && !host.isLeaving && this.#world.now >= host.healthyFrom
   }
@@ -172,7 +176,7 @@ export class GossipChecks {
     return this.#events.get(host)?.has(key) === true
   }
 
-  /** How many have given out an event. */
+  /** The number of nodes that have delivered an event. */
   eventCount(key: string): number {
     let count = 0
     for (const seen of this.#events.values()) if (seen.has(key)) count++
@@ -234,7 +238,7 @@ export class GossipChecks {
 
   // ---- at the end ----
 
-  /** Who, of those that run, sees what: all are to see those that run alive, and nobody else. */
+  /** Checks that every running node sees exactly the running nodes as alive. */
   oneView(): void {
     const up = this.#world.hosts.filter((host) => host.isUp)
     for (const { node, name } of up) {
@@ -248,7 +252,7 @@ export class GossipChecks {
     }
   }
 
-  /** Whether all see exactly those that run. */
+  /** Whether every running node sees exactly the running nodes. */
   isOne(): boolean {
     const up = this.#world.hosts.filter((host) => host.isUp)
     return up.every(({ node }) => {

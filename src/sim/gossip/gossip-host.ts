@@ -1,6 +1,6 @@
 /**
- * A host with a node on it: it has a socket's buffer, a processor that may be slow, and may stand still, end, and start again. It drives
- * the node as the agent does: one input after the other, one timer, all outputs carried out.
+ * A simulated host that runs one node. It has a socket buffer and a processor that may be slow, and it can pause, stop and restart. It
+ * drives the node as the agent does: one input at a time, one timer, all outputs carried out.
  */
 import type { Endpoint } from '../../core/gossip/messages.ts'
 import type { Random } from '../../core/lib/random.ts'
@@ -8,10 +8,10 @@ import type { GossipWorld } from './gossip-world.ts'
 import { noLayerBytes, type LayerBytes } from './layers.ts'
 import type { SimNode, SimOutput, TransportInput } from './sim-node.ts'
 
-/** What a socket holds, and what each datagram takes in it beside its payload: Linux. */
+/** The size of a socket buffer on Linux, and the room that each datagram takes in it beyond its payload. */
 export const SOCKET_BUFFER_BYTES = 212_992
 const DATAGRAM_OVERHEAD_BYTES = 512
-/** How long after a join that failed it is tried again, ms. */
+/** The delay before a failed join is retried. */
 const JOIN_AGAIN_MS = 2000
 
 interface Waiting {
@@ -26,31 +26,31 @@ export class GossipHost {
   readonly #world: GossipWorld
   readonly #random: Random
   #node: SimNode | undefined
-  /** Counts the starts: what was meant for an earlier run does not come to a later one. */
+  /** Counts the starts, so that stream inputs for an earlier life do not reach a later one. */
   life = 0
   /** Whether the node was told to leave. */
   isLeaving = false
-  /** From when on the node is counted as healthy; Infinity while something is the matter with its host or its links. */
+  /** The time from which the node counts as healthy. Faults of its host or its links push it into the future. */
   healthyFrom = 0
   /** When the node was started. */
   startedAt = 0
-  /** What the node takes for an input or a timer on the average, ms. */
+  /** The average processor time for one input or timeout. */
   cpuMs = 0
   sentPackets = 0
   sentBytes = 0
   streamBytes = 0
-  /** Of both, by the layer that they are for. */
+  /** The bytes of packets and streams together, by layer. */
   layerBytes: LayerBytes = noLayerBytes()
-  /** Whom it joins by, as long as it hasn't succeeded. */
+  /** The hosts that it joins through; empty once it has joined. */
   #seeds: readonly number[] = []
   #isJoiningAgain = false
-  /** Inputs that came while the node was busy or stood still. */
+  /** Inputs that arrived while the node was busy or paused. */
   #waiting: Waiting[] = []
   #waitingBytes = 0
   #isPaused = false
   #busyUntil = 0
   #hadTimer = false
-  /** When the event comes that looks at the node's timer. */
+  /** The time of the next wake-up event for the node's timer. */
   #wakeAt = Infinity
 
   constructor(world: GossipWorld, index: number, random: Random) {
@@ -95,7 +95,7 @@ export class GossipHost {
     this.#finish(now)
   }
 
-  /** The process ends; what waits for it is gone with it. */
+  /** Ends the process. Its waiting inputs are dropped. */
   stop(): void {
     this.#node = undefined
     this.#world.dropped(this.#waiting.length)
@@ -122,7 +122,7 @@ export class GossipHost {
     this.#finish(now)
   }
 
-  /** Has the node do what only some kinds of nodes can. */
+  /** Runs an operation that only some kinds of node have. */
   act(run: (node: SimNode) => void, now: number): void {
     if (this.#node === undefined) return
     run(this.#node)
@@ -140,7 +140,7 @@ export class GossipHost {
     this.free(now)
   }
 
-  /** An input for the node has arrived; it takes so many bytes of the socket's buffer. */
+  /** An input for the node has arrived. It takes `bytes` of the socket buffer while it waits. */
   receive(input: TransportInput, bytes: number, now: number): void {
     if (this.#node === undefined) return this.#world.dropped(1)
     if (!this.#isPaused && now >= this.#busyUntil && this.#waiting.length === 0) return this.#handle(input, now)
@@ -150,7 +150,7 @@ export class GossipHost {
     this.#waitingBytes += taken
   }
 
-  /** The processor is free, or may be: the timer and what waits have their turns. */
+  /** Called when the processor may be free. The timer and the waiting inputs take turns. */
   free(now: number): void {
     while (this.#node !== undefined && !this.#isPaused && now >= this.#busyUntil) {
       const isDue = this.#node.nextDeadline() <= now
@@ -167,7 +167,7 @@ export class GossipHost {
     }
   }
 
-  /** The time has come at which the node had wanted to be called. */
+  /** Called at the deadline that the node had set. */
   wake(now: number): void {
     if (now < this.#wakeAt) return
     this.#wakeAt = Infinity
@@ -188,7 +188,7 @@ export class GossipHost {
     this.#finish(now)
   }
 
-  /** What the node has done takes its time, and goes out at the end of it. */
+  /** Charges the processor time of the last step. The step's outputs leave when that time is over. */
   #finish(now: number): void {
     const node = this.#node
     if (node === undefined) return
@@ -226,7 +226,7 @@ export class GossipHost {
     }
   }
 
-  /** The shell's part of joining: one of those that were named is enough; where none answered, all are tried again. */
+  /** The driver's part of joining: one answering seed is enough; if none answered, all are retried. */
   #joined(isDone: boolean, now: number): void {
     if (isDone) this.#seeds = []
     if (this.#seeds.length === 0 || this.#isJoiningAgain) return

@@ -1,9 +1,9 @@
 /**
- * A gossip cluster in virtual time: hosts with nodes that run the shipping machines, the links between them, what befalls them, and what
- * came of it. The same options give the same run, event for event.
+ * A gossip cluster in virtual time: hosts whose nodes run the production machines, the links between them, injected faults, and the
+ * results. The same options give the same run, event for event.
  *
- * It begins with hosts on which nothing runs, or with a cluster that is established: each node of it knows all of it, by one shared
- * snapshot. That is how ten thousand nodes begin, whose joining one by one would be another experiment.
+ * A run starts either with idle hosts or with an established cluster, in which every node knows all members from one shared snapshot. That
+ * is how ten thousand nodes start; joining them one by one would be another experiment.
  */
 import { MemberSnapshot } from '../../core/gossip/member-snapshot.ts'
 import type { Endpoint, PacketMessage, Ping, PushPull, StreamMessage, User } from '../../core/gossip/messages.ts'
@@ -22,13 +22,13 @@ export interface GossipWorldOptions {
   readonly nodes: number
   readonly profile: GossipProfile
   readonly links?: Partial<LinkOptions>
-  /** How many of the nodes, the first ones, run and know each other from the start. */
+  /** This many nodes, the first ones, run and know each other from the start. */
   readonly established: number
-  /** How long after what was the matter with a node it counts as healthy again, ms. */
+  /** How long after a fault a node counts as healthy again. */
   readonly recoveryMs?: number
   /** `SwimNode` unless given. */
   readonly createNode?: CreateSimNode
-  /** What nodes say of themselves; nothing unless given. */
+  /** The metadata of each node; empty by default. */
   readonly meta?: Uint8Array
 }
 
@@ -71,11 +71,11 @@ interface Request {
   readonly stream: number
 }
 
-/** Packets of the run, by what became of them. */
+/** Counts the packets of a run by their fate. */
 export interface PacketCounts {
   sent: number
   taken: number
-  /** On the way, at a host that is down, or for want of room in a socket's buffer. */
+  /** `lost`: on the way. `dropped`: at a host that is down or whose socket buffer is full. */
   lost: number
   dropped: number
 }
@@ -87,7 +87,7 @@ export class GossipWorld {
   readonly checks: GossipChecks
   readonly packets: PacketCounts = { sent: 0, taken: 0, lost: 0, dropped: 0 }
   now = 0
-  /** Since when traffic is counted. */
+  /** The time from which traffic is counted. */
   measuredFrom = 0
   #trace = 0x811c9dc5
   readonly #random: Random
@@ -155,9 +155,9 @@ export class GossipWorld {
     })
   }
 
-  // ---- what befalls the hosts ----
+  // ---- faults and other changes to hosts ----
 
-  /** Starts a node that knows nobody, and has it join by way of others. */
+  /** Starts a node that knows no members, and lets it join through `seeds`. */
   start(index: number, seeds: readonly number[] = []): void {
     const host = this.hosts[index]!
     host.healthyFrom = Math.max(host.healthyFrom, this.now + this.recoveryMs)
@@ -167,7 +167,7 @@ export class GossipWorld {
     if (others.length > 0) host.join(others, this.now)
   }
 
-  /** The process ends without a word. */
+  /** Ends the process without notice. */
   kill(index: number): void {
     const host = this.hosts[index]!
     host.stop()
@@ -180,7 +180,7 @@ export class GossipWorld {
     host.leave(this.now)
   }
 
-  /** The node has told that it goes: the process ends. */
+  /** The node has announced its leave, so its process ends. */
   departed(host: GossipHost): void {
     const { life } = host
     this.at(this.now, () => {
@@ -188,7 +188,7 @@ export class GossipWorld {
     })
   }
 
-  /** The host's process stands still for a while. */
+  /** Pauses the host's process for a while. */
   pause(index: number, forMs: number): void {
     const host = this.hosts[index]!
     this.#ail([host], forMs)
@@ -196,7 +196,7 @@ export class GossipWorld {
     this.at(this.now + forMs, (now) => host.resume(now))
   }
 
-  /** The host's processor takes so long for whatever the node does, for a while. */
+  /** Slows the host down for a while: each step of the node takes `cpuMs` on average. */
   starve(index: number, cpuMs: number, forMs: number): void {
     const host = this.hosts[index]!
     this.#ail([host], forMs)
@@ -206,27 +206,27 @@ export class GossipWorld {
     })
   }
 
-  /** These hosts and the others don't reach each other, for a while. */
+  /** Cuts these hosts off from the others for a while. */
   partition(indices: readonly number[], forMs: number): void {
     this.#ail(this.hosts, forMs)
     this.links.partition(new Map(indices.map((index) => [index, 1])))
     this.at(this.now + forMs, () => this.links.partition(new Map()))
   }
 
-  /** This share of all packets to and from a host get lost, for a while. */
+  /** Loses this share of all packets to and from a host for a while. */
   lose(index: number, loss: number, forMs: number): void {
     this.#ail([this.hosts[index]!], forMs)
     this.links.lossOf.set(index, loss)
     this.at(this.now + forMs, () => this.links.lossOf.delete(index))
   }
 
-  /** Nothing from one host comes to the other, for a while. */
+  /** Blocks all traffic from one host to another for a while. */
   block(from: number, to: number, forMs: number): void {
     this.links.block(from, to)
     this.at(this.now + forMs, () => this.links.unblock(from, to))
   }
 
-  /** No packets to and from a host, for a while. Streams come through, so that it counts as healthy. */
+  /** Blocks all packets to and from a host for a while. Streams still work, so the host counts as healthy. */
   blockPackets(index: number, forMs: number): void {
     this.links.withoutPackets.add(index)
     this.at(this.now + forMs, () => this.links.withoutPackets.delete(index))
@@ -237,7 +237,7 @@ export class GossipWorld {
     for (const host of hosts) host.healthyFrom = Math.max(host.healthyFrom, from)
   }
 
-  // ---- what the hosts do ----
+  // ---- calls from the hosts ----
 
   sendPacket(host: GossipHost, to: Endpoint, messages: readonly PacketMessage[], at: number): void {
     const bytes = packetBytes(messages)
@@ -254,7 +254,7 @@ export class GossipWorld {
   openStream(host: GossipHost, to: Endpoint, stream: number, message: Ping | PushPull, at: number): void {
     const target = this.#hostAt(to)
     const openMs = target === undefined ? undefined : this.links.openingDelayMs(host.index, target.index)
-    // Where there is no way, nothing is ever heard, and the machine gives up by its own time-out.
+    // Without a route nothing comes back, and the machine gives up at its own timeout.
     if (target === undefined || openMs === undefined) return
     const opener = { opener: host, life: host.life, stream }
     if (!target.isUp) {
@@ -268,7 +268,7 @@ export class GossipWorld {
     this.#queue.push(at + delayMs, { type: 'stream', host: target, life: target.life, input })
   }
 
-  /** Sends one message on a stream of its own; nothing comes back but that there is nobody. */
+  /** Sends one message on a stream of its own. The only possible reply is a refused connection. */
   sendStream(host: GossipHost, to: Endpoint, message: User, at: number): void {
     const target = this.#hostAt(to)
     const openMs = target === undefined ? undefined : this.links.openingDelayMs(host.index, target.index)
@@ -309,17 +309,17 @@ export class GossipWorld {
     return bytes
   }
 
-  /** Addresses are the hosts' numbers, see `GossipHost`. */
+  /** An address encodes its host's index; see `GossipHost`. */
   #hostAt({ address }: Endpoint): GossipHost | undefined {
     return this.hosts[(address[1]! << 16) | (address[2]! << 8) | address[3]!]
   }
 
-  /** Inputs that were lost at a host. */
+  /** Counts inputs that were dropped at a host. */
   dropped(count: number): void {
     this.packets.dropped += count
   }
 
-  /** A node takes an input. */
+  /** Adds an input that a node handles to the trace. */
   took(host: GossipHost, input: TransportInput, now: number): void {
     this.packets.taken++
     this.#mix(Math.round(now * 1000))
@@ -330,7 +330,7 @@ export class GossipWorld {
     this.#mix((input.from.address[2]! << 8) | input.from.address[3]!)
   }
 
-  /** A node says something that is not traffic. */
+  /** Traces and checks an output that is not traffic. */
   told(host: GossipHost, output: SimOutput, now: number): void {
     if (output.type === 'probed') return
     this.#mix(Math.round(now * 1000))

@@ -1,11 +1,11 @@
-/** What each layer of a whole node sends: membership, Serf's events and queries, the state of nodes, the trees that carry events. */
+/** Splits a whole node's traffic by layer: membership, Serf's events and queries, the state of nodes, and the trees that carry events. */
 import type { PacketMessage, StreamMessage, User } from '../../core/gossip/messages.ts'
 import { partBytes } from './message-bytes.ts'
 
 export type Layer = 'membership' | 'serf' | 'state' | 'trees'
 export type LayerBytes = Record<Layer, number>
 
-/** Begins what the layer above Serf's says to itself, see `core/gossip/gossip-machine.ts`. */
+/** The first byte of the messages of the layers above Serf; see `core/gossip/gossip-machine.ts`. */
 const EXTENSION = 0x50
 const PART_STATE = 1
 
@@ -13,7 +13,7 @@ export function noLayerBytes(): LayerBytes {
   return { membership: 0, serf: 0, state: 0, trees: 0 }
 }
 
-/** Adds a datagram of so many bytes; what is around messages counts to membership, or to the layer that has the datagram for itself. */
+/** Adds a datagram. Its framing counts as membership, unless all its messages belong to one other layer. */
 export function addPacket(sums: LayerBytes, messages: readonly PacketMessage[], bytes: number): void {
   let rest = bytes
   let around: Layer | undefined
@@ -29,7 +29,7 @@ export function addPacket(sums: LayerBytes, messages: readonly PacketMessage[], 
   sums[around ?? 'membership'] += rest
 }
 
-/** Adds what one side of a stream sent. */
+/** Adds the message that one side of a stream sent. */
 export function addStream(sums: LayerBytes, message: StreamMessage, bytes: number): void {
   if (message.type === 'user') sums[layerOf(message)] += bytes
   else {

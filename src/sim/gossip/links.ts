@@ -1,24 +1,24 @@
 /**
- * What is between two hosts: how long a packet takes, whether it gets lost, whether there is a way at all. Streams take round trips and
- * bytes over a rate; loss makes them late (`../tcp.ts`), and nothing on them gets lost.
+ * The network between two hosts: the delay of a packet, its loss, and whether there is a route at all. A stream takes round trips, plus its
+ * bytes divided by a rate. Loss only delays a stream (`../tcp.ts`); its data always arrives.
  */
 import type { Random } from '../../core/lib/random.ts'
 import { lossyRate, retransmission } from '../tcp.ts'
 
 export interface LinkOptions {
-  /** One way, ms; each pair of hosts has its own between the two. */
+  /** One-way latency. Each pair of hosts gets a fixed value between the two. */
   readonly minLatencyMs: number
   readonly maxLatencyMs: number
-  /** Share of packets that get lost anywhere. */
+  /** The share of datagrams that are lost, on every link. */
   readonly loss: number
-  /** The same for the packets that streams are made of; they are sent again. */
+  /** The same for the packets of streams, which are retransmitted. */
   readonly streamLoss: number
   readonly rateBytesPerSec: number
 }
 
 /** A packet takes up to this share longer than the link's latency. */
 const JITTER = 0.1
-/** Where the first packet of a stream is lost, ms (RFC 6298); then twice as long each time, up to a number of times. */
+/** The timeout after a lost SYN (RFC 6298). It doubles with each retry, up to a number of tries. */
 const SYN_TIMEOUT_MS = 1000
 const MOST_SYNS = 6
 
@@ -26,13 +26,13 @@ export class Links {
   readonly options: LinkOptions
   readonly #random: Random
   readonly #salt: number
-  /** Hosts of different parts do not reach each other; none for all in one. */
+  /** The partition of each host. Hosts in different partitions do not reach each other. Empty if the network is whole. */
   #parts: ReadonlyMap<number, number> = new Map()
-  /** By sender: whom it does not reach. */
+  /** By sender: the hosts that it cannot reach. */
   readonly #blocked: Map<number, Set<number>> = new Map()
-  /** Hosts to and from which no packet comes through; streams do. */
+  /** Hosts that can neither send nor receive datagrams. Their streams work. */
   readonly withoutPackets: Set<number> = new Set()
-  /** Share of all packets to and from a host that get lost, beside the general one. */
+  /** By host: the loss on all packets to and from it, on top of the general loss. */
   readonly lossOf: Map<number, number> = new Map()
 
   constructor(options: LinkOptions, random: Random) {
@@ -45,7 +45,7 @@ export class Links {
     this.#parts = parts
   }
 
-  /** From now on nothing from one comes to the other; what goes the other way does. */
+  /** Blocks one direction between two hosts. The other direction stays open. */
   block(from: number, to: number): void {
     const blocked = this.#blocked.get(from)
     if (blocked === undefined) this.#blocked.set(from, new Set([to]))
@@ -56,13 +56,13 @@ export class Links {
     this.#blocked.get(from)?.delete(to)
   }
 
-  /** Whether what one sends has a way to the other. */
+  /** Whether there is a route in this direction. */
   isOpen(from: number, to: number): boolean {
     if (this.#parts.size > 0 && (this.#parts.get(from) ?? 0) !== (this.#parts.get(to) ?? 0)) return false
     return this.#blocked.size === 0 || this.#blocked.get(from)?.has(to) !== true
   }
 
-  /** When a packet that is sent now arrives, in ms from now; undefined when it gets lost. */
+  /** The delay of a packet that is sent now; undefined if it is lost. */
   packetDelayMs(from: number, to: number): number | undefined {
     if (!this.isOpen(from, to)) return undefined
     if (this.withoutPackets.size > 0 && (this.withoutPackets.has(from) || this.withoutPackets.has(to))) return undefined
@@ -77,7 +77,7 @@ export class Links {
     const loss = this.#lossBetween(this.options.streamLoss, from, to)
     let delayMs = 2 * this.#latencyMs(from, to)
     if (loss === 0) return delayMs
-    // There and back; whichever is lost, the first one is sent again.
+    // If the SYN or its answer is lost, the SYN is sent again.
     for (let tries = 1; this.#random.float() < 1 - (1 - loss) ** 2; tries++) {
       if (tries === MOST_SYNS) return undefined
       delayMs += SYN_TIMEOUT_MS * 2 ** (tries - 1)
@@ -100,7 +100,7 @@ export class Links {
     return 1 - through
   }
 
-  /** The same both ways, and for the whole run: made of the pair's numbers. */
+  /** A hash of the pair's indexes, so it is the same in both directions and for the whole run. */
   #latencyMs(a: number, b: number): number {
     const { minLatencyMs, maxLatencyMs } = this.options
     let hash = this.#salt ^ Math.imul(Math.min(a, b) + 1, 0x9e3779b1) ^ Math.imul(Math.max(a, b) + 1, 0x85ebca6b)

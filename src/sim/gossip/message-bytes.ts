@@ -1,6 +1,6 @@
 /**
- * How many bytes messages take when they are encoded, without encoding them: a simulated cluster sends millions. The lengths are counted
- * from what the encoder makes of a sample; a test holds them against the encoder.
+ * Computes the encoded size of messages without encoding them, since a simulated cluster sends millions. The fixed parts are measured by
+ * encoding a sample. A test compares the results with the encoder.
  */
 import { encodePacketMessage, encodeStreamMessage } from '../../core/gossip/memberlist-codec.ts'
 import type { MemberRecord, PacketMessage, PingSource, StreamMessage } from '../../core/gossip/messages.ts'
@@ -15,7 +15,9 @@ const NONE = new Uint8Array(0)
 const SOURCE = { sourceAddress: ADDRESS, sourcePort: 0x1000, sourceNode: 'n' }
 const ALIVE = { node: 'n', address: ADDRESS, port: 0x1000, meta: NONE, incarnation: 1, versions: [1, 5, 5, 2, 5, 5] } as const
 
-/** What a message takes without its names, its sequence or incarnation number and its bytes, with the tag of each counted as one byte. */
+/**
+ * The fixed size of each message: without its names, its sequence or incarnation number and its bytes. Each of their tags counts one byte.
+ */
 const PING_BYTES = encodePacketMessage({ type: 'ping', sequence: 1, node: 'n', ...SOURCE }).length - 3
 const BARE_PING_BYTES = encodePacketMessage({ type: 'ping', sequence: 1, node: 'n' }).length - 2
 const PING_PARTS_BYTES = encodePacketMessage({ type: 'ping', sequence: 1, node: 'n', isBrief: true }).length - BARE_PING_BYTES - 2
@@ -32,12 +34,12 @@ const MEMBER_BYTES =
   EXCHANGE_BYTES -
   4
 
-/** A message as part of a packet. */
+/** The size of a message inside a compound packet. */
 export function partBytes(message: PacketMessage): number {
   return PART_OVERHEAD_BYTES + messageBytes(message)
 }
 
-/** A message of its own. */
+/** The size of a message on its own. */
 export function messageBytes(message: PacketMessage): number {
   switch (message.type) {
     case 'ping':
@@ -75,7 +77,7 @@ export function packetBytes(messages: readonly PacketMessage[]): number {
   return bytes
 }
 
-/** What a stream carries one way. */
+/** The bytes that a stream carries in one direction. */
 export function streamBytes(message: StreamMessage): number {
   if (message.type === 'push-pull') {
     let bytes = EXCHANGE_BYTES + integerBytes(message.members.length) + integerBytes(message.userState.length) + message.userState.length
@@ -94,7 +96,7 @@ function sourceBytes({ sourceNode, sourceAddress }: PingSource): number {
   return textBytes(sourceNode ?? '') + (sourceAddress?.length ?? 4) - 4
 }
 
-/** A name without its tag, by the names that there are in the simulator: ASCII. */
+/** The size of a name without its first tag byte. All names in the simulator are ASCII. */
 function textBytes(text: string): number {
   return rawBytes(text.length) - 1
 }

@@ -9,7 +9,7 @@ export function figuresOf(world: GossipWorld, followed: Spread | undefined, oneV
   const sum = (of: (host: (typeof hosts)[number]) => number): number => hosts.reduce((total, host) => total + of(host), 0)
   const times = followed?.times() ?? []
   return {
-    /** Datagrams' payload; what streams carried is apart. */
+    /** The payload of datagrams. Streams are counted separately. */
     packetBytesPerSec: rounded(sum((host) => host.sentBytes) / nodeSeconds, 1),
     streamBytesPerSec: rounded(sum((host) => host.streamBytes) / nodeSeconds, 1),
     packetsPerSec: rounded(sum((host) => host.sentPackets) / nodeSeconds, 3),

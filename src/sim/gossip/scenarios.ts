@@ -1,6 +1,6 @@
 /**
- * What is simulated of gossip: named clusters, what befalls them and what must come of it. Run by `../main.ts`; the figures they gave are in
- * `../figures.json`.
+ * The gossip scenarios: named clusters, their faults, and the required results. `../main.ts` runs them, and `../figures.json` holds their
+ * figures.
  */
 import { GOSSIP_PROFILES, type ProfileName } from '../../core/gossip/profile.ts'
 import { Random } from '../../core/lib/random.ts'
@@ -16,42 +16,42 @@ export interface GossipScenario {
   readonly nodes: number
   readonly runMs: number
   readonly profile?: ProfileName
-  /** Whether all know all at the start; else the scenario starts them. True unless given. */
+  /** Whether all nodes know each other at the start; otherwise the scenario starts them. True by default. */
   readonly isEstablished?: boolean
   readonly loss?: number
   readonly streamLoss?: number
   /** When traffic begins to count, ms; from the start unless given. */
   readonly measureFromMs?: number
   readonly recoveryMs?: number
-  /** How often a node that is well may declare another one failed that is well; 0 unless given. */
+  /** How often a healthy node may declare another healthy node failed; 0 by default. */
   readonly mostFalseFailures?: number
-  /** How often a node may declare another one failed that runs, well or not; no limit unless given. */
+  /** How often a running node, healthy or not, may be declared failed; no limit by default. */
   readonly mostFailedThoughUp?: number
-  /** Whether at the end all are to see those that run, and nobody else. True unless given. */
+  /** Whether all nodes must see exactly the running nodes at the end. True by default. */
   readonly endsAsOne?: boolean
-  /** For how long one that is well may hold another for dead that is well, ms; 15 s unless given. */
+  /** How long a healthy node may consider another healthy node dead; 15 s by default. */
   readonly mostHeldDeadMs?: number
-  /** When the last trouble ends, ms: from then on it is measured how long it takes until all have one view, */
+  /** When the last fault ends. The time until all nodes have one view is measured from here. */
   readonly troubleEndsMs?: number
-  /** and that may take so long, ms. */
+  /** The limit for that time. */
   readonly oneViewWithinMs?: number
-  /** What the scenario follows is to have reached all who run by then, ms; no limit unless given. */
+  /** The limit for the followed news to reach all running nodes; none by default. */
   readonly lastWithinMs?: number
   readonly isByHand?: boolean
-  /** `SwimMachine` alone unless given, and what nodes say of themselves. */
+  /** The kind of node (a bare `SwimMachine` by default), and each node's metadata. */
   readonly createNode?: CreateSimNode
   readonly meta?: Uint8Array
-  /** Arranges what goes wrong; gives what is followed, if anything is. */
+  /** Schedules the faults. Returns a function that gives the followed spread, if any. */
   readonly befall?: (world: GossipWorld) => () => Spread | undefined
 }
 
 const SECOND = 1000
 const MINUTE = 60 * SECOND
-/** How often it is looked at whether all have one view, ms. */
+/** The interval between checks whether all nodes have one view. */
 const ONE_VIEW_LOOK_MS = 100
 const NOTHING = (): undefined => undefined
 
-/** All hosts start at the same time, and join by way of the first three. */
+/** Starts all hosts at once. They join through the first three. */
 function joinAtOnce(world: GossipWorld): void {
   for (const { index } of world.hosts) world.start(index, seedsOf(index))
 }
@@ -60,7 +60,7 @@ function seedsOf(index: number): readonly number[] {
   return index === 0 ? [] : [0, 1, 2].filter((seed) => seed !== index)
 }
 
-/** At a time one node is killed; who declares it failed is followed. */
+/** Kills one node at a given time, and follows how the news of its failure spreads. */
 export function killAt(time: number, index: number): NonNullable<GossipScenario['befall']> {
   return (world) => {
     let spread: Spread | undefined
@@ -78,7 +78,7 @@ function joinsFollowed(world: GossipWorld): () => Spread {
   return () => spread
 }
 
-/** Until 96 s of time, a node ends every two seconds, killed or by its leave, and starts again soon after. */
+/** Every two seconds a node is killed or leaves, and restarts soon after. This lasts until second 96. */
 export function churn(world: GossipWorld): () => undefined {
   const random = new Random('churn')
   for (let time = 5 * SECOND; time < 90 * SECOND; time += 2 * SECOND) {
@@ -95,7 +95,7 @@ export function churn(world: GossipWorld): () => undefined {
   return NOTHING
 }
 
-/** When both halves are one again after the way between them is open. */
+/** Cuts the cluster in halves for a while, to measure how soon they merge again. */
 export function partitionInHalves(forMs: number): NonNullable<GossipScenario['befall']> {
   return (world) => {
     world.at(10 * SECOND, () => {
@@ -202,7 +202,7 @@ export const GOSSIP_SCENARIOS: readonly GossipScenario[] = [
     name: 'starved',
     what: '4 of 100 take a third of a second for whatever they do, for a minute',
     nodes: 100,
-    // A suspicion of one that was starved lasts for up to 48 s after; who missed that one lives is told by an exchange of everything.
+    // A suspicion of a starved node lasts up to 48 s longer. A node that missed the refutation learns of it by push-pull.
     runMs: 4 * MINUTE,
     recoveryMs: 50 * SECOND,
     mostHeldDeadMs: 90 * SECOND,
@@ -225,7 +225,7 @@ export const GOSSIP_SCENARIOS: readonly GossipScenario[] = [
     name: 'partition',
     what: '16 nodes are cut in halves for a minute',
     nodes: 16,
-    // After 70 s the way is open; each half tries its dead every 30 s.
+    // The partition ends at 70 s. Each half retries its dead members every 30 s.
     runMs: 130 * SECOND,
     troubleEndsMs: 70 * SECOND,
     oneViewWithinMs: 35 * SECOND,
@@ -347,7 +347,7 @@ export function runGossip(scenario: GossipScenario, seed: string = scenario.name
   return { figures, violations }
 }
 
-/** Looks from a time on whether all see those that run and nobody else, and says when they did first. */
+/** Polls from the given time on, and calls back when all nodes first see exactly the running nodes. */
 function awaitOneView(world: GossipWorld, from: number, isThere: (now: number) => void): void {
   world.at(from, (now) => {
     if (world.checks.isOne()) isThere(now)

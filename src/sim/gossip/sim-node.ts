@@ -1,6 +1,6 @@
 /**
- * What the simulator drives: a node, whatever its machine. Here is the adapter for `SwimMachine` alone; `whole-node.ts` has that for a node
- * with all its layers. The world and the checks are the same for both.
+ * The interface by which the simulator drives a node, and its adapter for a bare `SwimMachine`. The adapter for a node with all its layers
+ * is in `whole-node.ts`. Both use the same world and checks.
  */
 import type { Random } from '../../core/lib/random.ts'
 import type { MemberSnapshot } from '../../core/gossip/member-snapshot.ts'
@@ -11,16 +11,16 @@ import { SwimMachine } from '../../core/gossip/swim.ts'
 import type { SwimInput, SwimOutput, SwimStatus } from '../../core/gossip/swim-types.ts'
 import { partBytes } from './message-bytes.ts'
 
-/** What the network brings. */
+/** The inputs that come from the network. */
 export type TransportInput = Extract<SwimInput, { type: 'packet' | 'send-failed' | 'stream-opened' | 'stream-answered' | 'stream-failed' }>
 
 export type SimOutput =
   | SwimOutput
-  /** Something that each node is to see exactly once, by its key. */
+  /** An event, which each node must deliver exactly once. */
   | { readonly type: 'event'; readonly key: string }
-  /** A node's key in the state of all is another: the node's name, a space, the key. */
+  /** A key in some node's state has changed. `key` is that node's name, a space, and the key. */
   | { readonly type: 'state'; readonly key: string }
-  /** What must not happen among nodes that are all honest. */
+  /** Something that must never happen among honest nodes. */
   | { readonly type: 'wrong'; readonly what: string }
   | Extract<SerfOutput, { readonly type: 'send-stream' }>
 
@@ -31,7 +31,7 @@ export interface SimNode {
   drain(): readonly SimOutput[]
   join(endpoints: readonly Endpoint[], now: number): void
   leave(now: number): void
-  /** The node says something else of itself from now on. */
+  /** Changes the node's metadata. */
   change(meta: Uint8Array, now: number): void
   status(): SwimStatus
   stateOf(node: string): MemberState | undefined
@@ -49,14 +49,14 @@ export interface SimNodeOptions {
 export type CreateSimNode = (options: SimNodeOptions, now: number) => SimNode
 
 export const VERSIONS: ProtocolVersions = [1, 5, 5, 2, 5, 5]
-/** A packet of 1400 bytes less what its layers take. */
+/** A packet of 1400 bytes, less its framing. */
 export const PACKET_BYTES = 1393
-/** How often the layer above SWIM tries one that it holds for dead, ms: Serf's. */
+/** The interval at which the layer above SWIM retries a dead member, as in Serf. */
 const RECONNECT_MS = 30_000
-/** Dead ones that it remembers at the most. */
+/** The most dead members that it remembers. */
 const MOST_RECONNECTS = 4096
 
-/** `SwimMachine`, and of the layer above it the one thing without which no partition ever heals: trying the dead again. */
+/** A `SwimMachine` plus one feature of the layer above it: retrying dead members. Without that, no partition would ever heal. */
 export class SwimNode implements SimNode {
   readonly #machine: SwimMachine
   readonly #random: Random
@@ -115,7 +115,7 @@ export class SwimNode implements SimNode {
     return this.#machine.member(node)?.state
   }
 
-  /** As likely as there are dead ones among the living, so that a cluster as a whole tries about as often as it has dead ones. */
+  /** The chance of a retry is the ratio of dead to live members. So the whole cluster makes about one try per dead member. */
   #reconnect(now: number): void {
     this.#reconnectAt = now + RECONNECT_MS
     if (this.#dead.size === 0) return

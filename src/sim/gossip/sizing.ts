@@ -1,7 +1,8 @@
 /**
- * What a cluster of a given size, on a given network, will be like: how soon a crash is known, how soon one that joins is, how much is sent
- * when nothing happens, and how often one that is well is declared failed; and, of whole nodes, how soon an event is known to
- * all. Simulated, not computed: the machines that ship run, and the numbers are those of one run from a seed.
+ * Predicts how a cluster of a given size behaves on a given network: how soon a crash or a join is known, how much idle nodes send, and how
+ * often a healthy node is declared failed. For whole nodes it also gives how soon an event reaches all.
+ *
+ * The numbers are not computed from formulas. They come from one seeded run of the production machines.
  */
 import { GOSSIP_PROFILES, type ProfileName } from '../../core/gossip/profile.ts'
 import { suspicionBounds } from '../../core/gossip/suspicion.ts'
@@ -13,50 +14,50 @@ import { MAX_WHOLE_NODES, sizeWhole, type WholeSizing } from './whole-sizing.ts'
 
 export interface SizingOptions {
   readonly nodes: number
-  /** Share of all packets that get lost, those of streams with them. */
+  /** The share of all packets that are lost, including those of streams. */
   readonly loss: number
   readonly profile: ProfileName
   readonly seed: string
-  /** For how long the cluster does nothing while its traffic is counted, ms. */
+  /** How long the cluster idles while its traffic is counted. */
   readonly idleMs: number
 }
 
-/** Times from what happened until nodes knew, ms; −1 where one that should know didn't within the run. */
+/** Times run from an incident until nodes know of it. They are −1 if some node did not learn of it within the run. */
 export interface Sizing {
   readonly nodes: number
   readonly loss: number
   readonly profile: ProfileName
   readonly seed: string
-  /** A node is killed: the first that declares it failed, and the last. */
+  /** After a node is killed: when the first node declares it failed, and when the last does. */
   readonly crashFirstMs: number
   readonly crashAllMs: number
-  /** A node joins: the last that knows it. */
+  /** After a node joins: when the last node knows it. */
   readonly joinAllMs: number
-  /** A node's tags change: the last that knows them. */
+  /** After a node's tags change: when the last node knows them. */
   readonly changeAllMs: number
-  /** What a node sends when nothing happens: datagrams, and exchanges of everything on streams. */
+  /** The traffic of an idle node: datagrams, and push-pull on streams. */
   readonly packetBytesPerSec: number
   readonly streamBytesPerSec: number
-  /** In the idle time, in which all are well: how often a node got no answer from another and accused it, */
+  /** The length of the idle time, in which all nodes are healthy, and how often a node accused another after an unanswered probe. */
   readonly idleSec: number
   readonly falselyAccused: number
-  /** and how many nodes were declared failed by any other one. */
+  /** The number of nodes that some other node declared failed in the idle time. */
   readonly falselyFailed: number
-  /** Of whole nodes, with events and state; undefined for clusters that are too large for that. */
+  /** The figures of whole nodes, with events and state; undefined if the cluster is too large for that. */
   readonly whole: WholeSizing | undefined
 }
 
 export const MIN_SIZED_NODES = 3
 export const MAX_SIZED_NODES = 10_000
 
-/** How many nodes of one cluster are killed, join or change, each in turn; of what comes of them the median is given. */
+/** This many nodes change, join and are killed, one after the other. The median of their results is reported. */
 const SAMPLES = 3
 const NODES_PER_SAMPLE = 8
-/** Between two of them, ms. */
+/** The time between two samples. */
 const APART_MS = 1500
-/** How long it is waited for all to know of one that joins or changes, in the profile's gossip intervals. */
+/** The timeout for all nodes to learn of a join or a change, in the profile's gossip intervals. */
 const SPREAD_INTERVALS = 150
-/** How often it is looked at whether all know, ms. */
+/** The interval between checks whether all nodes know. */
 const LOOK_MS = 100
 const TAGS = new Uint8Array(64)
 
@@ -106,7 +107,7 @@ export function sizeCluster({ nodes, loss, profile, seed, idleMs }: SizingOption
 /** Sites far apart: 20 to 150 ms one way. */
 const WAN_LINKS = { minLatencyMs: 20, maxLatencyMs: 150, rateBytesPerSec: 12_500_000 }
 
-/** Has something happen to one node after the other, and waits until so many have told of it, or the time is over. */
+/** Applies `happen` to each node in turn. Runs until `expected` nodes have reported each incident, or until the timeout. */
 function measured(
   world: GossipWorld,
   type: 'updated' | 'joined' | 'failed',
@@ -133,7 +134,7 @@ function first(spread: Spread): number {
   return spread.times()[0] ?? Infinity
 }
 
-/** When so many knew: those who join or go themselves meanwhile may know later. */
+/** The time at which `expected` nodes knew. Nodes that join or go meanwhile may learn later, and are not awaited. */
 function last(spread: Spread, expected: number): number {
   return spread.times()[expected - 1] ?? Infinity
 }

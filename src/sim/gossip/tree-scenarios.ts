@@ -1,4 +1,4 @@
-/** Events on trees alone, and past them by multicast, up to ten thousand nodes. Those of whole nodes are in `whole-scenarios.ts`. */
+/** Scenarios of events on the bare trees, with or without multicast, for up to ten thousand nodes. See also `whole-scenarios.ts`. */
 import { Random } from '../../core/lib/random.ts'
 import { rounded, type Figures, type Outcome, type Runnable } from '../scenario.ts'
 import { TreeWorld } from './tree-world.ts'
@@ -8,20 +8,20 @@ interface TreeScenario {
   readonly what: string
   readonly nodes: number
   readonly loss: number
-  /** When the last node is to have each event, ms. */
+  /** The limit for each event to reach the last node. */
   readonly withinMs: number
   readonly mostCopies: number
   readonly isByHand: boolean
-  /** Whether multicast carries events, and whom it does not reach, one of so many. */
+  /** If set, multicast carries events, but does not reach one node in `deafOneIn`. */
   readonly multicast?: { readonly deafOneIn: number; readonly endsUnnoticed?: boolean }
 }
 
 const SECOND = 1000
-/** Trees have formed by then. */
+/** The trees have formed by this time. */
 const SETTLED_MS = 15 * SECOND
 const EVENTS = 10
 const EVENT_BYTES = 100
-/** What repair gets after the last event. */
+/** The time allowed for repair after the last event. */
 const REPAIR_MS = 10 * SECOND
 
 const TREE_SCENARIOS: readonly TreeScenario[] = [

@@ -1,8 +1,11 @@
 /**
- * The trees that carry events, alone, for more nodes than fit into one process whole: each node is a `BroadcastMachine` that is told of all
- * others at the start, as membership would tell it, and sends over the same links as whole nodes do. Some worlds carry multicast: a datagram
- * of one comes to each that hears it, or gets lost, for itself; who hears it all know from a moment on, as reachability would tell them. Between sending and coming lies nothing
- * but the link: what membership and Serf's layer take of a processor's time counts for nothing here as there.
+ * Simulates only the trees that carry events, for clusters whose whole nodes would not fit into one process. Each node is a
+ * `BroadcastMachine`. It is told of all other nodes at the start, as membership would tell it, and uses the same links as whole nodes.
+ *
+ * A world can also carry multicast. Each listener receives or loses a datagram independently. From a given moment all nodes know the
+ * listeners, as reachability would tell them.
+ *
+ * The links are the only source of delay. As with whole nodes, the processor time of membership and of Serf's layer is not modelled.
  */
 import { BroadcastMachine } from '../../core/gossip/broadcast/broadcast-machine.ts'
 import { Random } from '../../core/lib/random.ts'
@@ -23,17 +26,17 @@ type Task =
   | { readonly type: 'multicast'; readonly host: Host; readonly bytes: Uint8Array }
   | { readonly type: 'task'; readonly run: (now: number) => void }
 
-/** An event, and when each host had it, ms from its sending; −1 where it has not come. */
+/** An event, and its delay to each host in ms; −1 for a host that has not received it. */
 export interface TreeEvent {
   readonly sentAt: number
   readonly heardAt: Float32Array
 }
 
-/** What an event is in an extension of a user message, beside the tree's own bytes and a name of five letters. */
+/** The overhead of an event as an extension in a user message, with a sender's name of five letters. The tree's own bytes come on top. */
 const AROUND_BYTES = 11
-/** The same of one by multicast, unsealed. */
+/** The same overhead for an event by multicast, without encryption. */
 const AROUND_MULTICAST_BYTES = 22
-/** What a datagram by multicast may hold. */
+/** The capacity of a multicast datagram. */
 const MULTICAST_BYTES = 1400
 const EVENT_NUMBER_BYTES = 4
 
@@ -42,9 +45,9 @@ export class TreeWorld {
   sentBytes = 0
   readonly events: TreeEvent[] = []
   readonly violations: string[] = []
-  /** Datagrams by multicast; each counts once in `sentBytes`, too. */
+  /** The number of multicast datagrams. Each also counts once in `sentBytes`. */
   multicasts = 0
-  /** Who hears multicast, by index. */
+  /** Whether the host with this index receives multicast. */
   #hears: (index: number) => boolean = () => false
   readonly #hosts: Host[] = []
   readonly #links: Links
@@ -68,7 +71,7 @@ export class TreeWorld {
     return this.#trace >>> 0
   }
 
-  /** Payloads that have come to all hosts, those that went to single ones, and those of them that were sent again. */
+  /** Sums over all hosts: payloads received, payloads sent by unicast, and the repairs among those. */
   counts(): { received: number; sent: number; repaired: number } {
     let received = 0
     let sent = 0
@@ -82,11 +85,11 @@ export class TreeWorld {
     return { received, sent, repaired }
   }
 
-  /** From now on some hear multicast; all know of it unless they are not to be told. */
+  /** Sets which hosts receive multicast from now on. All machines are told, unless `isTold` is false. */
   carryMulticast(hears: (index: number) => boolean, isTold: boolean = true): void {
     this.#hears = hears
     if (!isTold) return
-    // A machine does not mind to find itself among those that it reaches.
+    // All machines can share one set: it does no harm that a machine's own name is in it.
     const names = new Set(this.#hosts.filter(({ index }) => hears(index)).map(({ name }) => name))
     for (const { machine } of this.#hosts) machine.handle({ type: 'reached', names, maxBytes: MULTICAST_BYTES }, this.now)
   }

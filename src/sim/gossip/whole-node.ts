@@ -1,6 +1,6 @@
 /**
- * The node that ships, `GossipMachine` with all its layers, as the simulator drives it: what it says of members is told as `SwimMachine` tells
- * it, so that the checks of membership hold for it too, and events and keys of state come on top.
+ * Adapts the production node, `GossipMachine` with all its layers, to the simulator. Its reports on members are translated into those of
+ * `SwimMachine`, so that the same checks of membership apply. Events and keys of state come on top.
  */
 import { GossipMachine, type GossipOutput } from '../../core/gossip/gossip-machine.ts'
 import { POLYCAST_TAG } from '../../core/gossip/polycast-tag.ts'
@@ -14,7 +14,7 @@ import { isWireError } from '../../core/wire/wire-error.ts'
 import { partBytes } from './message-bytes.ts'
 import { PACKET_BYTES, VERSIONS, type SimNode, type SimNodeOptions, type SimOutput, type TransportInput } from './sim-node.ts'
 
-/** What a node says of itself that is a Polycast node and nothing more. */
+/** The metadata of a Polycast node without further tags. */
 export const WHOLE_META: Uint8Array = metaOf({})
 
 /** Milliseconds since 1970 at the beginning of virtual time. */
@@ -79,7 +79,7 @@ export class GossipNode implements SimNode {
     return member && memberState(member)
   }
 
-  /** Sends an event to all, which is known by its name in the checks. */
+  /** Sends an event to all nodes. The checks identify it by its name. */
   publish(name: string, payload: Uint8Array, now: number): void {
     this.machine.handle({ type: 'event', event: 0, name, payload, canCoalesce: false, wantsReport: false }, now)
   }
@@ -91,7 +91,7 @@ export class GossipNode implements SimNode {
   }
 }
 
-/** What a Polycast node says of itself, with these tags beside its own. */
+/** The metadata of a Polycast node with these additional tags. */
 export function metaOf(tags: Readonly<Record<string, string>>): Uint8Array {
   return encodeTags(new Map([[POLYCAST_TAG, '7947'], ...Object.entries(tags)]))
 }
@@ -102,7 +102,7 @@ function tagsOf(meta: Uint8Array): ReadonlyMap<string, string> {
   return tags
 }
 
-/** An output as the world knows it; undefined for what is nobody's matter there. */
+/** Translates an output for the world; undefined if the world has no use for it. */
 function toldOf(output: GossipOutput): SimOutput | undefined {
   switch (output.type) {
     case 'send':
@@ -126,7 +126,7 @@ function toldOf(output: GossipOutput): SimOutput | undefined {
     case 'conflict-lost':
       return { type: 'wrong', what: output.reason }
     case 'rejected':
-      // An answer may be for one that is not known here yet, or not any more.
+      // An answer may be addressed to a member that is not known here yet, or no longer.
       return output.input === 'send-extension' ? undefined : { type: 'wrong', what: `did not carry out ${output.input}: ${output.reason}` }
     case 'member':
       return memberTold(output)
@@ -139,7 +139,7 @@ function toldOf(output: GossipOutput): SimOutput | undefined {
     case 'query-done':
     case 'key-change':
     case 'notice':
-    // Links of whole nodes have no multicast; that of trees alone is in `tree-world.ts`.
+    // The links of whole nodes have no multicast. `tree-world.ts` simulates it for the bare trees.
     case 'multicast':
     case 'report':
     case 'snapshot':
@@ -160,7 +160,7 @@ function memberTold({ change, member: told, verdict }: Extract<GossipOutput, { t
     case 'suspected':
     case 'failed':
     case 'left':
-      // Who is declared to have left after having failed has no new verdict.
+      // A failed member that is later declared to have left has no new verdict.
       return { type: change, member, verdict: verdict ?? leftLater(told) }
     case 'leaving':
     case 'reaped':

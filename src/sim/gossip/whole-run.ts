@@ -1,8 +1,9 @@
 /**
- * A run of whole nodes: events that are sent and keys that are set in it, what must come of them, and what they cost.
+ * A run of whole nodes: it sends events and sets keys, checks the results, and counts their cost.
  *
- * An event must be given out by each node that runs at the end and ran when it was sent, and by none of them twice (`gossip-checks.ts`); what
- * a node says of itself by keys and by a tag, as it was set last in its present life, must be what all others hold at the end; queues keep to their limits.
+ * - Every node that ran from an event's sending to the end must deliver the event, and only once (`gossip-checks.ts`).
+ * - At the end, all nodes must hold the keys and the tag that each node set last in its present life.
+ * - Queues must keep to their limits.
  */
 import { DEFAULT_BROADCAST_SETTINGS } from '../../core/gossip/broadcast/broadcast-types.ts'
 import { DEFAULT_SERF_LIMITS } from '../../core/gossip/serf/serf-types.ts'
@@ -22,7 +23,7 @@ interface SentEvent {
   readonly spread: Spread
 }
 
-/** What a key was set to, and in which life of its node; without a value, it was removed. */
+/** The last value of a key, and the life of its node in which it was set. No value means that the key was removed. */
 interface SetKey {
   readonly host: GossipHost
   readonly key: string
@@ -32,7 +33,7 @@ interface SetKey {
 }
 
 const LAYERS: readonly Layer[] = ['membership', 'serf', 'state', 'trees']
-/** How often the lengths of queues are looked at, ms. */
+/** The interval between checks of the queues' lengths. */
 const LOOK_MS = 1000
 const MOST_KEPT = 20
 
@@ -41,7 +42,7 @@ export class WholeRun {
   readonly #sent: SentEvent[] = []
   readonly #set: Map<string, SetKey> = new Map()
   readonly #violations: string[] = []
-  /** By host: the role that it was given in a life of it. */
+  /** By host: its last `role` tag, and the life in which it was set. */
   readonly #roles: Map<GossipHost, { readonly life: number; readonly role: string }> = new Map()
   #wasSet = false
 
@@ -50,7 +51,7 @@ export class WholeRun {
     this.#look(LOOK_MS)
   }
 
-  /** Sends an event from a host, if a node runs there; names are each used once. */
+  /** Sends an event from a host, if its node is running. Each name may be used only once. */
   publish(index: number, name: string, payloadBytes: number): Spread {
     const { hosts, now, checks } = this.world
     const host = hosts[index]!
@@ -85,7 +86,7 @@ export class WholeRun {
     return spread
   }
 
-  // ---- what must hold ----
+  // ---- checks ----
 
   #look(time: number): void {
     this.world.at(time, () => {
@@ -108,7 +109,7 @@ export class WholeRun {
     for (const [what, value, most] of limits) if (value > most) this.#violated(`${value} ${what} at ${name}; ${most} are the limit`)
   }
 
-  /** What does not hold at the end. */
+  /** Runs the final checks and returns all violations. */
   violations(): readonly string[] {
     const up = this.world.hosts.filter((host) => host.isUp && !host.isLeaving)
     for (const { name, sentAt } of this.#sent) {
@@ -141,7 +142,7 @@ export class WholeRun {
 
   // ---- figures ----
 
-  /** Bytes per node and second by layer, and what came of events and keys. */
+  /** Bytes per node and second by layer, and the delays of events and keys. */
   figures(): Figures {
     const { hosts, now, measuredFrom } = this.world
     const nodeSeconds = (hosts.length * (now - measuredFrom)) / 1000
@@ -154,7 +155,7 @@ export class WholeRun {
 
   #eventFigures(): Figures {
     if (this.#sent.length === 0) return {}
-    // Who started later has what was before from an exchange, and is no part of how soon it was everywhere.
+    // Nodes that started later get the event by an exchange, and do not count towards its delay.
     const lasts = this.#sent
       .map(({ spread, sentAt }) => spread.times(({ startedAt, isUp }) => isUp && startedAt <= sentAt).at(-1) ?? 0)
       .toSorted((a, b) => a - b)
@@ -167,7 +168,7 @@ export class WholeRun {
     }
   }
 
-  /** Payloads that came to a node for each event that it had; nothing where some that count them have ended. */
+  /** The payloads that a node received per event delivered. Empty if a node has ended, since its counters are lost. */
   #copies(): Figures {
     const { hosts } = this.world
     if (hosts.some(({ life, isUp }) => life > 1 || !isUp)) return {}
@@ -180,7 +181,7 @@ export class WholeRun {
 
   #stateFigures(): Figures {
     if (!this.#wasSet) return {}
-    // What is removed that was not there, or set to what it was, is no news.
+    // Removing an absent key, or setting the same value again, spreads nothing.
     const lasts = [...this.#set.values()].map(({ spread }) => spread.times().at(-1) ?? 0)
     return { keys: this.#set.size, stateLastMs: rounded(Math.max(...lasts), 0) }
   }

@@ -1,4 +1,4 @@
-/** What is simulated of whole nodes, with all their layers: `GossipMachine`. The scenarios of membership alone are in `scenarios.ts`. */
+/** Scenarios of whole nodes: `GossipMachine` with all its layers. The scenarios of bare membership are in `scenarios.ts`. */
 import { Random } from '../../core/lib/random.ts'
 import type { Figures, Outcome, Runnable } from '../scenario.ts'
 import type { Spread } from './gossip-checks.ts'
@@ -9,24 +9,24 @@ import { GossipNode, WHOLE_META } from './whole-node.ts'
 import { WholeRun } from './whole-run.ts'
 
 interface WholeScenario extends Omit<GossipScenario, 'createNode' | 'meta' | 'befall'> {
-  /** Arranges what happens; gives what is followed, if anything is. */
+  /** Schedules the scenario's actions. Returns a function that gives the followed spread, if any. */
   readonly befall?: (run: WholeRun) => () => Spread | undefined
-  /** When the last node is to have each event, ms; no limit unless given. */
+  /** The limit for each event to reach the last node; none by default. */
   readonly eventsWithinMs?: number
   readonly mostCopies?: number
-  /** What a node may send per second, in datagrams and on streams; no limit unless given. */
+  /** The limit for a node's traffic, datagrams and streams together; none by default. */
   readonly mostBytesPerSec?: number
 }
 
 const SECOND = 1000
 const MINUTE = 60 * SECOND
-/** What the trees need to form where all nodes start at once, ms, and more. */
+/** More than the trees need to form when all nodes start at once. */
 const SETTLED_MS = 20 * SECOND
 const EVENT_BYTES = 100
 const VALUE = new Uint8Array(64).fill(7)
 const NOTHING = (): undefined => undefined
 
-/** So many events, evenly in time, each from a node by chance. */
+/** Sends `count` events at even intervals, each from a random node. */
 function events(run: WholeRun, count: number, fromMs: number, forMs: number): () => undefined {
   const random = new Random('events')
   for (let event = 0; event < count; event++) {
@@ -35,7 +35,7 @@ function events(run: WholeRun, count: number, fromMs: number, forMs: number): ()
   return NOTHING
 }
 
-/** What befalls nodes of any kind, while so many events are sent. */
+/** Adds `count` events to the faults of a membership scenario. */
 function withEvents(
   befall: (world: GossipWorld) => () => Spread | undefined,
   count: number,
@@ -110,7 +110,7 @@ const WHOLE_SCENARIOS: readonly WholeScenario[] = [
     name: 'state-storm',
     what: 'on 64 whole nodes, one of 256 keys is set or removed every 10 ms for 15 s, and tags change every second',
     nodes: 64,
-    // Gossip of tags misses somebody now and then, who is told by an exchange of everything.
+    // Gossip sometimes misses a node with new tags. That node learns them by push-pull.
     runMs: 100 * SECOND,
     befall: (run) => {
       const random = new Random('state-storm')
@@ -196,7 +196,7 @@ const WHOLE_SCENARIOS: readonly WholeScenario[] = [
   },
 ]
 
-/** What befalls nodes of any kind, while one of them sets a key every second. */
+/** Adds to the faults of a membership scenario: every second a random node sets a key. */
 function withKeys(
   befall: (world: GossipWorld) => () => Spread | undefined,
   from: number,

@@ -1,4 +1,4 @@
-/** What `sizing.ts` says of whole nodes: how soon an event is known to all, and what a node sends with all layers when nothing happens. */
+/** The part of `sizing.ts` for whole nodes: how soon an event reaches all, and how much an idle node sends with all layers. */
 import { GOSSIP_PROFILES } from '../../core/gossip/profile.ts'
 import { Random } from '../../core/lib/random.ts'
 import { rounded } from '../scenario.ts'
@@ -9,22 +9,22 @@ import { GossipNode, WHOLE_META } from './whole-node.ts'
 import { WholeRun } from './whole-run.ts'
 
 export interface WholeSizing {
-  /** A node sends an event of 100 bytes: the last that has it, ms; −1 where one hadn't within the run. */
+  /** The time until the last node has an event of 100 bytes; −1 if some node did not get it within the run. */
   readonly eventAllMs: number
-  /** What a node sends when nothing happens, with all layers, in datagrams and on streams. */
+  /** The traffic of an idle node with all layers, datagrams and streams together. */
   readonly wholeBytesPerSec: number
 }
 
-/** Above this, each node's knowledge of the state of each takes minutes and gigabytes. */
+/** Above this size the run takes minutes and gigabytes, since every node holds the state of every other. */
 export const MAX_WHOLE_NODES = 1024
 
-/** What the trees and the states of nodes take until they are as they stay, ms. */
+/** The time that the trees and the nodes' states need to settle. */
 const SETTLED_MS = 10_000
 const MOST_IDLE_MS = 10_000
 const EVENTS = 3
 const EVENT_BYTES = 100
 const APART_MS = 1000
-/** How long an event is waited for, ms. */
+/** The timeout for an event to reach all nodes. */
 const EVENT_WAIT_MS = 5000
 
 /** Takes ten to twenty seconds for a thousand nodes. */

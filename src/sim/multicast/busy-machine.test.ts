@@ -1,4 +1,4 @@
-/** Sessions on a machine that has too few cores for its sender and receivers: nobody is expelled for that. */
+/** Sessions on a machine with too few cores for its sender and receivers. No receiver may be expelled for that. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { MulticastWorld, MulticastWorldOptions } from './multicast-world.ts'

@@ -1,7 +1,8 @@
 /**
- * Sessions whose symbols are one byte long: what is simulated is which packets come, not what is in them. Each block has a byte of its own, so
- * that what was decoded still tells whether it is what was sent; parity of a block has the same byte. On the wire each symbol counts in
- * full: `ScaledRate` tells the rate control so.
+ * Multicast sessions whose symbols are one byte long. The simulator models which packets arrive, not their contents.
+ *
+ * Each block is filled with a byte of its own, and so is its parity. A decoded block can therefore still be checked against the one that
+ * was sent. On the wire each symbol counts at its full size, and `ScaledRate` reports that size to the rate control.
  */
 import { assert } from '../../core/lib/assert.ts'
 import { DATA_HEADER_BYTES } from '../../core/multicast/data-packet.ts'
@@ -9,9 +10,9 @@ import type { ErasureCode, RateControl, ReceiverReport, SessionCipher } from '..
 
 /** Bytes of a symbol as the machines see it. */
 export const TINY_SYMBOL_BYTES = 1
-/** Of a data packet as the machines see it. */
+/** Bytes of a data packet as the machines see it. */
 export const TINY_DATAGRAM_BYTES: number = DATA_HEADER_BYTES + TINY_SYMBOL_BYTES
-/** What AEAD adds to a control packet. */
+/** The bytes that AEAD adds to a control packet. */
 const SEAL_BYTES = 16
 
 function byteOf(block: number): number {
@@ -28,7 +29,7 @@ export function isPayloadOf(block: number, payload: Uint8Array, bytes: number): 
   return payload.length === bytes && payload.every((each) => each === byte)
 }
 
-/** Seals nothing, as long as a cipher would. */
+/** Encrypts nothing, but makes control packets as long as a real cipher would. */
 export const PLAIN_CIPHER: SessionCipher = {
   blockOverheadBytes: 0,
   controlOverheadBytes: SEAL_BYTES,
@@ -44,7 +45,9 @@ export const PLAIN_CIPHER: SessionCipher = {
 }
 const NO_TAG = [0, 0] as const
 
-/** Code of blocks of which every symbol but the last, which ends with the padding's length, has the block's byte. */
+/**
+ * A fake erasure code. It works because all symbols of a block hold the block's byte, except the last, which holds the padding's length.
+ */
 export const TINY_CODE: ErasureCode = {
   maxSymbols: 256,
   encode: (source, _k, _symbolBytes, _firstParity, count, parity) => {
@@ -56,7 +59,7 @@ export const TINY_CODE: ErasureCode = {
   },
 }
 
-/** A rate that is told of packets as long as they would be. */
+/** Wraps a rate control, and scales the tiny packets up to their real size for it. */
 export class ScaledRate implements RateControl {
   readonly #rate: RateControl
   readonly #datagramBytes: number

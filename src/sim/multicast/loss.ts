@@ -1,10 +1,10 @@
-/** Whether a packet is lost, by Gilbert's two states; each draws how long it lasts, so that a packet that comes costs next to nothing. */
+/** Packet loss by Gilbert's two-state model. Each state draws its length in advance, so most packets need no random number. */
 import type { Random } from '../../core/lib/random.ts'
 
 export interface LossOptions {
-  /** Of all packets, 0 to below 1. */
+  /** The share of packets that are lost, from 0 to below 1. */
   readonly share: number
-  /** Packets that are lost one after the other, on average; independent of each other unless given. */
+  /** The mean length of a run of lost packets. By default losses are independent. */
   readonly burst?: number
 }
 

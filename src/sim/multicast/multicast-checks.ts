@@ -1,10 +1,11 @@
 /**
- * What must hold in every simulated multicast session, by what comes out and not by what the machines think.
+ * The invariants of every simulated multicast session. They go by the machines' outputs, not by their internal state.
  *
- * Safety, at every step: a block is told of once, delivered or given up, and never both; it is one that the sender was given, with the bytes that it
- * was given; nothing comes before the first block that the receiver was welcomed for. Bounds, at every sample: blocks under way at a
- * receiver, packets under way for each. Liveness, at the end: the sender has ended, unless it was killed; every receiver that runs has all blocks,
- * or was told otherwise, which only those may be to whom something happened.
+ * - Safety, at every step: a receiver reports each block once, as either delivered or given up. The block is one that the sender was given,
+ *   with the same bytes. Blocks before the one at which a receiver was welcomed are not owed to it.
+ * - Bounds, at every sample: the open blocks at a receiver, and the packets under way per receiver.
+ * - Liveness, at the end: the sender has ended, unless it was killed. Every running receiver has ended, and has all blocks unless the
+ *   scenario harmed it.
  */
 import { Bitfield } from '../../core/lib/bitfield.ts'
 import { DEFAULT_RECEIVER_LIMITS } from '../../core/multicast/session-machine-types.ts'
@@ -12,7 +13,7 @@ import { isPayloadOf } from './bytes-only-session.ts'
 import type { MulticastWorld, ReceiverHost } from './multicast-world.ts'
 
 const MOST_KEPT = 20
-/** Packets, timers and feedback under way, for each receiver, and as many for all as a full queue has packets. */
+/** The limit for pending packets, timers and feedback: a share per receiver, plus the packets of one full queue. */
 const MOST_EVENTS_PER_RECEIVER = 64
 const MOST_EVENTS = 20_000
 
@@ -34,7 +35,7 @@ export class MulticastChecks {
 
   gaveUp(host: ReceiverHost, block: number): void {
     this.#tell(host, block)
-    // What began before it came is not promised, though it may have heard a part of it.
+    // Blocks that began before the receiver joined are not promised to it, though it may have heard parts of them.
     if (block >= host.firstBlock) host.givenUp++
   }
 
@@ -47,7 +48,7 @@ export class MulticastChecks {
     told.set(block)
   }
 
-  /** Looks at every receiver, or at a few of very many. */
+  /** Checks every receiver, or about a hundred if there are more. */
   sample(): void {
     const { hosts, pendingEvents } = this.#world
     this.#limit('events under way', pendingEvents, MOST_EVENTS + MOST_EVENTS_PER_RECEIVER * hosts.length)
@@ -59,7 +60,7 @@ export class MulticastChecks {
     }
   }
 
-  /** @param isHarmed to whom something happened, so that it need not have all */
+  /** @param isHarmed whether the scenario harmed a receiver, which then need not have all blocks */
   finish(isHarmed: (receiver: number) => boolean): void {
     const { hosts, finished, isSenderKilled, options } = this.#world
     if (finished === undefined && !isSenderKilled) this.#violated('the sender never ended')

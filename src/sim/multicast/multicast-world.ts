@@ -1,10 +1,12 @@
 /**
- * A virtual LAN with one multicast session: the shipping sender and thousands of shipping receivers, in virtual time and from a seed.
+ * A virtual LAN with one multicast session: the production sender and up to thousands of production receivers, in virtual time and from a
+ * seed.
  *
- * The model: the sender wakes each tenth of a millisecond at the most, as its thread does, and its link sends a packet at a time; what finds the
- * switch's queue full is lost for all. Then the packet comes to all receivers, by a latency of one of a few classes; a port that is slower than the
- * sender's link has a queue of its own. Feedback comes back by the same latency, and gets lost as well. A receiver takes what comes at
- * once, unless `shared` puts all of them on one machine, where each has to wait for a core (`receiver-process.ts`).
+ * The sender wakes at most every tenth of a millisecond, as its thread does. Its link sends one packet at a time, and a packet that finds
+ * the switch's queue full is lost for all receivers. Otherwise it reaches each receiver after the latency of that receiver's class. A port
+ * that is slower than the sender's link has its own queue. Feedback returns with the same latency, and can be lost too.
+ *
+ * A receiver handles packets at once, unless `shared` puts it on a machine where it must wait for a core (`receiver-process.ts`).
  */
 import { EventQueue } from '../../core/lib/event-queue.ts'
 import { Random } from '../../core/lib/random.ts'
@@ -40,20 +42,20 @@ export interface MulticastWorldOptions {
   /** The sender's link, and the queue before it. */
   readonly link: PortOptions
   readonly rate: Partial<RateOptions>
-  /** The sender's thread gets a core at most so often, ms; on a quiet machine unless said. */
+  /** The shortest interval between two turns of the sender's thread. The default is that of a quiet machine. */
   readonly senderWakeMs?: number
   readonly senderLimits?: Partial<SenderLimits>
   readonly receiverLimits?: Partial<ReceiverLimits>
-  /** One way, ms: the least and the most. */
+  /** The range of the one-way latency. */
   readonly latencyMs: readonly [least: number, most: number]
-  /** At each receiver, of its own. */
+  /** Each receiver's own loss. */
   readonly lossOf: (receiver: number) => LossOptions
-  /** What is lost for all alike. */
+  /** Loss that hits all receivers alike. */
   readonly sharedLoss?: LossOptions
   readonly portOf?: (receiver: number) => PortOptions | undefined
   /** When a receiver starts, ms. */
   readonly joinAt?: (receiver: number) => number
-  /** These receivers (all unless said) run on one machine with so many cores, and the socket of each holds so many datagrams. */
+  /** Puts the receivers chosen by `has` (all by default) on one machine, with this many cores and this size of socket buffer. */
   readonly shared?: { readonly cores: number; readonly socketDatagrams: number; readonly has?: (receiver: number) => boolean }
 }
 
@@ -65,11 +67,11 @@ export class ReceiverHost {
   readonly loss: Loss
   readonly feedbackLoss: Loss
   machine: MulticastReceiver | undefined
-  /** Its port passes no multicast: what goes to the group does not come, what it sends does. */
+  /** Its port blocks multicast: it receives nothing from the group, but its feedback gets through. */
   isBlocked = false
   wakeAt: number = Infinity
   portFreeAt = 0
-  /** From 0; −1 where it did not come. */
+  /** The block at which it was welcomed; −1 until then. */
   firstBlock = -1
   held = 0
   givenUp = 0
@@ -79,7 +81,7 @@ export class ReceiverHost {
   isKilled = false
   /** Whether it has sent anything but JOINs. */
   hasReported = false
-  /** Where it shares its machine. */
+  /** Set if it shares its machine. */
   process: ReceiverProcess | undefined
   /** Its process gets no core before this time. */
   pausedUntil = 0
@@ -91,7 +93,7 @@ export class ReceiverHost {
     this.port = options.portOf?.(index)
     const loss = options.lossOf(index)
     this.loss = new Loss(loss, random.fork('loss'))
-    // Bursts are of time: what one sends now and then is lost apart.
+    // A burst lasts only a moment, and feedback is sparse, so its losses are independent.
     this.feedbackLoss = new Loss({ share: loss.share }, random.fork('feedback'))
   }
 }
@@ -111,12 +113,12 @@ export const HEADERS_BYTES = 42
 const JOIN_TYPE = 16
 const NACK_TYPE = 17
 const LATENCY_CLASSES = 8
-/** The sender's thread wakes at most so often, ms. */
+/** The shortest interval between two wake-ups of the sender's thread. */
 const WAKE_MS = 0.1
-/** Node reads so many datagrams of a socket in one turn of its event loop. */
+/** Node reads at most this many datagrams from a socket in one turn of its event loop. */
 const READS_PER_WAKE = 32
 const SAMPLE_EVERY_MS = 50
-/** A receiver looks this often at what its socket dropped, ms: as the agent does. */
+/** The interval at which a receiver reads its socket's drop counter, as in the agent. */
 const DROPS_EVERY_MS = 200
 
 export class MulticastWorld {
@@ -126,28 +128,28 @@ export class MulticastWorld {
   readonly rate: SessionRate
   readonly hosts: readonly ReceiverHost[]
   readonly checks: MulticastChecks
-  /** Blocks that the sender was given. */
+  /** The number of blocks that the sender was given. */
   given = 0
   finished: SenderEnd | undefined
   finishedAt = -1
-  /** When the first block was asked for. */
+  /** When the sender asked for its first block. */
   startedAt = -1
   dataPackets = 0
   sentWireBytes = 0
-  /** Of it, what was sent before: answers to joins. */
+  /** The part of `sentWireBytes` that was sent before the first block: answers to joins. */
   joiningSentBytes = 0
   droppedPackets = 0
   feedbackPackets = 0
   feedbackWireBytes = 0
-  /** Of it, each receiver's JOINs and the report by which it shows that it hears the group. */
+  /** The part of `feedbackWireBytes` for joining: each receiver's JOINs, and the report that shows that it hears the group. */
   joiningWireBytes = 0
-  /** Of it, requests. */
+  /** The part of `feedbackWireBytes` for NACKs. */
   nackWireBytes = 0
-  /** What had been sent back, but for joining, when the first block was asked for. */
+  /** The feedback, without that for joining, up to the sender's first block. */
   feedbackBeforeBytes = 0
-  /** What had been sent back when the last receiver had all, but for joining. */
+  /** The feedback, without that for joining, up to the moment when the last receiver was complete. */
   feedbackUntilCompleteBytes = 0
-  /** By who was told gone, and why. */
+  /** The receivers that the sender reported gone, each with the reason. */
   readonly gone: Map<string, string> = new Map()
   isSenderKilled = false
   readonly #queue: EventQueue<Task> = new EventQueue()
@@ -214,7 +216,7 @@ export class MulticastWorld {
     this.#queue.push(time, { type: 'task', run })
   }
 
-  /** Runs until the session is over for all, or the time is. */
+  /** Runs until the session has ended for all, or until `untilMs`. */
   run(untilMs: number): void {
     while (this.#queue.peekTime() <= untilMs && !this.#isOver()) {
       this.now = Math.max(this.now, this.#queue.peekTime())
@@ -228,14 +230,14 @@ export class MulticastWorld {
     this.#pumpAt = Infinity
   }
 
-  /** The sender's thread gets no core for so long. Afterwards it sees to its timers first, as Node does, and then reads what has come. */
+  /** Stalls the sender's thread. Afterwards it handles its timers first, as Node does, and then reads its socket. */
   pauseSender(ms: number): void {
     this.#senderPausedUntil = this.now + ms
     this.#pumpAt = this.#senderPausedUntil
     this.#queue.push(this.#pumpAt, { type: 'pump' })
   }
 
-  /** A receiver that shares a machine gets no core for so long. */
+  /** Stalls a receiver that shares a machine. */
   pause(host: ReceiverHost, ms: number): void {
     host.pausedUntil = this.now + ms
     this.at(host.pausedUntil, () => this.#awake(host))

@@ -1,16 +1,16 @@
 /**
- * A receiver's process on a machine whose cores it shares with others: its socket keeps what comes until the process has its turn, and drops what
- * finds the socket full.
+ * A receiver's process on a machine with shared cores. Its socket buffers datagrams until the process has its turn, and drops them when it
+ * is full.
  *
- * The costs are those of agents that receive 64 MB on a machine of 16 (docs/performance.md).
+ * The costs were measured on 16 agents that receive 64 MB on one machine (docs/performance.md).
  */
 import { TURN_MS, type Work } from '../processor.ts'
 
-/** Reading a datagram, the machines, and a share of hashing and writing its block, ms. */
+/** The cost of one datagram: reading it, the machines, and its share of hashing and writing the block. */
 const DATAGRAM_MS = 0.025
 
 export class ReceiverProcess implements Work {
-  /** Called when the turn is over, with what the process read in it. */
+  /** Called at the end of a turn, with the datagrams read in it. */
   readonly finish: (datagrams: readonly Uint8Array[]) => void
   readonly #mostDatagrams: number
   #unread: Uint8Array[] = []
@@ -42,7 +42,7 @@ export class ReceiverProcess implements Work {
     this.finish(this.#unread.splice(0, this.#reading))
   }
 
-  /** Datagrams that found the socket full since the call before, as the system counts them. */
+  /** The datagrams dropped at the full socket since the last call, like the kernel's counter. */
   takeDropped(): number {
     const dropped = this.#dropped
     this.#dropped = 0

@@ -1,4 +1,4 @@
-/** Named multicast sessions, what befalls them, and the limits that they are held to; `main.ts` runs them. */
+/** The multicast scenarios: named sessions, their faults, and their limits. `main.ts` runs them. F is the size of the content. */
 import { rounded, type Figures, type Outcome, type Runnable } from '../scenario.ts'
 import { HEADERS_BYTES, MulticastWorld, type MulticastWorldOptions } from './multicast-world.ts'
 
@@ -8,17 +8,17 @@ interface MulticastScenario {
   readonly receivers: number
   readonly blocks: number
   readonly options?: Partial<MulticastWorldOptions>
-  /** Arranges what goes wrong. */
+  /** Schedules the faults. */
   readonly befall?: (world: MulticastWorld) => void
-  /** Receivers that need not have all, as something happened to them; they must be told. */
+  /** The receivers that a fault hits. They need not get all blocks, but must learn that the session is over for them. */
   readonly isHarmed?: (receiver: number) => boolean
-  /** When the last one that is not harmed has all, ms after the first block was asked for. */
+  /** The limit for the last unharmed receiver to have all blocks, counted from the sender's first block. */
   readonly withinMs: number
-  /** All that the sender may send, with headers, once it has begun, over F. */
+  /** The limit for the sender's bytes from the first block on, with headers, as a multiple of F. */
   readonly mostSent: number
   readonly mostNacksPerBlock?: number
   readonly mostFeedbackKbits?: number
-  /** When the last of the harmed must know, ms after the start of the session. */
+  /** The limit for the last harmed receiver to end, counted from the start of the session. */
   readonly toldWithinMs?: number
   readonly isByHand?: boolean
 }
@@ -46,10 +46,10 @@ const isBusy = every(5, 2)
 const isBlocked = every(8, 3)
 const isLeaving = every(8, 1)
 const isKilled = every(8, 2)
-/** Joins of many are collected into few answers, and the session waits until all are there. */
+/** For many receivers: joins are batched into few answers, and the session waits until all have joined. */
 const MANY = { senderLimits: { settleMs: 3500, startTimeoutMs: 5000, welcomeMs: 20 } } as const
 
-/** Receivers that share two cores, with the sockets that agents have. */
+/** Receivers that share two cores, with socket buffers as large as an agent's. */
 const STARVED: Partial<MulticastWorldOptions> = {
   shared: { cores: 2, socketDatagrams: 3600 },
   link: { bytesPerSec: LINK / 40, queueBytes: 32 * 1024 },
@@ -278,7 +278,7 @@ export const MULTICAST_RUNNABLES: readonly Runnable[] = SCENARIOS.map((scenario)
 
 /** The world of a scenario before its first event. */
 export function worldOf(receivers: number, blocks: number, seed: string, options: Partial<MulticastWorldOptions> = {}): MulticastWorld {
-  // As many blocks as the machines' own limit in bytes has, were the symbols whole.
+  // The number of full-size blocks that fit into the machines' own limit in bytes.
   const windowBlocks = Math.floor((48 * 1024 * 1024) / (SYMBOLS * SYMBOL_BYTES))
   return new MulticastWorld({
     seed,
@@ -319,7 +319,7 @@ function figuresOf(world: MulticastWorld): Figures {
   const contentBytes = options.blocks * options.blockSymbols * (options.datagramBytes - DATAGRAM_BYTES + SYMBOL_BYTES)
   return {
     sent: rounded((world.sentWireBytes - world.joiningSentBytes) / contentBytes, 4),
-    /** What headers alone make of it. */
+    /** The value that `sent` would have with headers as the only overhead. */
     headers: rounded((options.datagramBytes + HEADERS_BYTES) / (options.datagramBytes - DATAGRAM_BYTES + SYMBOL_BYTES), 4),
     complete: times.length,
     medianMs: rounded(times[Math.floor(times.length / 2)] ?? Infinity, 0),
@@ -335,7 +335,7 @@ function figuresOf(world: MulticastWorld): Figures {
   }
 }
 
-/** Which of a scenario's own limits were not kept. */
+/** Lists the scenario's own limits that were exceeded. */
 function exceeded(scenario: MulticastScenario, world: MulticastWorld, figures: Figures): string[] {
   const { isHarmed = () => false, withinMs, mostSent, mostNacksPerBlock, mostFeedbackKbits, toldWithinMs } = scenario
   const complaints: string[] = []
