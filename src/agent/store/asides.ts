@@ -1,32 +1,33 @@
 /**
- * What lies aside of outputs' destinations, outside of the data directory: in the journal from before it is made until it is
- * renamed or removed, so that a start after a crash, or gc, removes what was left. Nothing else outside is ever removed.
+ * Tracks asides: the temporary files and trees that outputs make next to their destinations, outside of the data directory.
+ * An aside is in the journal from before it is made until it is renamed or removed. So gc, or a start after a crash, can remove leftovers.
+ * Nothing else outside of the data directory is ever removed.
  */
 import type { JournalRecord } from './journal.ts'
 import type { OutputHost } from '../../outputs/job.ts'
 import { clearAside } from './output.ts'
 
-/** Remembers what lies aside of a destination, so that the next start removes what a crash left. */
+/** Records the asides of one output, so that the next start can remove the leftovers of a crash. */
 type AsideLog = Pick<OutputHost, 'begin' | 'end'>
 
-/** The paths aside that were begun and not ended, by this process or one before. */
+/** The asides that were begun and not ended, by this process or an earlier one. */
 export class Asides {
   readonly #append: (record: JournalRecord) => Promise<void>
   readonly #live: Set<string> = new Set()
   readonly #left: Set<string>
 
-  /** `left` is what the journal said at the start. */
+  /** `left`: the asides that the journal listed at the start. */
   constructor(left: Iterable<string>, append: (record: JournalRecord) => Promise<void>) {
     this.#left = new Set(left)
     this.#append = append
   }
 
-  /** For the journal's snapshot. */
+  /** The records for the journal's snapshot. */
   records(): JournalRecord[] {
     return [...this.#left, ...this.#live].map((path) => ({ t: 'aside', path }))
   }
 
-  /** Runs an output with a log; what it doesn't end itself counts as left. */
+  /** Runs an output with a log. Asides that the output does not end count as leftovers. */
   async during<T>(output: (log: AsideLog) => Promise<T>): Promise<T> {
     const begun = new Set<string>()
     try {
@@ -50,7 +51,7 @@ export class Asides {
     }
   }
 
-  /** Removes what was left, as far as that is possible. */
+  /** Removes the leftovers, as far as possible. */
   async clear(): Promise<void> {
     for (const path of this.#left) {
       if (!(await clearAside(path))) continue

@@ -9,14 +9,14 @@ interface Owner {
   readonly name: string
 }
 
-/** A hash whose first bytes are `key`: what the index goes by. */
+/** A hash whose first bytes, which the index uses, are `key`. */
 function hashOf(key: number): Uint8Array {
   const hash = new Uint8Array(32)
   new DataView(hash.buffer).setUint32(0, key)
   return hash
 }
 
-/** The hashes of so many chunks, one after the other. */
+/** The concatenated hashes of `count` chunks. */
 function hashesOf(count: number, keyOf: (i: number) => number): Uint8Array {
   return concatBytes(Array.from({ length: count }, (_, i) => hashOf(keyOf(i))))
 }

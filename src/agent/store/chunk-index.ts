@@ -1,12 +1,13 @@
 /**
- * Where chunks lie on this disk, by hash: so that a new content takes what others already hold. A hint, never a proof: who
- * uses a place reads the chunk and checks its hash.
+ * Finds chunks on this disk by their hash, so that a new content can reuse the chunks of others. A result is only a hint: the caller reads
+ * the chunk and checks its hash.
  *
- * An open-addressing table on two typed arrays, 8 bytes a slot and no object for a chunk. The key is the hash's first 32
- * bits (two hashes in 2^32 share them: that costs a look at a manifest, nothing else). A place is a number from a line that
- * all chunks of all owners are strung on: each owner has ranges of it, found by bisection. The same hash is kept at the two
- * places added last, so that a content that goes away leaves another one's copy known. What is removed stays in the table,
- * its ranges without owner, until the table fills up and is made anew; a table at its largest takes no more.
+ * The index is an open-addressing table on two typed arrays, with 8 bytes per slot and no object per chunk. The key is the first 32 bits of
+ * the hash. A collision (1 in 2^32 for two hashes) only costs a look at a manifest. The value is a place: a number from one sequence that
+ * counts the chunks of all owners. Each owner has ranges of that sequence, which are found by bisection.
+ *
+ * A hash keeps the two places added last, so a second copy is still known when one content is removed. Removing an owner only marks its
+ * ranges. Their slots are freed when the table fills up and is rebuilt. A full table of the maximum size takes no more chunks.
  */
 import { HASH_BYTES } from '../../core/content/index.ts'
 import { assert } from '../../core/lib/assert.ts'
@@ -25,7 +26,7 @@ interface Range<Owner> {
   owner: Owner | undefined
 }
 
-/** How many chunks a store's index knows at most: 32 MiB of memory; 32 GiB of contents with the smallest chunks. */
+/** The most chunks that a store's index holds. They take 32 MiB of memory and cover 32 GiB of contents with the smallest chunks. */
 export const MAX_INDEXED_CHUNKS: number = 3 * 1024 * 1024
 
 const PLACES_PER_HASH = 2
@@ -46,7 +47,7 @@ export class ChunkIndex<Owner extends object> {
     this.#maxChunks = maxChunks
   }
 
-  /** Chunks that were not taken in, for the table was full. */
+  /** The number of chunks that were left out because the table was full. */
   get skippedChunks(): number {
     return this.#skipped
   }
@@ -56,7 +57,7 @@ export class ChunkIndex<Owner extends object> {
     return this.#keys.byteLength + this.#places.byteLength
   }
 
-  /** Adds chunks of `owner` from `firstChunk` on, whose hashes are given one after the other; with `have` only those that are in it. */
+  /** Adds chunks of `owner` from `firstChunk` on, given their concatenated hashes. With `have`, only the chunks in it are added. */
   add(owner: Owner, firstChunk: number, hashes: Uint8Array, have?: Bitfield): void {
     const count = hashes.length / HASH_BYTES
     assert(Number.isInteger(count), 'whole hashes')
@@ -86,7 +87,7 @@ export class ChunkIndex<Owner extends object> {
     for (const range of this.#ranges) if (range.owner === owner) range.owner = undefined
   }
 
-  /** At most two places of a chunk with that hash, the one added last first; empty when none is known. */
+  /** Up to two places of the chunk with this hash, newest first. Empty when none is known. */
   find(hash: Uint8Array): Place<Owner>[] {
     const key = keyAt(hash, 0)
     const mask = this.#keys.length - 1
@@ -103,7 +104,7 @@ export class ChunkIndex<Owner extends object> {
     return places
   }
 
-  /** Puts a place in. Where the key has two already it takes the older one's slot; one in the same range is enough. */
+  /** Inserts a place. If the key has two already, the older one is replaced. A second place in the same range is skipped. */
   #insert(key: number, place: number): void {
     const mask = this.#keys.length - 1
     const range = this.#ranges.at(-1) as Range<Owner>
@@ -133,7 +134,7 @@ export class ChunkIndex<Owner extends object> {
     }
   }
 
-  /** Makes the table anew without what was removed, larger if `coming` places more need that; false when it is at its largest. */
+  /** Rebuilds the table without removed owners, larger if `coming` more places need that. False when it is full and cannot grow. */
   #makeRoom(coming: number): boolean {
     const keys = this.#keys
     const places = this.#places
@@ -141,7 +142,7 @@ export class ChunkIndex<Owner extends object> {
     for (const place of places) if (place !== 0 && this.#rangeOf(place - 1)?.owner !== undefined) live++
     let slots = keys.length
     while ((live > slots / 2 || live + coming > slots * 0.75) && slots * 0.75 < this.#maxChunks) slots *= 2
-    if (live >= slots * 0.6 && slots === keys.length) return false // hardly any room to win, and as much work as ever
+    if (live >= slots * 0.6 && slots === keys.length) return false // a rebuild would cost the full work and free hardly any room
     this.#keys = new Uint32Array(slots)
     this.#places = new Uint32Array(slots)
     this.#used = live
@@ -171,7 +172,7 @@ export class ChunkIndex<Owner extends object> {
   }
 }
 
-/** The key of the hash that begins there. */
+/** The key of the hash that begins at offset `at`. */
 function keyAt(hashes: Uint8Array, at: number): number {
   const high = ((hashes[at] as number) << 24) | ((hashes[at + 1] as number) << 16)
   return (high | ((hashes[at + 2] as number) << 8) | (hashes[at + 3] as number)) >>> 0

@@ -1,6 +1,6 @@
 /**
- * What is in memory of one content that is in use: its manifest, which of its chunks are there, and the writing sides of
- * both side files. Read when it is needed, forgotten when a complete content is not used (stored-content.ts).
+ * The in-memory state of a content that is in use: its manifest, the set of its written chunks, and the writers of both side files.
+ * It is loaded on demand, and dropped when a complete content is no longer used (stored-content.ts).
  */
 import { join } from 'node:path'
 import type { Manifest } from '../../core/content/manifest.ts'
@@ -9,7 +9,9 @@ import { HaveFile, readHave } from './have-file.ts'
 import { ManifestFile, readManifest, type ContentLabel, type ManifestChecks } from './manifest-file.ts'
 import { readPlacements, type Placement } from './placement.ts'
 
-/** How far the side file of written chunks is believed: not at all, as it is, or beyond it (all that the manifest knows). */
+/**
+ * How far the `have` file is trusted. `verify`: its claims must be verified. `claims`: they are true. `all`: every known chunk is there.
+ */
 export type Trust = 'verify' | 'claims' | 'all'
 
 /** Manifest and written chunks of one content. */
@@ -17,11 +19,11 @@ export class ContentFiles {
   readonly manifest: Manifest
   readonly manifestFile: ManifestFile
   readonly haveFile: HaveFile
-  /** What the side file says and nobody has verified yet; undefined when there is nothing to verify. */
+  /** The chunks that the `have` file claims and that are not verified yet. Undefined when there is nothing to verify. */
   claims: Bitfield | undefined
-  /** The side file claims chunks, too, that the manifest does not know. */
+  /** Whether the `have` file also claims chunks that the manifest does not know. */
   claimsMore = false
-  /** Where the bytes lie that are not in the data file, the newest first; none when all are there. */
+  /** Where the bytes outside of the data file lie, newest placement first. Empty when the data file has all bytes. */
   placements: readonly Placement[] = []
   readonly #have: Bitfield
   #haveBytes = 0
@@ -34,13 +36,13 @@ export class ContentFiles {
     for (const [first, count] of have.ranges()) this.#haveBytes += manifest.rangeBytes(first, count)
   }
 
-  /** For a content whose files are still to be made. */
+  /** Creates the state of a new content, whose files do not exist yet. */
   static begin(directory: string, manifest: Manifest, onUnsaved: (error: unknown) => void): ContentFiles {
     const manifestFile = new ManifestFile(join(directory, 'manifest'), manifest, 0)
     return new ContentFiles(manifest, manifestFile, new Bitfield(manifest.knownChunks), new HaveFile(join(directory, 'have'), 0, onUnsaved))
   }
 
-  /** From the files in `directory`; undefined when nothing of the manifest is good. Throws errno errors. */
+  /** Loads the files in `directory`. Undefined when no part of the manifest is valid. Throws errno errors. */
   static read(
     directory: string,
     id: string,
@@ -63,7 +65,7 @@ export class ContentFiles {
     return { files, label }
   }
 
-  /** Chunks that are verified and written; as long as the manifest knows chunks. */
+  /** The chunks that are verified and written. Its length is the manifest's number of known chunks. */
   get have(): Bitfield {
     if (this.#have.length < this.manifest.knownChunks) this.#have.grow(this.manifest.knownChunks)
     return this.#have
@@ -96,7 +98,7 @@ export class ContentFiles {
     if (this.have.clear(chunk)) this.#haveBytes -= this.manifest.chunkBytes(chunk)
   }
 
-  /** Takes from another manifest of the same content what this one doesn't know. */
+  /** Copies the parts that this manifest lacks from another manifest of the same content. */
   absorb(other: Manifest): void {
     const { manifest } = this
     if (manifest.isComplete || manifest === other) return

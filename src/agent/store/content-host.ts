@@ -1,6 +1,4 @@
-/**
- * What a content asks of the store that it belongs to; store.ts is one.
- */
+/** The interface by which a content calls its store. store.ts implements it. */
 import type { OpenFiles } from './data-file.ts'
 import type { Handover } from './handover.ts'
 import type { ManifestChecks } from './manifest-file.ts'
@@ -16,19 +14,21 @@ export interface ContentHost {
   checkUsable(): void
   /** Whether work in the background has to end. */
   isClosing(): boolean
-  /** Makes room for what the content will need; rejects with `quota-exceeded`. */
+  /** Reserves room for the whole content. Rejects with `quota-exceeded`. */
   reserve(content: Content): Promise<void>
   /** Writes the content's record to the journal. */
   record(content: Content, isDurable: boolean): Promise<void>
-  /** The content has become known by another id. */
+  /** The content was sealed, so it is known by its content id as well. */
   sealed(content: Content): void
   /** A complete content's manifest was read. */
   loaded(content: Content): void
   /** Where the content lies, or whether it is complete, has changed. */
   changed(content: Content): void
-  /** Whether a delivery under way is of the content. */
+  /** Whether a running delivery needs the content. */
   isNeeded(content: Content): boolean
-  /** The path at which the content lay last or before that, and how many later ones there are; undefined where it is remembered of none. */
+  /**
+   * A path at which the content is the last or the previous version, and the number of later versions there. Undefined if there is none.
+   */
   versionOf(content: Content): { readonly path: string; readonly laterVersions: number } | undefined
   /** The content was used. */
   touched(content: Content): void
@@ -36,13 +36,13 @@ export interface ContentHost {
   completed(content: Content): void
   /** The content's bytes lie elsewhere now, in the store or in files of the machine. */
   relocated(content: Content): void
-  /** Nobody uses the content, whose copy may go where its files still are. */
+  /** Nobody uses the content. The store may drop its copy if the files that it was read from are unchanged. */
   unused(content: Content): void
   /** Nobody holds the content any more. */
   released(content: Content): void
   /** Chunks of the content are bad on the disk. */
   damaged(content: Content, badChunks: number): void
-  /** What was found on the disk has been checked. */
+  /** The chunks that were found on the disk have been verified. */
   recovered(content: Content, goodChunks: number, droppedChunks: number): void
   /** The side file of written chunks could not be written. */
   unsaved(content: Content, error: unknown): void

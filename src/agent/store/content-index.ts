@@ -1,28 +1,28 @@
 /**
- * Keeps the index of chunks in step with the contents of a store. After the start it reads the manifests of what is complete,
- * one at a time between other work; whoever wants to look something up waits for that.
+ * Keeps the chunk index in step with the contents of a store. After the start it reads the manifests of complete contents, one at a time
+ * between other work. Lookups wait until that is done.
  */
 import { ChunkIndex } from './chunk-index.ts'
 import { reuseChunks } from './reuse.ts'
 import type { Content } from './stored-content.ts'
 
-/** A content that grows is gone through again when it has this many times the chunks, or after so long, ms: each time costs all of its chunks. */
+/** A growing content is indexed again when its chunks have grown by this factor, or after `AGAIN_MS`. Each pass costs all of its chunks. */
 const GROWN_TIMES = 1.25
 const AGAIN_MS = 2000
 
 /** Chunk hash → places, over the contents of a store. */
 export class ContentIndex {
   readonly #index: ChunkIndex<Content> = new ChunkIndex()
-  /** When contents that are not complete were last gone through, ms. */
+  /** When each partial content was last indexed, ms. */
   readonly #updatedAt: WeakMap<Content, number> = new WeakMap()
   #building: Promise<void> = Promise.resolve()
 
-  /** Resolves once `build` is through. */
+  /** Resolves once `build` has finished. */
   get built(): Promise<void> {
     return this.#building
   }
 
-  /** Adds what was found at the start, what was used last taking precedence; `read` loads a content, or says that it can't. */
+  /** Indexes the contents found at the start. Recently used ones take precedence. `read` loads a content and returns false if it cannot. */
   build(contents: readonly Content[], read: (content: Content) => boolean, shouldStop: () => boolean): void {
     const oldestFirst = contents.toSorted((a, b) => a.usedAt - b.usedAt)
     this.#building = (async (): Promise<void> => {
@@ -34,7 +34,7 @@ export class ContentIndex {
     })()
   }
 
-  /** Makes the chunks that a content holds known, unless they are. */
+  /** Indexes the chunks that a content holds, unless its entries are up to date. */
   update(content: Content): void {
     const { have, manifest } = content
     if (content.isRemoved || have.count === content.indexedChunks) return
@@ -56,7 +56,7 @@ export class ContentIndex {
     this.#index.remove(content)
   }
 
-  /** Fills what it can of `content` from all others; `partial` are those whose chunks have to be made known first. */
+  /** Fills `content` with chunks of all other contents, as far as possible. The `partial` contents are indexed first. */
   async reuse(
     content: Content,
     fromChunk: number,

@@ -1,6 +1,6 @@
 /**
- * The contents of a store by their ids: the swarm id that each was created with, and the content id, which a content that was
- * created growing gets when it is sealed.
+ * Looks up the contents of a store by id. Each content has the swarm id that it was created with. A growing content gets a second id, its
+ * content id, when it is sealed.
  */
 import { fail } from '../errors.ts'
 import type { Content } from './stored-content.ts'
@@ -8,10 +8,10 @@ import type { Content } from './stored-content.ts'
 const MIN_PREFIX_DIGITS = 8
 const ID_DIGITS = 64
 
-/** All contents that are there. */
+/** All contents of a store. */
 export class ContentTable {
   readonly #contents: Map<string, Content> = new Map()
-  /** By content id: several may be sealed versions of one growing content each. */
+  /** Contents by content id. Several growing contents may be sealed to the same id. */
   readonly #byContentId: Map<string, Set<Content>> = new Map()
   readonly #partial: Set<Content> = new Set()
 
@@ -24,12 +24,12 @@ export class ContentTable {
     return this.#contents.has(id)
   }
 
-  /** All contents, in the order in which they came. */
+  /** All contents, in the order in which they were added. */
   values(): MapIterator<Content> {
     return this.#contents.values()
   }
 
-  /** Those that are not complete and durable. */
+  /** The contents that are not yet complete and durable. */
   partial(): Iterable<Content> {
     return this.#partial
   }
@@ -40,7 +40,7 @@ export class ContentTable {
     this.update(content)
   }
 
-  /** Notes the content id of a content that is there, and whether it is complete. */
+  /** Records the current content id of a content, and whether it is complete. */
   update(content: Content): void {
     const { contentId } = content
     if (content.stamp === undefined) this.#partial.add(content)
@@ -72,8 +72,8 @@ export class ContentTable {
   }
 
   /**
-   * By an id, or a prefix of at least 8 digits of one; where several have the same content id, one that is complete. Throws
-   * `content-ambiguous` for a prefix of several contents' ids.
+   * Finds a content by an id, or by a prefix of at least 8 digits. Among contents with the same content id, a complete one is preferred.
+   * Throws `content-ambiguous` for a prefix that matches different contents.
    */
   find(idOrPrefix: string): Content | undefined {
     const id = idOrPrefix.toLowerCase()

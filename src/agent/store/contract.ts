@@ -1,6 +1,4 @@
-/**
- * What a store and its contents are to those who use them; store.ts makes one.
- */
+/** The public interfaces of a store and its contents. store.ts implements them. */
 import type { Manifest } from '../../core/content/manifest.ts'
 import type { HashFunction, VerifySignature } from '../../core/content/primitives.ts'
 import type { Bitfield } from '../../core/lib/bitfield.ts'
@@ -19,82 +17,92 @@ export interface StoreOptions {
   verify: VerifySignature
   /** How much contents may take; no limits unless given. */
   limits?: Partial<StoreLimits>
-  /** Whether a delivery under way is of a content, by swarm id or content id: then it stays. */
+  /** Whether a running delivery needs a content, given its swarm id and content id. Such a content is not evicted. */
   isNeeded?: (ids: readonly string[]) => boolean
-  /** How long a partial content is kept that nobody uses; 7 days unless given. */
+  /** How long an unused partial content is kept. Default: 7 days. */
   partialMaxAgeMs?: number
   /** Milliseconds since 1970; for tests. */
   now?: () => number
-  /** Must not throw: it is called in the middle of things. */
+  /** Must not throw, because it is called in the middle of the store's operations. */
   onEvent?: (event: StoreEvent) => void
 }
 
-/** What is known of a content beside its manifest. */
+/** The facts about a new content that are not in its manifest. */
 export interface NewContent {
   readonly name: string
-  /** Files of this machine that its bytes stay in. */
+  /** Files of this machine in which the content's bytes stay. */
   readonly source?: PlacedSource | undefined
-  /** Bytes of disk that it takes, where it has holes. */
+  /** Bytes of disk that the content takes, if it has holes. */
   readonly diskBytes?: number | undefined
-  /** It is here for container images, and for no delivery. */
+  /** Whether the content is here only for container images, not for a delivery. */
   readonly isForImages?: boolean | undefined
 }
 
-/** Something that happened in a store by itself; for the log and the metrics. */
+/** Something that a store did or noticed by itself. Used for the log and the metrics. */
 export type StoreEvent =
   | { type: 'evicted'; id: string; name: string; bytes: number } // to make room
-  | { type: 'discarded'; id: string; reason: string } // found without anything to go by
+  | { type: 'discarded'; id: string; reason: string } // found without a usable manifest or data file
   | { type: 'recovered'; id: string; goodChunks: number; droppedChunks: number } // found partial, and verified
   | { type: 'damaged'; id: string; badChunks: number } // chunks of a content that was complete are bad or unknown
-  | { type: 'changed'; id: string; path: string; goneChunks: number } // by the machine: files that held a content
-  | { type: 'journal-cut'; lostBytes: number } // the end of the journal was no good record
+  | { type: 'changed'; id: string; path: string; goneChunks: number } // somebody changed files of the machine that held a content
+  | { type: 'journal-cut'; lostBytes: number } // the journal ended in an invalid record
   | { type: 'lock-lost' } // another agent took the directory: nothing is written any more
-  | ({ type: 'output' } & OutputEvent) // files of the machine that a delivery takes away, or leaves
-  | { type: 'failed'; doing: string; error: unknown } // in the background; what it was about stays as it is
+  | ({ type: 'output' } & OutputEvent) // a delivery removes or keeps files of the machine
+  | { type: 'failed'; doing: string; error: unknown } // background work failed and left its subject unchanged
 
 /** All contents of a node. Every method rejects with a PolycastError. */
 export interface Store {
   readonly directory: string
-  /** What is there; partial contents that were found at the start and not looked at yet show 0 bytes. */
+  /** Lists all contents. A partial one that was found at the start shows 0 bytes until it has been verified. */
   contents(): ContentInfo[]
-  /** How many there are. */
+  /** The number of contents. */
   readonly count: number
-  /** By content id, swarm id, or a prefix of at least 8 digits of one; throws `content-ambiguous`. A partial one may still be recovering. */
+  /**
+   * Finds a content by content id, swarm id, or a prefix of at least 8 digits. Throws `content-ambiguous`.
+   * A partial content may still be recovering.
+   */
   find(idOrPrefix: string): StoredContent | undefined
-  /** The content of that manifest: new, or the one that is there (perhaps under another swarm id), recovered. The bytes of a new one with a `source` stay there. */
+  /**
+   * Creates the content of a manifest, or returns the existing one (perhaps under another swarm id) once it is recovered.
+   * The bytes of a new content with a `source` stay in that source.
+   */
   create(manifest: Manifest, info: NewContent): Promise<StoredContent>
-  /** Removes a content; one that is pinned or in use only with `force`. */
+  /** Removes a content. One that is pinned or in use needs `force`. */
   remove(id: string, options?: { force?: boolean }): Promise<void>
   pin(id: string): Promise<void>
   unpin(id: string): Promise<void>
-  /** Whether layers of images are made from this one, which is kept longer then. No matter for a content that is not here for images. */
+  /**
+   * Marks a content as a base from which image layers are made, so it is kept longer. Has no effect on contents that are not for images.
+   */
   setImageBase(id: string, isBase: boolean): Promise<void>
-  /** Removes what is neither pinned, held nor among the ids `needed`, and what crashes left. */
+  /** Removes the leftovers of crashes, and all contents that are not pinned, held or listed in `needed`. */
   gc(needed?: readonly string[]): Promise<{ removed: number; bytes: number }>
-  /** Reads all that is there of a content; bad chunks are dropped from `have`, so that they are fetched again. */
+  /** Reads and verifies all present chunks of a content. Bad ones are dropped from `have`, so that they are fetched again. */
   verify(id: string): Promise<{ chunks: number; bad: number[] }>
-  /** How much contents may take from now on; what is over a quota in bytes goes as far as nobody needs it. */
+  /** Sets new limits. If contents exceed a quota in bytes, those that nobody needs are evicted. */
   setLimits(limits: StoreLimits): Promise<void>
   /** Bytes of disk that contents take, or will need: these count against the quota. */
   usedBytes(): number
-  /** Of these, what contents of container images take. */
+  /** The part of `usedBytes` that contents of container images take. */
   imageBytes(): number
-  /** The quota, also where it is a share of the disk; Infinity for none. */
+  /** The quota in bytes, even if it was given as a share of the disk. Infinity for none. */
   quotaBytes(): number
   /** Resolves once everything found at the start is verified and indexed. */
   settled(): Promise<void>
-  /** Writes what is known, so that the next start has nothing to verify, and unlocks the directory. */
+  /** Saves all state, so that the next start has nothing to verify, and unlocks the directory. */
   close(): Promise<void>
 }
 
-/** A content in a store; held (`hold`) by whoever uses it for longer than a call, for the manifest of one that nobody holds is read again when it is asked for. */
+/**
+ * A content in a store. Call `hold` to use it for longer than one call: without a holder, its manifest is read from disk again on demand.
+ */
 export interface StoredContent {
-  /** The swarm id in hex: what the content was created with. */
+  /** The swarm id in hex: the id that the content was created with. */
   readonly id: string
   readonly manifest: Manifest
-  /** Chunks that are verified and written; as long as the manifest knows chunks. Not to be changed. */
+  /** The chunks that are verified and written. Its length is the manifest's number of known chunks. Callers must not change it. */
   readonly have: Bitfield
-  /** Whether the manifest is complete and all chunks are there; `finish` makes it last. */
+  /** Whether the manifest is complete and all chunks are there; `finish` makes that durable. */
   readonly isComplete: boolean
   /** The store's own file for the content's bytes; never to be written to. */
   readonly path: string
@@ -103,43 +111,57 @@ export interface StoredContent {
   info(): ContentInfo
   /** Resolves once `have` holds all that was found on the disk; at once for a content made in this run. */
   recovered(): Promise<void>
-  /** Saves what the manifest learned, at once or, where it may wait, together with what comes soon; rejects with `quota-exceeded` or `no-space`. */
+  /**
+   * Saves the manifest's new entries. With `mayWait` they are batched with those that follow. Rejects with `quota-exceeded` or `no-space`.
+   */
   manifestGrew(mayWait?: boolean): Promise<void>
   /** Writes verified bytes of consecutive chunks; `parts` must stay unchanged until it resolves, with the chunks in `have`. */
   write(firstChunk: number, count: number, parts: readonly Uint8Array[]): Promise<void>
-  /** The same before it returns; false where the disk, or room on it, has to be waited for: then nothing came of it. Throws what `write` rejects with. */
+  /**
+   * Like `write`, but synchronous. Returns false, and has no effect, if it would have to wait for the disk or for room on it.
+   * Throws the same errors as `write`.
+   */
   writeNow(firstChunk: number, count: number, parts: readonly Uint8Array[]): boolean
-  /** Notes verified consecutive chunks that were read from the content's source, and stay there. */
+  /** Records verified consecutive chunks that were read from the content's source and stay there. */
   refer(firstChunk: number, count: number, part: Uint8Array): Promise<void>
   /** The bytes of consecutive chunks, into `into` if it is given (of exactly that length); rejects with `content-incomplete`. */
   read(firstChunk: number, count: number, into?: Uint8Array): Promise<Uint8Array>
-  /** Any bytes of the content whose chunks are there, with `isChecked` verified wherever they lie; chunks that are bad are dropped, and it rejects with `content-incomplete`. */
+  /**
+   * Reads any byte range whose chunks are present. With `isChecked` the chunks are verified wherever they lie.
+   * Bad chunks are dropped, and the call rejects with `content-incomplete`.
+   */
   readBytes(offset: number, length: number, isChecked?: boolean): Promise<Uint8Array>
-  /** Takes chunks from `fromChunk` on that are missing from other contents on this disk, and from this one. */
+  /** Fills missing chunks from `fromChunk` on with equal chunks on this disk, from other contents or from this one. */
   reuse(fromChunk: number): Promise<{ chunks: number; bytes: number }>
   /** Makes a complete content durable; until then a restart finds it partial. */
   finish(): Promise<void>
   /** Writes a complete content to a path outside of the store: aside, then renamed. */
   output(dest: string, options?: OutputOptions): Promise<Written>
   /**
-   * Whether the files of a complete content are as they were finished; those that somebody wrote to are verified, and false means
-   * that chunks are missing now.
+   * Checks that the files of a complete content are unchanged since `finish`, and verifies those that somebody wrote to.
+   * False means that chunks are missing now.
    */
   checkUnchanged(): Promise<boolean>
-  /** Brings what is left of bytes that lie in files of the machine into the store, so that the rest can be fetched. Rejects with `quota-exceeded` or `no-space`. */
+  /**
+   * Copies the chunks that files of the machine still hold into the store, so that the missing ones can be fetched.
+   * Rejects with `quota-exceeded` or `no-space`.
+   */
   reclaim(): Promise<void>
-  /** Says that its bytes were read from these files: once nobody uses the content, the store keeps no copy of what they still have. */
+  /** Records that the bytes were read from these files. Once the content is unused, the store drops its copy if the files are unchanged. */
   leaveAt(path: string, files: readonly SourceFile[]): void
-  /** Marks the content as used now, for the eviction of what was not used for longest. */
+  /** Marks the content as used now. Eviction takes the least recently used contents first. */
   touch(): void
-  /** Keeps the content from being evicted until the returned function is called; `user` is named to who wants to remove it. Where `idle` says so, it may go all the same. */
+  /**
+   * Protects the content from eviction until the returned function is called. A refused removal names `user`.
+   * With `idle`, the content may still be evicted while the holder is idle.
+   */
   hold(user?: string, idle?: IdleHold): () => void
 }
 
-/** Tells of one who holds a content, and may have no use for it at times. */
+/** A holder that does not need its content all the time. */
 export interface IdleHold {
   /** Whether the content may be evicted now. */
   isIdle(): boolean
-  /** It was evicted. */
+  /** Called when the content was evicted. */
   end(): void
 }

@@ -1,12 +1,12 @@
 /**
- * The data file of one content: a plain file with the content's bytes, holes where chunks are missing. Opened when it is
- * first used; of the files that nobody uses at the moment, the pool closes those that were used longest ago.
+ * The data file of one content: a plain file with the content's bytes, and holes where chunks are missing.
+ * It is opened on first use. A pool closes the least recently used of the idle files.
  */
 import { closeFile, openFile, readFully, syncFile, writeFully, writeNow } from './files.ts'
 
 const MAX_IDLE_FILES = 64
 
-/** Keeps the number of open files in bounds that does not grow with the number of contents. */
+/** Limits the number of open idle files, however many contents there are. */
 export class OpenFiles {
   readonly #idle: Set<DataFile> = new Set()
 
@@ -60,7 +60,9 @@ export class DataFile {
     }
   }
 
-  /** Writes `buffers` before it returns, where the file is open and the disk quick; false where they are still to be written. Throws errno errors. */
+  /**
+   * Writes `buffers` synchronously if the file is open and the disk is quick. False if they still have to be written. Throws errno errors.
+   */
   writeNow(buffers: readonly Uint8Array[], position: number): boolean {
     if (this.#fd < 0 || this.#isShut) return false
     const fd = this.#use()
@@ -71,7 +73,7 @@ export class DataFile {
     }
   }
 
-  /** Forces what was written to the disk. */
+  /** Syncs the file to the disk. */
   async sync(): Promise<void> {
     const fd = await this.#open()
     try {
@@ -81,7 +83,7 @@ export class DataFile {
     }
   }
 
-  /** Waits until nobody uses the file, closes it, and never opens it again: another one may have its name by then. */
+  /** Waits until nobody uses the file, then closes it for good: another file may take its name. */
   async shut(): Promise<void> {
     this.#isShut = true
     if (this.#users > 0) await new Promise<void>((resolve) => (this.#onUnused = resolve))
@@ -93,7 +95,7 @@ export class DataFile {
   closeIdle(): void {
     this.#pool.markUsed(this)
     if (this.#fd < 0 || this.#users > 0) return
-    // An error of close(2) tells nothing that matters: what counts as stored was synced, which reports its own errors.
+    // An error of close(2) does not matter: data counts as stored only after a sync, which reports its own errors.
     this.#closing = closeFile(this.#fd).catch(() => undefined)
     this.#fd = -1
   }
@@ -129,7 +131,7 @@ export class DataFile {
   }
 }
 
-/** Who reaches this asked for a content that was removed at that moment. */
+/** The error for a caller whose content was removed at that moment. */
 function shutError(): Error {
   return Object.assign(new Error('the file was removed'), { code: 'ENOENT' })
 }

@@ -1,28 +1,32 @@
 /**
- * In which order contents go when room is needed. A decision and nothing else: the store carries it out.
+ * Decides in which order contents are evicted when room is needed. The store carries the decision out.
  *
- * First goes what nobody is likely to miss: partial contents that were not used for long, then complete ones, the least recently used first. Then
- * partial ones that may still be gone on with, for what they would save must not keep others out. What makes the next delivery cheap
- * stays longest: the last version at each path of the machine, before it the one before that, and before these the layers of images that the next
- * build of the image is made from. A content whose bytes lie in files of the machine frees next to nothing, and so comes late as well.
+ *  1. Partial contents that were not used for long.
+ *  2. Complete contents, the least recently used first.
+ *  3. Partial contents that may still be resumed. The transfer that they could save must not keep other contents out.
+ *  4. Image layers from which the next build of the image is made.
+ *  5. The previous version at each path of the machine.
+ *  6. Contents whose bytes lie in files of the machine, because evicting them frees almost nothing.
+ *  7. The last version at each path of the machine.
  *
- * Pinned contents, those in use and those of deliveries under way stay whatever happens.
+ * Nobody is likely to miss 1 and 2. Classes 4, 5 and 7 come late because they make the next delivery cheap.
+ * Pinned contents, those in use and those of running deliveries are never evicted.
  */
 
-/** What the decision needs to know of a content. */
+/** The properties of a content that decide its eviction. */
 export interface Evictable {
   /** Bytes of disk that it takes. */
   readonly reservedBytes: number
   readonly usedAt: number
   /** Whether nobody needs it. */
   readonly mayGo: boolean
-  /** Whether it is complete and durable. */
+  /** Defined when the content is complete and durable. */
   readonly stamp: unknown
   /** Where its bytes lie, if not in the store. */
   readonly placedAt: string | undefined
-  /** How many versions came after it at the path that it was written to or read from last; undefined for one that never was at any. */
+  /** The number of later versions at the path that the content was last written to or read from. Undefined if it never was at a path. */
   readonly laterVersions: number | undefined
-  /** For contents that are here for container images: `base` for one that others are made from by a difference. */
+  /** Set for contents of container images. `base` marks one from which others are made by a difference. */
   readonly image: ImageUse | undefined
 }
 
@@ -31,17 +35,17 @@ export type ImageUse = 'layer' | 'base'
 /** The classes of contents in the order in which they go. */
 const CLASSES = ['used', 'partial', 'image base', 'former version', 'placed', 'last version'] as const
 type Class = (typeof CLASSES)[number]
-/** What is evicted for more than the room that is needed now: nothing that a delivery would miss, or that frees next to nothing. */
+/** The classes that may be evicted for spare room. Left out are those that a delivery would miss, or that free almost nothing. */
 const GENTLE: readonly Class[] = ['used', 'partial', 'image base', 'former version']
 
-/** What room is made for. */
+/** A request for room. */
 export interface Need {
   readonly bytes: number
-  /** So many contents are to go in any case. */
+  /** At least this many contents are to be evicted. */
   readonly count?: number | undefined
-  /** Partial contents last used before that go first. */
+  /** Partial contents that were last used before this time go first. */
   readonly expiredBefore: number
-  /** Whoever asks for room, and so does not make it. */
+  /** The content that asks for room. It is never chosen itself. */
   readonly for?: Evictable | undefined
 }
 
@@ -51,7 +55,7 @@ interface Place<Content> {
   readonly usedAt: number
 }
 
-/** All contents that there are, each in its place: finding the next ones to go does not take longer for more of them. */
+/** Keeps all contents in the order of eviction, so the cost of finding the next victims does not grow with their number. */
 export class EvictionOrder<Content extends Evictable> {
   /** The least recently used first. */
   readonly #rows: Readonly<Record<Class, Place<Content>[]>> = {
@@ -64,7 +68,7 @@ export class EvictionOrder<Content extends Evictable> {
   }
   readonly #places: Map<Content, Place<Content>> = new Map()
 
-  /** Puts a content into its place: a new one, or one of which something has changed. */
+  /** Inserts a new content, or moves one that has changed. */
   put(content: Content): void {
     const place = { content, class: classOf(content), usedAt: content.usedAt }
     const before = this.#places.get(content)
@@ -75,7 +79,7 @@ export class EvictionOrder<Content extends Evictable> {
     this.#places.set(content, place)
   }
 
-  /** How many there are. */
+  /** The number of contents. */
   get size(): number {
     return this.#places.size
   }
@@ -90,18 +94,18 @@ export class EvictionOrder<Content extends Evictable> {
     this.#places.delete(content)
   }
 
-  /** The contents to remove so that as much becomes free; undefined when all that may go is not enough, and then nothing should. */
+  /** Chooses contents that free the needed bytes. Undefined if all evictable contents are not enough; then none should be evicted. */
   choose(need: Need): Content[] | undefined {
     const { victims, bytes } = this.#take(need, CLASSES)
     return bytes >= need.bytes ? victims : undefined
   }
 
-  /** The same for room that is good to have: as much as there is without a loss for the deliveries to come. */
+  /** Like `choose`, for optional room: frees as much of it as is possible without a loss for later deliveries. */
   chooseGently(need: Need): Content[] {
     return this.#take(need, GENTLE).victims
   }
 
-  /** The same among some contents alone. */
+  /** Chooses among the contents that `isMeant` accepts, even if they free less than is needed. */
   chooseOf(isMeant: (content: Evictable) => boolean, need: Need): Content[] {
     return this.#take(need, CLASSES, isMeant).victims
   }
@@ -148,7 +152,7 @@ function classOf({ stamp, placedAt, laterVersions, image }: Evictable): Class {
   return image === 'base' ? 'image base' : 'used'
 }
 
-/** Where in a row the contents begin that were used after a time, by bisection. */
+/** The index of the first content in `row` that was used after `usedAt`, by bisection. */
 function firstAfter(row: readonly Place<unknown>[], usedAt: number): number {
   let low = 0
   let high = row.length

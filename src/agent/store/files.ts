@@ -1,9 +1,9 @@
 /**
- * The few calls of the file system that the store is made of, as promises that move all bytes or reject.
+ * The file system calls that the store uses, as promises that transfer all bytes or reject.
  *
- * Not here: names for what failed (`fromErrno` in ../errors.ts, by the caller, who knows what was being done).
- * File descriptors are plain numbers: node:fs's callbacks cost half of what its FileHandle costs per call, and a content
- * is written in thousands of calls.
+ * Errors stay errno errors. The caller knows the operation, so it converts them with `fromErrno`.
+ * File descriptors are plain numbers: a callback of node:fs costs half as much per call as its FileHandle, and a content is written in
+ * thousands of calls.
  */
 import * as fs from 'node:fs'
 import { dirname } from 'node:path'
@@ -60,7 +60,9 @@ export async function readFully(fd: number, buffer: Uint8Array, position: number
   })
 }
 
-/** Writes all bytes of `buffers` at once, if the disk is quick; false where that did not become of it, and all is to be written again. Throws errno errors. */
+/**
+ * Writes `buffers` synchronously if the disk is quick. False if not all was written: then all must be written again. Throws errno errors.
+ */
 export function writeNow(fd: number, buffers: readonly Uint8Array[], position: number): boolean {
   let bytes = 0
   for (const buffer of buffers) bytes += buffer.length
@@ -93,10 +95,10 @@ export async function writeFully(fd: number, buffers: readonly Uint8Array[], pos
   })
 }
 
-/** What file systems say (vboxsf, older CIFS, some in user space) that cannot do it for directories. */
+/** The errors of file systems that cannot sync a directory (vboxsf, older CIFS, some in user space). */
 const NO_DIRECTORY_SYNC: ReadonlySet<string | undefined> = new Set(['EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'])
 
-/** Makes the entries of a directory durable, as far as its file system can: what was created, renamed or removed in it. */
+/** Makes creations, renames and removals in a directory durable, as far as its file system can. */
 export async function syncDirectory(path: string): Promise<void> {
   const fd = await openFile(path, 'r')
   try {
@@ -108,7 +110,7 @@ export async function syncDirectory(path: string): Promise<void> {
   }
 }
 
-/** Replaces a file by `bytes` so that at every moment, also of a power loss, it is the old one or the new one whole. */
+/** Replaces a file by `bytes` atomically. Even after a power loss it is either the whole old file or the whole new one. */
 export async function replaceFile(path: string, bytes: Uint8Array, mode?: number): Promise<void> {
   const aside = `${path}.new-${randomName()}`
   try {
@@ -127,12 +129,12 @@ export async function replaceFile(path: string, bytes: Uint8Array, mode?: number
   await syncDirectory(dirname(path))
 }
 
-/** Whether a file has other names, too. Those are the machine's: versions up to 0.1 delivered files as links to the store's. */
+/** Whether a file has other hard links. Those belong to the machine: versions up to 0.1 delivered files as links to the store's. */
 export function hasOtherNames(path: string): boolean {
   return (fs.statSync(path, { throwIfNoEntry: false })?.nlink ?? 1) > 1
 }
 
-/** Cuts off the end of a file. One that has other names stays as it is, and a copy of its beginning takes this name. */
+/** Truncates a file. A file with other hard links stays unchanged, and a copy of its beginning takes this name. */
 export async function shortenFile(path: string, bytes: number): Promise<void> {
   if (!hasOtherNames(path)) return fs.promises.truncate(path, bytes)
   const aside = `${path}.new-${randomName()}`
@@ -158,19 +160,19 @@ export async function shortenFile(path: string, bytes: number): Promise<void> {
   }
 }
 
-/** Makes the new file `to` share the blocks of `from`; false, and no file, where that is not possible. */
+/** Creates `to` as a reflink of `from`. Returns false, and leaves no file, if that is not possible. */
 export async function cloneFile(from: string, to: string): Promise<boolean> {
   const { COPYFILE_EXCL, COPYFILE_FICLONE_FORCE } = fs.constants
   try {
     await fs.promises.copyFile(from, to, COPYFILE_EXCL | COPYFILE_FICLONE_FORCE)
     return true
   } catch {
-    // Another file system, or one without reflinks: many errnos say so. What else may be wrong, the copy meets as well.
+    // Many errnos mean another file system, or one without reflinks. Any other fault shows again in the plain copy.
     return false
   }
 }
 
-/** Eight hexadecimal digits that no other file aside has. */
+/** Eight random hexadecimal digits for the name of a temporary file. */
 export function randomName(): string {
   return randomBytes(4).toString('hex')
 }
@@ -180,7 +182,7 @@ export function errnoName(error: unknown): string | undefined {
   return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : undefined
 }
 
-/** What is left of `buffers` after their first `count` bytes. */
+/** The rest of `buffers` after their first `count` bytes. */
 function dropBytes(buffers: readonly Uint8Array[], count: number): readonly Uint8Array[] {
   let index = 0
   let left = count

@@ -1,6 +1,6 @@
 /**
- * What the start finds below `contents`, held against what the journal says. No content is read through here: what has to
- * be verified is verified later, while the node is at work.
+ * Scans the directory `contents` at the start and compares it with the journal. No content's bytes are read here. They are verified later,
+ * while the node is at work.
  */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -11,10 +11,10 @@ import type { FileStamp, JournalState } from './journal.ts'
 import type { ContentHost } from './content-host.ts'
 import { Content, readStamp } from './stored-content.ts'
 
-/** What was found. */
+/** The result of the scan. */
 export interface FoundContents {
   readonly contents: Content[]
-  /** Directories without anything to go by. */
+  /** Directories without a usable manifest or data file. */
   readonly discarded: { readonly id: string; readonly reason: string }[]
   /** Paths to remove. */
   readonly leftovers: string[]
@@ -73,7 +73,7 @@ async function stampOrError(directory: string): Promise<FileStamp | Error> {
   try {
     return await readStamp(path)
   } catch (error) {
-    // A crash came right after the data file had become a delivered one: its bytes are found there.
+    // A crash came right after the data file was renamed to a delivered file. The bytes are found there.
     if (errnoName(error) !== 'ENOENT' || !fs.existsSync(join(directory, 'places'))) return error as Error
   }
   try {

@@ -6,18 +6,18 @@ import { fromErrno, noRoom } from '../errors.ts'
 import { nativePath } from '../native-path.ts'
 import { errnoName } from './files.ts'
 
-/** The disk that a path is on, as far as this user may write to it; Infinity on a file system that doesn't tell. */
+/** The space that this user may write to on a disk. Infinity on a file system that does not report it. */
 export interface DiskSpace {
   readonly freeBytes: number
   readonly totalBytes: number
-  /** With what is kept back for root. */
+  /** The total including the space reserved for root. */
   readonly sizeBytes: number
 }
 
 /** The space where `path` is or will be. Rejects with errno errors. */
 export async function diskSpace(path: string): Promise<DiskSpace> {
   try {
-    // Blocks are counted in `frsize`, which Node tells from 24 on; it differs from `bsize` on few file systems.
+    // Blocks are counted in `frsize`, which Node reports from version 24 on. It differs from `bsize` on few file systems.
     const disk: fs.StatsFs & { readonly frsize?: number } = await fs.promises.statfs(nativePath(path))
     if (disk.blocks === 0) return { freeBytes: Infinity, totalBytes: Infinity, sizeBytes: Infinity }
     const blockBytes = disk.frsize ?? disk.bsize
@@ -40,10 +40,10 @@ export async function isSameDisk(a: string, b: string): Promise<boolean> {
   return (await deviceOf(a)) === (await deviceOf(b))
 }
 
-/** Rejects with `no-space` where a content of that many bytes of disk, copied from the store's disk to that of `dest`, will not fit. */
+/** Rejects with `no-space` if a content that takes `neededBytes` does not fit when copied from the store's disk to that of `dest`. */
 export async function requireRoom(dest: string, storeDirectory: string, neededBytes: number): Promise<void> {
   try {
-    if (await isSameDisk(dest, storeDirectory)) return // the store has looked
+    if (await isSameDisk(dest, storeDirectory)) return // the store has checked its own disk
     const freeNow = await freeBytes(dest)
     // The destination may hold the same already, or most of it.
     if (freeNow < neededBytes && freeNow + (await bytesBelow(dest, neededBytes)) < neededBytes) throw noRoom(dest, neededBytes, freeNow)
@@ -52,7 +52,7 @@ export async function requireRoom(dest: string, storeDirectory: string, neededBy
   }
 }
 
-/** Bytes of disk that a file takes, or a directory with all in it; looked for until there are `enough`. */
+/** Bytes of disk that a file or a whole directory takes. Counting stops at `enough`. */
 async function bytesBelow(path: string, enough: number): Promise<number> {
   const found = await fs.promises.lstat(nativePath(path)).catch(() => undefined)
   if (found?.isDirectory() !== true) return (found?.blocks ?? 0) * 512

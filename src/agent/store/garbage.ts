@@ -1,16 +1,16 @@
 /**
- * What crashes leave below the data directory, told by its name and removed. Contents that the store knows are not looked at
- * here, and names of any other form are another program's.
+ * Removes the leftovers of crashes below the data directory, which it recognizes by their names. It leaves alone the contents that the
+ * store knows, and names of any other form, which belong to other programs.
  */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 
-/** The name of a directory on its way out. */
+/** The name of a directory that is being removed. */
 export const TRASH_NAME: RegExp = /^\.trash-[0-9a-f]{8}$/
 /** The name of a content's directory. */
 export const CONTENT_NAME: RegExp = /^[0-9a-f]{64}$/
 
-/** Removes what is trash, and directories of contents that nobody knows; rejects with errno errors. */
+/** Removes trash, and the directories of unknown contents. Rejects with errno errors. */
 export async function collectOrphans(
   contentsDirectory: string,
   isKnown: (id: string) => boolean,
@@ -27,7 +27,7 @@ export async function collectOrphans(
   return collected
 }
 
-/** Removes files of that directory that were being written anew, aside, when the process ended; `stems` are their names. */
+/** Removes the temporary files of replacements that a crash interrupted. `stems` are the names of the files that were being replaced. */
 export async function removeUnfinished(directory: string, stems: readonly string[]): Promise<void> {
   for (const name of await fs.promises.readdir(directory)) {
     const match = /^(.*)\.new-[0-9a-f]{8}$/.exec(name)
@@ -35,10 +35,10 @@ export async function removeUnfinished(directory: string, stems: readonly string
   }
 }
 
-/** What is on a disk is in blocks of so many bytes, nearly everywhere. */
+/** The block size of nearly every file system. */
 export const BLOCK_BYTES = 4096
 
-/** Bytes of disk that a directory takes with its files, a few; what vanishes meanwhile counts for nothing. */
+/** Bytes of disk that a directory with a few files takes. Files that vanish meanwhile count as 0. */
 export function diskBytes(directory: string): number {
   let names: string[]
   try {
@@ -50,7 +50,7 @@ export function diskBytes(directory: string): number {
   for (const path of [directory, ...names.map((name) => join(directory, name))]) {
     const stat = fs.lstatSync(path, { throwIfNoEntry: false })
     if (stat === undefined) continue
-    // Some file systems keep more for a file that grows, until it is closed.
+    // Some file systems preallocate blocks for a growing file until it is closed.
     const most = stat.isFile() ? blocksOf(stat.size) : Infinity
     bytes += Math.min(stat.blocks * 512, most)
   }

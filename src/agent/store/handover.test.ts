@@ -101,7 +101,7 @@ test('a content is there for others while its copy gets another name', async (co
       await new Promise((resolve) => setImmediate(resolve))
     }
     await written
-    // Its own copy again, which the next output gives away.
+    // The store has its own copy again, which the next output gives away.
     await store.pin(content.id)
     await store.unpin(content.id)
   }

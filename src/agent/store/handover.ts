@@ -1,11 +1,12 @@
 /**
- * What an output does with the store's own copy of a content: shares its blocks, gives it away, or lets it go once the bytes
- * lie, synced, in files of the machine. So the disk holds everything once, and delivered files belong to the machine alone.
+ * Handles the store's own copy of a content during an output. The copy shares its blocks with the destination, is renamed to it, or is
+ * dropped once files of the machine hold the synced bytes. So the disk holds everything once, and delivered files belong to the machine
+ * alone.
  *
- * A pinned content keeps its own copy: whoever pins it wants it here whatever happens to the delivered files.
+ * A pinned content keeps its own copy, because a pin must hold regardless of the delivered files.
  *
- * The copy goes at the end of the output, when every file has its name. Only where the disk has no room for both is its end cut
- * off bit by bit, as the files are written from the last to the first; after a crash in between, that much is fetched again.
+ * The copy is dropped at the end of the output, when every file has its final name. If the disk has no room for both, the files are written
+ * from the last to the first and the copy is truncated step by step. After a crash in between, the truncated part is fetched again.
  */
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -16,21 +17,21 @@ import type { OutputSource } from './output.ts'
 import { isWhole, lookAt, lookOf, Placement, realPathIn, savePlacements, type PlacedFile } from './placement.ts'
 import type { Content } from './stored-content.ts'
 
-/** Where the disk is tight, so much of the store's copy is cut off at a time. */
+/** On a tight disk, the store's copy is truncated in steps of at least this size. */
 const CUT_BYTES = 4 * 1024 * 1024
-/** Placements that are remembered of a content: when one's files are changed, another still has the bytes. */
+/** How many placements are remembered per content. When the files of one are changed, another may still have the bytes. */
 const MAX_PLACEMENTS = 4
 
-/** One output's dealings with the copy of one content. */
+/** Hands the store's copy of one content over to one output. */
 export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'liesAt'> {
   readonly #content: Content
   readonly #places: string
-  /** By their offset in the content. */
+  /** The written files, by their offset in the content. */
   readonly #files: Map<number, PlacedFile> = new Map()
-  /** Offsets by where their files end. */
+  /** The offset of each written file, by the offset of its end. */
   readonly #offsets: Map<number, number> = new Map()
   readonly #directories: Map<string, Promise<string>> = new Map()
-  /** From here on the files have the bytes. */
+  /** The written files hold all bytes from this offset on. */
   #start: number
   #isTight: boolean | undefined
   #isCut = false
@@ -45,7 +46,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
   async cloneTo(path: string): Promise<boolean> {
     const content = this.#content
     if (content.placedAt !== undefined || !content.loans.isEmpty || !(await cloneFile(content.path, path))) return false
-    this.#isSettled = true // the blocks are shared: a copy of the store's own costs nothing
+    this.#isSettled = true // the blocks are shared, so the store's copy costs nothing
     return true
   }
 
@@ -69,14 +70,14 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
       await prepare(fd)
       await syncFile(fd)
       placement = new Placement([{ offset: 0, bytes, path: real, look: lookOf(fs.fstatSync(fd, { bigint: true })) }])
-      // Before the rename: a start after a crash finds the bytes under one name or the other.
+      // Saved before the rename, so a start after a crash finds the bytes under one name or the other.
       await savePlacements(this.#places, [placement])
       try {
         await moveFile(content.path, path, replaces)
       } catch (error) {
         fs.fchmodSync(fd, before.mode & 0o777)
         await savePlacements(this.#places, [])
-        if (errnoName(error) === 'EXDEV') return false // mounts of one disk
+        if (errnoName(error) === 'EXDEV') return false // two mounts of one disk
         throw error
       }
     } finally {
@@ -94,7 +95,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     if (bytes === 0 || this.#isSettled || this.#content.isPinned) return
     const real = await this.#real(path)
     const look = await lookAt(real)
-    if (look === undefined) return // it belongs to the machine: somebody was quicker
+    if (look === undefined) return // the file belongs to the machine, and somebody has removed it already
     const known = this.#files.get(offset)
     if (known !== undefined) {
       known.path = real
@@ -107,7 +108,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     await this.#cut()
   }
 
-  /** The output has ended well: the store's copy goes where the files have all of it. `at` is the destination. */
+  /** Ends a successful output: drops the store's copy if the files hold all of it. `at` is the destination. */
   async end(at: string): Promise<void> {
     const content = this.#content
     const files = [...this.#files.values()].toSorted((a, b) => a.offset - b.offset)
@@ -119,7 +120,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     await content.relocate(all, at, () => shortenFile(content.path, manifest.treeBytes))
   }
 
-  /** The output has failed, and what it wrote is gone: so is what was cut off of the store's copy. */
+  /** Ends a failed output. Its files are gone, so the chunks that were truncated from the store's copy are missing now. */
   async giveUp(): Promise<void> {
     if (!this.#isCut) return
     this.#content.load().placements = []
@@ -127,7 +128,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     await this.#content.verify()
   }
 
-  /** Cuts off the end of the store's copy that the files have, where the disk cannot hold both. */
+  /** If the disk cannot hold both, truncates the store's copy by the part that the files hold. */
   async #cut(): Promise<void> {
     const content = this.#content
     const files = content.load()
@@ -147,13 +148,13 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     return (await freeBytes(this.#content.path)) < (this.#content.totalBytes ?? 0)
   }
 
-  /** The path without what stands for an opened directory in it. */
+  /** The real path, with any alias of an open directory resolved. */
   #real(path: string): Promise<string> {
     return realPathIn(this.#directories, path)
   }
 }
 
-/** Renames a file; without `replaces` only to a name that nobody has. */
+/** Renames a file. Without `replaces` the new name must be free. */
 async function moveFile(from: string, to: string, replaces: boolean): Promise<void> {
   if (!replaces) {
     try {

@@ -1,10 +1,11 @@
 /**
- * The side file `have`: which chunks of a partial content are written. It is a claim, made after the write returned, and
- * checked by hash when the store wasn't closed in order.
+ * The side file `have` lists the written chunks of a partial content. An entry is a claim, made after the write returned. Claims are
+ * checked by hash if the store was not closed cleanly.
  *
  *   record  (first varint · count varint)*      ranges of chunks, in addition to all records before
  *
- * Ranges are gathered for at most `BATCH_MS` or `BATCH_BYTES` of chunks, and longer where that was little: so much is fetched again after a kill -9.
+ * Ranges are batched for at most `BATCH_MS` or `BATCH_BYTES` of chunks, and for longer after a small batch. After a kill -9, the chunks of
+ * the unwritten batch are fetched again.
  */
 import { Bitfield } from '../../core/lib/bitfield.ts'
 import { Reader } from '../../core/wire/reader.ts'
@@ -13,13 +14,13 @@ import { readSideFile, SideFile } from './side-file.ts'
 
 const BATCH_MS = 100
 const BATCH_BYTES = 8 * 1024 * 1024
-/** After a batch of less than this, the next one is gathered for longer, ms. */
+/** After a batch of fewer bytes than this, the next batch waits for `SMALL_BATCH_MS`. */
 const SMALL_BATCH_BYTES = 128 * 1024
 const SMALL_BATCH_MS = 1000
 
 /**
- * Which chunks a `have` file claims, below `chunkCount`, and whether it claims others, too: the manifest is saved by itself, and may know less after
- * a crash. Throws errno errors.
+ * Reads the claims of a `have` file below `chunkCount`. `claimsMore` tells whether there are claims beyond that: the manifest is saved
+ * separately, and may know fewer chunks after a crash. Throws errno errors.
  */
 export function readHave(path: string, chunkCount: number): { claims: Bitfield; claimsMore: boolean; validBytes: number } {
   const { bodies, validBytes } = readSideFile(path)
@@ -48,7 +49,7 @@ export class HaveFile {
   #batchMs = BATCH_MS
   #timer: NodeJS.Timeout | undefined
 
-  /** `onFailed` is told when a batch could not be written: its ranges are kept for the next one. */
+  /** `onFailed` is called when a batch could not be written. Its ranges are kept for the next batch. */
   constructor(path: string, validBytes: number, onFailed: (error: unknown) => void) {
     this.#file = new SideFile(path, validBytes)
     this.#onFailed = onFailed
@@ -67,7 +68,7 @@ export class HaveFile {
     }
   }
 
-  /** Writes what was noted. */
+  /** Writes the pending ranges. */
   async flush(): Promise<void> {
     clearTimeout(this.#timer)
     this.#timer = undefined
@@ -84,7 +85,7 @@ export class HaveFile {
     }
   }
 
-  /** Makes `have` all that the file claims, durably. */
+  /** Durably replaces the file's claims by `have`. */
   async replace(have: Bitfield): Promise<void> {
     clearTimeout(this.#timer)
     this.#timer = undefined
@@ -94,12 +95,12 @@ export class HaveFile {
     await this.#file.replace(ranges.length === 0 ? [] : [encodeRanges(ranges)])
   }
 
-  /** Forces what was flushed to the disk. */
+  /** Syncs the flushed ranges to the disk. */
   sync(): Promise<void> {
     return this.#file.sync()
   }
 
-  /** Forgets what was noted and writes no more. */
+  /** Drops the pending ranges and writes no more. */
   async shut(): Promise<void> {
     clearTimeout(this.#timer)
     this.#ranges = []

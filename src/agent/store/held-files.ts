@@ -1,13 +1,13 @@
 /**
- * Files that are being sent are held open, so that they may be replaced or deleted meanwhile: all sources together hold a part of the
- * files that this process may open. What is beyond that is copied into the store first.
+ * Files that are being sent are held open, so that they may be replaced or deleted meanwhile. All sources together may use a share of the
+ * process's limit on open files. A source that exceeds it is copied into the store first.
  */
 import { readFileSync } from 'node:fs'
 import { closeFile } from './files.ts'
 
 const LEAST_FILES = 256
 const MOST_FILES = 16_384
-/** The rest is for connections, and for what else is read and written. */
+/** The share of the limit on open files. The rest is for connections and other files. */
 const PART = 1 / 4
 
 /** Counts the files that are held open. */
@@ -19,19 +19,19 @@ export class HeldFiles {
     this.#most = most
   }
 
-  /** Counts so many more; false, and nothing is counted, where they are too many. */
+  /** Counts `count` more files. Returns false, and counts nothing, if they exceed the limit. */
   take(count: number): boolean {
     if (this.#count + count > this.#most) return false
     this.#count += count
     return true
   }
 
-  /** Counts fewer: of those that could not be opened. */
+  /** Stops counting files that could not be opened. */
   giveBack(count: number): void {
     this.#count -= count
   }
 
-  /** Closes one. */
+  /** Closes a held file. */
   close(fd: number): void {
     this.#count--
     void closeFile(fd).catch(() => undefined) // nothing was written to it

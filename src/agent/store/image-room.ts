@@ -1,17 +1,17 @@
 /**
- * Room that the contents of container images give back. They are a cache of what registries have: of all contents these go first where the disk
- * gets full, whoever fills it, and where they take more than the option image-quota lets them.
+ * Limits the room that contents of container images take. They are a cache of the registries. So they are evicted first when the disk fills
+ * up, for any reason, and when they exceed the option image-quota.
  *
- * kubelet counts the disk and not whose it is. At 85 % it removes the images of its node, and soon after that it evicts pods. So contents of images
- * go before the disk is 80 % full. Which of them, is decided in eviction-order.ts.
+ * kubelet looks at the whole disk, regardless of who fills it. At 85 % it removes the images of its node, and soon after that it evicts
+ * pods. So contents of images are evicted before the disk is 80 % full. eviction-order.ts decides which ones.
  */
 import { BusyInterval } from '../busy-interval.ts'
 import type { Evictable, EvictionOrder } from './eviction-order.ts'
 import type { DiskSpace } from './free-space.ts'
 
-/** So much of the disk stays free, as kubelet counts it. */
+/** This share of the disk stays free, counted as kubelet counts it. */
 const FREE_SHARE = 0.2
-/** How often the disk is looked at while there are contents of images: unpacking a large one fills some GB in this time. */
+/** How often the disk is checked while there are contents of images. Unpacking a large image fills some GB in this time. */
 const LOOK_MS = 10_000
 
 export interface ImageRoomOptions<Content extends Evictable> {
@@ -20,7 +20,7 @@ export interface ImageRoomOptions<Content extends Evictable> {
   readonly disk: () => Promise<DiskSpace>
   readonly expiredBefore: () => number
   readonly evict: (content: Content) => Promise<void>
-  /** Told what goes wrong; it is tried again. */
+  /** Called with each error. The eviction is retried later. */
   readonly failed: (error: unknown) => void
 }
 
@@ -63,7 +63,7 @@ export class ImageRoom<Content extends Evictable> {
     return this.look()
   }
 
-  /** Evicts what is too much; from now on that is done again and again as long as there are contents of images. Never rejects. */
+  /** Evicts the excess, and repeats that periodically while there are contents of images. Never rejects. */
   look(): Promise<void> {
     this.#isStale = true
     this.#looking ??= this.#look().finally(() => {

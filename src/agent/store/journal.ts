@@ -1,14 +1,14 @@
 /**
- * The journal of a store: which contents are complete, pinned, when they were used, and what was being written outside.
- * Not the bytes and not the manifests, which lie in each content's own directory and prove themselves by their hashes: a
- * store whose journal is lost finds its contents again, verifies them, and has forgotten the pins.
+ * The journal of a store records which contents are complete or pinned, when they were used, and which asides outputs have made.
+ * Bytes and manifests are not in it. They lie in each content's own directory and are proved by their hashes. So a store whose journal is
+ * lost finds its contents again and verifies them, but has forgotten the pins.
  *
  *   file    record*            (records.ts)
- *   record  JSON, one of `JournalRecord`; the first is `store`; `content` replaces all that was said of that content before
+ *   record  JSON, one of `JournalRecord`; the first is `store`; `content` replaces all earlier records of that content
  *
- * At the start the journal is replayed and written anew, aside and renamed; the same happens when it has grown to a
- * multiple of what it says. Appends that wait for each other go out as one write and, if one of them wants it, one fsync.
- * Writes go to an explicit position: one that failed in the middle (disk full) is overwritten by the next.
+ * At the start the journal is replayed, then rewritten to a temporary file that is renamed. The same happens when it has grown to a
+ * multiple of its snapshot's size. Queued appends go out as one write, with one fsync if any of them asks for it.
+ * Writes go to an explicit position, so one that failed halfway (disk full) is overwritten by the next.
  */
 import * as fs from 'node:fs'
 import { dirname } from 'node:path'
@@ -17,7 +17,7 @@ import type { ImageUse } from './eviction-order.ts'
 import { closeFile, errnoName, openFile, randomName, syncDirectory, syncFile, writeFully } from './files.ts'
 import { decodeRecords, encodeRecord } from './records.ts'
 
-/** Identifies the bytes of a data file without reading them: whoever writes to it, changes one of both. */
+/** Identifies the bytes of a data file without reading them. Any write to the file changes one of the two fields. */
 export interface FileStamp {
   readonly bytes: number
   /** Nanoseconds since 1970, decimal: too large for a number. */
@@ -39,11 +39,11 @@ export interface ContentRecord {
   readonly isPinned: boolean
   /** The path of the machine that holds its bytes, where the data file does not. */
   readonly placedAt?: string | undefined
-  /** There when all chunks were verified, written and synced; then the data file's stamp. */
+  /** The data file's stamp. Set when all chunks were verified, written and synced. */
   readonly complete?: FileStamp | undefined
   /** Bytes of disk that a complete content takes in the store; earlier versions left it out. */
   readonly takenBytes?: number | undefined
-  /** There for contents of container images. */
+  /** Set for contents of container images. */
   readonly image?: ImageUse | undefined
 }
 
@@ -52,20 +52,21 @@ export type JournalRecord =
   | { readonly t: 'store'; readonly version: number } // the format; always the first
   | ({ readonly t: 'content' } & ContentRecord) // a content as it is from now on
   | { readonly t: 'removed'; readonly id: string } // the content is gone
-  | { readonly t: 'versions'; readonly path: string; readonly contents: readonly string[] } // what lay last at a path of the machine, the last one first
+  // the latest contents at a path of the machine, newest first
+  | { readonly t: 'versions'; readonly path: string; readonly contents: readonly string[] }
   | { readonly t: 'aside'; readonly path: string } // a file or tree aside of an output's destination, to be cleared away
   | { readonly t: 'aside-done'; readonly path: string } // it was renamed or removed
-  | { readonly t: 'clean'; readonly partial: Readonly<Record<string, FileStamp>> } // closed in order; stamps of partial contents
+  | { readonly t: 'clean'; readonly partial: Readonly<Record<string, FileStamp>> } // closed cleanly; stamps of partial contents
 
-/** What a journal said when it was replayed. */
+/** The state that results from replaying a journal. */
 export interface JournalState {
   readonly contents: Map<string, ContentRecord>
   readonly asides: Set<string>
-  /** Content ids by path of the machine, the path that was written to last at the end. */
+  /** Content ids by path of the machine. The most recently written path comes last. */
   readonly versions: Map<string, readonly string[]>
-  /** The stamps of partial contents, when the store was closed in order; undefined after a crash. */
+  /** The stamps of partial contents, if the store was closed cleanly. Undefined after a crash. */
   readonly clean: ReadonlyMap<string, FileStamp> | undefined
-  /** Bytes of good records, and bytes after them that were none. */
+  /** The bytes of valid records. `lostBytes` are the invalid bytes after them. */
   readonly validBytes: number
   readonly lostBytes: number
 }
@@ -146,15 +147,15 @@ export class Journal {
   #queue: Append[] = []
   #pumping: Promise<void> | undefined
 
-  /** `snapshot` gives records that say all that is true now; they replace everything that was appended. */
+  /** `snapshot` returns records for the whole current state. They replace everything that was appended. */
   constructor(path: string, snapshot: () => JournalRecord[]) {
     this.#path = path
     this.#snapshot = snapshot
   }
 
   /**
-   * Writes the journal anew from the snapshot and opens it. On a full disk the old one is gone on with, cut to its
-   * `validBytes`: a node must come up on a full disk, or nobody could free space through it.
+   * Rewrites the journal from the snapshot and opens it. On a full disk the old journal is cut to `validBytes` and continued.
+   * A node must start on a full disk, or nobody could free space through it.
    */
   async start(validBytes: number): Promise<void> {
     try {
@@ -177,7 +178,7 @@ export class Journal {
     })
   }
 
-  /** Waits for what was appended and closes the file. */
+  /** Waits for pending appends and closes the file. */
   async close(): Promise<void> {
     await this.#pumping
     if (this.#fd >= 0) await closeFile(this.#fd)
@@ -202,7 +203,7 @@ export class Journal {
     if (this.#mustRewrite) {
       await this.#rewrite()
     } else if (this.#bytes > this.#rewriteAtBytes) {
-      this.#rewriteAtBytes *= 2 // where there is no space for a second journal, this one goes on and tries later
+      this.#rewriteAtBytes *= 2 // without space for a second journal, this one goes on and the rewrite is tried later
       await this.#rewrite().catch(throwUnlessFull)
     }
     await writeFully(
@@ -215,7 +216,7 @@ export class Journal {
     try {
       await syncFile(this.#fd)
     } catch (error) {
-      // After a failed fsync nobody knows what of the file is on the disk, and a second fsync may say that all is well.
+      // After a failed fsync the state of the file on disk is unknown, and a second fsync may falsely succeed.
       this.#mustRewrite = true
       throw error
     }
@@ -259,7 +260,7 @@ function readIfThere(path: string): Buffer {
   }
 }
 
-/** The record of a body, or undefined for one that this version doesn't know: it is passed over. */
+/** Parses a record. Undefined for one that this version does not know, which is skipped. */
 function parseRecord(body: Uint8Array): JournalRecord | undefined {
   let value: unknown
   try {

@@ -12,7 +12,7 @@ const KILLS = 20
 /** Several batches of the side file of written chunks. */
 const CONTENT_BYTES = 24_000_000
 
-/** What the processes said before they were killed. */
+/** The reports of the processes before they were killed. */
 interface Told {
   readonly names: Map<string, string>
   readonly finished: Set<string>
@@ -38,7 +38,7 @@ async function workUntilKilled(directory: string, seed: string, lines: number, t
   assert.deepEqual(await exited, [null, 'SIGKILL'])
 }
 
-/** Whether every chunk that a content offers is what its author wrote. */
+/** Whether every chunk that a content offers has the bytes that its author wrote. */
 async function isTrue(content: StoredContent, name: string): Promise<boolean> {
   const bytes = Buffer.from(randomBytes(name, CONTENT_BYTES))
   for (const [first, count] of content.have.ranges()) {
@@ -65,7 +65,7 @@ test(`killed ${KILLS} times at work, the store serves nothing but what was writt
     for (const info of store.contents()) {
       const content = store.find(info.id)
       assert.ok(content !== undefined)
-      const name = told.names.get(content.id) ?? info.name // made, and killed before it was told
+      const name = told.names.get(content.id) ?? info.name // created, but killed before it reported that
       assert.ok(await isTrue(content, name), `${info.id} after kill ${kill}`)
       if (info.state === 'partial') partialChunks += content.have.count
     }
@@ -77,7 +77,7 @@ test(`killed ${KILLS} times at work, the store serves nothing but what was writt
       events.filter((event) => event.type === 'failed'),
       [],
     )
-    // Half of it makes way, so that the disk and the time that this takes stay small; the rest goes through more kills.
+    // Half of the contents are removed, to save disk and time. The rest go through more kills.
     for (const info of store.contents()) {
       const id = store.find(info.id)?.id ?? info.id
       if (random.below(2) === 0) continue

@@ -1,14 +1,14 @@
 /**
- * Which contents lay last at each path of this machine that something was delivered to or sent from: the next version is made from them,
- * and one can go back to them. Remembered for the paths used last.
+ * Remembers the latest contents at each path of this machine that was delivered to or sent from. The next version reuses their chunks, and
+ * a rollback can return to them. Only the most recently used paths are kept.
  */
 
-/** Versions that are remembered of a path: the last one, and the one before. */
+/** How many versions are remembered per path: the last one and the one before. */
 const VERSIONS = 2
 const MAX_PATHS = 10_000
 
 export class LastVersions {
-  /** The path that was written to longest ago first; its contents by content id, the last one first. */
+  /** Content ids by path, newest first. The least recently written path comes first. */
   readonly #byPath: Map<string, readonly string[]>
   /** Content id → paths. */
   readonly #paths: Map<string, Set<string>> = new Map()
@@ -20,12 +20,12 @@ export class LastVersions {
     for (const [path, ids] of this.#byPath) this.#note(path, ids)
   }
 
-  /** Whether paths are forgotten that were not written to for long. */
+  /** Whether the table is at its limit, so that the oldest paths are forgotten. */
   get isFull(): boolean {
     return this.#byPath.size >= this.#mostPaths
   }
 
-  /** A content lies at a path from now on; gives the contents for which that changes something, itself among them. */
+  /** Records that a content lies at a path now. Returns the ids of all contents that this affects, including its own. */
   add(path: string, contentId: string): string[] {
     const before = this.#byPath.get(path) ?? []
     this.#forget(path)
@@ -46,7 +46,7 @@ export class LastVersions {
     return this.#byPath.get(path) ?? []
   }
 
-  /** A path at which a content is the last version, else one at which a later one is; undefined for a content that is remembered of none. */
+  /** A path at which the content is the last version, else one at which it is the previous version. Undefined if there is neither. */
   of(contentId: string): { readonly path: string; readonly laterVersions: number } | undefined {
     let found: { readonly path: string; readonly laterVersions: number } | undefined
     for (const path of this.#paths.get(contentId) ?? []) {

@@ -26,7 +26,7 @@ async function makeBed(context: TestContext): Promise<{ store: Store; directory:
   return { store, directory, site }
 }
 
-/** A content that takes what it can from this disk, and the rest from elsewhere. */
+/** Receives a content: reuses chunks of this disk, and writes the rest as if fetched. */
 async function receive(store: Store, sample: Sample): Promise<StoredContent> {
   const content = await store.create(sample.manifest, { name: 'site' })
   await content.reuse(0)

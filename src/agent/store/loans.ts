@@ -1,15 +1,16 @@
 /**
- * Chunks of a new content that stay where they lie, in files that another one was delivered to: an unchanged part of the version before. So a
- * disk that is nearly full takes a new version of what fills it. The loans end when the new content has been delivered, too.
+ * Loans are chunks of a new content that stay in the delivered files of another content, usually the unchanged part of the previous
+ * version. They let a nearly full disk take a new version of the content that fills it. They end when the new content has been delivered,
+ * too.
  *
- * They are in memory alone. What a restart finds is a partial content, which looks for these chunks again.
+ * Loans are kept only in memory. A restart finds a partial content, which looks for these chunks again.
  */
 import type { Manifest } from '../../core/content/manifest.ts'
 import type { Place } from './chunk-index.ts'
 import type { Content } from './stored-content.ts'
 import type { ByteSource } from './verification.ts'
 
-/** What one content has borrowed; read as a source that has single chunks. */
+/** The chunks that one content has borrowed. As a `ByteSource` it gives single chunks. */
 export class Loans implements ByteSource {
   readonly #manifest: () => Manifest
   readonly #places: Map<number, Place<Content>> = new Map()
@@ -29,7 +30,7 @@ export class Loans implements ByteSource {
     return false
   }
 
-  /** Where a chunk lies that is borrowed. */
+  /** Where a borrowed chunk lies. */
   placeOf(chunk: number): Place<Content> | undefined {
     return this.#places.get(chunk)
   }
@@ -47,7 +48,7 @@ export class Loans implements ByteSource {
     this.#places.clear()
   }
 
-  /** Gives a whole chunk, and nothing else. */
+  /** Reads exactly one whole chunk. Any other range gives 0 bytes. */
   async read(buffer: Uint8Array, position: number): Promise<number> {
     const manifest = this.#manifest()
     const chunk = manifest.chunkAt(position)

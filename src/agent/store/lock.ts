@@ -1,22 +1,22 @@
 /**
- * One agent per data directory: a lock file that names its holder. Not a lock of the kernel: those differ by file system,
- * and Node has none.
+ * Allows one agent per data directory, by a lock file that names its holder. Kernel locks are not used: they differ by file system, and
+ * Node has none.
  *
- * The file is written aside and published by link(2), which fails when the name exists: so it is always whole and there is
- * one winner. Where the file system has no links, it is created under its name, and who finds it half written looks again.
- * It holds the process id, the machine's boot id, the process's start time, which directory it locks, and a nonce; a holder whose
- * process is gone, or is another process by now, is dead, and its lock may be taken over. Two openers
- * may find the same dead lock: only the one who holds the guard `lock.takeover-NONCE` (a lock of the same kind, named after
- * the dead lock's nonce) may replace it, and looks once more before it does. A guard may be left by a crash as well and is
- * taken over in the same way.
+ * The file is written under a temporary name and published by link(2), which fails when the name exists. So it is always whole, and there
+ * is one winner. On a file system without links it is created under its final name, and a reader that finds it half written reads it again.
  *
- * A lock that came along when its directory was copied (a backup, a machine's image) locks another directory: nobody holds this one.
+ * The file holds the process id, the machine's boot id, the process's start time, the directory that it locks, and a nonce. A lock is dead
+ * if its process is gone, or the id belongs to another process by now. A dead lock may be taken over, but two openers may find it at once.
+ * So an opener must first take the guard `lock.takeover-NONCE`, a lock of the same kind named after the dead lock's nonce. It then reads
+ * the dead lock once more and replaces it. A guard that a crash left is taken over in the same way.
  *
- * A holder of another boot id or pid namespace cannot be looked up: it ran before this machine was booted, or runs on another machine
- * that has the same disk, or in another container. It writes its lock file anew every `heartbeatMs`; one who finds such a lock watches it for
- * `foreignMs`, or a little longer than a heartbeat where it is old, and only an untouched one counts as dead.
+ * A lock that was copied with its directory (a backup, a machine's image) names another directory, so it does not lock the copy.
  *
- * Beside the lock there is `reserve`, 64 KiB that are given up when the disk has no room for the lock.
+ * A holder with another boot id or pid namespace cannot be looked up. It ran before this machine was booted, or it runs in another
+ * container or on another machine with the same disk. So every holder rewrites its lock file every `heartbeatMs`. An opener watches such a
+ * lock for `foreignMs`, or for a little more than one heartbeat if the lock is old. Only an untouched lock counts as dead.
+ *
+ * The file `reserve` next to the lock holds 64 KiB, which are freed when the disk has no room for the lock.
  */
 import * as fs from 'node:fs'
 import { createHash, randomBytes } from 'node:crypto'
@@ -25,7 +25,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fail } from '../errors.ts'
 import { errnoName } from './files.ts'
 
-/** Who holds a lock: enough to tell whether it still runs. */
+/** The holder of a lock, in enough detail to tell whether it still runs. */
 interface Holder {
   readonly pid: number
   readonly bootId: string
@@ -46,22 +46,22 @@ export interface LockTimes {
 /** A file that is there to be removed when the disk is full. */
 const RESERVE = 'reserve'
 const RESERVE_BYTES = 64 * 1024
-/** No opener writes a lock of as much. */
+/** An upper bound on the size of a lock file. */
 const MOST_LOCK_BYTES = 1024
 
 const TIMES: LockTimes = { heartbeatMs: 2_000, foreignMs: 7_000 }
 /** An untouched lock is old after so many heartbeats. */
 const OLD_HEARTBEATS = 30
-/** What is half written is whole after this, ms. */
+/** A half-written lock is whole after this time. */
 const WRITING_MS = 100
-/** What file systems without links say when they are asked for one. */
+/** The errors of link(2) on file systems without hard links. */
 const NO_LINKS: ReadonlySet<string | undefined> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL'])
 
 /** A data directory held by this opener. */
 export interface DirectoryLock {
-  /** Gives the directory free; does nothing the second time. */
+  /** Unlocks the directory. A second call does nothing. */
   release(): void
-  /** Resolves once nothing of the lock's file is open any more, after `release`. */
+  /** After `release`, resolves once the lock file is closed. */
   settled(): Promise<void>
 }
 
@@ -102,8 +102,9 @@ export async function lockDirectory(directory: string, onLost: () => void, times
 }
 
 /**
- * Writes the lock anew, as it is, and tells whether it is still this opener's. By a write, whose time is the file system's own: of two machines the
- * clocks may differ. To the very file that was read: another one may have taken its name meanwhile.
+ * Rewrites the lock file unchanged, and returns whether it is still this opener's. A write gets its time from the file system, which
+ * matters because the clocks of two machines may differ. It goes to the descriptor that was read, because another file may have taken the
+ * name meanwhile.
  */
 async function beat(path: string, self: Holder): Promise<boolean> {
   let file: fs.promises.FileHandle | undefined
@@ -132,7 +133,7 @@ async function acquire(directory: string, name: string, self: Holder, times: Loc
     const holder = parseHolder(bytes)
     if (holder !== undefined && (await isAlive(path, holder, self, times)))
       throw fail('data-dir-locked', { path: directory, pid: holder.pid })
-    // A dead lock. One that doesn't parse is a power loss's leftover: nobody publishes an incomplete one.
+    // The lock is dead. One that does not parse was left by a power loss, because nobody publishes an incomplete lock.
     const guard = `lock.takeover-${holder?.nonce ?? createHash('sha256').update(bytes).digest('hex').slice(0, 16)}`
     await acquire(directory, guard, self, times)
     try {
@@ -147,7 +148,7 @@ async function acquire(directory: string, name: string, self: Holder, times: Loc
   }
 }
 
-/** Writes `self` aside and gives it the name `path`; false when that is to be new and is taken. */
+/** Writes `self` to a temporary file and gives it the name `path`. False if `how` is `new` and the name is taken. */
 function publish(directory: string, path: string, self: Holder, how: 'new' | 'instead'): boolean {
   const aside = join(directory, `lock.new-${self.nonce}`)
   try {
@@ -157,7 +158,7 @@ function publish(directory: string, path: string, self: Holder, how: 'new' | 'in
     return true
   } catch (error) {
     if (how === 'instead') throw error
-    // Over a network a link may be made and its answer lost: then the question is repeated, and the name is found taken (open(2), O_EXCL).
+    // Over a network, the reply to a successful link may be lost. The retry then finds the name taken (open(2), O_EXCL).
     if (errnoName(error) === 'EEXIST') return fs.statSync(aside).nlink === 2
     if (!NO_LINKS.has(errnoName(error))) throw error
     return createWithoutLinks(path, self)
@@ -180,7 +181,9 @@ function textOf(holder: Holder): string {
   return `${JSON.stringify(holder)}\n`
 }
 
-/** On a full disk the reserve makes room: an agent that cannot start is one through which nobody can free space. */
+/**
+ * Writes the temporary lock file. On a full disk the reserve makes room, because nobody can free space through an agent that cannot start.
+ */
 function writeAside(aside: string, directory: string, self: Holder): void {
   const text = textOf(self)
   try {
@@ -202,7 +205,7 @@ function writeSynced(path: string, text: string | Uint8Array, flags: string = 'w
   }
 }
 
-/** Makes the reserve anew when it was used up; on a disk that is still full there is none. */
+/** Recreates the reserve if it was used up, unless the disk is still full. */
 function keepReserve(directory: string): void {
   const path = join(directory, RESERVE)
   if (fs.existsSync(path)) return
@@ -223,7 +226,7 @@ async function isAlive(path: string, holder: Holder, self: Holder, times: LockTi
     if (holder.directory === self.directory) return true
     const [device, inode] = holder.directory.split(':')
     const [ownDevice, ownInode] = self.directory.split(':')
-    // On one device each directory has a number of its own; one device may have several, where it is mounted twice.
+    // On one device, another inode is another directory. Another device number proves nothing: a disk that is mounted twice may have two.
     if (device === ownDevice && inode !== ownInode) return false
   }
   return isTouched(path, times)
@@ -305,7 +308,7 @@ function readBytes(path: string): Buffer | undefined {
   }
 }
 
-/** Looks again at what says nothing yet: without links it is written where all see it. */
+/** Reads a lock file, and once more after a pause if it does not parse. Without links, others can see it while it is written. */
 async function readWhole(path: string): Promise<Buffer | undefined> {
   const bytes = readBytes(path)
   if (bytes === undefined || parseHolder(bytes) !== undefined) return bytes
@@ -333,7 +336,10 @@ function parseHolder(bytes: Buffer): Holder | undefined {
   }
 }
 
-/** When the file was written last, and how long ago that is by this machine's clock. Opened, since a client of NFS may else tell what it remembers. */
+/**
+ * When the file was last written, and how long ago by this machine's clock. The file is opened, because an NFS client may otherwise answer
+ * from its cache.
+ */
 function touchedAt(path: string): { readonly at: bigint; readonly agoMs: number } | undefined {
   let fd: number | undefined
   try {

@@ -1,12 +1,12 @@
 /**
- * The side file `manifest`: what a node knows of one content's manifest, in the encodings of core/content, so that it is
- * held against hashes and signatures again when it is read. Besides that the content's name, which nothing else proves.
+ * The side file `manifest` holds as much of a content's manifest as the node knows. It uses the encodings of core/content, so hashes and
+ * signatures are checked again when it is read. It also holds the content's name, which no hash covers.
  *
  *   record  kind u8 · body
  *   kind    1 root · 2 growing header · 3 segment · 4 page · 5 seal · 6 JSON {"name", "createdAt"}
  *
- * The first record is 1 or 2 and hashes to the name of the content's directory. Once a content that was created growing is
- * complete, its segments give way to the pages: fewer signatures to check.
+ * The first record is of kind 1 or 2 and hashes to the name of the content's directory. When a growing content is complete, pages replace
+ * its segments, which leaves fewer signatures to check.
  */
 import { Manifest } from '../../core/content/manifest.ts'
 import { CHUNKS_PER_PAGE } from '../../core/content/limits.ts'
@@ -24,10 +24,10 @@ const PAGE = 4
 const SEAL = 5
 const INFO = 6
 
-/** Entries that may wait are gathered for so long, ms: after a crash they are fetched again, with their chunks. */
+/** Entries that may wait are batched for this long. After a crash they are fetched again, with their chunks. */
 const GATHERED_MS = 100
 
-/** What a manifest cannot prove of a content. */
+/** The facts about a content that its manifest does not prove. */
 export interface ContentLabel {
   readonly name: string
   /** Milliseconds since 1970. */
@@ -40,7 +40,7 @@ export interface ManifestChecks {
   readonly verify: VerifySignature
 }
 
-/** Reads the manifest of content `id`, as far as it is good; undefined when nothing of it is. Throws errno errors. */
+/** Reads the valid part of the manifest of content `id`. Undefined if no part is valid. Throws errno errors. */
 export function readManifest(
   path: string,
   id: string,
@@ -58,7 +58,7 @@ export function readManifest(
   return { manifest, label, validBytes }
 }
 
-/** The writing side of a `manifest` file: saves what its manifest learns. */
+/** The writing side of a `manifest` file: saves new parts of its manifest. */
 export class ManifestFile {
   readonly #file: SideFile
   readonly #manifest: Manifest
@@ -79,7 +79,7 @@ export class ManifestFile {
     await this.#file.append([this.#beginning(), encodeLabel(label), ...this.#news()])
   }
 
-  /** Appends what the manifest learned since the last time, soon or at once; on failure it is appended the next time. */
+  /** Appends the parts that are new since the last call, at once or with `mayWait` soon. After a failure the next call appends them. */
   async save(mayWait: boolean = false): Promise<void> {
     const savedChunks = this.#savedChunks
     const isSealSaved = this.#isSealSaved
@@ -106,7 +106,7 @@ export class ManifestFile {
     await this.#file.replace([this.#beginning(), encodeLabel(label), tagged(SEAL, manifest.sealBytes() as Uint8Array), ...pages])
   }
 
-  /** Forces what was saved to the disk. */
+  /** Syncs the saved parts to the disk. */
   sync(): Promise<void> {
     return this.#file.sync()
   }
@@ -121,7 +121,7 @@ export class ManifestFile {
     return headerBytes === undefined ? tagged(ROOT, this.#manifest.rootBytes() as Uint8Array) : tagged(HEADER, headerBytes)
   }
 
-  /** Records of what isn't saved: segments, then the seal, then pages, which only a sealed manifest takes. */
+  /** The records of the unsaved parts: segments, then the seal, then pages, which only a sealed manifest takes. */
   #news(): Uint8Array[] {
     const manifest = this.#manifest
     const records: Uint8Array[] = []
@@ -156,7 +156,7 @@ function begin(body: Uint8Array, checks: ManifestChecks): Manifest | undefined {
   return manifest === undefined || isWireError(manifest) ? undefined : manifest
 }
 
-/** Gives a record to the manifest, which refuses what doesn't fit: then that much is not known. */
+/** Gives a record to the manifest. A record that does not fit is refused, and its part stays unknown. */
 function add(manifest: Manifest, body: Uint8Array): void {
   const bytes = body.subarray(1)
   switch (body[0]) {
@@ -171,7 +171,7 @@ function add(manifest: Manifest, body: Uint8Array): void {
       if (!isWireError(page)) manifest.addPage(page.firstChunk / CHUNKS_PER_PAGE, bytes)
       break
     }
-    default: // of a later version
+    default: // a record of a later version
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Writes a complete content of the store to a path of this machine. The writing is done by src/outputs, which the command line uses, too; here
- * its failures get their words, and what a crash left aside of a destination is cleared away.
+ * Writes a complete content of the store to a path of this machine. src/outputs does the writing, for the command line too.
+ * This module turns its failures into PolycastErrors, and removes the asides that a crash left next to a destination.
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
@@ -26,19 +26,20 @@ export async function writeOutput(source: OutputSource, dest: string, options: O
 }
 
 /**
- * The names that outputs make aside, `old-` for what gives way. Earlier versions put the final name before them, cut where it was long; now the
- * things are in a directory of such a name, under their own.
+ * The names of asides. `old-` marks one that holds replaced files. Such a directory holds its entries under their own names.
+ * Earlier versions put the final name in front instead (the stem), cut if it was long.
  */
 const ASIDE_NAME = /^\.(?<stem>.*\.)?polycast-(?<old>old-)?[0-9a-f]{8}$/s
 const MAX_STEM_BYTES = 197
 
-/** Removes what a crash left at `path`, a logged aside; what gave way comes back if its name is free. */
+/** Removes a logged aside that a crash left at `path`. A replaced file in it is restored if its name is free. */
 export async function clearAside(path: string): Promise<boolean> {
   const groups = ASIDE_NAME.exec(basename(path))?.groups
   if (groups === undefined) return true // not a name of ours: never touched
   if (groups['old'] !== undefined && (await isThere(path))) {
     const stem = groups['stem']?.slice(0, -1)
-    if (stem !== undefined && Buffer.byteLength(stem) >= MAX_STEM_BYTES) return false // cut perhaps: whose name it is, a person has to say
+    // the name may have been cut, so a person has to decide
+    if (stem !== undefined && Buffer.byteLength(stem) >= MAX_STEM_BYTES) return false
     const names = stem === undefined ? await namesIn(nativePath(path)) : [stem]
     for (const name of names) {
       const final = join(dirname(path), name)

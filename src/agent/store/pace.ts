@@ -1,14 +1,14 @@
 /**
- * Whether a read or a write is done at once or handed to the thread pool.
+ * Decides whether a read or a write is made synchronously or handed to the thread pool.
  *
- * Data that the page cache takes or gives costs a copy, less than the two switches of thread of an asynchronous call (measured
- * with 4 receivers on 2 cores: 2.9 against 3.7 CPU seconds per GB). A disk that makes callers wait is another matter: it would
- * stop every transfer of the thread. So calls are synchronous until one takes long, and then asynchronous for a while: a moment after the
- * first, as the process may only have waited for its turn on the CPU, and twice as long after each that follows soon.
+ * A call that the page cache serves costs one copy, which is less than the two thread switches of an asynchronous call (measured with 4
+ * receivers on 2 cores: 2.9 against 3.7 CPU seconds per GB). But a slow disk would stop every transfer of the thread. So calls are
+ * synchronous until one takes long, and then asynchronous for a while. That while is short at first, because the process may only have
+ * waited for the CPU. It doubles with each slow call that follows soon.
  *
- * A promise of a call that was made at once resolves before the event loop turns: a loop that awaits nothing else (publishing
- * a file, verifying one) would let no socket and no timer have its turn. So in each turn there is a budget of time for
- * such calls; one beyond it is asynchronous, and gives the turn away.
+ * The promise of a synchronous call resolves before the event loop turns. A loop that awaits nothing else (publishing or verifying a file)
+ * would starve all sockets and timers. So each turn has a time budget for synchronous calls. A call beyond the budget is asynchronous, and
+ * lets the loop turn.
  */
 const SLOW_CALL_MS = 8
 const LEAST_CAUTION_MS = 50

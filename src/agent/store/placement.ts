@@ -1,10 +1,10 @@
 /**
- * Where a content's bytes lie outside of the store: in files that a delivery has written here, or that were sent from here.
- * They belong to the machine. The store reads them, never writes to them, and takes nothing from them on trust: whoever reads
- * through a placement verifies each chunk. A file that was changed or removed is a reason to lack its chunks, and no error.
+ * A placement says where a content's bytes lie outside of the store: in files that a delivery wrote here, or that were sent from here.
+ * These files belong to the machine. The store reads them but never writes to them, and every reader verifies each chunk. If a file was
+ * changed or removed, its chunks count as missing, which is no error.
  *
- * Files are opened for each read and closed again: an open one would keep a disk from being unmounted, and a deleted file's
- * room from being free. Only the file of a delivery that runs is held open by its sender, so that it may be replaced meanwhile.
+ * Files are opened for each read and closed again. An open file would keep its disk from being unmounted, and its space from being freed
+ * after a deletion. Only the sender of a running delivery holds its files open, so that they may be replaced meanwhile.
  *
  *   places   record*     (records.ts)
  *   record   JSON {"at": number of the placement, "files": [[offset, bytes, path, size, inode, mtimeNs], …]}
@@ -20,7 +20,7 @@ import { encodeRecord } from './records.ts'
 import { readSideFile } from './side-file.ts'
 import type { ByteSource } from './verification.ts'
 
-/** A file that holds a part of a content from its own beginning on. */
+/** A file that holds a range of a content, starting at the file's first byte. */
 export interface PlacedFile {
   /** Where its bytes begin in the content, and how many they are. */
   readonly offset: number
@@ -33,7 +33,7 @@ export interface PlacedFile {
   fd?: number | undefined
 }
 
-/** Tells a file from others, and from itself at another time. */
+/** The size, inode and modification time by which a replaced or changed file is recognized. */
 export interface FileLook {
   readonly size: number
   /** Decimal, as is `mtimeNs`: too large for a number. */
@@ -61,7 +61,7 @@ export class Placement {
     this.files = files
   }
 
-  /** Where the first file's bytes begin: what comes before is in the store. */
+  /** The offset of the first file's bytes. Earlier bytes are in the store. */
   get start(): number {
     return this.files[0]?.offset ?? 0
   }
@@ -80,7 +80,7 @@ export class Placement {
     return done
   }
 
-  /** The files that are not as they were. */
+  /** The files that have changed since their `look` was taken. */
   async changed(): Promise<PlacedFile[]> {
     const changed: PlacedFile[] = []
     for (const file of this.files) {
@@ -104,7 +104,7 @@ export class Placement {
   }
 }
 
-/** A content whose first bytes are in the store and the rest at a placement. */
+/** Reads a content whose first bytes are in the store and the rest at a placement. */
 export function placedBytes(own: DataFile, placement: Placement): ByteSource {
   return {
     async read(buffer, position) {
@@ -125,8 +125,8 @@ export async function openPlaced(path: string): Promise<number | undefined> {
 }
 
 /**
- * Files that are about to be sent from `path`, held open until their content is not in use any more: they may be replaced or
- * deleted meanwhile. Undefined where one is gone, or where they are too many for that: then the store needs a copy.
+ * Opens the files that are about to be sent from `path`. They stay open while their content is in use, so they may be replaced or deleted
+ * meanwhile. Undefined if one is gone or they are too many: then the store needs a copy.
  */
 export async function openSource(path: string, files: readonly SourceFile[]): Promise<PlacedSource | undefined> {
   const sent = files.filter(({ bytes }) => bytes > 0)
@@ -154,7 +154,7 @@ export function letGo(files: readonly PlacedFile[]): void {
   }
 }
 
-/** The real path of something that is no link itself; that of its directory is looked up once. */
+/** The real path of an entry that is not a link itself. `directories` caches the real paths of directories. */
 export async function realPathIn(directories: Map<string, Promise<string>>, path: string): Promise<string> {
   const directory = dirname(path)
   let real = directories.get(directory)
@@ -162,7 +162,7 @@ export async function realPathIn(directories: Map<string, Promise<string>>, path
   return join(await real, basename(path))
 }
 
-/** Whether files that were read are still as they were at the end of the reading. */
+/** Whether the files are unchanged since they were read. */
 export async function areAsRead(files: readonly SourceFile[]): Promise<boolean> {
   for (const { path, stamp } of files) {
     const now = await lookAt(path)
@@ -171,18 +171,18 @@ export async function areAsRead(files: readonly SourceFile[]): Promise<boolean> 
   return true
 }
 
-/** A regular file as it is now; undefined for anything else, and for what cannot be looked at. */
+/** The current look of a regular file. Undefined for any other entry, and when stat fails. */
 export async function lookAt(path: string): Promise<FileLook | undefined> {
   const found = await fs.promises.lstat(nativePath(path), { bigint: true }).catch(() => undefined)
   return found?.isFile() === true ? lookOf(found) : undefined
 }
 
-/** What is remembered of a file. */
+/** The look of a file, from its stats. */
 export function lookOf({ size, ino, mtimeNs }: fs.BigIntStats): FileLook {
   return { size: Number(size), inode: String(ino), mtimeNs: String(mtimeNs) }
 }
 
-/** The placements that a side file names, those that it names whole; none when it isn't there. Throws errno errors. */
+/** Reads the complete placements in a side file. Empty if the file does not exist. Throws errno errors. */
 export function readPlacements(path: string, totalBytes: number): Placement[] {
   const files: PlacedFile[][] = []
   for (const body of readSideFile(path).bodies) {
@@ -194,7 +194,7 @@ export function readPlacements(path: string, totalBytes: number): Placement[] {
   return files.filter((placed) => isWhole(placed, totalBytes)).map((placed) => new Placement(placed))
 }
 
-/** Replaces the side file, durably; without placements there is none. Rejects with errno errors. */
+/** Durably replaces the side file, or removes it if there are no placements. Rejects with errno errors. */
 export async function savePlacements(path: string, placements: readonly Placement[]): Promise<void> {
   if (placements.length === 0) return fs.promises.rm(path, { force: true })
   const records: Uint8Array[] = []

@@ -1,9 +1,9 @@
-/** Tells by the chunks of a manifest that two ranges of bytes are the same, without reading them. */
+/** Recognizes equal byte ranges by the chunks of their manifests, without reading the bytes. */
 import type { Manifest } from '../../core/content/manifest.ts'
 import type { HashFunction } from '../../core/content/primitives.ts'
 import { concatBytes, toHex, utf8Encode } from '../../core/lib/bytes.ts'
 
-/** Made of the hashes of the chunks that hold the range and of where it begins in the first; equal only for equal bytes. */
+/** An id from the hashes of the chunks that hold the range, and its offset in the first one. Equal ids mean equal bytes. */
 export function rangeIdOf(manifest: Manifest, offset: number, bytes: number, hash: HashFunction): string {
   if (bytes === 0) return 'empty'
   const first = manifest.chunkAt(offset)

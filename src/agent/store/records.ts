@@ -1,12 +1,12 @@
 /**
- * The framing of the store's own files: the journal and the side files of each content. Not for the network (core/wire).
+ * The framing of the store's own files: the journal and the side files of each content. The network uses core/wire instead.
  *
  *   file    record*
  *   record  u32 length of body (1 to MAX_RECORD_BYTES) · u32 crc32 of those four bytes and the body · body      (big endian)
  *
- * A file is only ever appended to, or replaced whole by a rename. Whatever a crash leaves at its end (a record cut off, zeros
- * of an extended but unwritten file, garbage) fails the length or the checksum; replay stops there, and all before it is good.
- * The checksum covers the length too, so that a run of zeros is no row of empty records.
+ * A file is only ever appended to, or replaced whole by a rename. A crash may leave a partial record, zeros or garbage at its end. All of
+ * these fail the length check or the checksum. Replay stops there, and all earlier records are good.
+ * The checksum covers the length too, so that a run of zeros is not read as empty records.
  */
 import { crc32 } from 'node:zlib'
 import { assert } from '../../core/lib/assert.ts'

@@ -24,7 +24,7 @@ const PARALLEL = 4
 const FLIP_STRIDE = 5
 const SHORT_BYTES = 64
 
-/** What the tests damage: a complete content, a partial one, and one that grows. */
+/** The contents that the tests damage: a complete one, a partial one, and a growing one. */
 interface Bed {
   readonly directory: string
   readonly complete: Sample
@@ -32,7 +32,7 @@ interface Bed {
   readonly growing: Sample
 }
 
-/** A data directory as a crash leaves it, or a closing in order. */
+/** A data directory as a crash or a clean close leaves it. */
 async function makeBed(context: TestContext, end: 'crash' | 'close'): Promise<Bed> {
   const directory = fastDirectory(context)
   const complete = makeEvenSample(randomBytes('complete', 500), 100)
@@ -58,14 +58,14 @@ async function makeBed(context: TestContext, end: 'crash' | 'close'): Promise<Be
     await store.close()
     return { directory, complete, partial, growing }
   }
-  // Side files as the batches of a running node leave them: closing writes them, and the journal of before is put back.
+  // Makes side files as a running node leaves them: closing flushes them, and then the earlier journal is put back.
   const journal = fs.readFileSync(join(directory, 'journal'))
   await store.close()
   fs.writeFileSync(join(directory, 'journal'), journal)
   return { directory, complete, partial, growing }
 }
 
-/** Opens a damaged directory and holds every byte that it serves against what was put in; then completes what is named. */
+/** Opens a damaged directory and compares every byte that it serves with the original. Then completes the named contents. */
 async function checkSound(
   directory: string,
   bed: Bed,

@@ -1,8 +1,9 @@
 /**
- * Takes chunks that a new content lacks from what lies on this disk already: other contents, most often an older version of
- * the same file, and other places of the content itself. Node has no call that shares the blocks of a range of a file, so
- * the chunks are read, verified and written; each is checked against the manifest that wants it, whatever the index said. Where the disk has
- * no room for that, they stay where they lie (loans.ts).
+ * Fills missing chunks of a new content from this disk: from other contents, most often an older version of the same file, and from other
+ * places in the content itself.
+ *
+ * Node has no call that shares the blocks of a file range, so chunks are read, verified and written. Each is checked against the new
+ * manifest, because the index is only a hint. If the disk has no room for copies, the chunks stay where they lie (loans.ts).
  */
 import { equalBytes } from '../../core/lib/bytes.ts'
 import type { ChunkIndex, Place } from './chunk-index.ts'
@@ -13,7 +14,7 @@ import { runLength } from './verification.ts'
 /** Bytes that may be on their way into the data file before the next run is read. */
 const MAX_UNWRITTEN_BYTES = 8 * 1024 * 1024
 
-/** Fills what it can of `content` from `fromChunk` on; resolves with what was taken, once it is written. */
+/** Fills `content` from `fromChunk` on as far as possible. Resolves with the reused amount once it is written. */
 export async function reuseChunks(
   content: Content,
   fromChunk: number,
@@ -33,7 +34,7 @@ export async function reuseChunks(
     isTight ??= await isDiskTight(content)
     const count = neighbours(content, chunk, source)
     for (const run of await readVerified(content, chunk, count, source)) {
-      // The tree that a directory begins with has to be in the store when the rest has gone to the machine.
+      // A directory's encoded tree must be in the store, because it stays there when the files have gone to the machine.
       const mayBorrow = isTight && manifest.chunkOffset(run.first) >= manifest.treeBytes
       const places = mayBorrow
         ? placedChunks({ owner: source.owner, chunk: source.chunk + run.first - chunk }, run.parts.length)
@@ -46,13 +47,13 @@ export async function reuseChunks(
   return intake.end()
 }
 
-/** Whether the disk has hardly room for a copy of all that the content has. */
+/** Whether the free space is less than twice the content's size. */
 async function isDiskTight(content: Content): Promise<boolean> {
-  const free = await freeBytes(content.directory).catch(() => Infinity) // whoever writes there finds out
+  const free = await freeBytes(content.directory).catch(() => Infinity) // a write will report the fault
   return free < 2 * Math.max(content.totalBytes ?? 0, content.manifest.knownBytes)
 }
 
-/** Where consecutive chunks lie in delivered files, also if they are borrowed themselves; undefined where one lies in the store. */
+/** Where consecutive chunks lie in delivered files, following loans. Undefined if one of them lies in the store. */
 function placedChunks({ owner, chunk }: Place<Content>, count: number): Place<Content>[] | undefined {
   const places = Array.from({ length: count }, (_, i) => owner.loans.placeOf(chunk + i) ?? { owner, chunk: chunk + i })
   return places.every((place) => place.owner.placedAt !== undefined) ? places : undefined
@@ -95,7 +96,7 @@ class Intake {
     this.#bytes += parts.reduce((sum, part) => sum + part.length, 0)
   }
 
-  /** Waits for all that was started; rejects with the first failure. */
+  /** Waits for all started writes. Rejects with the first failure. */
   async end(): Promise<{ chunks: number; bytes: number }> {
     await Promise.all(this.#writes)
     if (this.#failure !== undefined) throw this.#failure.error
@@ -117,7 +118,7 @@ class Intake {
   }
 }
 
-/** A place that holds the chunk, by its own content's manifest. */
+/** A place that holds the chunk, according to its owner's manifest. */
 function placeOf(content: Content, chunk: number, index: ChunkIndex<Content>): Place<Content> | undefined {
   const hash = content.manifest.chunkHash(chunk)
   for (const place of index.find(hash)) if (isSame(place, hash)) return place
@@ -128,7 +129,7 @@ function isSame({ owner, chunk }: Place<Content>, hash: Uint8Array): boolean {
   return !owner.isRemoved && owner.have.has(chunk) && equalBytes(owner.manifest.chunkHash(chunk), hash)
 }
 
-/** How many chunks from `chunk` on are wanted and lie in a row at the place: they are read together. */
+/** How many missing chunks from `chunk` on lie in a row at the place. They are read together. */
 function neighbours(content: Content, chunk: number, { owner, chunk: start }: Place<Content>): number {
   const { manifest, have } = content
   const most = runLength(manifest, chunk, manifest.knownChunks - chunk)
@@ -137,7 +138,7 @@ function neighbours(content: Content, chunk: number, { owner, chunk: start }: Pl
   return count
 }
 
-/** The chunks that the place really has, as runs without a gap; none when it cannot be read. */
+/** Reads chunks at a place and returns those that verify, as runs. Empty when the place cannot be read. */
 async function readVerified(content: Content, chunk: number, count: number, source: Place<Content>): Promise<Run[]> {
   const { manifest } = content
   const runs: Run[] = []

@@ -1,9 +1,9 @@
 /**
- * Makes room: for the quota, which counts what every content will need when it is complete, and on the disk. What has to go is decided in
- * eviction-order.ts and removed by the store.
+ * Makes room within the quota and on the disk. The quota counts each content with the size that it will have when complete.
+ * eviction-order.ts chooses the contents to evict, and the store removes them.
  *
- * A quota in bytes is kept whatever it costs: a content that does not fit is refused. A share of the disk, and what is to stay free of it, are about
- * contents of earlier days alone: these go when a new one comes, and the new one is refused only where the disk cannot hold it.
+ * A quota in bytes is strict: a content that does not fit is refused. A quota as a share of the disk, and the space to keep free, only
+ * limit older contents. These are evicted when a new one comes, and the new one is refused only if the disk cannot hold it.
  */
 import { fail, fromErrno, noRoom } from '../errors.ts'
 import type { EvictionOrder } from './eviction-order.ts'
@@ -13,13 +13,13 @@ import type { Content } from './stored-content.ts'
 /** How much contents may take. All are bytes, or up to 1 a share of the disk; 0 is none. */
 export interface StoreLimits {
   readonly quota: number
-  /** So much of the disk stays free, as far as contents may go for it; a share is never more than `MOST_KEPT_FREE`. */
+  /** Contents are evicted to keep this much of the disk free. A share never comes to more than `MOST_KEPT_FREE`. */
   readonly keepFree: number
-  /** Of the contents of container images alone (image-room.ts); none where it is left out. */
+  /** The quota for contents of container images (image-room.ts). Default: none. */
   readonly images?: number
 }
 
-/** What room is made with. */
+/** The limits of a `Room`, and its access to the store. */
 export interface RoomOptions {
   /** Where the contents lie. */
   readonly directory: string
@@ -29,17 +29,17 @@ export interface RoomOptions {
   partial(): Iterable<Content>
   /** Contents of a name that lie in delivered files. */
   placed(name: string): Iterable<Content>
-  /** Partial contents last used before that go first. */
+  /** Partial contents that were last used before this time go first. */
   expiredBefore(): number
   /** Removes a content; it leaves the order at once. */
   evict(content: Content): Promise<void>
 }
 
-/** What a share of a large disk comes to is more than its other programs need at once, bytes. */
+/** The cap on `keepFree` as a share, bytes. A share of a large disk is more than other programs need at once. */
 const MOST_KEPT_FREE = 20 * 1024 ** 3
-/** More contents are not kept: each takes memory, and time at a start. */
+/** The most contents that are kept. Each costs memory, and time at the start. */
 const MAX_CONTENTS = 25_000
-/** The disk is looked at again when contents have grown by this share of what was free, and by so many bytes. */
+/** The disk is checked again when contents have grown by this share of the free space, and by at least `LOOK_AFTER_BYTES`. */
 const LOOK_AFTER_SHARE = 1 / 16
 const LOOK_AFTER_BYTES = 1024 * 1024
 
@@ -49,7 +49,7 @@ export class Room {
   #limits: StoreLimits
   #usedBytes = 0
   #disk: DiskSpace = { freeBytes: Infinity, totalBytes: Infinity, sizeBytes: Infinity }
-  /** What contents have grown by since the disk was looked at. */
+  /** Bytes by which contents have grown since the disk was last checked. */
   #grownBytes = 0
 
   constructor(options: RoomOptions) {
@@ -62,7 +62,7 @@ export class Room {
     return this.#usedBytes
   }
 
-  /** The quota in bytes, also where it is a share; Infinity for none. */
+  /** The quota in bytes, even if it was given as a share. Infinity for none. */
   get quotaBytes(): number {
     return bytesOf(this.#limits.quota, this.#disk) ?? Infinity
   }
@@ -72,7 +72,7 @@ export class Room {
     await this.#look()
   }
 
-  /** Counts a content that was found, by what is known of it now; a second time when more is known. Nothing is evicted. */
+  /** Counts a found content with its size as known now. Call it again when more is known. Nothing is evicted. */
   recount(content: Content): void {
     if (content.isRemoved) return
     const bytes = content.wantedBytes()
@@ -80,13 +80,13 @@ export class Room {
     content.reservedBytes = bytes
   }
 
-  /** Counts a content no more. */
+  /** Stops counting a content. */
   release(content: Content): void {
     this.#usedBytes -= content.reservedBytes
     content.reservedBytes = 0
   }
 
-  /** Counts all that a content will need, by what is known now; rejects with `quota-exceeded`, or `no-space` for one that grows too large. */
+  /** Reserves all that a content is known to need. Rejects with `quota-exceeded`, or with `no-space` for one that grows too large. */
   async reserve(content: Content): Promise<void> {
     const wanted = content.wantedBytes()
     const more = wanted - content.reservedBytes
@@ -110,8 +110,8 @@ export class Room {
   }
 
   /**
-   * Sees to it that the disk can hold a new content beside those on their way; rejects with `no-space`. What it has in common with an older
-   * version that was delivered here needs no room: how much that is, nobody knows yet.
+   * Makes sure that the disk can hold a new content beside those being fetched, or rejects with `no-space`. Chunks that it shares with an
+   * older version delivered here need no room, but their amount is not known yet.
    */
   async checkDisk(content: Content): Promise<void> {
     const { freeBytes } = await this.#look()
@@ -127,7 +127,7 @@ export class Room {
     if (!isSame) await this.shrink(this.#usedBytes)
   }
 
-  /** Evicts what is over a quota in bytes, if that is possible, where contents take so much. */
+  /** Evicts contents, if possible, so that a usage of `bytes` comes down to a quota in bytes. */
   async shrink(bytes: number): Promise<void> {
     if (this.#isFirm) await this.#evict(this.#options.order.choose(this.#need(bytes - this.quotaBytes)) ?? [])
   }
@@ -146,14 +146,14 @@ export class Room {
     return this.#disk
   }
 
-  /** Makes room for a content that has grown. One that may be endless does not get the last of the disk, which other programs need, too. */
+  /** Makes room for a content that has grown. One of unknown size must not fill the disk, which other programs need too. */
   async #mayGrow(content: Content): Promise<boolean> {
     const { freeBytes } = await this.#look()
     const lackingBytes = await this.#keepFree(content, [])
     return content.totalBytes !== undefined || lackingBytes <= 0 || content.reservedBytes <= freeBytes
   }
 
-  /** Takes back what a content has just been given; the next time that it grows, the disk is looked at. */
+  /** Takes back a reservation that was just made. The disk is checked again the next time that a content grows. */
   #recede(content: Content, bytes: number): void {
     if (content.isRemoved) return
     content.reservedBytes -= bytes
@@ -162,8 +162,8 @@ export class Room {
   }
 
   /**
-   * Evicts these, and then what nobody will miss as long as the contents take more than their share, or less than wanted is free. Gives how much
-   * less that is even so.
+   * Evicts `victims`. Then evicts contents that nobody will miss, while contents exceed their share or too little space is free.
+   * Returns the bytes of free space that are still lacking.
    */
   async #keepFree(content: Content, victims: readonly Content[]): Promise<number> {
     const { keepFree } = this.#limits
@@ -178,7 +178,7 @@ export class Room {
     return lackingBytes - freedBytes
   }
 
-  /** What contents that somebody is fetching still need of the disk. */
+  /** Bytes of disk that the contents being fetched still need. */
   #promisedBytes(content: Content): number {
     let bytes = 0
     for (const other of this.#options.partial())
@@ -186,7 +186,7 @@ export class Room {
     return bytes + Math.max(0, Math.min(content.reservedBytes, content.diskBytes) - content.haveBytes)
   }
 
-  /** Bytes of contents of the same name that lie in delivered files. */
+  /** The size of the largest other content of the same name that lies in delivered files. */
   #lendableBytes(content: Content): number {
     let bytes = 0
     for (const other of this.#options.placed(content.name)) if (other !== content) bytes = Math.max(bytes, other.totalBytes ?? 0)

@@ -1,10 +1,10 @@
 /**
- * A side file of one content: records that are appended as something becomes known, or replaced whole. What the records
- * mean is for manifest-file.ts and have-file.ts.
+ * A side file of one content: records that are appended as they become known, or replaced whole. manifest-file.ts and have-file.ts define
+ * what the records mean.
  *
- * One operation at a time; appends that wait for it go out as one write. The file is opened for each write and closed
- * again, as thousands of contents may have been begun: so whoever appends often says how long that may wait. Writes go behind
- * the last good record, so that what an interrupted or failed one left is overwritten.
+ * One operation runs at a time, and queued appends go out as one write. The file is opened and closed for each write, because thousands of
+ * contents may have been begun. So a caller that appends often says how long an append may wait. Each write starts after the last good
+ * record, and overwrites the remains of an interrupted or failed one.
  */
 import * as fs from 'node:fs'
 import { fromErrno } from '../errors.ts'
@@ -13,7 +13,7 @@ import { decodeRecords, encodeRecord } from './records.ts'
 
 const READ_WRITE_CREATE = fs.constants.O_RDWR | fs.constants.O_CREAT
 
-/** The bodies of a side file's good records; none when the file isn't there. Cuts off what comes after them. Throws errno errors. */
+/** Reads the bodies of a side file's good records, and truncates the file after them. Empty if it does not exist. Throws errno errors. */
 export function readSideFile(path: string): { bodies: Uint8Array[]; validBytes: number } {
   let file: Buffer
   try {
@@ -23,7 +23,7 @@ export function readSideFile(path: string): { bodies: Uint8Array[]; validBytes: 
     throw error
   }
   const records = decodeRecords(file)
-  // Cut, so that a new record of the same length as a bad one cannot bring back what was behind it.
+  // Truncated, so that a new record as long as the bad one cannot revive the records behind it.
   if (records.validBytes < file.length) fs.truncateSync(path, records.validBytes)
   return records
 }
@@ -35,7 +35,7 @@ export class SideFile {
   #tail: Promise<void> = Promise.resolve()
   #waiting: { bodies: Uint8Array[]; promise: Promise<void> } | undefined
   #isShut = false
-  /** Somebody waits for what was appended: no append waits for more. */
+  /** Somebody waits for the appended records, so the next batch is written without a pause. */
   #isUrgent = false
   #endPause: (() => void) | undefined
 
@@ -45,7 +45,7 @@ export class SideFile {
     this.#bytes = validBytes
   }
 
-  /** Adds records in order, `withinMs` at the latest; resolves when they are written (not synced), rejects with a PolycastError. */
+  /** Appends records in order, within `withinMs`. Resolves when they are written (not synced). Rejects with a PolycastError. */
   append(bodies: readonly Uint8Array[], withinMs: number = 0): Promise<void> {
     if (withinMs === 0) this.#hurry()
     if (bodies.length === 0) return this.#tail
@@ -82,7 +82,7 @@ export class SideFile {
     })
   }
 
-  /** Forces what was appended to the disk. */
+  /** Syncs the appended records to the disk. */
   sync(): Promise<void> {
     this.#hurry()
     return this.#enqueue(async () => {
@@ -95,7 +95,7 @@ export class SideFile {
     })
   }
 
-  /** Waits for what runs; what is asked for later does nothing, for the file may belong to another content by then. */
+  /** Waits for the running operation. Later ones do nothing, because the file may belong to another content by then. */
   async shut(): Promise<void> {
     this.#isShut = true
     this.#hurry()
@@ -126,7 +126,7 @@ export class SideFile {
         throw fromErrno(error, { doing: 'data-dir', path: this.#path })
       }
     })
-    this.#tail = done.catch(() => undefined) // the one who asked gets the error; the next in the row starts afresh
+    this.#tail = done.catch(() => undefined) // the caller gets the error; the next operation starts afresh
     return done
   }
 }

@@ -15,7 +15,7 @@ const CHECKS = { hash, verify: verifySignature }
 const LABEL = { name: 'a name', createdAt: 7 }
 const onFailed = (error: unknown): void => assert.fail(String(error))
 
-/** Whether all that `found` knows is what `whole` says. */
+/** Whether all that `found` knows agrees with `whole`. */
 function isPartOf(found: Manifest, whole: Manifest): boolean {
   if (found.knownChunks > whole.knownChunks) return false
   for (let chunk = 0; chunk < found.knownChunks; chunk++) {
@@ -138,7 +138,7 @@ test('eight megabytes of chunks are written down without waiting for the clock',
   const path = join(temporaryDirectory(context), 'have')
   const have = new HaveFile(path, 0, onFailed)
   have.note(1, 1, 8 * 1024 * 1024)
-  await have.sync() // stands behind the append that the note began
+  await have.sync() // queued behind the append that the note started
   assert.deepEqual(readHave(path, 20).claims.ranges(), [[1, 1]])
 })
 

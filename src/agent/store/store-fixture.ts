@@ -1,7 +1,4 @@
-/**
- * What the tests of the store have in common: hash and signatures as in the agent, contents made from a seed, and data
- * directories that go away again.
- */
+/** Helpers for the store's tests: hash and signatures as in the agent, contents made from a seed, and temporary data directories. */
 import { blake3 } from '@napi-rs/blake-hash'
 import { spawnSync } from 'node:child_process'
 import { createCipheriv, createPrivateKey, createPublicKey, generateKeyPairSync, sign, verify, type KeyObject } from 'node:crypto'
@@ -47,7 +44,7 @@ export function makeSigner(): Signer {
   return { publicKey: raw, sign: (message) => sign(null, message, key) }
 }
 
-/** Bytes that a seed decides: AES in counter mode, some gigabytes a second. */
+/** Deterministic bytes from a seed, by AES in counter mode at some gigabytes a second. */
 export function randomBytes(seed: string, length: number): Uint8Array {
   const cipher = createCipheriv('aes-128-ctr', hash(Buffer.from(seed)).subarray(0, 16), new Uint8Array(16))
   return new Uint8Array(cipher.update(new Uint8Array(length)))
@@ -62,13 +59,13 @@ export function chunksOf(bytes: Uint8Array, averageBytes: number): { lengths: nu
   return { lengths, hashes: concatBytes(hashes) }
 }
 
-/** A content that is known whole: chunks of 1 KiB on average unless told. */
+/** A sealed content, by default with chunks of 1 KiB on average. */
 export function makeSample(bytes: Uint8Array, averageBytes: number = 1024, treeBytes: number = 0): Sample {
   const manifest = buildSealed(chunksOf(bytes, averageBytes), { averageBytes, mediaType: 'application/octet-stream', treeBytes, hash })
   return { manifest, bytes }
 }
 
-/** The same in chunks of that length, so that their number is known. */
+/** A sealed content with chunks of a fixed length, so that their number is known. */
 export function makeEvenSample(bytes: Uint8Array, chunkBytes: number): Sample {
   const lengths = Array.from({ length: Math.ceil(bytes.length / chunkBytes) }, (_, i) =>
     Math.min(chunkBytes, bytes.length - i * chunkBytes),
@@ -119,7 +116,7 @@ export function temporaryDirectory(context: TestContext, parent: string = tmpdir
   return path
 }
 
-/** The same in memory where there is such a place: for tests that open thousands of stores, each with its fsyncs. */
+/** A temporary directory in memory, if possible. For tests that open thousands of stores, each with its fsyncs. */
 export function fastDirectory(context: TestContext): string {
   return temporaryDirectory(context, fs.existsSync('/dev/shm') ? '/dev/shm' : tmpdir())
 }
@@ -139,7 +136,7 @@ export async function openSample(
   return { store, events }
 }
 
-/** What a crash leaves, at `copy`: the data directory as it is now without its lock. Times of change survive in whole seconds. */
+/** Copies a data directory without its lock to `copy`, as a crash would leave it. Modification times survive in whole seconds. */
 export function copyDataDirectory(directory: string, copy: string): void {
   for (const entry of fs.readdirSync(directory, { withFileTypes: true })) {
     if (entry.name.startsWith('lock')) continue
@@ -157,7 +154,7 @@ export function copyDataDirectory(directory: string, copy: string): void {
 
 const UNMOUNT_MS = 30_000
 
-/** A file system in memory of that size, unmounted after the test; undefined, and the test skipped with a word, where this user may not mount. */
+/** Mounts a tmpfs that is unmounted after the test. If this user may not mount, skips the test loudly and returns undefined. */
 export function mountDisk(context: TestContext, options: string): string | undefined {
   const path = fs.mkdtempSync(join(tmpdir(), 'polycast-disk-'))
   const { status, stderr, error } = spawnSync('mount', ['-t', 'tmpfs', '-o', options, 'tmpfs', path], { encoding: 'utf8' })
@@ -169,9 +166,9 @@ export function mountDisk(context: TestContext, options: string): string | undef
     return undefined
   }
   context.after(async () => {
-    // Hooks run in the order of their making, and the stores in here were opened after it.
+    // Hooks run in the order in which they were added, and the stores on this disk were opened after this one.
     for (const store of openStores.get(context) ?? []) await store.close()
-    // Files that were held open are being closed by now, which nobody waits for.
+    // Files that were held open may still be closing, and nothing awaits that.
     for (const endsAt = performance.now() + UNMOUNT_MS; spawnSync('umount', [path]).status !== 0;) {
       if (performance.now() > endsAt) throw new Error(`${path} is still mounted`)
       await new Promise((resolve) => setTimeout(resolve, 20))

@@ -12,7 +12,7 @@ const SEEDS = 20
 const STEPS = 200
 const QUOTA_BYTES = 120_000
 
-/** What the store must say of a content, whatever happened. */
+/** The state that the store must report for a content after any sequence of operations. */
 interface Expected {
   readonly sample: Sample
   /** Chunks whose write was acknowledged. */
@@ -21,7 +21,7 @@ interface Expected {
   isPinned: boolean
 }
 
-/** A store under random orders, and what is expected of it. */
+/** A store under random operations, and its expected state. */
 class Run {
   readonly #context: TestContext
   readonly #random: Random
@@ -141,7 +141,7 @@ class Run {
     expected.isFinished = true
   }
 
-  /** Goes on from a copy as a crash would leave it: acknowledged chunks may be lost to the last batch, finished contents not. */
+  /** Continues from a copy as a crash would leave it. The last batch of acknowledged chunks may be lost, finished contents may not. */
   async #crash(store: Store): Promise<void> {
     const copy = join(fastDirectory(this.#context), 'copy')
     fs.mkdirSync(copy)
@@ -158,7 +158,7 @@ class Run {
     this.#afterStart()
   }
 
-  /** What was finished is there, and what has all its chunks was finished by the start. */
+  /** After a start, finished contents are still there, and contents with all their chunks are finished. */
   #afterStart(): void {
     for (const [id, expected] of this.#expected) {
       const isComplete = this.#store?.contents().find((info) => info.id === id)?.state === 'complete'

@@ -122,7 +122,7 @@ test('a content grows, is known by both its ids once it is sealed, and comes bac
   assert.equal(again.contents()[0]?.id, ids[0])
 })
 
-/** A content as one that was published growing and has ended: each time with another swarm id. */
+/** Puts a content that was published growing and then sealed. Each call gives another swarm id. */
 async function putGrown(store: Store, bytes: Uint8Array, name: string): Promise<StoredContent> {
   const author = makeAuthor()
   const manifest = Manifest.growing(author.headerBytes, hash, verifySignature) as Manifest
@@ -475,7 +475,7 @@ test('many contents need few open files and keep few manifests in memory', async
   const before = openFiles()
   for (const sample of samples) contents.push(await put(store, sample))
   const open = openFiles() - before
-  // At most 64 of contents, and some that are being closed.
+  // At most 64 data files, and some that are being closed.
   assert.ok(open < 64 + 16, `${open} open files`)
   for (const [i, sample] of samples.entries()) assert.ok(await readAll(contents[i] as (typeof contents)[0], sample))
 })

@@ -1,23 +1,24 @@
 /**
- * The contents that a node holds, in one data directory: made, found, evicted, kept through crashes. Not the network, nor
- * who wants what: the data plane asks. Used by one thread of one process, which holds the directory's lock.
+ * The store holds a node's contents in one data directory. It creates, finds and evicts them, and keeps them through crashes.
+ * It knows nothing of the network or of deliveries: the data plane calls it. One thread of one process uses it and holds the directory's
+ * lock.
  *
  *   DIR/lock, DIR/reserve          lock.ts
- *   DIR/journal                    journal.ts: what is complete, pinned, used when
+ *   DIR/journal                    journal.ts: which contents are complete or pinned, and when they were used
  *   DIR/contents/ID/data           the bytes: a plain file, with holes while it is partial
  *   DIR/contents/ID/manifest       manifest-file.ts
  *   DIR/contents/ID/have           have-file.ts
  *   DIR/contents/ID/places         placement.ts: files of the machine that have the bytes; then `data` has none of them
- *   DIR/contents/.trash-ID-XXXX    on its way out
- *   DIR/placed/                    what deliveries have put where on this machine: src/outputs/delivered.ts
+ *   DIR/contents/.trash-XXXXXXXX   being removed
+ *   DIR/placed/                    the files that deliveries have written on this machine: src/outputs/delivered.ts
  *
- * ID is the swarm id in hex. A directory belongs to the store when its name has that form; others are left alone.
+ * ID is the swarm id in hex. A directory belongs to the store when its name has that form. Others are left alone.
  *
- * What a restart finds is never taken on trust. A manifest proves itself by hash and signature. A content counts as complete
- * when the journal says so, which it does only after data and manifest were synced, and when its data file has the length and
- * the time of change that the journal names. Everything else is partial: `have` claims chunks, and each is verified by hash,
- * unless the store was closed in order and the file's stamp is that of the closing. What a lost journal leaves is found
- * again in this way; what has no readable manifest is removed.
+ * A restart trusts nothing that it finds. A manifest is checked by hash and signature. A content counts as complete when the journal says
+ * so and its data file has the recorded length and modification time. The journal says so only after data and manifest were synced.
+ * Every other content is partial. Each chunk that `have` claims is verified by hash, unless the store was closed cleanly and the file's
+ * stamp has not changed since. If the journal is lost, the contents are found again in this way. A content without a readable manifest is
+ * removed.
  */
 import * as fs from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -52,7 +53,7 @@ export type { Store, StoredContent, StoreEvent, StoreOptions } from './contract.
 
 const DEFAULT_PARTIAL_MAX_AGE_MS = 7 * 24 * 3600 * 1000
 const MAX_LOADED_CONTENTS = 32
-/** Contents that are looked at for being unloaded when another one is loaded. */
+/** How many loaded contents are considered for unloading when another one is loaded. */
 const MAX_LOOKS = 4
 const USE_RECORD_MS = 10 * 60 * 1000
 
@@ -100,7 +101,7 @@ class StoreOnDisk implements Store, ContentHost {
   readonly #unreadable: Map<string, ContentRecord | undefined> = new Map()
   readonly #creating: Map<string, Promise<StoredContent>> = new Map()
   readonly #removing: Map<string, Promise<void>> = new Map()
-  /** Complete contents whose manifest is in memory, the one used last at the end. */
+  /** Complete contents whose manifest is in memory, the least recently used first. */
   readonly #loaded: Set<Content> = new Set()
   readonly #usesRecordedAt: WeakMap<Content, number> = new WeakMap()
   #realDirectory: string | undefined
@@ -283,11 +284,11 @@ class StoreOnDisk implements Store, ContentHost {
   lockLost(): void {
     this.#isLockLost = true
     this.#report({ type: 'lock-lost' })
-    // Not even what is queued may be written: the files are another agent's now.
+    // Even queued writes must not happen: the files belong to another agent now.
     for (const content of this.#table.values()) this.#inBackground(`leave ${content.id}`, content.detach())
   }
 
-  // What contents ask (ContentHost).
+  // ContentHost.
 
   checkUsable(): void {
     if (this.#isClosed) throw fail('shutting-down', {})
@@ -309,7 +310,7 @@ class StoreOnDisk implements Store, ContentHost {
   }
 
   sealed(content: Content): void {
-    if (content.isRemoved || !this.#table.has(content.id)) return // not in the table yet: it comes with its content id
+    if (content.isRemoved || !this.#table.has(content.id)) return // not in the table yet; it will be added with its content id
     this.changed(content)
     this.#inBackground('record the content id', this.record(content, false))
   }
@@ -318,7 +319,7 @@ class StoreOnDisk implements Store, ContentHost {
     if (content.isRemoved) return
     this.#loaded.delete(content)
     this.#loaded.add(content)
-    // Thousands may be held at a time: a few are looked at, and come last then.
+    // Thousands may be held at a time, so only a few are looked at. Held ones move to the end.
     for (let looks = 0; looks < MAX_LOOKS && this.#loaded.size > MAX_LOADED_CONTENTS; looks++) {
       const [oldest] = this.#loaded
       if (oldest === undefined || oldest === content) return
@@ -366,13 +367,13 @@ class StoreOnDisk implements Store, ContentHost {
     if (!this.#isClosed) this.#inBackground(`leave ${content.id} where it came from`, content.whereabouts.leave())
   }
 
-  /** What was published twice from a source came as two growing contents: one is enough once both are whole. */
+  /** A source that was published twice gives two growing contents. Once both are complete, only one is kept. */
   released(content: Content): void {
     if (this.#isClosed || content.isHeld || content.isRemoved) return
     if (this.#isReplaced(content)) return this.#inBackground(`forget ${content.id}`, this.#remove(content))
     if (content.stamp === undefined) return
     const [twin] = this.#table.twins(content)
-    // What one has borrowed from the other has to stay.
+    // A content that has borrowed chunks cannot be the one that stays.
     const [gone, kept] = twin === undefined || twin.loans.isEmpty ? [content, twin] : [twin, content]
     if (kept?.loans.isEmpty !== true) return
     this.#inBackground(`keep one of ${gone.id} and ${kept.id}`, this.#merge(gone, kept))
@@ -435,7 +436,7 @@ class StoreOnDisk implements Store, ContentHost {
     this.#order.put(content)
   }
 
-  /** A content is the last version at a path of the machine from now on. Of the one before nothing is left where its bytes were there. */
+  /** Records a content as the last version at a path. An earlier version whose bytes lay there is removed. */
   #liesAt(content: Content, path: string): void {
     const { contentId } = content
     if (contentId === undefined || this.#versions.at(path)[0] === contentId) return
@@ -447,7 +448,7 @@ class StoreOnDisk implements Store, ContentHost {
     this.#inBackground('record a version', this.#journal.append({ t: 'versions', path, contents: this.#versions.at(path) }, false))
   }
 
-  /** Whether a content had its bytes in files of the machine, and another version has come into their place, or there are too many such places. */
+  /** Whether a content's bytes lay in files of the machine that another version has replaced, or whose path is no longer remembered. */
   #isReplaced(content: Content): boolean {
     const { placedAt, contentId, laterVersions } = content
     if (placedAt === undefined || contentId === undefined || laterVersions === 0 || content.isHeld || !content.mayGo) return false
@@ -465,7 +466,7 @@ class StoreOnDisk implements Store, ContentHost {
     return content
   }
 
-  /** The content, its manifest read; undefined when there is nothing to read any more: then it is removed. */
+  /** Loads a content's manifest and returns the content. If the manifest is unreadable, removes the content and returns undefined. */
   #readable(content: Content): Content | undefined {
     try {
       content.load()
@@ -494,7 +495,7 @@ class StoreOnDisk implements Store, ContentHost {
       this.checkUsable()
       await this.#makeDirectory(content.directory)
       await content.open()
-      this.#add(content) // before the journal, which may be written anew from the table
+      this.#add(content) // before the journal, which may be rewritten from the table
       await this.record(content, false)
     } catch (error) {
       content.isRemoved = true
@@ -509,7 +510,7 @@ class StoreOnDisk implements Store, ContentHost {
   }
 
   async #makeDirectory(path: string): Promise<void> {
-    // One that is there is nothing that the store knows: it could not be read at the start.
+    // An existing directory belongs to no content in the table: it could not be read at the start.
     if (fs.existsSync(path)) await this.#trash(path)
     await fs.promises.mkdir(path, { mode: 0o700 })
   }
@@ -520,7 +521,7 @@ class StoreOnDisk implements Store, ContentHost {
     const wasPinned = content.isPinned
     content.isPinned = isPinned
     try {
-      // A pinned content is here whatever happens to the files that were made from it.
+      // A pinned content needs its own copy, independent of the files that were made from it.
       if (isPinned && (content.placedAt !== undefined || !content.loans.isEmpty)) await content.reclaim()
       await this.record(content, true)
     } catch (error) {
@@ -529,14 +530,14 @@ class StoreOnDisk implements Store, ContentHost {
     }
   }
 
-  /** Removes a content whose twin stays, in its place. */
+  /** Removes a content in favour of its twin, which inherits the pin. */
   async #merge(content: Content, twin: Content): Promise<void> {
     if (!(await twin.checkUnchanged())) return
     if (content.isPinned && !twin.isPinned) await this.#setPinned(twin.id, true)
     if (!content.isHeld) await this.#remove(content)
   }
 
-  /** Takes a content out of the table at once and off the disk in time. */
+  /** Takes a content out of the table at once, and removes its files asynchronously. */
   #remove(content: Content): Promise<void> {
     if (content.isRemoved) return this.#removing.get(content.id) ?? Promise.resolve()
     content.isRemoved = true
@@ -552,7 +553,7 @@ class StoreOnDisk implements Store, ContentHost {
 
   async #removeFiles(content: Content): Promise<void> {
     await content.detach()
-    // Off its name first: a directory that nobody knows would be taken for a content whose record was lost.
+    // Rename first: a directory without a record would be adopted as a content whose record was lost.
     await this.#trash(content.directory, () => this.#journal.append({ t: 'removed', id: content.id }, false))
   }
 
@@ -588,7 +589,7 @@ class StoreOnDisk implements Store, ContentHost {
 
   // In the background.
 
-  /** After the start: what was found is verified, then indexed, and what crashes left is removed. */
+  /** After the start: removes the leftovers of crashes, and verifies and indexes the contents that were found. */
   async #settle(found: FoundContents): Promise<void> {
     const work = async (): Promise<void> => {
       for (const path of found.leftovers)
@@ -600,7 +601,7 @@ class StoreOnDisk implements Store, ContentHost {
         await this.#attempt(`recover ${content.id}`, () => content.recovered())
         this.#room.recount(content)
       }
-      // Counted as earlier versions did it: another one is no reason to remove anything.
+      // Counts data bytes only, as earlier versions did, so that an upgrade alone evicts nothing.
       const dataBytes = [...this.#table.values()].reduce((sum, content) => sum + content.dataBytes, 0)
       await this.#attempt('keep to the quota', () => this.#room.shrink(dataBytes))
       await this.#imageRoom.look()
@@ -613,7 +614,7 @@ class StoreOnDisk implements Store, ContentHost {
     await this.#attempt('look through what was found', work)
   }
 
-  /** Whether a content's manifest can be read; what goes wrong is reported, for nobody asked for it. */
+  /** Whether a content's manifest can be read. A failure is reported as an event, because there is no caller to tell. */
   #isReadable(content: Content): boolean {
     try {
       return this.#readable(content) !== undefined

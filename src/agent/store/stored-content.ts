@@ -1,10 +1,10 @@
 /**
- * One content on this disk: its manifest, its bytes, and which chunks of them are there. Not which contents there are, nor
- * what the journal says: that is the store's, which is told through `ContentHost`.
+ * One content on this disk: its manifest, its bytes, and the set of its present chunks. The table of contents and the journal belong to the
+ * store, which a content calls through `ContentHost`.
  *
- * A complete content that nobody uses keeps a few fields in memory; its manifest is read again when it is asked for. A
- * partial one that was found at the start is read when it is asked for, or by the store in the background; unless the store
- * was closed in order, each chunk that its side file claims is verified before it is in `have`.
+ * An unused complete content keeps only a few fields in memory, and reads its manifest again on demand. A partial content that was found at
+ * the start is read on demand, or by the store in the background. Unless the store was closed cleanly, each chunk that its side file claims
+ * is verified before it enters `have`.
  */
 import * as fs from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
@@ -35,10 +35,10 @@ import { checkChunks, readVerified } from './verification.ts'
 import { Whereabouts } from './whereabouts.ts'
 import { WriteQueue } from './write-queue.ts'
 
-/** What a manifest takes on the disk, and each chunk in it, bytes. */
+/** Bytes that a manifest takes on the disk: a fixed part, and a part per chunk. */
 const MANIFEST_BYTES = 512
 const CHUNK_RECORD_BYTES = 36
-/** Readings that are kept: those of a chunk, and over its ends. */
+/** How many recent reads are cached: those of one chunk, and those across its ends. */
 const MAX_NEAR = 4
 
 /** A content in the store's table. */
@@ -46,7 +46,7 @@ export class Content implements StoredContent {
   readonly id: string
   readonly directory: string
   readonly path: string
-  /** Replaced by another when the bytes go elsewhere. */
+  /** Replaced by a new `DataFile` when the bytes move. */
   data: DataFile
   name: string
   mediaType = ''
@@ -61,11 +61,11 @@ export class Content implements StoredContent {
   isRemoved = false
   /** Bytes that the store's quota counts for it. */
   reservedBytes = 0
-  /** Bytes of disk that it takes in the store, as they were counted when it was complete. */
+  /** Bytes of disk that it takes in the store, measured when it became complete. */
   #takenBytes: number | undefined
   #placedAt: string | undefined
   #stamp: FileStamp | undefined
-  /** Bytes of disk that it takes at most, as its sender says: less than it is long where it has holes. */
+  /** Bytes of disk that it takes at most, according to its sender. Less than its length if it has holes. */
   diskBytes: number = Infinity
   /** How many of its chunks the chunk index knew when it was last added. */
   indexedChunks = 0
@@ -74,21 +74,23 @@ export class Content implements StoredContent {
   readonly #host: ContentHost
   readonly #writes: WriteQueue
   readonly #holders: Set<{ readonly user: string; readonly idle: IdleHold | undefined }> = new Set()
-  /** Undefined while nobody needs it. */
+  /** Undefined while the content is unloaded. */
   #files: ContentFiles | undefined
-  /** The data file's stamp when the store was closed in order. */
+  /** The data file's stamp when the store was closed cleanly. */
   #cleanStamp: FileStamp | undefined
   #recovering: Promise<void> | undefined
-  /** Outputs follow each other: the first may give the store's copy away. */
+  /** Outputs run one after the other, because the first may give the store's copy away. */
   #outputs: Promise<unknown> = Promise.resolve()
   #isHandingOver = false
-  /** Whether the data file has holes where nothing was written: true as long as this process alone has made it, and no chunk in it was bad. */
+  /** Whether unwritten ranges of the data file are sure to be holes. True if this process made the file and found no bad chunk in it. */
   #hasHoles = false
   #finishing: Promise<void> | undefined
-  /** Whether the data file is one of the machine's, too: it is verified when it is read, and a copy takes its name before anything is written. */
+  /** Whether the data file is a hard link to a file of the machine. Then reads are verified, and a copy replaces it before any write. */
   #isShared = false
   #parting: Promise<void> | undefined
-  /** The last reads from files of the machine. One chunk of a directory may have hundreds of them, which are all opened for each reading. */
+  /**
+   * Cache of the last reads from files of the machine. One chunk of a directory may span hundreds of files, and each read opens them all.
+   */
   readonly #near: Map<string, Promise<Uint8Array>> = new Map()
 
   private constructor(directory: string, id: string, label: ContentLabel, host: ContentHost) {
@@ -107,7 +109,7 @@ export class Content implements StoredContent {
     )
   }
 
-  /** A content that was not there before; `open` makes its files. With a `source` its bytes stay there. */
+  /** Creates a new content. `open` makes its files. With a `source`, its bytes stay in that source. */
   static begin(directory: string, manifest: Manifest, label: ContentLabel, source: PlacedSource | undefined, host: ContentHost): Content {
     const content = new Content(directory, toHex(manifest.swarmId), label, host)
     content.#files = ContentFiles.begin(directory, manifest, (error) => host.unsaved(content, error))
@@ -120,7 +122,7 @@ export class Content implements StoredContent {
     return content
   }
 
-  /** A content as the journal has it; `cleanStamp` when its side file can be trusted without a look at the data. */
+  /** Restores a content from its journal record. `cleanStamp` is given if its side file can be trusted without reading the data. */
   static found(directory: string, record: ContentRecord, cleanStamp: FileStamp | undefined, host: ContentHost): Content {
     const content = new Content(directory, record.id, record, host)
     content.mediaType = record.mediaType
@@ -137,7 +139,7 @@ export class Content implements StoredContent {
     return content
   }
 
-  /** A content that the journal doesn't know; what it is comes from its own files. */
+  /** Restores a content that the journal does not know from its own files. */
   static adopted(directory: string, id: string, host: ContentHost): Content {
     const content = new Content(directory, id, { name: '', createdAt: host.now() }, host)
     content.load()
@@ -175,7 +177,7 @@ export class Content implements StoredContent {
     return !this.#host.isNeeded(this)
   }
 
-  /** Those that hold it without a use for it learn that it is gone. */
+  /** Tells the idle holders that the content is gone. */
   endIdleHolds(): void {
     for (const { idle } of [...this.#holders]) idle?.end()
   }
@@ -200,7 +202,7 @@ export class Content implements StoredContent {
     return this.#files !== undefined
   }
 
-  /** Who holds it, for a message. */
+  /** The names of the holders, for a message. */
   get users(): string {
     return [...new Set([...this.#holders].map((holder) => holder.user))].join(', ')
   }
@@ -236,7 +238,7 @@ export class Content implements StoredContent {
     return { kept: version.laterVersions === 0 ? 'last-version' : 'former-version', keptAt: version.path }
   }
 
-  /** Bytes of disk that it needs in the store, as far as is known by now: its own files and their directory, and not those of the machine. */
+  /** Bytes of disk that it is known to need in the store: its own files and their directory, without files of the machine. */
   wantedBytes(): number {
     if (this.stamp !== undefined && this.#takenBytes !== undefined) return this.#takenBytes
     const sideBytes = 2 * BLOCK_BYTES + blocksOf(MANIFEST_BYTES + CHUNK_RECORD_BYTES * this.chunkCount)
@@ -249,7 +251,7 @@ export class Content implements StoredContent {
     return this.stamp !== undefined ? (this.totalBytes ?? 0) : Math.max(this.totalBytes ?? 0, this.#files?.manifest.knownBytes ?? 0)
   }
 
-  /** What the journal is to say of it. */
+  /** Its record for the journal. */
   toRecord(): ContentRecord {
     const { id, contentId, name, mediaType, totalBytes, chunkCount, createdAt, usedAt, isPinned, placedAt, image } = this
     const complete = this.loans.isEmpty ? this.stamp : undefined
@@ -273,13 +275,13 @@ export class Content implements StoredContent {
     }
   }
 
-  /** Reads manifest and side file unless they are in memory; throws `content-damaged` when there is nothing to go by. */
+  /** Reads manifest and side files unless they are in memory. Throws `content-damaged` if the manifest is unreadable. */
   load(): ContentFiles {
     this.#files ??= this.#read()
     return this.#files
   }
 
-  /** Forgets what can be read again: for a complete content that nobody holds. */
+  /** Frees the in-memory state of a complete content that nobody holds. It is read again on demand. */
   unload(): void {
     if (this.stamp !== undefined && !this.isHeld && this.#finishing === undefined) this.#files = undefined
   }
@@ -330,7 +332,7 @@ export class Content implements StoredContent {
     return true
   }
 
-  /** What is to be written of consecutive chunks: what was a hole at its source stays one, for images of disks are mostly holes. */
+  /** The stretches of consecutive chunks that must be written. Zeros stay holes, because disk images are mostly holes. */
   #stretchesOf(firstChunk: number, count: number, parts: readonly Uint8Array[]): readonly Stretch[] {
     const { manifest } = this.load()
     assert(count > 0 && firstChunk + count <= manifest.knownChunks, 'chunks that the manifest knows')
@@ -354,7 +356,7 @@ export class Content implements StoredContent {
     return fromErrno(error, { doing: 'data-dir', path: this.path })
   }
 
-  /** Notes verified consecutive chunks that stay in files which other contents were delivered to. */
+  /** Records verified consecutive chunks that stay in the delivered files of other contents. */
   borrow(firstChunk: number, places: readonly Place<Content>[]): void {
     for (const [i, place] of places.entries()) this.loans.add(firstChunk + i, place)
     this.load().add(firstChunk, places.length)
@@ -406,7 +408,7 @@ export class Content implements StoredContent {
     return (await this.#readNear(first, count)).subarray(at, at + length)
   }
 
-  /** Verified chunks; whoever reads small files one after the other asks for the same ones again. */
+  /** Reads verified chunks through a small cache. A reader of consecutive small files asks for the same chunks repeatedly. */
   #readNear(firstChunk: number, count: number): Promise<Uint8Array> {
     const key = `${firstChunk} ${count}`
     const known = this.#near.get(key)
@@ -438,7 +440,7 @@ export class Content implements StoredContent {
   }
 
   async checkUnchanged(): Promise<boolean> {
-    // An output has just looked, and its bytes are on the way from one name to another.
+    // A running output has just checked, and is renaming the files that hold the bytes.
     if (this.#isHandingOver) return true
     try {
       await this.#checkStamp()
@@ -488,7 +490,7 @@ export class Content implements StoredContent {
     return { chunks, bad }
   }
 
-  /** Takes chunks that were found bad out of what is there. */
+  /** Removes bad chunks from `have`. */
   async drop(bad: readonly number[]): Promise<void> {
     const files = this.load()
     for (const chunk of bad) {
@@ -497,7 +499,7 @@ export class Content implements StoredContent {
     }
     this.#isShared = hasOtherNames(this.path)
     this.#hasHoles = false
-    // The journal first: after a crash in between, a content that is partial has all its claims verified.
+    // The journal comes first. After a crash in between, the content is partial, so all its claims are verified.
     this.stamp = undefined
     this.#host.damaged(this, bad.length)
     await this.#host.record(this, true)
@@ -505,8 +507,8 @@ export class Content implements StoredContent {
   }
 
   /**
-   * Says that the bytes lie in files of the machine from now on, or with no placement in the data file again. `change` does to the
-   * data file what follows from that, while nobody reads it.
+   * Records that the bytes lie in `placements` from now on, or in the data file again if there are none.
+   * `change` adjusts the data file to that while nobody reads it.
    */
   async relocate(placements: readonly Placement[], at: string | undefined, change: () => Promise<void>): Promise<void> {
     const before = this.data
@@ -527,7 +529,7 @@ export class Content implements StoredContent {
     return this.whereabouts.reclaim()
   }
 
-  /** Writes and syncs all that is known of a partial content; returns the stamp under which it can be trusted, if it can. */
+  /** Writes and syncs the whole state of a partial content. Returns the stamp under which that state can be trusted, if there is one. */
   async settle(): Promise<FileStamp | undefined> {
     if (this.#files === undefined || this.stamp !== undefined) return this.#cleanStamp
     const { manifestFile, haveFile, claims } = this.#files
@@ -577,7 +579,7 @@ export class Content implements StoredContent {
     let stamp: FileStamp
     try {
       stamp = await readStamp(this.path)
-      if (stamp.bytes > ownBytes) await shortenFile(this.path, ownBytes) // not by us
+      if (stamp.bytes > ownBytes) await shortenFile(this.path, ownBytes) // another program has extended it
       await Promise.all([
         this.whereabouts.save(),
         this.data.sync(),
@@ -626,7 +628,7 @@ export class Content implements StoredContent {
         () => this.isRemoved || this.#host.isClosing(),
       )
       if (!isDone) return
-      // A claim that stayed would be believed after the next closing in order, though nobody has verified it.
+      // An unverified claim must not stay, because it would be trusted after the next clean close.
       if (good < claims.count || files.claimsMore || isLive) await files.haveFile.replace(files.have)
       files.claims = undefined
       this.#host.recovered(this, good, claims.count - good)
@@ -634,7 +636,7 @@ export class Content implements StoredContent {
     if (this.stamp === undefined && this.isComplete) await this.finish()
   }
 
-  /** Gives the store a data file of its own. */
+  /** Replaces a hard-linked data file by a copy of the store's own. */
   #part(): Promise<void> {
     this.#parting ??= (async () => {
       const before = this.data
@@ -650,7 +652,7 @@ export class Content implements StoredContent {
     return this.#parting
   }
 
-  /** Manifest and side file as they are on the disk. */
+  /** Reads manifest and side files from the disk. */
   #read(): ContentFiles {
     this.#isShared = hasOtherNames(this.path)
     const wasComplete = this.stamp !== undefined
@@ -665,12 +667,12 @@ export class Content implements StoredContent {
     const { files, label } = found
     if (this.name === '' && label !== undefined) this.name = label.name
     if (wasComplete && this.placedAt !== undefined && files.placements.length === 0) {
-      // Nothing says where its bytes are any more.
+      // The placements are lost, so the place of the bytes is unknown.
       this.stamp = undefined
       this.placedAt = undefined
       return this.#read()
     }
-    // A crash came between the bytes' way out of the store and its record.
+    // A crash may have come after the bytes left the store, and before the journal recorded that.
     this.placedAt ??= files.placements[0]?.files[0]?.path
     if (!wasComplete) {
       this.#takeFields(files.manifest)
@@ -683,7 +685,7 @@ export class Content implements StoredContent {
     return files
   }
 
-  /** What the table and the journal say of the content, from what the manifest knows. */
+  /** Updates the fields for the table and the journal from the manifest. */
   #takeFields(manifest: Manifest): void {
     const root = manifest.root()
     this.mediaType = manifest.mediaType

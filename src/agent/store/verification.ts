@@ -1,7 +1,7 @@
 /**
- * Reads chunks and holds them against the manifest: at the start after a crash, when somebody asks (`content verify`), and
- * whenever bytes come from files that are not the store's own. In runs of about a megabyte, so that a content larger than memory
- * passes through one buffer.
+ * Reads chunks and verifies them against the manifest. This happens at the start after a crash, on request (`content verify`), and whenever
+ * bytes come from files that are not the store's own.
+ * Chunks are read in runs of about a megabyte, so a content larger than memory passes through one buffer.
  */
 import type { Manifest } from '../../core/content/manifest.ts'
 
@@ -13,7 +13,7 @@ export interface ByteSource {
 
 const RUN_BYTES = 1024 * 1024
 
-/** Consecutive chunks that are read together: at least one, then as many as fit into `RUN_BYTES`. */
+/** How many consecutive chunks to read together: as many as fit into `RUN_BYTES`, and at least one. */
 export function runLength(manifest: Manifest, firstChunk: number, count: number): number {
   const start = manifest.chunkOffset(firstChunk)
   let length = 1
@@ -22,9 +22,9 @@ export function runLength(manifest: Manifest, firstChunk: number, count: number)
 }
 
 /**
- * Tells of every chunk of `ranges` whether one of the sources holds it; a chunk that cannot be read is not held.
+ * Reports for every chunk of `ranges` whether one of the sources holds it. An unreadable chunk counts as bad.
  *
- * Ends early when `shouldStop` says so; returns whether it got to the end.
+ * Ends early when `shouldStop` returns true. Returns whether it reached the end.
  */
 export async function checkChunks(
   manifest: Manifest,
@@ -48,7 +48,7 @@ export async function checkChunks(
   return true
 }
 
-/** Fills `buffer` with consecutive chunks, each from the first source that has it; resolves with those that none has. */
+/** Fills `buffer` with consecutive chunks, each from the first source that has it. Resolves with the chunks that no source has. */
 export async function readVerified(
   manifest: Manifest,
   sources: readonly ByteSource[],
@@ -65,7 +65,7 @@ export async function readVerified(
     const bytes = buffer.subarray(at, at + manifest.chunkBytes(chunk))
     const isRead = at + bytes.length <= read
     if (isRead && manifest.verifyChunk(chunk, bytes)) continue
-    // Where a run could not be read, the bad sector is in one of its chunks only.
+    // If a run could not be read, a bad sector may affect only one chunk. So the main source is tried again for each.
     const left = isRead || count === 1 ? others : sources
     if (!(await findGood(manifest, left, chunk, bytes))) bad.push(chunk)
   }
@@ -80,7 +80,7 @@ async function findGood(manifest: Manifest, sources: readonly ByteSource[], chun
   return false
 }
 
-/** The bytes read; 0 for an error of the disk, which is a reason to fetch the chunks again like any other. */
+/** Returns the bytes read, or 0 for a disk error. The chunks then count as bad and are fetched again. */
 async function readOrNothing(source: ByteSource, buffer: Uint8Array, position: number): Promise<number> {
   try {
     return await source.read(buffer, position)

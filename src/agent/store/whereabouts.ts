@@ -1,6 +1,6 @@
 /**
- * Where one content's bytes lie: in the store's data file, or in files of the machine (placement.ts). Moves them from one to the other,
- * and looks whether the machine has changed its files since.
+ * Tracks where one content's bytes lie: in the store's data file, or in files of the machine (placement.ts).
+ * Moves them from one to the other, and checks whether those files have changed since.
  */
 import { join } from 'node:path'
 import type { Manifest } from '../../core/content/manifest.ts'
@@ -26,7 +26,7 @@ export class Whereabouts {
     this.#sideFile = join(content.directory, 'places')
   }
 
-  /** Whether the files are known that the store's copy was read from. */
+  /** Whether `leaveAt` has named the files that the store's copy was read from. */
   get hasOrigin(): boolean {
     return this.#origin !== undefined
   }
@@ -41,7 +41,7 @@ export class Whereabouts {
     this.#origin = { path, files }
   }
 
-  /** Lets the store's copy go, now that nobody uses it, if the files that it was read from have not changed. */
+  /** Drops the store's copy of an unused content, if the files that it was read from are unchanged. */
   async leave(): Promise<void> {
     const content = this.#content
     const origin = this.#origin
@@ -64,15 +64,15 @@ export class Whereabouts {
     return savePlacements(this.#sideFile, this.#content.load().placements)
   }
 
-  /** Brings what is good of the bytes back into the data file. */
+  /** Copies the good chunks back into the data file. */
   reclaim(): Promise<void> {
     this.#reclaiming ??= this.#reclaim().finally(() => (this.#reclaiming = undefined))
     return this.#reclaiming
   }
 
   /**
-   * Looks at the first placement's files. Those that are not as they were are read; resolves with how many of their chunks are gone, and
-   * remembers the files as they are now where that is none.
+   * Verifies the changed files of a placement, and resolves with the number of their chunks that are gone.
+   * If none is gone, the files' current looks are saved.
    */
   async check(manifest: Manifest, placement: Placement): Promise<number> {
     const changed = await placement.changed()
@@ -88,7 +88,7 @@ export class Whereabouts {
     return 0
   }
 
-  /** Closes files of the machine that were held open for whoever used the content. */
+  /** Closes the files of the machine that were held open while the content was in use. */
   letGo(placements: readonly Placement[]): void {
     for (const { files } of placements) letGo(files)
   }
@@ -98,7 +98,7 @@ export class Whereabouts {
     const { manifest, have, placements } = content.load()
     if (placements.length === 0 && content.loans.isEmpty) return
     const at = content.placedAt
-    content.placedAt = undefined // its room is to be counted
+    content.placedAt = undefined // so that its room is counted
     try {
       await this.#host.reserve(content)
       const bad: number[] = []

@@ -1,11 +1,13 @@
 /**
- * The writes of one content: one system call at a time, and what queues up behind it goes out merged. Not a cache: a write
- * is done when the kernel has it, and nothing waits for more to come.
+ * Queues the writes of one content. One system call runs at a time, and the writes that queue up behind it are merged.
+ * It is not a cache: a write is done when the kernel has it, and nothing waits for more to come.
  *
- * Each turn takes all that is queued, in order of position; neighbours become one vectored write of at most
- * `MAX_MERGED_BYTES`. So runs that arrive faster than the file system takes them cost fewer calls, not a longer queue of
- * calls. How many bytes may be queued is the caller's limit: it knows from the promises what is under way. Where nothing is queued and the disk is quick,
- * a write is done before `write` returns: while its bytes are in the processor's cache, and without the queue's promises.
+ * Each turn takes all queued writes in order of position. Adjacent ones become one vectored write of at most `MAX_MERGED_BYTES`. So runs
+ * that arrive faster than the file system takes them cost fewer calls.
+ * The caller limits the queued bytes, since the promises tell it how much is pending.
+ *
+ * If the queue is empty and the disk is quick, a write is done before `write` returns. Its bytes are then still in the processor's cache,
+ * and the queue's promises are saved.
  */
 import { MAX_WRITE_BUFFERS } from './files.ts'
 
@@ -19,9 +21,9 @@ interface Write {
   readonly reject: (error: unknown) => void
 }
 
-/** What a queue writes with: all bytes of the buffers at that position, or a rejection. */
+/** Writes all bytes of the buffers at a position, or rejects. */
 export type WriteAt = (buffers: readonly Uint8Array[], position: number) => Promise<void>
-/** The same at once, if that can be; false where it is still to be done. */
+/** Writes synchronously if possible. False if the buffers still have to be written. */
 export type WriteNow = (buffers: readonly Uint8Array[], position: number) => boolean
 
 const WRITTEN = Promise.resolve()
@@ -38,7 +40,7 @@ export class WriteQueue {
     this.#writeNow = writeNow
   }
 
-  /** Writes `parts`, `bytes` long together, to `position`; rejects with what `writeAt` rejected with. */
+  /** Writes `parts`, `bytes` long together, to `position`. Rejects with the error of `writeAt`. */
   write(position: number, bytes: number, parts: readonly Uint8Array[]): Promise<void> {
     try {
       if (this.writeNow(position, parts)) return WRITTEN
@@ -51,7 +53,7 @@ export class WriteQueue {
     })
   }
 
-  /** Writes `parts` before it returns; false where that has to wait, and they are still to be written. Throws what it met. */
+  /** Writes `parts` synchronously. False if that would have to wait, so they still have to be written. Throws the write's errors. */
   writeNow(position: number, parts: readonly Uint8Array[]): boolean {
     return this.#pumping === undefined && this.#writeNow(parts, position)
   }
@@ -62,7 +64,7 @@ export class WriteQueue {
   }
 
   async #pump(): Promise<void> {
-    await Promise.resolve() // what is queued by the same caller without a pause belongs together
+    await Promise.resolve() // lets the writes that a caller queues in one go be merged
     while (this.#queue.length > 0) {
       const writes = this.#queue
       this.#queue = []

@@ -1,6 +1,6 @@
 /**
- * A node's store at full work, told to the parent line by line, until it is killed (kill.test.ts). Contents come from
- * seeds, so that the parent knows every byte.
+ * Works on a store until it is killed, and reports each step to the parent as a line (kill.test.ts).
+ * Contents are made from seeds, so the parent knows every byte.
  */
 import { Manifest } from '../../core/content/manifest.ts'
 import { Random } from '../../core/lib/random.ts'
@@ -14,7 +14,7 @@ function tell(...words: (string | number)[]): void {
   process.stdout.write(`${words.join(' ')}\n`)
 }
 
-/** A content that is known whole, its chunks in any order, many at a time. */
+/** Writes a sealed content, with its chunks in random order and many at a time. */
 async function writeSealed(store: Store, name: string): Promise<string> {
   const sample = makeSample(randomBytes(name, Number(bytesText)), 32 * 1024)
   const content = await store.create(sample.manifest, { name })
