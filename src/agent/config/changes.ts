@@ -1,15 +1,15 @@
-/** Compares the configuration that an agent runs with to one that is read anew: some options can be had at once, others take a restart. */
+/** Compares an agent's running configuration with a newly read one. Some options change at once, others need a restart. */
 import { isDeepStrictEqual } from 'node:util'
 import { OPTION_NAMES, optionRow } from './options.ts'
 import type { OptionName } from './options.ts'
 import type { ResolvedConfig } from './resolve.ts'
 
 export interface ConfigChanges {
-  /** The running one with all that can be changed while it runs. */
+  /** The running configuration with all live changes applied. */
   readonly next: ResolvedConfig
-  /** Keys of options that are others from now on. */
+  /** Keys of the options that change now. */
   readonly changed: readonly string[]
-  /** Keys of those that stay until the next start. */
+  /** Keys of the options that change at the next start. */
   readonly atRestart: readonly string[]
 }
 
@@ -27,7 +27,7 @@ export function changesOf(running: ResolvedConfig, read: ResolvedConfig): Config
   }
 }
 
-/** An address that nobody has named is that of the machine at the moment: the agent follows it by itself. */
+/** Whether this is the default `advertise`. The agent follows the machine's address by itself, so a difference is no change. */
 function isFollowed(name: OptionName, ...configs: readonly ResolvedConfig[]): boolean {
   return name === 'advertise' && configs.every(({ origins }) => origins[name].source === 'default')
 }

@@ -1,6 +1,6 @@
 /**
- * The configuration file: YAML with one key per option, every scalar taken as the text that was written. Only what YAML has for "no value",
- * `null` and `~`, is no text, unless it is quoted: it is the same as nothing behind the colon.
+ * Reads the configuration file: YAML with one key per option. Every scalar is taken as the text that was written.
+ * The exceptions are unquoted `null` and `~`, which mean the same as nothing behind the colon.
  */
 
 import { LineCounter, isCollection, isMap, isScalar, isSeq, parseAllDocuments } from 'yaml'
@@ -18,9 +18,9 @@ export interface FileEntry {
 /** Reads the text of a configuration file; the keys are not checked here. Throws `config-unreadable`. */
 export function readConfigText(path: string, text: string): FileEntry[] {
   const lines = new LineCounter()
-  // The library compares each key with all others, which takes a minute for as many as fit into a file: `requireUnique` does it.
+  // The library's check for unique keys is quadratic and takes a minute on the largest file. `requireUnique` does it instead.
   const options = { uniqueKeys: false, lineCounter: lines, prettyErrors: false }
-  // Pages and word processors put spaces that do not break where plain ones were typed: around keys, where YAML knows none.
+  // Web pages and word processors turn spaces into non-breaking ones. YAML does not accept those around keys.
   const plain = text.replaceAll(/^[ \u00A0]+|(?<=[:-])[ \u00A0]+/gm, (spaces) => ' '.repeat(spaces.length))
   const documents = [...parseAllDocuments(plain, { schema: 'failsafe', customTags: ['null'], ...options })]
   const refuse = (at: Node | number | null | undefined, reason: string): Error =>
@@ -51,7 +51,7 @@ function requireUnique(map: YAMLMap, refuse: Refuse): void {
 
 const NESTED = 'no option takes lists or maps inside of others; a text with a colon and a space in it needs quotes'
 
-/** The value of a key; aliases stand for what their anchors have. */
+/** The value of a key, with aliases resolved. */
 function toRaw(document: Document, key: Node, node: Node | null, refuse: Refuse): RawValue {
   if (isMap(node)) requireUnique(node, refuse)
   const items = isMap(node) ? node.items.map((pair) => pair.value) : isSeq(node) ? node.items : []

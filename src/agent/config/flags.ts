@@ -1,4 +1,4 @@
-/** The agent's options as flags of commander, and back. */
+/** Turns the agent's options into flags of commander, and reads their values back. */
 
 import { Option } from 'commander'
 import { OPTION_NAMES, flagName, optionRow } from './options.ts'
@@ -15,7 +15,7 @@ export function addOptionFlags(command: Command): void {
   }
 }
 
-/** What the command line gave, by flag name, for `loadConfig`: flags that weren't given are absent. */
+/** The values from the command line by flag name, for `loadConfig`. Flags that were not given are absent. */
 export function readOptionFlags(command: Command): Record<string, RawValue> {
   const flags: Record<string, RawValue> = {}
   for (const name of OPTION_NAMES) {
@@ -35,7 +35,7 @@ export function flagText(row: OptionRow): string {
   return `--${flagName(row)} <${placeholderOf(row)}${several ? '...' : ''}>`
 }
 
-/** What stands for the value of an option in help and reference. */
+/** The placeholder for an option's value in help and reference. */
 export function placeholderOf(row: OptionRow): string {
   if (row.placeholder !== undefined) return row.placeholder
   const byKind: Partial<Record<OptionRow['kind'], string>> = { bytes: 'SIZE', space: 'SIZE', rate: 'RATE', duration: 'TIME', integer: 'N' }

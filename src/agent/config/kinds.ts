@@ -1,10 +1,10 @@
 /**
- * How a value of each kind of option is read, checked and written.
+ * Reads, checks and formats the values of each kind of option.
  *
- * Whatever the source, a value comes in as text, as a list of texts or as a map of texts: the environment and flags have nothing
- * else, and the file is read without YAML's guesses at numbers and booleans, so that `zone: 007` stays what was written. Each kind has
- * a function that gives the value of `AgentConfig` or says what is wrong. These are plain functions because each start of an agent waits for them: to load zod takes
- * as long as all the rest of the configuration.
+ * From every source, a value comes in as a text, a list of texts or a map of texts. The environment and flags have nothing else. The file
+ * is read without YAML's guesses at numbers and booleans, so that `zone: 007` stays as written.
+ * Each kind has a function that returns the value for `AgentConfig`, or a `Refusal`. These are plain functions because every start of an
+ * agent waits for them: loading zod takes as long as all the rest of the configuration.
  */
 
 import { isIP } from 'node:net'
@@ -19,22 +19,22 @@ import { parseProxy } from '../sources/proxy.ts'
 import { formatBytes, formatDuration, formatRate, parseBytes, parseDuration, parseRate } from './units.ts'
 import type { OptionRow } from './option.ts'
 
-/** What a source gives for an option, before it was checked. */
+/** An option's value as a source gives it, before it is checked. */
 export type RawValue = string | readonly string[] | Readonly<Record<string, string>>
 
-/** Where paths begin. */
+/** The directories that paths are resolved against. */
 export interface PathStart {
-  /** Of relative ones. */
+  /** For relative paths. */
   readonly baseDirectory: string
-  /** Of those with `~`. */
+  /** For paths that begin with `~`. */
   readonly homeDirectory: string
 }
 
 /** Why a value cannot be taken. */
 export class Refusal {
-  /** A phrase that goes on "The option x cannot be y:". */
+  /** A phrase that continues "The option x cannot be y:". */
   readonly reason: string
-  /** Of a list, the item that is wrong. */
+  /** The wrong item, if the value is a list. */
   readonly item: string | undefined
 
   constructor(reason: string, item?: string) {
@@ -43,7 +43,7 @@ export class Refusal {
   }
 }
 
-/** The value of an option that was given, as `AgentConfig` has it. */
+/** Converts a given value to its form in `AgentConfig`, or returns a `Refusal`. */
 export function readValue(row: OptionRow, start: PathStart, given: unknown): unknown {
   return readerOf(row, start)(given)
 }
@@ -125,7 +125,7 @@ function readerOf(row: OptionRow, start: PathStart): Read<unknown> {
   }
 }
 
-/** What a checked value looks like in the file: a text, a list or a map. What may be a credential is left out. */
+/** Formats a checked value as the file would have it: a text, a list or a map. Possible credentials are left out. */
 export function formatValue(row: OptionRow, value: unknown): RawValue {
   if (row.kind === 'proxy') return withoutUser(String(value))
   if (typeof value === 'number') {
@@ -138,7 +138,7 @@ export function formatValue(row: OptionRow, value: unknown): RawValue {
   return value as RawValue
 }
 
-/** Reads on where the first reader takes the value. */
+/** Passes the result of `first` to `next`, unless it is a refusal. */
 function then<First, Value>(first: Read<First>, next: (value: First) => Value | Refusal): Read<Value> {
   return (given) => {
     const value = first(given)
@@ -157,7 +157,7 @@ function text(given: unknown): string | Refusal {
   return trimmed.length > 4096 ? new Refusal('it is too long') : trimmed
 }
 
-/** A text that a parser takes, which says in words what is wrong with one. */
+/** Reads a text that `parse` accepts. `parse` returns a string to say why it refuses one. */
 function parsed(parse: (given: string) => unknown): Read<string> {
   return then(text, (given) => {
     const result = parse(given)
@@ -165,7 +165,7 @@ function parsed(parse: (given: string) => unknown): Read<string> {
   })
 }
 
-/** As browsers write it in their requests: in lower case, without a default port or a last slash. */
+/** Normalizes an origin as browsers send it: in lower case, without a default port or a trailing slash. */
 function origin(given: string): string | Refusal {
   if (given === '*') return given
   const url = /^https?:\/\/[^/*]+\/?$/i.test(given) && URL.canParse(given) ? new URL(given) : undefined
@@ -195,14 +195,16 @@ export function withoutUser(url: string): string {
   return url.replace(/^(?<scheme>[a-z][a-z0-9+.-]*:\/\/)?[^/?#]*@/i, '$<scheme>…@')
 }
 
-/** The same, or an empty text where the row allows it. */
+/** Like `read`, but gives an empty text for "none" if the row allows that. */
 function orNone(row: OptionRow, read: Read<string>): Read<string> {
   const isNone = (given: string): boolean =>
     (row.emptyIsNone === true && given === '') || (row.offIsNone === true && /^(off|no|none|false)$/i.test(given))
   return (given) => (typeof given === 'string' && isNone(given.trim()) ? '' : read(given))
 }
 
-/** A list, or a text with a line for each (the environment): commands hold commas of their own. */
+/**
+ * Reads commands from a list, or from a text with one per line (the environment). Commas cannot separate them, as commands contain commas.
+ */
 function commands(given: unknown, parse: (given: string) => unknown): string[] | Refusal {
   const split = typeof given === 'string' ? given.split('\n').filter((line) => line.trim() !== '') : given
   return items(split, parsed(parse), 100)

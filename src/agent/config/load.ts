@@ -1,4 +1,4 @@
-/** Gathers what the configuration is made from: the file, the environment and facts of this machine. */
+/** Gathers the inputs of the configuration: the file, the environment and facts of this machine. */
 
 import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
@@ -14,7 +14,9 @@ import type { HostFacts, ResolvedConfig } from './resolve.ts'
 /** The largest configuration file that is read. */
 const MAX_FILE_BYTES = 1_048_576
 
-/** The configuration of this process; `file` is what --config says, else POLYCAST_CONFIG is looked at. Throws as `resolveConfig` does. */
+/**
+ * Loads the configuration of this process. `file` is the value of --config and defaults to POLYCAST_CONFIG. Throws like `resolveConfig`.
+ */
 export async function loadConfig(given: {
   readonly file?: string
   readonly flags: Readonly<Record<string, RawValue>>
@@ -26,12 +28,12 @@ export async function loadConfig(given: {
   if (path === undefined || path === '') return resolveConfig(common)
   const absolute = resolve(host.currentDirectory, path)
   const text = await readText(absolute)
-  // With its library, which takes 50 ms and which an agent without a file does not need.
+  // Loaded lazily: the YAML library takes 50 ms, and an agent without a file does not need it.
   const { readConfigText } = await import('./file.ts')
   return resolveConfig({ ...common, file: { path: absolute, entries: readConfigText(absolute, text) } })
 }
 
-/** What defaults depend on, of this machine. */
+/** The facts of this machine that defaults depend on. */
 export function hostFacts(environment: Readonly<Record<string, string | undefined>>): HostFacts {
   return {
     hostName: hostname(),

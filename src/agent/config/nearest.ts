@@ -1,4 +1,4 @@
-/** The word that somebody probably meant: for unknown keys, by edit distance with swapped neighbours counted as one. */
+/** Suggests the key that a user probably meant, by edit distance. A swap of two neighbours counts as one edit. */
 
 /** The candidate nearest to `word`, or undefined where none is near enough to be worth naming. */
 export function nearest(word: string, candidates: Iterable<string>): string | undefined {
@@ -14,7 +14,7 @@ export function nearest(word: string, candidates: Iterable<string>): string | un
   return best
 }
 
-/** Insertions, deletions, substitutions and swaps of neighbours that lead from `a` to `b`; words beyond 100 characters count as far away. */
+/** The number of insertions, deletions, substitutions and swaps from `a` to `b`. Words beyond 100 characters count as far apart. */
 export function editDistance(a: string, b: string): number {
   if (a.length > 100 || b.length > 100) return a === b ? 0 : 100
   let before: number[] = []

@@ -1,8 +1,8 @@
 /**
- * What one row of the option table may say, and the type that its value has.
+ * The fields of one row of the option table, and the type of its value.
  *
- * The rows themselves are in the `options-*.ts` files and together in `options.ts`; how a value is read, checked and written is
- * `kinds.ts`; which of the sources wins is `resolve.ts`.
+ * The rows are in the `options-*.ts` files, and `options.ts` joins them. `kinds.ts` reads, checks and formats values. `resolve.ts` decides
+ * which source wins.
  */
 
 /** The value that an option of each kind has once it was read: bytes, bytes per second and milliseconds are plain numbers. */
@@ -55,7 +55,7 @@ export type Group =
   | 'Catalog'
   | 'Logs'
 
-/** A default that depends on the machine or on another option; `resolve.ts` computes it, this says it in words. */
+/** A default that depends on the machine or on another option. `resolve.ts` computes it, and this describes it in words. */
 export interface ComputedDefault {
   readonly computed: string
 }
@@ -63,7 +63,7 @@ export interface ComputedDefault {
 /** One option: everything that flags, validation, `--print-config` and the reference need to know of it. */
 export interface OptionRow {
   readonly group: Group
-  /** The key in the file; `--KEY` as a flag (unless `flag` names it) and `POLYCAST_KEY` in the environment come from it. */
+  /** The key in the file. The flag `--KEY` (unless `flag` is set) and the variable `POLYCAST_KEY` are derived from it. */
   readonly key: string
   readonly kind: Kind
   readonly default: string | number | boolean | readonly string[] | Readonly<Record<string, string>> | ComputedDefault
@@ -74,25 +74,25 @@ export interface OptionRow {
   readonly zeroIsNone?: boolean
   /** True where an empty text (or path) is allowed and means none. */
   readonly emptyIsNone?: boolean
-  /** True where the word off says none as well. */
+  /** True where the word off also means none. */
   readonly offIsNone?: boolean
   readonly choices?: readonly string[]
-  /** What a text must match, and how that is said. */
+  /** The pattern that a text must match. `patternText` describes it in words. */
   readonly pattern?: string
   readonly patternText?: string
-  /** Whether a running agent takes another value from its configuration file, on SIGHUP; else the next start does. */
+  /** Whether a running agent takes a new value from its configuration file on SIGHUP. Otherwise it needs a restart. */
   readonly isLive?: boolean
   /** The flag's name where one value is given at a time: `tag` for `tags`. */
   readonly flag?: string
-  /** What stands for the value in help: `PORT`. */
+  /** The placeholder for the value in help: `PORT`. */
   readonly placeholder?: string
   /** One line, for `--help`. */
   readonly summary: string
-  /** What it is, what grows and what shrinks when it is raised, and when to touch it. */
+  /** The text for the reference: the option's meaning, the gains and costs of raising it, and when to change it. */
   readonly doc: string
 }
 
-/** The value type of a row: a choice is one of its choices, anything else what its kind says. */
+/** The value type of a row: the union of its choices, or else the type of its kind. */
 export type ValueOf<Row> = Row extends { readonly kind: 'choice'; readonly choices: readonly (infer Choice)[] }
   ? Choice
   : Row extends { readonly kind: infer K extends Kind }

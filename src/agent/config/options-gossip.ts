@@ -1,4 +1,4 @@
-/** Options of gossip: how members find each other's failures, what protects what they say, and what the node does when something happens. */
+/** Options of gossip: failure detection, encryption, and event handlers. */
 
 /** Rows of the group Gossip. */
 export const GOSSIP_OPTIONS = {

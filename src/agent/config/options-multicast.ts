@@ -1,6 +1,6 @@
-/** Options of what is sent to many at once: whether, where, and how far. */
+/** Options of multicast: whether it is used, on which port, and how far it goes. */
 
-/** Rows of the group Multicast that all of it has in common. */
+/** The general rows of the group Multicast. */
 export const MULTICAST_OPTIONS = {
   multicast: {
     group: 'Multicast',

@@ -1,4 +1,4 @@
-/** Options of the node itself: who it is, where it listens, how it sees the others, what it logs. */
+/** Options of the node itself: its identity, its addresses, membership and logs. */
 
 /** Rows of the groups Node, Addresses, Membership and Logs. */
 export const NODE_OPTIONS = {

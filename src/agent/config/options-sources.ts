@@ -1,4 +1,4 @@
-/** Options of how contents are fetched from http, https and S3 sources. */
+/** Options for fetching contents from http, https and S3 sources. */
 
 /** Rows of the group Sources. */
 export const SOURCE_OPTIONS = {

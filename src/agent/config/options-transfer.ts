@@ -1,4 +1,4 @@
-/** Options of what moves and keeps bytes: the store, destinations, the swarm and deliveries. */
+/** Options of the parts that move and keep bytes: the store, destinations, the swarm and deliveries. */
 
 /** Rows of the groups Store and destinations, Swarm and Deliveries. */
 export const TRANSFER_OPTIONS = {

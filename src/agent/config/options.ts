@@ -41,7 +41,10 @@ export const OPTIONS: typeof NODE_OPTIONS &
 /** A property of `AgentConfig`. */
 export type OptionName = keyof typeof OPTIONS
 
-/** The agent's whole configuration: durations in milliseconds, sizes in bytes, rates in bytes per second, paths absolute; 0 is none where the table says so. */
+/**
+ * The agent's whole configuration. Durations are in milliseconds, sizes in bytes, rates in bytes per second, and paths are absolute.
+ * 0 means none where the table says so.
+ */
 export type AgentConfig = { readonly [Name in OptionName]: ValueOf<(typeof OPTIONS)[Name]> }
 
 /** The names of all options, in the order of the table. */
@@ -62,7 +65,7 @@ export function environmentName(row: OptionRow): string {
   return `POLYCAST_${row.key.toUpperCase().replaceAll('-', '_')}`
 }
 
-/** Variables that begin like an option and are none: what they are for. */
+/** Variables that begin with POLYCAST_ but are not options, each with its purpose. */
 export const RESERVED_ENVIRONMENT: Readonly<Record<string, string>> = {
   POLYCAST_CONFIG: 'path of the configuration file, where --config is not given',
   POLYCAST_UDP_IMPAIRMENT:

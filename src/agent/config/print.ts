@@ -1,4 +1,4 @@
-/** What `polycast agent --print-config` prints: the effective configuration as a file that can be used as one. */
+/** The output of `polycast agent --print-config`: the effective configuration, as a valid configuration file. */
 
 import { stringify } from 'yaml'
 import { formatValue } from './kinds.ts'

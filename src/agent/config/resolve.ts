@@ -1,8 +1,8 @@
 /**
- * From the four sources to the effective configuration: defaults < file < POLYCAST_* environment < flags. The highest source
- * that names an option gives the whole of it; lists and tags are never merged across sources.
+ * Merges four sources into the effective configuration: defaults < file < POLYCAST_* environment < flags.
+ * The highest source that names an option gives its whole value. Lists and tags are never merged across sources.
  *
- * Pure: files, variables and facts of the machine are handed in (`load.ts` gathers them).
+ * This module is pure: `load.ts` gathers the file, the variables and the facts of the machine.
  */
 
 import { dirname, join } from 'node:path'
@@ -19,7 +19,7 @@ import type { FileEntry } from './file.ts'
 import type { RawValue } from './kinds.ts'
 import type { AgentConfig, OptionName } from './options.ts'
 
-/** What defaults depend on. */
+/** The facts of the machine that defaults depend on. */
 export interface HostFacts {
   readonly hostName: string
   readonly isRoot: boolean
@@ -89,7 +89,7 @@ function gather(sources: ConfigSources): Map<OptionName, Given> {
     const { path, entries } = sources.file
     const byKey = new Map(OPTION_NAMES.flatMap((name) => [optionRow(name).key, flagName(optionRow(name))].map((key) => [key, name])))
     for (const { key, value, line } of entries) {
-      // As people type them: Dest_Root is dest-roots.
+      // Case and underscores are tolerated: Dest_Root is dest-roots.
       const name = byKey.get(key.toLowerCase().replaceAll('_', '-'))
       const where = `${path}:${line}`
       if (name === undefined) throw unknown(key, where, byKey.keys())
@@ -104,7 +104,7 @@ function gather(sources: ConfigSources): Map<OptionName, Given> {
   for (const [variable, value] of Object.entries(sources.environment)) {
     if (!variable.startsWith('POLYCAST_') || value === undefined || Object.hasOwn(RESERVED_ENVIRONMENT, variable)) continue
     const name = byVariable.get(variable)
-    // An agent that an event handler or a hook starts, and a service link, are given variables that are not meant for it.
+    // Service links, event handlers and hooks set variables with this prefix that are not options.
     if (name === undefined && (isServiceLink(variable, value) || isHandlerVariable(variable) || isHookVariable(variable))) continue
     if (name === undefined) throw unknown(variable, 'environment', [...byVariable.keys(), ...Object.keys(RESERVED_ENVIRONMENT)])
     given.set(name, { raw: value, origin: { source: 'environment', where: variable }, baseDirectory })
@@ -123,7 +123,7 @@ function gather(sources: ConfigSources): Map<OptionName, Given> {
   return given
 }
 
-/** Kubernetes puts variables for each service of a namespace into every container; those of a service named polycast-… are not meant for us. */
+/** Kubernetes sets variables for each service of a namespace in every container. Those of a service named polycast-… are not options. */
 function isServiceLink(variable: string, value: string): boolean {
   if (variable.endsWith('_PORT') && !variable.endsWith('_SERVICE_PORT')) return /^(tcp|udp|sctp):\/\//.test(value)
   return /_SERVICE_HOST$|_SERVICE_PORT(_[A-Z0-9_]+)?$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/.test(variable)
@@ -187,7 +187,7 @@ function computeDefaults(values: Map<OptionName, unknown>, host: HostFacts): voi
   setDefault('mirror', () => formatAddress(isLoopback(httpBind) ? httpBind : '127.0.0.1', MIRROR_PORT))
 }
 
-/** The option seed and the tags of a seed are one thing: whichever was given, both say so. */
+/** The option seed and the tags of a seed mean the same. If one is given, the other is set too. */
 function withSeedTag(config: AgentConfig, where: (name: OptionName) => string): AgentConfig {
   if (isSeedBy(config.tags)) return { ...config, isSeed: true }
   if (!config.isSeed) return config
@@ -235,7 +235,7 @@ function checkTogether(config: AgentConfig, where: (name: OptionName) => string,
   }
 }
 
-/** Members take a connection only from the one that its certificate names. */
+/** Members accept a connection only from the node that its certificate names. */
 function checkName(config: AgentConfig, where: (name: OptionName) => string, { certifiedName }: HostFacts): void {
   const certified = certifiedName?.(config.dataDirectory)
   if (certified === undefined || certified === config.name) return

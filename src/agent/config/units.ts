@@ -1,8 +1,8 @@
 /**
  * Sizes, rates and durations as people write them: `10GiB`, `50mbit`, `30s`.
  *
- * Each reader gives a plain number in the base unit, or a string that says what is wrong; each writer gives a text that its
- * reader turns into the same number.
+ * Each parser returns a number in the base unit, or a string that explains the problem. Each formatter returns a text that its parser turns
+ * into the same number.
  */
 
 const BYTE_UNITS: Readonly<Record<string, number>> = {
@@ -38,14 +38,14 @@ const DURATION_UNITS: Readonly<Record<string, number>> = {
   w: 604_800_000,
 }
 
-/** Bytes from `1048576`, `512MB` (powers of 1000) or `10GiB`, `10G` (powers of 1024), in any case; else what is wrong. */
+/** Parses bytes: `1048576`, `512MB` (powers of 1000), or `10GiB` and `10G` (powers of 1024). Case does not matter. */
 export function parseBytes(text: string): number | string {
   return parseQuantity(text, BYTE_UNITS, 'write bytes, or a number with kB, MB, GB, TB, KiB, MiB, GiB or TiB')
 }
 
 /**
- * Bytes per second from the same as `parseBytes`, with or without `/s`, or from `50mbit` or `50Mbps`; else what is wrong. `50Mb` is that too, as it is
- * written where networks are spoken of: a small b behind a capital is a bit.
+ * Parses bytes per second: any text that `parseBytes` takes, with or without `/s`, or bits as in `50mbit` and `50Mbps`.
+ * `50Mb` means bits too, as usual for networks: a small b after a capital is a bit.
  */
 export function parseRate(text: string): number | string {
   const problem = 'write bytes per second, a number with a unit of bytes such as 10MB, or bits as 50mbit'
@@ -58,7 +58,7 @@ export function parseRate(text: string): number | string {
   return parseQuantity(quantity, { ...BYTE_UNITS, ...BIT_UNITS }, problem)
 }
 
-/** Milliseconds from `500ms`, `30s`, `5min`, `1h30m`, `7d` or `90`, which is seconds; else what is wrong. */
+/** Parses milliseconds: `500ms`, `30s`, `5min`, `1h30m`, `7d`. A bare number such as `90` means seconds. */
 export function parseDuration(text: string): number | string {
   const problem = 'write seconds, or a number with ms, s, m, h, d or w, such as 30s or 1h30m'
   const parts = /^(?:[\d.]+\s*[a-z]+\s*){2,4}$/i.test(text.trim()) ? (text.match(/[\d.]+\s*[a-z]+/gi) ?? []) : [text]
