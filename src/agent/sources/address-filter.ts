@@ -1,9 +1,9 @@
 /**
- * Which addresses an agent connects to for a source. Whoever may order a fetch makes the agent send requests; without a filter
- * they could make it read what only the agent's machine can reach (server-side request forgery).
+ * Decides which addresses an agent may connect to for a source. A user who may order a fetch makes the agent send requests. Without a
+ * filter, that user could read services that only the agent's machine can reach (server-side request forgery).
  *
- * Addresses are checked after the name was resolved, on the very addresses that are connected to, and again for each redirect:
- * a name that resolves to something else the second time gains nothing.
+ * The check runs after name resolution, on the very addresses that are connected to, and again for each redirect. So a name that resolves
+ * differently the second time gains nothing.
  */
 import type { LookupAddress } from 'node:dns'
 import { lookup } from 'node:dns/promises'
@@ -23,7 +23,7 @@ export class AddressRefusedError extends Error {
   }
 }
 
-// Where clouds serve the machine's own credentials, without asking for any: link-local, and those that are not.
+// Addresses at which clouds serve a machine's credentials without authentication: link-local ones, and some others.
 const METADATA_4 = [
   { address: '169.254.0.0', bits: 16 },
   { address: '100.100.100.200', bits: 32 }, // Alibaba
@@ -53,13 +53,16 @@ export function allowAllButMetadata(address: string): boolean {
   return family !== 0 && !METADATA.check(address, family === 4 ? 'ipv4' : 'ipv6')
 }
 
-/** Throws AddressRefusedError for a URL whose host is an address that is refused: a proxy would connect to it without asking. */
+/** Throws AddressRefusedError if a URL's host is a refused IP address. A proxy would connect to it without any check. */
 export function refuseLiteral(url: URL, allow: AllowAddress): void {
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1')
   if (isIP(host) !== 0 && !allow(host)) throw new AddressRefusedError(host)
 }
 
-/** The addresses of a host that are allowed, in the order of the system. Rejects with AddressRefusedError where there is no other, and with the failure of the lookup. */
+/**
+ * Resolves a host to its allowed addresses, in the system's order. Rejects with AddressRefusedError if none is allowed, or with the error
+ * of the lookup.
+ */
 export async function allowedAddresses(host: string, allow: AllowAddress): Promise<LookupAddress[]> {
   const family = isIP(host)
   const found = family === 0 ? await lookup(host, { all: true }) : [{ address: host, family }]

@@ -17,7 +17,7 @@ async function folder(t: TestContext): Promise<string> {
   return directory
 }
 
-/** Whether the server of the tests is trusted by what these options say. */
+/** Whether the test server is trusted under these options. */
 async function isTrusted(t: TestContext, options: Partial<AuthorityOptions>): Promise<boolean> {
   const server = await UnrulyServer.start('https')
   t.after(() => server.close())

@@ -1,15 +1,15 @@
 /**
- * Who vouches for the certificates of sources: the authorities that Node brings, those of this machine, and those that the operator
- * names. A company's own authority is mostly in the machine's store, where curl finds it and Node does not look.
+ * Collects the certificate authorities that are trusted for sources: those of Node, those of this machine, and those that the operator
+ * names. A company's own authority is usually in the machine's store, which curl reads and Node does not.
  *
- * Putting them together costs about 100 ms of the processor, so it is done once, and again only when one of the files has changed.
+ * Combining them costs about 100 ms of CPU, so the result is cached until one of the files changes.
  */
 import { readdir, readFile, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { createSecureContext, rootCertificates, type SecureContext } from 'node:tls'
 import { explainError, fail } from '../errors.ts'
 
-/** Where to look beside Node's own. */
+/** Where to find authorities beside Node's own. */
 export interface AuthorityOptions {
   /** A file that must be there and hold certificates; empty for none. */
   readonly caFile: string
@@ -19,20 +19,20 @@ export interface AuthorityOptions {
   readonly given: readonly string[]
 }
 
-/** The machine's store, as distributions have it: the first that is there holds everything. */
+/** The machine's store in different distributions. The first file that exists holds everything. */
 const BUNDLES = [
   '/etc/ssl/certs/ca-certificates.crt', // Debian, Ubuntu, Alpine, Arch
   '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem', // Red Hat, Fedora
-  '/etc/pki/tls/certs/ca-bundle.crt', // older ones of them
+  '/etc/pki/tls/certs/ca-bundle.crt', // older Red Hat and Fedora
   '/etc/ssl/ca-bundle.pem', // SUSE
   '/var/lib/ca-certificates/ca-bundle.pem', // SUSE, where the link to it is missing
   '/etc/ssl/cert.pem', // Alpine without the package ca-certificates
 ]
 
-/** Files that are read of one directory. */
+/** The most files that are read from one directory. */
 const MAX_FILES = 2000
 
-/** A file, and what changes when it does. */
+/** A file, with a stamp that changes when the file does. */
 interface Stamped {
   readonly file: string
   readonly stamp: string
@@ -40,14 +40,14 @@ interface Stamped {
 
 let last: { readonly key: string; readonly context: SecureContext } | undefined
 
-/** What the certificates of sources are checked with. Errors: config-invalid, where the file that was named is of no use. */
+/** The TLS context for checking the certificates of sources. Rejects with `config-invalid` if `caFile` is unusable. */
 export async function trustedAuthorities(options: AuthorityOptions): Promise<SecureContext> {
   const { caFile, given } = options
   const own = caFile === '' ? [] : [await stamped(caFile).catch((error: unknown) => Promise.reject(useless(caFile, explainError(error))))]
   const files = [...own, ...(await machineFiles(options.environment))]
   const key = JSON.stringify([files, given])
   if (last?.key === key) return last.context
-  // What is gone or may not be read is as if it were not there, as for OpenSSL: the other authorities remain.
+  // A missing or unreadable file is skipped, as OpenSSL does. The other authorities remain.
   const texts = await Promise.all(files.map(({ file }) => readFile(file, 'latin1').catch(() => '')))
   if (caFile !== '' && certificatesIn(texts[0]!).length === 0) throw useless(caFile, 'no certificate in PEM can be read from it')
   const certificates = [...rootCertificates, ...given, ...texts].flatMap(certificatesIn)

@@ -1,4 +1,4 @@
-/** Cancelling by an AbortSignal, as an error of the table. */
+/** Turns the abort of an AbortSignal into a PolycastError. */
 import { fail, isPolycastError, type PolycastError } from '../errors.ts'
 
 /** The error for an aborted signal: its reason where that is a PolycastError, else `cancelled`. */
@@ -12,8 +12,8 @@ export function throwIfCancelled(signal: AbortSignal): void {
 }
 
 /**
- * Hands on the parts of a stream until the signal is aborted, then throws what `cancelledBy` gives. `release` lets go of what the
- * stream holds: at its end, when its reader leaves, and when the signal is aborted before anything is read.
+ * Yields the parts of a stream until the signal is aborted, then throws the error of `cancelledBy`.
+ * `release` frees the stream's resources. It is called at the end, when the reader leaves, and on an abort even before the first read.
  */
 export function untilCancelled<T>(
   parts: AsyncIterable<T> | Iterable<T>,
@@ -30,7 +30,7 @@ export function untilCancelled<T>(
         throwIfCancelled(signal)
       }
     } catch (error) {
-      throwIfCancelled(signal) // what it held was released under the reading
+      throwIfCancelled(signal) // the read may have failed because an abort released the stream
       throw error
     } finally {
       signal.removeEventListener('abort', onAbort)

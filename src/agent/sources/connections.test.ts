@@ -25,7 +25,7 @@ async function proxyFor(t: TestContext, scheme: 'http' | 'https' = 'http'): Prom
   return proxy
 }
 
-/** Everything through this proxy, this machine's own addresses too. */
+/** Options that send everything through this proxy, including loopback addresses. */
 function through(url: string): HttpSourceOptions {
   const proxies = proxySettings({ httpProxy: '', httpsProxy: '', noProxy: '' }, { all_proxy: url, no_proxy: '<-loopback>' })
   return { ...QUICK, proxies, authorities: [CERTIFICATE] }

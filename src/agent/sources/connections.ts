@@ -1,9 +1,9 @@
 /**
- * The connections of one fetch, or of several: to sources directly or through a proxy, secured and checked. They are kept for the next request to the
- * same place, as far as HTTP allows.
+ * The connections of one or several fetches. They lead to sources directly or through a proxy, with TLS and the address filter applied.
+ * They are kept alive for the next request to the same place, as far as HTTP allows.
  *
- * Every step before the first byte of a request is here, and all of them together are limited in time: resolving the name, connecting,
- * the way through a proxy (CONNECT, RFC 9110 §9.3.6, or SOCKS), TLS. What a proxy does wrong is told of the proxy, by its name.
+ * This module does every step before the first byte of a request, under one timeout: name resolution, connecting, the way through a proxy
+ * (CONNECT, RFC 9110 §9.3.6, or SOCKS), and TLS. An error that a proxy causes names the proxy.
  */
 import http, { type ClientRequest, type ClientRequestArgs } from 'node:http'
 import type { Socket } from 'node:net'
@@ -21,16 +21,16 @@ import { openSocks } from './socks.ts'
 export interface ConnectionOptions {
   readonly allowAddress: AllowAddress
   readonly proxies: ProxySettings
-  /** What certificates are checked with; asked for only where there is one to check. */
+  /** Gives the context for checking certificates. Called only when there is one to check. */
   readonly trust: () => Promise<SecureContext>
-  /** Longest wait for a connection, with everything that belongs to it, in milliseconds. */
+  /** Timeout for a connection with all its steps, in milliseconds. */
   readonly connectTimeoutMs: number
 }
 
-/** The longest head of an answer, as curl takes it; Node's own limit of 16 KiB is less than what some gateways send. */
+/** The longest head of an answer, as in curl. Some gateways exceed Node's own limit of 16 KiB. */
 const MAX_HEAD_BYTES = 300 * 1024
 
-/** Connections; they live until whoever made them closes them. */
+/** A pool of connections. Its creator must close it. */
 export class Connections {
   readonly #options: ConnectionOptions
   readonly #closed = new AbortController()
@@ -40,7 +40,10 @@ export class Connections {
     this.#options = options
   }
 
-  /** Sends a request without a body, on a new connection or on one that is free; `proxy` is its `readerOf`. Failures before it is sent are its `error` as well, already in words. */
+  /**
+   * Sends a request without a body, on a free connection or a new one. `proxy` is the result of `readerOf(url)`.
+   * Failures before sending also come as the request's `error` event, already explained in words.
+   */
   send(
     method: 'GET' | 'HEAD',
     url: URL,
@@ -53,11 +56,12 @@ export class Connections {
       agent: this.#agents[url.protocol]!,
       host: bareHost(url),
       port: portOf(url),
-      // A proxy is told the whole URL (RFC 9112 §3.2.2); inside a tunnel nobody but the source reads it.
+      // A proxy gets the whole URL (RFC 9112 §3.2.2). Inside a tunnel only the source reads the request.
       path: proxy === undefined ? `${url.pathname}${url.search}` : `${url.origin}${url.pathname}${url.search}`,
       headers: { host: url.host, ...headers, ...authorizationFor(proxy) },
       maxHeaderSize: MAX_HEAD_BYTES,
-      // Old servers end lines by LF alone, or name a length beside chunks: curl reads them, and nothing here depends on their refusal.
+      // Old servers end lines with LF alone, or send a length with chunked encoding. curl accepts both, and strictness protects nothing
+      // here.
       insecureHTTPParser: true,
       signal,
     })
@@ -65,7 +69,10 @@ export class Connections {
     return request
   }
 
-  /** The proxy that reads the request for a URL and answers it, if there is one: a tunnel leads to the source itself. Errors: source-failed, where the proxy's URL is none. */
+  /**
+   * The proxy that reads and answers the request for a URL. Undefined if there is none, or if a tunnel leads to the source itself.
+   * Throws `source-failed` if the proxy's URL is invalid.
+   */
   readerOf(url: URL): Proxy | undefined {
     const proxy = url.protocol === 'http:' ? proxyFor(url, this.#options.proxies) : undefined
     return proxy === undefined || isSocks(proxy) ? undefined : proxy
@@ -89,12 +96,12 @@ export class Connections {
     const signal = AbortSignal.any([abort.signal, this.#closed.signal])
     try {
       const proxy = proxyFor(url, this.#options.proxies)
-      // Known beforehand: TLS has to begin at once on a connection that a proxy may close again, or the end of it would be missed.
+      // Loaded first, because TLS has to begin at once. A proxy may close the connection, and that would go unnoticed during a wait.
       const authorities = url.protocol === 'https:' ? await this.#options.trust() : undefined
       const socket = proxy === undefined ? await this.#dialSource(url, signal) : await this.#dialThrough(proxy, url, signal)
       if (authorities === undefined) return socket
       return await secure(socket, bareHost(url), authorities, signal).catch((error: unknown) => {
-        // What a source shows through a tunnel may be the proxy's.
+        // A certificate that comes through a tunnel may be the proxy's.
         throw toldFailure(error, wayThrough(proxy))
       })
     } catch (error) {
@@ -111,7 +118,7 @@ export class Connections {
 
   async #dialThrough(proxy: Proxy, url: URL, signal: AbortSignal): Promise<Socket> {
     const { allowAddress, trust } = this.#options
-    // Names are mostly resolved by the proxy; an address that is refused is not asked of it either.
+    // Names are usually resolved by the proxy. A refused literal address is not requested from it either.
     refuseLiteral(url, allowAddress)
     const isNameTold = proxy.kind !== 'socks5'
     const host = isNameTold ? bareHost(url) : (await orAborted(allowedAddresses(bareHost(url), allowAddress), signal))[0]!.address
@@ -149,7 +156,7 @@ class SourceAgent extends http.Agent {
   }
 }
 
-/** Asks a proxy to pass on what is sent from now on. */
+/** Asks a proxy for a tunnel to the URL's host. */
 function openTunnel(socket: Socket, proxy: Proxy, url: URL, signal: AbortSignal): Promise<void> {
   const target = formatAddress(bareHost(url), portOf(url))
   return new Promise((resolve, reject) => {
@@ -164,7 +171,7 @@ function openTunnel(socket: Socket, proxy: Proxy, url: URL, signal: AbortSignal)
     request.on('error', (error) => reject(signal.aborted ? (signal.reason as Error) : error))
     request.once('connect', ({ statusCode = 0, statusMessage = '' }, _socket, head) => {
       const isOpen = statusCode >= 200 && statusCode < 300
-      // A source waits for the client to begin: who speaks first is the proxy, with a page for people.
+      // A TLS source waits for the client to speak first. So any early bytes are a page from the proxy.
       if (isOpen && head.length === 0) return resolve()
       socket.destroy()
       if (isOpen) return reject(new Error('it sends a page of its own instead'))
@@ -175,12 +182,12 @@ function openTunnel(socket: Socket, proxy: Proxy, url: URL, signal: AbortSignal)
   })
 }
 
-/** Goes before what went wrong with a source on the way through a proxy. */
+/** The prefix for the message of a failure on the way through a proxy. */
 export function wayThrough(proxy: Proxy | undefined): string {
   return proxy === undefined ? '' : `through the proxy ${proxy.name}, `
 }
 
-/** What a proxy means by a status, in words. */
+/** Explains the status of a proxy's refusal. */
 export function refusalOf(status: number): string {
   return status === 407 ? 'it asks for a user and password, which belong into its URL' : 'it refuses'
 }
@@ -202,7 +209,7 @@ function portOf(url: URL): number {
   return url.port === '' ? (url.protocol === 'https:' ? 443 : 80) : Number(url.port)
 }
 
-/** The result, or the signal's reason where that comes first: name resolution can't be stopped. */
+/** Rejects with the signal's reason if that comes before the result. Needed because name resolution cannot be aborted. */
 function orAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(signal.reason as Error)

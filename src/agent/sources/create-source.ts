@@ -1,4 +1,4 @@
-/** The kinds of sources by the scheme of their URL: where a new kind is registered. */
+/** The kinds of sources, by the scheme of their URL. Register a new kind here. */
 import { fileURLToPath } from 'node:url'
 import { fail } from '../errors.ts'
 import { createFileSource } from './file-source.ts'

@@ -9,7 +9,7 @@ const FOUR_B: Address = { address: '10.0.0.2', family: 4 }
 const SIX: Address = { address: '2001:db8::1', family: 6 }
 const SIX_B: Address = { address: '2001:db8::2', family: 6 }
 
-/** Connections that only the test lets answer or fail. */
+/** Fake connections, which succeed or fail when the test says so. */
 function network() {
   const sockets = new Map<string, Socket>()
   const clock = new ManualClock()

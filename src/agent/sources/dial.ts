@@ -1,7 +1,8 @@
 /**
- * Connecting to a name that has several addresses (RFC 8305 §5): each is tried a little after the one before it, or at once when that
- * has failed, and the first that answers is taken. Those that were tried before go on meanwhile: over a slow link an answer may take
- * longer than that little while. (Node's own way gives each address but the last 250 ms and then gives it up.)
+ * Connects to a name that has several addresses (RFC 8305 §5). Each address is tried shortly after the previous one, or at once when that
+ * has failed. The first to answer wins.
+ * Earlier attempts go on meanwhile, because an answer over a slow link may take longer than the delay. (Node's own implementation abandons
+ * each address but the last after 250 ms.)
  */
 import { connect, type Socket } from 'node:net'
 import { systemClock, type Clock } from '../clock.ts'
@@ -29,7 +30,7 @@ export interface DialOptions {
   readonly open?: (address: string, port: number) => Socket
 }
 
-/** A connection to the first of the addresses that answers. Rejects with the first failure when all have failed, and with the signal's reason. */
+/** Connects to the first address that answers. Rejects with the first failure when all have failed, or with the signal's reason. */
 export function dial(addresses: readonly Address[], port: number, options: DialOptions): Promise<Socket> {
   const { signal, clock = systemClock, open = openSocket } = options
   const waiting = inTurns(addresses)
@@ -82,7 +83,7 @@ function openSocket(host: string, port: number): Socket {
   return connect({ host, port, noDelay: true, keepAlive: true })
 }
 
-/** The addresses with the families in turn, that of the first one first (RFC 8305 §4): where one family leads nowhere, the other is next. */
+/** Interleaves the address families, starting with that of the first address (RFC 8305 §4). So a broken family costs only one attempt. */
 function inTurns(addresses: readonly Address[]): Address[] {
   const first = addresses.filter(({ family }) => family === addresses[0]?.family)
   const second = addresses.filter(({ family }) => family !== addresses[0]?.family)

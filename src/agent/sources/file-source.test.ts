@@ -115,7 +115,7 @@ test('a file whose system does not tell its length is read to its end', { skip: 
     assert.equal(totalBytes, Buffer.concat(parts).length)
     assert.deepEqual(files, [], 'a delivery cannot rely on finding the bytes there again')
   }
-  // Hundreds of kilobytes, and others at each reading.
+  // This file has hundreds of kilobytes, which differ at each read.
   const { totalBytes, chunks } = await createFileSource('/proc/self/smaps').open({ signal: new AbortController().signal })
   let text = ''
   for await (const chunk of chunks) text += Buffer.from(chunk).toString('latin1')

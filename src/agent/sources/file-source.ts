@@ -10,14 +10,14 @@ import { stampOf, type FileStamp, type SourceFile } from './source-file.ts'
 import type { OpenOptions, Source, SourceStream, Validator } from './source.ts'
 import { marksOf, readSteadily, readWhole } from './steady-file.ts'
 
-/** Files up to this length are read before anything is said of them: what their file system says of their length may be wrong. */
+/** Files up to this length are read whole before their length is reported, because their file system may report a wrong one. */
 const SMALL_BYTES = 1 << 16
-/** Of a file whose length nobody knows. */
+/** The size of each read from a file of unknown length. */
 const READ_BYTES = 1 << 18
 
 /**
- * A source that reads the file at a path, as long as it is when it is opened. One that is rewritten meanwhile gives `path-changed`;
- * one that grows, or is replaced by a rename, doesn't (steady-file.ts).
+ * A source that reads a file, up to the length that it has when it is opened. A file that is rewritten meanwhile gives `path-changed`.
+ * One that grows, or is replaced by a rename, does not (steady-file.ts).
  */
 export function createFileSource(file: string): Source {
   const location = path.resolve(file)
@@ -64,10 +64,10 @@ async function openFile(file: string, { signal, offset = 0, validator }: OpenOpt
   }
 }
 
-/** What is known of a file, and its bytes from `offset` on. */
+/** The length of a file, and its bytes from `offset` on. */
 interface Reading {
   readonly totalBytes: number | undefined
-  /** Empty where the bytes are not in the file to be found again. */
+  /** Empty if the bytes cannot be read from the file again. */
   readonly files: readonly SourceFile[]
   readonly chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 }
@@ -86,7 +86,7 @@ async function readingOf(handle: FileHandle, file: string, stamp: FileStamp, off
   return { totalBytes: source.bytes, files: [source], chunks: readSteadily({ handle, source, marks: await marksOf(handle, now) }, offset) }
 }
 
-/** The same with names for what fails. */
+/** Yields the chunks, and turns errno errors into PolycastErrors. */
 async function* named(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, file: string): AsyncGenerator<Uint8Array, void> {
   try {
     yield* chunks
@@ -95,7 +95,7 @@ async function* named(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, 
   }
 }
 
-/** Of a file whose length its file system does not tell. */
+/** Reads a file whose file system does not report its length. */
 async function* readToEnd(handle: FileHandle, offset: number): AsyncGenerator<Uint8Array, void> {
   const buffer = Buffer.allocUnsafeSlow(READ_BYTES)
   for (let position = offset; ;) {

@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Validator } from './source.ts'
 
-/** What an answer says of the content as a whole; kept as the validator of a partial content. */
+/** The properties of the whole content, from an answer's headers. Kept as the validator of a partial content. */
 export interface Identity {
   readonly kind: 'http'
   /** With its quotes, and `W/` before them where it is weak. */
@@ -43,22 +43,22 @@ export function ifRangeOf({ etag, lastModified, isDateStrong }: Identity): strin
 }
 
 /**
- * Whether a later answer of the same identity has the same bytes. A weak ETag alone says less than that (RFC 9110 §8.8.1), and a date
- * nothing of a second change within its second.
+ * Whether a later answer with the same identity has the same bytes. A weak ETag does not promise that (RFC 9110 §8.8.1).
+ * Nor does a recent date, which misses a second change within the same second.
  */
 export function tellsVersions(identity: Identity): boolean {
   return hasStrongEtag(identity) || identity.isDateStrong
 }
 
-/** Whether an answer is the version that is held: by the same names, of which one at least tells versions apart. */
+/** Whether an answer is the held version: its validators are the same, and at least one of them tells versions apart. */
 export function isVersion(held: Identity, found: Identity, isPartial: boolean): boolean {
   return tellsVersions(held) && whatChanged(held, found, isPartial) === undefined
 }
 
 /**
- * What makes a server answer briefly where it still has a version. By its ETag that is If-None-Match. By its date the last byte is asked
- * for, on condition that the date is the very same (If-Range, RFC 9110 §13.1.5): after If-Modified-Since many servers take every
- * older file for unchanged, and one that was put back would not be noticed.
+ * The request headers that make a server answer briefly if it still has the held version. With an ETag this is If-None-Match.
+ * With only a date, the last byte is requested on condition that the date is exactly the same (If-Range, RFC 9110 §13.1.5).
+ * If-Modified-Since would miss a restored older file, because many servers report every older file as unchanged.
  */
 export function conditionOf(held: Identity): Record<string, string> {
   const { etag, lastModified, totalBytes } = held
@@ -77,8 +77,8 @@ function isStrong(etag: string): boolean {
 }
 
 /**
- * What tells the second answer's content from the first's, in words; undefined when nothing does. A partial answer (206) may leave out
- * what the first one said; a whole one that does comes from somewhere else.
+ * Describes how the second answer's content differs from the first's, or returns undefined. A partial answer (206) may omit headers that
+ * the first one had. A whole answer that omits them counts as different.
  */
 export function whatChanged(first: Identity, second: Identity, isPartial: boolean): string | undefined {
   const differs = (a: unknown, b: unknown): boolean => a !== b && !(isPartial && b === undefined)
@@ -91,7 +91,7 @@ export function whatChanged(first: Identity, second: Identity, isPartial: boolea
   return whatLengthChanged(first, second)
 }
 
-/** What tells that two answers can't have the same bytes, whatever they are called. */
+/** Describes a difference in length, which proves different bytes regardless of the validators. */
 export function whatLengthChanged(first: Identity, second: Identity): string | undefined {
   if (first.totalBytes !== undefined && second.totalBytes !== undefined && first.totalBytes !== second.totalBytes) {
     return `it had ${first.totalBytes} bytes and has ${second.totalBytes} now`
@@ -99,7 +99,7 @@ export function whatLengthChanged(first: Identity, second: Identity): string | u
   return undefined
 }
 
-/** Reads a validator that was kept; undefined when it is none of this kind. */
+/** Parses a saved validator. Undefined if it is not an HTTP one. */
 export function parseValidator(validator: Validator): Identity | undefined {
   let value: Partial<Identity> | null
   try {
@@ -119,6 +119,6 @@ export function rangeOf(headers: IncomingHttpHeaders): { readonly first: number;
 
 function contentLength(headers: IncomingHttpHeaders): number | undefined {
   const header = headers['content-length']
-  // Beside chunks a length means nothing (RFC 9112 §6.3).
+  // With chunked encoding, Content-Length means nothing (RFC 9112 §6.3).
   return header === undefined || headers['transfer-encoding'] !== undefined ? undefined : Number(header)
 }

@@ -1,4 +1,4 @@
-/** Parts of a content whose digest is known, from servers of which most name no version. */
+/** Fetches parts of a content whose digest is known. Most of the servers send no validator. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { createHttpSource } from './http-source.ts'

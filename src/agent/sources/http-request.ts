@@ -1,6 +1,6 @@
 /**
- * One request over http or https: redirects followed, credentials kept to the origin they were given for, every wait limited. What the
- * answer means, and whether to try again, is http-source.ts's matter.
+ * Makes one request over http or https. It follows redirects, sends credentials only to the origin that they were given for, and has a
+ * timeout on every wait. http-source.ts interprets the answer and decides on retries.
  */
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { fail, isPolycastError, type PolycastError } from '../errors.ts'
@@ -11,7 +11,7 @@ import { decodePercent, redirectTarget, showUrl } from './location.ts'
 import { explainFailure, toldFailure, TransientError } from './network-failure.ts'
 import type { Proxy } from './proxy.ts'
 
-/** How one fetch goes out to the network, with all its tries. */
+/** The settings and connections of one fetch, shared by all its tries. */
 export interface HttpClient {
   readonly url: URL
   /** Sent to the origin of `url` only, since any of them may be a credential; lower-case names. */
@@ -29,7 +29,7 @@ export interface HttpClientOptions extends ConnectionOptions {
   readonly headers: Readonly<Record<string, string>>
   readonly maxRedirects: number
   readonly idleTimeoutMs: number
-  /** Connections that several fetches share; their maker closes them. */
+  /** Connections that several fetches share. Their creator closes them. */
   readonly connections?: Connections | undefined
 }
 
@@ -57,7 +57,7 @@ export function openClient(url: URL, options: HttpClientOptions, signal: AbortSi
 export class HttpAnswer {
   readonly status: number
   readonly headers: IncomingHttpHeaders
-  /** The proxy that it came through and that may have written it; none where a tunnel led to the source. */
+  /** The proxy that the answer came through, and that may have written it. Undefined if a tunnel led to the source. */
   readonly proxy: Proxy | undefined
   readonly #client: HttpClient
   readonly #message: IncomingMessage
@@ -76,7 +76,7 @@ export class HttpAnswer {
     message.on('error', () => undefined)
   }
 
-  /** Whether only the end of the connection says where the body ends: without a length and without chunks, a cut looks the same. */
+  /** Whether only the end of the connection ends the body. Without a length or chunked encoding, a cut looks like the end. */
   get endsWithConnection(): boolean {
     return this.headers['content-length'] === undefined && this.headers['transfer-encoding'] === undefined
   }
@@ -94,7 +94,7 @@ export class HttpAnswer {
     const { signal, idleTimeoutMs } = this.#client
     let isWaiting = false
     let isStalled = false
-    // One timer for the whole body: it strikes only where the source is waited for, not the reader.
+    // One timer for the whole body. It counts only waits for the source, not waits for the reader.
     const timer = setInterval(() => {
       if (!isWaiting) return
       isStalled = true
@@ -126,8 +126,8 @@ export class HttpAnswer {
 }
 
 /**
- * Asks for the client's URL, following redirects, and resolves with the first answer that is none. Throws TransientError, or a
- * PolycastError where trying again is useless.
+ * Requests the client's URL, follows redirects, and resolves with the first answer that is not a redirect.
+ * Throws TransientError, or a PolycastError if a retry is useless.
  */
 export async function get(
   client: HttpClient,
@@ -188,7 +188,7 @@ async function getOnce(client: HttpClient, method: 'GET' | 'HEAD', url: URL, own
     if (signal.aborted) throw cancelledBy(signal)
     if (isLate) throw new TransientError(`${where}it did not answer for ${idleTimeoutMs / 1000} s`)
     if (error instanceof AddressRefusedError) throw fail('source-refused', { url: showUrl(url), address: error.address }, error)
-    // What failed before the request was sent is told already, and has no code any more.
+    // A failure from before the request was sent has been explained already, and has no code.
     const told = toldFailure(error, (error as NodeJS.ErrnoException).code === undefined ? '' : where)
     if (told instanceof TransientError || isPolycastError(told)) throw told
     throw fail('source-failed', { url: showUrl(url), reason: told.message }, error)

@@ -11,7 +11,7 @@ import { answer, inTurn, raw, serve, UnrulyServer, type Handler, type Served } f
 const BYTES = testBytes(300_000)
 const OTHER = testBytes(300_000, 'b')
 const LONG_AGO = new Date('2020-01-02T03:04:05Z')
-/** A change that no answer of a test is a second younger than. */
+/** A modification date in the future, so that it is never a strong validator. */
 const NOT_YET = new Date('2200-01-01T00:00:00Z')
 const QUICK: HttpSourceOptions = { retryPauseMs: 1, longestPauseMs: 5 }
 const PATH = '/content.bin'
@@ -47,7 +47,7 @@ for (const [name, validators] of Object.entries({ 'an ETag': { etag: '"v1"' }, '
   })
 }
 
-// What the network and the server do to one fetch that must come out whole. The first answer breaks off at 30 %.
+// Faults of network and server that a fetch must survive. The first answer breaks off at 30 %.
 const cut: Served = { bytes: BYTES, cutAt: 90_000 }
 const survived: { name: string; handler: Handler; ranges: (string | undefined)[] }[] = [
   { name: '500, then 200', handler: inTurn(answer(500), answer(503), serve({ bytes: BYTES })), ranges: [undefined, undefined, undefined] },

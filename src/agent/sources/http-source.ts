@@ -1,16 +1,16 @@
 /**
  * A source behind http or https.
  *
- * A fetch survives what networks and servers do: it goes on from the byte where it stopped. It never makes a file of two versions:
+ * After a fault of the network or the server, a fetch resumes from the byte where it stopped. It never mixes two versions in one file:
  *
- * - The first answer says which version it is: ETag, Last-Modified, length.
- * - Where the version is certain (a strong ETag, or a Last-Modified older than the answer by a second: RFC 9110 §8.8.2.2), the rest
- *   is asked for by Range with If-Range (§13.1.5), and a server that ignores If-Range is found out by what its 206 says.
- * - Where the caller knows the digest of the whole, no version needs a name: the rest is asked for by Range alone.
- * - Elsewhere, and where a mirror calls its version otherwise, the content is read again from its beginning, and what had been passed
- *   on before is compared by its hash. Only other bytes or another length are a change.
+ * - The first answer identifies the version by ETag, Last-Modified and length.
+ * - If the version is certain (a strong ETag, or a Last-Modified at least a second older than the answer: RFC 9110 §8.8.2.2), the rest is
+ *   requested by Range with If-Range (§13.1.5). The headers of the 206 expose a server that ignores If-Range.
+ * - If the caller knows the digest of the whole, no validator is needed. The rest is requested by Range alone.
+ * - Otherwise, and if a mirror sends other validators, the content is read again from its beginning. The part that was passed on before is
+ *   compared by its hash. Only other bytes or another length count as a change.
  *
- * It is no cache and no browser: no cookies, and a content coding is part of what is stored.
+ * It is neither a cache nor a browser: it keeps no cookies, and stores a content coding without decoding it.
  */
 import type { SecureContext } from 'node:tls'
 import { Blake3Hasher } from '@napi-rs/blake-hash'
@@ -49,26 +49,26 @@ export interface HttpSourceOptions {
   readonly authorities?: readonly string[]
   /** A file with more of them. */
   readonly caFile?: string
-  /** Which proxies lead to sources; without it none does. */
+  /** The proxies that lead to sources. Default: none. */
   readonly proxies?: ProxySettings
-  /** Tries after the first that brings no new byte; see the option source-retries. */
+  /** How many retries may follow each other without a new byte. See the option source-retries. */
   readonly retries?: number
-  /** The pause before the first of them, in milliseconds; each further one is twice as long. */
+  /** The pause before the first retry, in milliseconds. Each further one is twice as long. */
   readonly retryPauseMs?: number
   /** The longest of these pauses, in milliseconds. */
   readonly longestPauseMs?: number
-  /** The longest pause that a server may ask for by Retry-After, in milliseconds; one that asks for more is given up. */
+  /** The longest pause that a server may ask for by Retry-After, in milliseconds. The fetch fails if it asks for more. */
   readonly longestAskedPauseMs?: number
   readonly maxRedirects?: number
   /** Longest wait for a connection, name resolution and TLS included, in milliseconds. */
   readonly connectTimeoutMs?: number
   /** Longest wait for the next byte, the first one included, in milliseconds. */
   readonly idleTimeoutMs?: number
-  /** Called when another try is decided, before the pause that it waits for. */
+  /** Called before the pause of each retry. */
   readonly onRetry?: (pauseMs: number) => void
-  /** Called where a content ended in a way that can't be told from a connection that was cut. */
+  /** Called when the end of a content cannot be told from a cut connection. */
   readonly onDoubtfulEnd?: () => void
-  /** Of `openConnections`, for many fetches from one server; without them each fetch has its own. */
+  /** The result of `openConnections`, for many fetches from one server. Without it each fetch has its own connections. */
   readonly connections?: Connections | undefined
 }
 
@@ -115,7 +115,7 @@ export function createHttpSource(url: URL, options: HttpSourceOptions = {}): Sou
   }
 }
 
-/** Connections for many fetches. The caller closes them, also where it aborts a fetch that reads. */
+/** Opens a pool of connections for many fetches. The caller must close it, even after it has aborted a running fetch. */
 export function openConnections(options: HttpSourceOptions): Connections {
   const settings: Settings = { ...DEFAULTS, ...options }
   return new Connections({ ...settings, trust: trustOf(settings) })
@@ -125,12 +125,12 @@ function trustOf({ authorities: given, caFile }: Settings): () => Promise<Secure
   return () => trustedAuthorities({ given, caFile, environment: process.env })
 }
 
-/** A part that the caller checks with the whole. */
+/** A part that the caller verifies by the digest of the whole. */
 interface ProvenPart extends PartOptions {
   readonly isProven: true
 }
 
-/** One answer that goes on where the fetch is, or before it. */
+/** One answer, which starts at or before the fetch's position. */
 interface Part {
   readonly answer: HttpAnswer
   /** How many of its bytes have been passed on before. */
@@ -142,7 +142,7 @@ class HttpFetch {
   readonly #client: HttpClient
   readonly #settings: Settings
   readonly #startOffset: number
-  /** The caller wants this very version: no other one will do, whatever its bytes. */
+  /** The caller wants exactly this version. Another validator is refused even if the bytes are the same. */
   readonly #isVersionGiven: boolean
   /** The caller knows the digest of the whole: any version will do. */
   readonly #isProven: boolean
@@ -150,13 +150,13 @@ class HttpFetch {
   readonly #end: number | undefined
   /** The next byte to pass on. */
   #position: number
-  /** What the content is by the last answer, here or in the run that is gone on with. */
+  /** The content's identity, from the last answer of this fetch or of the run that it resumes. */
   #identity: Identity | undefined
-  /** What a whole answer calls itself whose first bytes are still being compared with those that were passed on. */
+  /** The identity of a whole answer whose first bytes are still being compared with those that were passed on. */
   #unproven: Identity | undefined
   /** The version that the caller has whole and needs no bytes of. */
   #held: Identity | undefined
-  /** Hash of what was passed on, which tells a later answer from another version; none of what an earlier run had passed on. */
+  /** Hash of the bytes passed on, to tell whether a later answer is another version. Undefined for a resumed or proven fetch. */
   readonly #passedOn: Blake3Hasher | undefined
   #refusesRange = false
   /** Failures since the last new byte. */
@@ -180,13 +180,13 @@ class HttpFetch {
     if (this.#identity === undefined) throw this.#rangeUnsupported()
   }
 
-  /** The content from its first answer on; undefined where that is the version which is held. */
+  /** Opens the stream with the first answer. Undefined if the source still has the held version. */
   async start(): Promise<SourceStream | undefined> {
     const isNamed = this.#identity !== undefined && hasStrongValidator(this.#identity)
     if (this.#position > 0 && !isNamed && !this.#isProven) throw this.#rangeUnsupported()
     const first = await this.#untilAnswered()
     const { headers } = first.answer
-    // Servers that know no conditions send it all: what they call it tells as much, and the rest is not read.
+    // A server that ignores conditions sends the whole content. Its validators tell as much, so the body is not read.
     if (this.#isHeld(first.answer)) return undefined
     const validator = (): string | undefined => versionText(this.#identity!)
     return {
@@ -242,7 +242,7 @@ class HttpFetch {
     if (toRepeat > 0) throw this.#changed(`it ended before byte ${this.#position}, which it had sent before`)
   }
 
-  /** What follows an answer that ended in order: nothing where the content is whole, else the next answer. */
+  /** After an answer that ended normally, gets the next answer. Undefined if the content is whole. */
   async #after(answer: HttpAnswer, hasGrown: boolean): Promise<Part | undefined> {
     const total = this.#identity?.totalBytes
     if (this.#position === total || this.#position === this.#end) return undefined
@@ -253,7 +253,7 @@ class HttpFetch {
     return answer.endsWithConnection ? this.#askForMore(answer) : undefined
   }
 
-  /** Nothing has said how long the content is, nor that this was its end: a server that knows ranges is asked whether there is more. */
+  /** Neither the length of the content nor its end is certain. Asks a server that supports ranges whether there is more. */
   async #askForMore({ status, headers }: HttpAnswer): Promise<Part | undefined> {
     const ifRange = ifRangeOf(this.#identity!)
     const knowsRange = status === 206 || headers['accept-ranges']?.toLowerCase() === 'bytes'
@@ -265,7 +265,7 @@ class HttpFetch {
       more.discard()
       if (more.status === 416) return undefined
       if (isPassing(more.status)) throw this.#busy(more)
-      // It gave a piece of unknown length, and now something else: the whole tells, and is compared.
+      // A range of unknown total length was followed by an unexpected answer. So the whole is read again and compared.
       if (status === 206) return this.#untilAnswered()
     }
     this.#settings.onDoubtfulEnd()
@@ -282,12 +282,12 @@ class HttpFetch {
     }
   }
 
-  /** One request, and what its answer means. */
+  /** Makes one request and interprets its answer. */
   async #ask(): Promise<Part> {
     const ifRange = this.#identity === undefined ? undefined : ifRangeOf(this.#identity)
     const isPart = this.#position > 0 || this.#end !== undefined
     const isPartial = isPart && (ifRange !== undefined || this.#isProven) && !this.#refusesRange
-    // No range begins at the end: where all bytes are here already, the last one is asked for again, to learn whether it is still that version.
+    // A range cannot begin at the end. If all bytes are here already, the last one is requested again to check the version.
     const from = !isPartial ? 0 : this.#position === this.#identity?.totalBytes ? this.#position - 1 : this.#position
     const held = this.#identity === undefined ? this.#held : undefined
     const condition = held === undefined ? {} : conditionOf(held)
@@ -300,7 +300,7 @@ class HttpFetch {
       const isElsewhere = answer.status === 416 || (answer.status === 206 && rangeOf(answer.headers)?.first !== from)
       if (isElsewhere && !isPartial && condition['range'] === undefined) throw this.#error(`it answered with HTTP ${answer.status}`)
       if (isElsewhere || !this.#isOfVersion(answer)) return await this.#askForWhole(answer)
-      // A whole answer to the question for a part: only its ETag can tell that it starts with the bytes before the offset.
+      // The server sent the whole instead of a range. Only a strong ETag proves that it starts with the bytes before the offset.
       if (answer.status !== 206 && this.#startOffset > 0 && !this.#isProven && !hasStrongEtag(this.#identity!))
         throw this.#rangeUnsupported()
       return { answer, repeated: answer.status === 206 ? this.#position - from : this.#position }
@@ -310,7 +310,7 @@ class HttpFetch {
     }
   }
 
-  /** Whether the source has the version that is held; then nothing of its answer is needed. */
+  /** Whether the source still has the held version. Then the answer's body is not needed. */
   #isHeld({ status, headers }: HttpAnswer): boolean {
     return status === 304 || (this.#held !== undefined && isVersion(this.#held, identify(status, headers), status === 206))
   }
@@ -322,7 +322,7 @@ class HttpFetch {
     return await this.#ask()
   }
 
-  /** S3 and its likes say in XML why they refuse. */
+  /** S3 and similar stores explain a refusal in XML. */
   async #refusalIn(answer: HttpAnswer): Promise<Refusal | undefined> {
     if (EXPECTED.has(answer.status) || !/^(?:application|text)\/xml/i.test(answer.headers['content-type'] ?? '')) return undefined
     const { readRefusal } = await import('./s3/refusal.ts')
@@ -332,7 +332,7 @@ class HttpFetch {
   #requireSuccess(answer: HttpAnswer, refusal: Refusal | undefined): void {
     const { status, proxy } = answer
     const url = showUrl(this.#client.url)
-    // A proxy answers for the source where it refuses, or can't reach it.
+    // A proxy answers in place of the source when it refuses the request or cannot reach the source.
     const through = proxy === undefined ? '' : `, through the proxy ${proxy.name}`
     const cause = refusal === undefined ? {} : { cause: `: ${refusal.words}` }
     if (status === 404 || status === 410) throw fail('source-not-found', { url, status, ...cause })
@@ -340,7 +340,7 @@ class HttpFetch {
     if (status === 401 || status === 403 || refusal?.isOfSigner === true)
       throw fail('source-forbidden', { url, status: proxy === undefined ? status : `${status}${through}`, ...cause })
     if (isPassing(status)) throw this.#busy(answer, cause.cause)
-    // "Not modified" says nothing to one who has named no version.
+    // "Not modified" is meaningless if the request named no version.
     const isAsked = status !== 304 || (this.#identity === undefined && this.#held !== undefined)
     if (!EXPECTED.has(status) || !isAsked) throw this.#error(`it answered with HTTP ${status}${cause.cause ?? ''}`)
   }
@@ -351,8 +351,8 @@ class HttpFetch {
   }
 
   /**
-   * Notes the version of an answer. False for a part of another version than that of the bytes which are here; a whole answer is taken
-   * whatever it calls its version, since its first bytes are compared with them.
+   * Records the version of an answer. False for a partial answer of another version than the bytes so far.
+   * A whole answer is accepted with any validators, because its first bytes are compared with those passed on.
    */
   #isOfVersion({ status, headers }: HttpAnswer): boolean {
     const found = identify(status, headers)
@@ -368,7 +368,7 @@ class HttpFetch {
     if (change !== undefined && !isComparable) throw this.#changed(change)
     if (change !== undefined && status === 206) return false
     const identity = { ...(change === undefined ? known : found), totalBytes: known.totalBytes ?? found.totalBytes }
-    // A range of another version would fit by its name before its bytes are known to.
+    // Keep the old identity until the bytes are compared. Otherwise a range of another version would be accepted by its validators.
     this.#unproven = change === undefined || this.#position === 0 ? undefined : identity
     if (this.#unproven === undefined) this.#identity = identity
     return true
@@ -382,7 +382,7 @@ class HttpFetch {
     throw this.#changed(`its first ${this.#position} bytes are not the same at the second reading`)
   }
 
-  /** Waits before the next try; throws where there is none. */
+  /** Waits before the next try, or throws if there is to be none. */
   async #pauseAfter(error: unknown): Promise<void> {
     if (!(error instanceof TransientError)) throw isPolycastError(error) ? error : this.#error(String(error), error)
     if (this.#position > this.#positionAtFailure) this.#failures = 0
@@ -427,15 +427,15 @@ class HttpFetch {
   }
 }
 
-/** Answers with a content, or about one: 203 is of a proxy that has changed something and says so (RFC 9110 §15.3.4). */
+/** Statuses that carry or concern a content. 203 comes from a proxy that has changed something (RFC 9110 §15.3.4). */
 const EXPECTED: ReadonlySet<number> = new Set([200, 203, 206, 304, 416])
 
-/** Whether a server that answers so may do better at the next try. */
+/** Whether a status is transient, so that a retry may succeed. */
 function isPassing(status: number): boolean {
   return status >= 500 || status === 408 || status === 425 || status === 429
 }
 
-/** The longest validator that is worth keeping, in characters; longer headers are not meant for it. */
+/** The longest validator that is kept, in characters. Real validators are shorter. */
 const MAX_VERSION_CHARACTERS = 2048
 
 function versionText(identity: Identity): string | undefined {

@@ -1,4 +1,4 @@
-/** Whatever goes wrong with a source whose content changes, what comes out of it is one of its versions, or an error. */
+/** Under any faults, a source whose content changes yields one of its versions or an error. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../../core/lib/random.ts'
@@ -9,7 +9,7 @@ import { answer, serve, UnrulyServer, type Handler, type Served } from './testin
 
 const RUNS = 200
 
-/** A source as the seed has it: two versions, the second from some request on, each answer with faults of its own. */
+/** A source made from a seed: two versions, the second from some request on, and random faults in each answer. */
 function unruly(random: Random, versions: readonly Uint8Array[]): Handler {
   const pick = <T>(...values: T[]): T => values[random.below(values.length)]!
   const tag = pick('strong', 'weak', 'none')
@@ -23,7 +23,7 @@ function unruly(random: Random, versions: readonly Uint8Array[]): Handler {
     if (random.below(8) === 0) return answer(pick(429, 500, 503))(request, response, count)
     const version = count < changesAt ? 0 : 1
     const bytes = versions[version]!
-    // Mirrors may have names of their own for the same bytes.
+    // Mirrors may have their own ETags for the same bytes.
     const name = `"${version}${pick('', '', 'mirror')}"`
     serve({
       ...habits,

@@ -39,7 +39,7 @@ for (const [header, name] of [
   ["attachment; filename*=UTF-8''..%2F..%2Fx", 'x'],
   ["attachment; filename=plain; filename*=UTF-8''%ff", 'plain'],
   ["attachment; filename=plain; filename*=UTF-8''..", 'plain'],
-  // Decoding these is what neither curl does nor RFC 6266 asks for.
+  // curl does not decode these, and RFC 6266 does not ask for it.
   ['attachment; filename="a%20b.txt"', 'a%20b.txt'],
 ] as const) {
   test(`the name in ${header ?? 'no header'} is ${name ?? 'none'}`, () => assert.equal(nameFromDisposition(header), name))

@@ -1,13 +1,13 @@
-/** Locations of sources as text: what may be shown of them, and what a content is called after them. */
+/** Locations of sources as text: how to show them safely, and how to name a content after them. */
 
 export const DEFAULT_MEDIA_TYPE = 'application/octet-stream'
 
-/** Longest name taken from a source, in UTF-8 bytes: what file systems take as one component. */
+/** Longest name taken from a source, in UTF-8 bytes. It is the limit of file systems for one path component. */
 const MAX_NAME_BYTES = 255
 
 /**
- * A URL without what may be a credential: user, password and fragment are cut, a query is replaced by `?…` (signed URLs carry their
- * key there).
+ * Formats a URL without possible credentials. User, password and fragment are cut. A query becomes `?…`, because signed URLs carry their
+ * key there.
  */
 export function showUrl(url: URL): string {
   return `${url.protocol}//${url.host}${url.pathname}${url.search === '' ? '' : '?…'}`
@@ -38,8 +38,8 @@ export function nameFromUrl(url: URL): string {
 }
 
 /**
- * The `filename` of a Content-Disposition header (RFC 6266), `filename*` first; undefined without a usable one. Takes what servers
- * send beside the grammar as curl does: raw UTF-8, blanks without quotes, single quotes, whole paths.
+ * The `filename` of a Content-Disposition header (RFC 6266), preferring `filename*`. Undefined without a usable one.
+ * Like curl, it accepts common breaches of the grammar: raw UTF-8, unquoted blanks, single quotes, whole paths.
  */
 export function nameFromDisposition(header: string | undefined): string | undefined {
   const values = new Map<string, string>()
@@ -54,11 +54,11 @@ const PARAMETER = /;\s*(?<name>[^\s=;"]+)\s*=\s*(?<value>"(?:[^"\\]|\\.)*"|'[^';
 
 function unquoted(value: string): string {
   if (value.startsWith("'") && value.endsWith("'")) return value.slice(1, -1)
-  // Only these two are escaped by those who mean it; other backslashes are those of a path.
+  // Servers escape only these two characters. Other backslashes belong to a path.
   return value.startsWith('"') ? value.replaceAll(/^"|"$/g, '').replaceAll(/\\(["\\])/g, '$1') : value
 }
 
-/** `utf-8'en'%e2%82%ac` (RFC 8187 §3.2), or undefined where it is not that. */
+/** Decodes a value like `utf-8'en'%e2%82%ac` (RFC 8187 §3.2). Undefined for any other form. */
 function decodeExtended(value: string | undefined): string | undefined {
   const groups = /^(?<charset>utf-8|iso-8859-1)'[^']*'(?<text>.*)$/i.exec(value ?? '')?.groups
   if (groups === undefined) return undefined
@@ -66,12 +66,12 @@ function decodeExtended(value: string | undefined): string | undefined {
   return groups['charset']!.toLowerCase() === 'utf-8' ? fromUtf8(bytes) : bytes
 }
 
-/** The text of a header, which Node gives with a character for each byte: nearly all servers mean UTF-8, some old ones Latin-1. */
+/** Decodes a header, which Node gives with one character per byte. Nearly all servers mean UTF-8, some old ones Latin-1. */
 function headerText(header: string): string {
   return fromUtf8(header) ?? header
 }
 
-/** Bytes as characters, read as UTF-8; undefined where they are none. */
+/** Decodes a string of one character per byte as UTF-8. Undefined if it is invalid. */
 function fromUtf8(bytes: string): string | undefined {
   try {
     return UTF8.decode(Buffer.from(bytes, 'latin1'))
@@ -82,7 +82,7 @@ function fromUtf8(bytes: string): string | undefined {
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
-/** The URL that a Location header leads to, its bytes beyond ASCII kept as they are; null where it is none. */
+/** The URL of a Location header, with its non-ASCII bytes preserved. Null if it is not a URL. */
 export function redirectTarget(header: string, from: URL): URL | null {
   const ascii = header.replaceAll(/[\u0080-\u00ff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`)
   return URL.parse(ascii, from.href)

@@ -1,13 +1,13 @@
-/** Failures on the way to a source: which may be over at the next try, and how they are told. */
+/** Failures on the way to a source: which of them are worth a retry, and how they are worded. */
 import { explainErrno, isPolycastError } from '../errors.ts'
 import { AddressRefusedError } from './address-filter.ts'
 
-/** Something that may be over at the next try: the network, a server that restarts. */
+/** A failure that a retry may overcome, such as a network fault or a server that restarts. */
 export class TransientError extends Error {
   override readonly name: string = 'TransientError'
-  /** What the server asked to wait, in milliseconds. */
+  /** The pause that the server asked for, in milliseconds. */
   readonly retryAfterMs: number | undefined
-  /** True when the body ended early and orderly: the server thinks that it has sent all. */
+  /** True when the body ended early but cleanly, so the server thinks that it has sent all. */
   readonly isShort: boolean
 
   constructor(message: string, options: { retryAfterMs?: number | undefined; isShort?: boolean; cause?: unknown } = {}) {
@@ -19,7 +19,9 @@ export class TransientError extends Error {
 
 const TRANSIENT = new Set(['ECONNRESET', 'ECONNREFUSED', 'ECONNABORTED', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH', 'EAI_AGAIN'])
 
-/** A failure in words, as one that may be over at the next try where it may. What was told already stays as it is; `where` goes before the words. */
+/**
+ * Words a failure, as a TransientError if a retry may help. `where` prefixes the message. An error that is worded already stays as it is.
+ */
 export function toldFailure(error: unknown, where: string = ''): Error {
   if (error instanceof TransientError && where === '') return error
   if (isPolycastError(error) || error instanceof AddressRefusedError) return error
@@ -30,7 +32,7 @@ export function toldFailure(error: unknown, where: string = ''): Error {
     : new Error(words, { cause: error })
 }
 
-/** What went wrong in words, with the errno behind them. */
+/** Describes a failure in words, followed by its errno. */
 export function explainFailure(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException
   if (code?.startsWith('HPE_') === true) return `it does not speak HTTP as it should (${message})`

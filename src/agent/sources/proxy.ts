@@ -1,19 +1,19 @@
 /**
- * Which proxy leads to a URL, by the rules that curl has for the variables of the environment: `http_proxy`, `https_proxy`, `all_proxy`
- * and `no_proxy`, the lower-case spelling first, an empty one as if it were not there.
+ * Chooses the proxy for a URL, by curl's rules for the variables `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy`.
+ * The lower-case spelling comes first, and an empty variable counts as unset.
  *
- * Three departures, each because an agent is a service and not a command that somebody types:
- * - `HTTP_PROXY` counts as well, unless the process is a CGI script: there a client sets it by the header `Proxy`. Units of systemd
- *   and container images mostly set the upper-case names.
- * - `localhost`, `127.0.0.1` and `::1` are this machine, which no proxy reaches: they are asked directly unless `no_proxy` holds
- *   `<-loopback>`, as Chromium has it. Other addresses of 127.0.0.0/8 were set up by somebody and follow the rules of any other.
+ * It departs from curl in three ways, because an agent is a service and not a typed command:
+ * - `HTTP_PROXY` counts too, because systemd units and container images mostly set the upper-case names. The exception is a CGI script,
+ *   where a client can set it by the header `Proxy`.
+ * - `localhost`, `127.0.0.1` and `::1` are this machine, which no proxy reaches. They are asked directly unless `no_proxy` holds
+ *   `<-loopback>`, as in Chromium. Other addresses of 127.0.0.0/8 were set up on purpose and follow the normal rules.
  * - `no_proxy` takes ports (`host:8443`), and blanks as well as commas between its entries.
  */
 import { BlockList, isIP } from 'node:net'
 import { fail } from '../errors.ts'
 import { decodePercent } from './location.ts'
 
-/** Where the proxies are named, as text; empty is none. */
+/** The proxy settings as text. Empty means none. */
 export interface ProxySettings {
   readonly http: ProxySetting
   readonly https: ProxySetting
@@ -29,9 +29,9 @@ export interface ProxySetting {
 
 /** A proxy that a URL is fetched through. */
 export interface Proxy {
-  /** As it may be shown and logged: without credentials, with the place that names it. */
+  /** The name for messages and logs: the URL without credentials, and the option or variable that set it. */
   readonly name: string
-  /** How it is spoken to: `socks5` is told addresses and `socks5h` names, as for curl. */
+  /** Its protocol. As in curl, `socks5` is given addresses and `socks5h` names. */
   readonly kind: 'http' | 'https' | 'socks5' | 'socks5h'
   readonly host: string
   readonly port: number
@@ -40,7 +40,7 @@ export interface Proxy {
   readonly password: string
 }
 
-/** What the configuration says; empty where it says nothing. */
+/** The proxy options of the configuration. Empty means unset. */
 export interface ProxyOptions {
   readonly httpProxy: string
   readonly httpsProxy: string
@@ -66,7 +66,7 @@ export function proxySettings(options: ProxyOptions, environment: Readonly<Recor
   }
 }
 
-/** The proxy that a URL is fetched through; undefined where it is asked directly. Errors: source-failed, where the proxy's URL is none. */
+/** The proxy for a URL, or undefined if the URL is asked directly. Throws `source-failed` if the proxy's URL is invalid. */
 export function proxyFor(url: URL, settings: ProxySettings): Proxy | undefined {
   const setting = url.protocol === 'https:' ? settings.https : settings.http
   if (setting.url === '' || isException(url, settings.exceptions)) return undefined
@@ -77,14 +77,17 @@ export function proxyFor(url: URL, settings: ProxySettings): Proxy | undefined {
 
 const KINDS: readonly Proxy['kind'][] = ['http', 'https', 'socks5', 'socks5h']
 
-/** Understands the URL of a proxy as curl does: http without a scheme, port 1080 (443 for https) without a port. A text says what is wrong, never the credentials. */
+/**
+ * Parses the URL of a proxy as curl does. The default scheme is http, and the default port 1080 (443 for https).
+ * A string result explains the problem, without the credentials.
+ */
 export function parseProxy(text: string): Proxy | string {
   const withScheme = /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `http://${text}`
   const url = URL.parse(withScheme)
   if (url === null || url.hostname === '') return 'it is not a URL such as http://HOST:PORT'
   const kind = KINDS.find((one) => `${one}:` === url.protocol)
   if (kind === undefined) return `proxies of the kind ${url.protocol.slice(0, -1)} are not known, only ${KINDS.join(', ')}`
-  // The parser leaves out a port that is the scheme's own.
+  // The URL parser drops a port that is the scheme's default.
   const hasOwnPort = /^[^:]+:\/\/(?:[^/?#]*@)?(?:\[[^\]]*\]|[^:/?#]*):\d+/.test(withScheme)
   const defaultPort = kind === 'https' ? 443 : 1080
   const port = url.port !== '' ? Number(url.port) : hasOwnPort && kind === 'http' ? 80 : defaultPort
@@ -115,7 +118,7 @@ function isThisMachine(host: string): boolean {
   return host === '127.0.0.1' || host === '::1' || host === 'localhost' || host.endsWith('.localhost')
 }
 
-/** An address is meant by itself or its network, a name by itself or a domain that it is in. */
+/** Whether an entry matches a host. An address matches itself or its network. A name matches itself or a parent domain. */
 function isMeant(host: string, entry: string): boolean {
   if (entry === '*') return true
   const family = isIP(host)

@@ -1,17 +1,17 @@
 /**
- * Calls of the file system for thousands of small files. On a disk of this machine they are made at once, which takes a fifth of the CPU of
- * handing each to the thread pool. The thread has other work: every other millisecond that gets a turn, and after a call that took long
- * the next ones are asynchronous. (store/pace.ts is for long reads and writes and more careful.) A file server that does not answer would
- * stop the thread for good: where one may be meant, every call is asynchronous.
+ * File system calls for thousands of small files. On a local disk they are synchronous, which takes a fifth of the CPU of handing each to
+ * the thread pool. So that the thread's other work goes on, the event loop turns every 2 ms, and the calls after a slow one are
+ * asynchronous. (store/pace.ts does the same, more carefully, for long reads and writes.)
+ * A file server that does not answer would stop the thread for good. So every call is asynchronous if the directory may be on one.
  */
 import * as fs from 'node:fs'
 import { readFile, realpath } from 'node:fs/promises'
 import { nativePath } from '../native-path.ts'
 import type { ReadableFile } from './steady-file.ts'
 
-/** For so long calls are made at once before the event loop turns. */
+/** Synchronous calls go on for this long before the event loop turns. */
 const TURN_MS = 2
-/** A call that took as long had to wait for the disk; so many after it are asynchronous. */
+/** A call that took longer had to wait for the disk. The next `CAREFUL_CALLS` are then asynchronous. */
 const SLOW_MS = 8
 const CAREFUL_CALLS = 32
 const LOCAL_TYPES: ReadonlySet<string | undefined> = new Set([
@@ -38,17 +38,17 @@ export class QuickFiles {
     this.#isLocal = isLocal
   }
 
-  /** For all that is below a directory, which need not be there. */
+  /** Creates the calls for everything below a directory, which need not exist. */
   static async below(directory: string): Promise<QuickFiles> {
     try {
       const path = await realpath(nativePath(directory), { encoding: 'buffer' })
       return new QuickFiles(isLocal(path.toString('latin1'), await readFile('/proc/self/mountinfo', 'latin1')))
     } catch {
-      return new QuickFiles(false) // not there, or not Linux: the next call says what is wrong
+      return new QuickFiles(false) // missing, or not Linux: the next call reports any fault
     }
   }
 
-  /** What has a name, links not followed. */
+  /** The status of a path, without following links. */
   lookAt(path: string): Promise<fs.BigIntStats> {
     const name = nativePath(path)
     return this.#call(
@@ -100,7 +100,9 @@ export class QuickFiles {
   }
 }
 
-/** Whether a directory is on a disk of this machine, and nothing is mounted below it; paths in Latin-1, `mounts` as /proc/self/mountinfo has them. */
+/**
+ * Whether a directory is on a local disk, with nothing mounted below it. Paths are Latin-1. `mounts` is the text of /proc/self/mountinfo.
+ */
 export function isLocal(directory: string, mounts: string): boolean {
   const below = directory === '/' ? '/' : `${directory}/`
   let type: string | undefined
@@ -109,7 +111,7 @@ export function isLocal(directory: string, mounts: string): boolean {
     const [mount = '', system = ''] = line.split(' - ')
     const point = (mount.split(' ')[4] ?? '').replaceAll(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(parseInt(digits, 8)))
     if (point.startsWith(below) && point !== below) return false
-    // Of several at one point, the last one is seen.
+    // Of several mounts at one point, the last one is visible.
     if (point.length >= longest && below.startsWith(point.endsWith('/') ? point : `${point}/`)) {
       type = system.split(' ')[0]
       longest = point.length

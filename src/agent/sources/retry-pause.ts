@@ -1,8 +1,8 @@
-/** The pause before a source is asked again: how long the source wants it, and the waiting. */
+/** The pause before a retry: reads the length that the source asks for, and waits. */
 import type { IncomingHttpHeaders } from 'node:http'
 import { cancelledBy } from './cancel.ts'
 
-/** Milliseconds that a Retry-After header asks for (RFC 9110 §10.2.3): seconds, or a date, which is one of the server's clock. */
+/** Milliseconds that a Retry-After header asks for (RFC 9110 §10.2.3). It holds seconds, or a date by the server's clock. */
 export function retryAfter(headers: IncomingHttpHeaders): number | undefined {
   const asked = headers['retry-after']
   if (asked === undefined) return undefined

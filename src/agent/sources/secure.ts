@@ -1,8 +1,8 @@
-/** TLS on a connection to a source or a proxy: who is at the other end is checked, and an authority that is missing is named. */
+/** Starts TLS on a connection to a source or a proxy. It checks the other end's certificate, and names the authority if that is unknown. */
 import { isIP, type Socket } from 'node:net'
 import { connect, type SecureContext, type TLSSocket } from 'node:tls'
 
-/** What OpenSSL says where the chain of certificates ends at nobody who is trusted. */
+/** OpenSSL's codes for a certificate chain that ends at no trusted authority. */
 const UNKNOWN_AUTHORITY = new Set([
   'CERT_UNTRUSTED',
   'DEPTH_ZERO_SELF_SIGNED_CERT',
@@ -14,7 +14,7 @@ const UNKNOWN_AUTHORITY = new Set([
 
 /** Speaks TLS on an open connection from now on. Rejects where the certificate isn't that of `host`, and with the signal's reason. */
 export function secure(socket: Socket, host: string, secureContext: SecureContext, signal: AbortSignal): Promise<TLSSocket> {
-  // Its failures are told by the one around it.
+  // The TLS socket reports the plain socket's errors.
   socket.on('error', () => undefined)
   const secured = connect({
     socket,
@@ -24,7 +24,7 @@ export function secure(socket: Socket, host: string, secureContext: SecureContex
     ...(isIP(host) === 0 ? { servername: host } : {}),
   })
   let issuer = ''
-  // Before Node checks the certificate: when it has refused it, the connection is gone and with it the name.
+  // Runs before Node checks the certificate. After a refusal the connection is gone, and the issuer's name with it.
   secured.prependOnceListener('secure', () => {
     issuer = lastIssuer(secured)
   })
@@ -62,7 +62,7 @@ function unknownAuthority(issuer: string, message: string): string {
   return `its certificate is ${whose}, which the agent that fetches does not know; its option --ca-file FILE adds one (${message})`
 }
 
-/** Who signed the last certificate that the other end has shown. */
+/** The issuer of the last certificate that the other end has shown. */
 function lastIssuer(secured: TLSSocket): string {
   let certificate = secured.getPeerCertificate(true)
   const seen = new Set<string>()

@@ -7,7 +7,7 @@
  */
 import { isIP, type Socket } from 'node:net'
 
-/** Where the proxy is to connect to, and who asks. */
+/** The address that the proxy is to connect to, and the credentials for the proxy. */
 export interface SocksTarget {
   /** An address, or a name that the proxy resolves. */
   readonly host: string
@@ -25,7 +25,7 @@ const NAME = 3
 const IPV6 = 4
 const ADDRESS_BYTES: Readonly<Record<number, number>> = { [IPV4]: 4, [IPV6]: 16 }
 
-/** What went wrong, by the status of the answer (RFC 1928 §6). */
+/** The reason of a refusal, by the status of the answer (RFC 1928 §6). */
 const REFUSALS = [
   '',
   'it failed',
@@ -38,7 +38,7 @@ const REFUSALS = [
   'it does not know this kind of address',
 ]
 
-/** Has the proxy at the other end of a connection pass on what is sent from now on. Rejects with what it says, and with the signal's reason. */
+/** Asks the SOCKS proxy on `socket` to connect to the target. Rejects with the proxy's refusal, or with the signal's reason. */
 export async function openSocks(socket: Socket, target: SocksTarget, signal: AbortSignal): Promise<void> {
   const hasUser = target.user !== '' || target.password !== ''
   const methods = hasUser ? [NO_AUTHENTICATION, USER_AND_PASSWORD] : [NO_AUTHENTICATION]
@@ -54,7 +54,7 @@ export async function openSocks(socket: Socket, target: SocksTarget, signal: Abo
   socket.write(Buffer.concat([Buffer.from([VERSION, CONNECT, 0]), addressOf(target.host), port]))
   const [, status = 1, , kind = IPV4] = await take(socket, 4, signal)
   if (status !== 0) throw new Error(REFUSALS[status] ?? `it refuses with ${status}`)
-  // Where it connects from is told as well, and of no interest.
+  // The answer ends with the proxy's own address, which is skipped.
   const length = ADDRESS_BYTES[kind] ?? (await take(socket, 1, signal))[0]!
   await take(socket, length + 2, signal)
 }
@@ -81,7 +81,7 @@ function groupsOf(address: string): number[] {
   return [...first, ...Array<number>(8 - first.length - last.length).fill(0), ...last]
 }
 
-/** Exactly so many bytes: the ones after them belong to whoever has the connection next. */
+/** Reads exactly `count` bytes. Later bytes belong to the next user of the connection. */
 function take(socket: Socket, count: number, signal: AbortSignal): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const end = (): void => {

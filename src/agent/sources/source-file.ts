@@ -1,26 +1,29 @@
-/** The files of this machine that a content is read from, for whoever wants to find its bytes there again. */
+/** The files of this machine that a content is read from, so that its bytes can be found there again. */
 import type { BigIntStats } from 'node:fs'
 
-/** The longest tick of file systems that stamp in nanoseconds, and of those that stamp in seconds (two, on FAT): what changed within it may look the same. */
+/**
+ * The longest clock tick of file systems that stamp in nanoseconds, and of those that stamp in seconds (two on FAT).
+ * A change within one tick may leave the stamp the same.
+ */
 export const TICK_MS = 25
 export const COARSE_TICK_MS = 2_500
 
-/** Tells a file from others, and from itself at another time. */
+/** The fields by which a replaced or changed file is recognized. */
 export type FileStamp = Readonly<Pick<BigIntStats, 'dev' | 'ino' | 'size' | 'mtimeNs' | 'ctimeNs'>>
 
-/** A file that holds a part of a content, from its own beginning on. */
+/** A file that holds a range of a content, starting at the file's first byte. */
 export interface SourceFile {
-  /** Absolute; bytes that are no UTF-8 stand in it as core/lib/path-bytes.ts has them. */
+  /** Absolute. Bytes that are not UTF-8 are encoded as in core/lib/path-bytes.ts. */
   readonly path: string
   /** Where its bytes begin in the content. */
   readonly offset: number
-  /** How many they are. */
+  /** The length of the range. */
   readonly bytes: number
-  /** As the file was when it was listed; from the end of its reading on, as it was then. */
+  /** The stamp from when the file was listed. It is renewed when the file has been read. */
   stamp: FileStamp
 }
 
-/** What of a file's status tells it apart; the rest of the status is let go. */
+/** Keeps only the stamp of a file's status, so that the rest can be freed. */
 export function stampOf({ dev, ino, size, mtimeNs, ctimeNs }: BigIntStats): FileStamp {
   return { dev, ino, size, mtimeNs, ctimeNs }
 }

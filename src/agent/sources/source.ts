@@ -1,15 +1,15 @@
 /**
- * What a source is: a place outside the cluster from which a content comes when no node has it. A source is read once, from its
- * beginning to its end, by the one node that fetches; it knows nothing of chunks, stores or swarms.
+ * A source is a place outside the cluster from which a content comes when no node has it. The one node that fetches reads it once, from
+ * beginning to end. A source knows nothing of chunks, stores or swarms.
  *
- * The contract below is checked on every kind of source by testing/source-conformance.ts.
+ * testing/source-conformance.ts checks the contract below on every kind of source.
  */
 
 import type { SourceFile } from './source-file.ts'
 
 /**
- * Tells one version of a source from another, as text that only the kind of source that made it understands. Kept beside a partial
- * content, it lets a later run go on where this one ended, and refuse to when the source has changed.
+ * Identifies one version of a source, as text that only the same kind of source understands. It is kept beside a partial content, so that a
+ * later run can resume, or refuse to if the source has changed.
  */
 export type Validator = string
 
@@ -22,7 +22,7 @@ export interface OpenOptions {
   readonly validator?: Validator
 }
 
-/** Which bytes are wanted of a content that the caller checks as a whole by its digest. */
+/** The wanted range of a content that the caller verifies as a whole by its digest. */
 export interface PartOptions {
   readonly signal: AbortSignal
   /** The first byte wanted. */
@@ -40,11 +40,11 @@ export interface Source {
    * holds a connection or a file. Rejects with a PolycastError.
    */
   open(options: OpenOptions): Promise<SourceStream>
-  /** The same by one request, or undefined where the source still has the version that the caller holds whole. */
+  /** Like `open`, by one conditional request. Undefined if the source still has the version that the caller holds whole. */
   openIfChanged(held: Validator, options: Pick<OpenOptions, 'signal'>): Promise<SourceStream | undefined>
   /**
-   * Starts reading a part, of whatever version: the digest of the whole tells whether the parts fit. So a fetch goes on where it stopped at
-   * servers, too, that name no versions. Not every kind of source can.
+   * Starts reading a part of any version. The digest of the whole tells whether the parts fit, so a fetch can resume even at servers that
+   * send no validators. Not every kind of source supports this.
    */
   openPart?(options: PartOptions): Promise<SourceStream>
 }
@@ -52,19 +52,23 @@ export interface Source {
 export interface SourceStream {
   /** Size of the whole content, also when opened at an offset; undefined when the source does not tell. */
   readonly totalBytes: number | undefined
-  /** What the content is called: one path component, never empty. */
+  /** The content's name: one path component, never empty. */
   readonly name: string
   /** Media type without parameters, `application/octet-stream` when unknown. */
   readonly mediaType: string
-  /** The version of the last answer: that of the content once it was read to its end. Undefined when a later run could not tell whether the source has changed. */
+  /**
+   * The version of the last answer, which is the content's version once it was read to its end.
+   * Undefined when a later run could not tell whether the source has changed.
+   */
   readonly validator: Validator | undefined
   /** The source has begun before the offset: those bytes are read and dropped. */
   readonly ignoresRanges?: boolean
   /** The files of this machine that the bytes are in; undefined when they come from elsewhere. */
   readonly files?: readonly SourceFile[]
   /**
-   * The bytes from the offset on, in order, each exactly once; an array is valid until the next one is asked for. Ends only when the content is whole;
-   * otherwise it throws a PolycastError. To be read once. Leaving the loop early closes everything.
+   * The bytes from the offset on, in order, each exactly once. An array is valid until the next one is requested.
+   * The iteration ends only when the content is whole, and otherwise throws a PolycastError. It can be read once. Leaving the loop early
+   * closes everything.
    */
   readonly chunks: AsyncIterable<Uint8Array>
 }

@@ -1,13 +1,12 @@
 /**
- * Reads files that others may be writing to, such that what comes out is the file as it was at one moment, and not a mixture of
- * two versions.
+ * Reads files that others may be writing to. The result is the file as it was at one moment, never a mixture of two versions.
  *
- * A file that nobody wrote to while it was read is that. One that was written to is read a second time: bytes that are the same in
- * both readings were there together at the moment between them. So a log that only grows is delivered as long as it was when it
- * was opened, and a file that is rewritten in place is the error `path-changed`.
+ * If nobody wrote to the file during the read, one read is enough. Otherwise it is read a second time: bytes that are the same in both
+ * reads were there together at the moment between them. So a log that only grows is delivered with the length that it had when it was
+ * opened. A file that is rewritten in place gives the error `path-changed`.
  *
- * The second reading is compared by a sum, which costs time for every file. So only files that were written to lately have one.
- * Another that changes is an error at first; whoever reads it again finds one that was written to lately.
+ * The two reads are compared by a checksum, which costs time. So it is computed only for recently written files. Any other file that
+ * changes gives an error at first. On a retry it counts as recently written.
  */
 import type { BigIntStats } from 'node:fs'
 import { crc32 } from 'node:zlib'
@@ -18,14 +17,14 @@ import { stampOf, type FileStamp, type SourceFile } from './source-file.ts'
 const READ_BYTES = 1 << 18
 /** A file that was written to within this time may be written to again. */
 const LATELY_MS = 3_600_000
-/** Bytes at the beginning and before the end that are looked at to tell a file that grew from a new version that is longer. */
+/** This many bytes at each end are checksummed, to tell a file that grew from a longer new version. */
 const MARK_BYTES = 4096
-/** Readings of a small file until two agree. */
+/** The most reads of a small file in search of two that agree. */
 const MAX_READINGS = 10
-/** Room for a file whose length its file system does not tell. */
+/** The first buffer size for a file whose file system does not report its length. */
 const UNKNOWN_BYTES = 1 << 16
 
-/** What is asked of an opened file; Node's FileHandle is one. */
+/** The calls that are made on an open file. Node's FileHandle implements them. */
 export interface ReadableFile {
   read(buffer: Uint8Array, offset: number, length: number, position: number): Promise<{ bytesRead: number }>
   stat(options: { bigint: true }): Promise<BigIntStats>
@@ -36,7 +35,7 @@ export interface ReadableFile {
 export interface OpenedFile {
   readonly handle: ReadableFile
   readonly source: SourceFile
-  /** What `marksOf` gave when its length was noted. */
+  /** The result of `marksOf` when the file's length was noted. */
   readonly marks: number | undefined
 }
 
@@ -78,7 +77,7 @@ export interface WholeFile {
 }
 
 /**
- * All that can be read of a file, whatever length its file system tells: for those of /proc that is 0, for those of /sys 4096.
+ * Reads a file to its end, regardless of the reported length, which is 0 in /proc and 4096 in /sys.
  * Undefined when it is longer than `maxBytes`. Errors: path-changed, and errno errors.
  */
 export async function readWhole(handle: ReadableFile, path: string, seen: FileStamp, maxBytes: number): Promise<WholeFile | undefined> {
@@ -90,7 +89,7 @@ export async function readWhole(handle: ReadableFile, path: string, seen: FileSt
     if (bytes === undefined) return undefined
     const stats = await handle.stat({ bigint: true })
     if (isUntouched(before, stats)) return { bytes, stats }
-    // Empty is what a file is for a moment when it is written anew.
+    // An empty read proves nothing: a file is empty for a moment when it is rewritten.
     const isGrown =
       previous.length > 0 && previous.length <= bytes.length && Buffer.compare(previous, bytes.subarray(0, previous.length)) === 0
     grown = isGrown ? { bytes: previous, stats } : undefined
@@ -101,12 +100,12 @@ export async function readWhole(handle: ReadableFile, path: string, seen: FileSt
   return grown
 }
 
-/** Whether nobody has written to the file between the two; it may have been renamed, or have other rights. */
+/** Whether nobody has written to the file between two stamps. It may have been renamed, or have other permissions. */
 export function isUntouched(a: FileStamp, b: FileStamp): boolean {
   return a.dev === b.dev && a.ino === b.ino && a.size === b.size && a.mtimeNs === b.mtimeNs
 }
 
-/** Reads until there is nothing more; `likelyBytes` is what the file system says. */
+/** Reads to the end of the file. `likelyBytes` is the length that the file system reports. */
 async function readToEnd(handle: ReadableFile, likelyBytes: number, maxBytes: number): Promise<Uint8Array | undefined> {
   // Files of /proc/sys have to be read at once: a second read finds nothing.
   let buffer = Buffer.allocUnsafe(likelyBytes === 0 ? UNKNOWN_BYTES : Math.min(likelyBytes, maxBytes) + 1)
@@ -115,7 +114,7 @@ async function readToEnd(handle: ReadableFile, likelyBytes: number, maxBytes: nu
     const { bytesRead } = await handle.read(buffer, length, buffer.length - length, length)
     length += bytesRead
     if (length > maxBytes) return undefined
-    // As long as it was said to be, and no byte more: that is its end.
+    // A short read that ends at the reported length has reached the end.
     if (bytesRead === 0 || (length === likelyBytes && length < buffer.length)) break
     if (length === buffer.length) buffer = Buffer.concat([buffer], 2 * length)
   }

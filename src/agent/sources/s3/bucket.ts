@@ -1,11 +1,11 @@
-/** Where a bucket is: what an `s3://` URL names, and the http(s) URLs of the bucket's objects and listings. */
+/** Locates a bucket: parses `s3://` URLs, and makes the http(s) URLs of a bucket's objects and listings. */
 import { isIP } from 'node:net'
 import { fail } from '../../errors.ts'
 import { safeName } from '../location.ts'
 import type { S3Access } from './access.ts'
 import { encodePath, queryText, type Query, type Signer } from './signature.ts'
 
-/** An object or, where the key is empty or ends with a slash, all objects whose keys begin so. */
+/** One object or, if the key is empty or ends with a slash, all objects with that prefix. */
 export interface S3Location {
   readonly bucket: string
   readonly key: string

@@ -1,6 +1,7 @@
 /**
- * Finds endpoint, region and keys where AWS's command line finds them, and in its order: what was chosen, then the variables `AWS_*`, then a
- * profile of the files in `~/.aws`. No service is asked and no program is run for keys, so there is no instance metadata, SSO or role.
+ * Finds endpoint, region and keys in the same places and order as AWS's command line: explicit choices, then the variables `AWS_*`, then a
+ * profile of the files in `~/.aws`.
+ * No service is asked and no program is run for keys, so there is no instance metadata, SSO or role.
  */
 import { homedir } from 'node:os'
 import { join } from 'node:path'
@@ -25,7 +26,7 @@ interface Profile {
 /** Settings by which a profile gets its keys from a service or a program. */
 const FETCHED_BY = ['role_arn', 'sso_session', 'sso_start_url', 'web_identity_token_file']
 
-/** Everything that this process can find; what it cannot is left out. Errors: aws-settings-unusable. */
+/** All settings that this process can find. The others are left out. Errors: aws-settings-unusable. */
 export async function findAccess(chosen: S3Choices, environment: Environment): Promise<S3Access> {
   const variable: Variable = (...names) => names.map((name) => environment[name]?.trim()).find(Boolean)
   const profile = await readProfile(chosen.profile ?? variable('AWS_PROFILE', 'AWS_DEFAULT_PROFILE'), variable)

@@ -29,7 +29,7 @@ export interface ListingRequest {
 
 /** A page of 1,000 of the longest keys has 4 MB. */
 const MAX_PAGE_BYTES = 16 * 1024 * 1024
-/** A store may give pages without objects, where many were deleted. More than these in a row lead nowhere. */
+/** A store may give empty pages where many objects were deleted. More than this many in a row count as an endless listing. */
 const MAX_EMPTY_PAGES = 1000
 const MAX_TOKEN_CHARACTERS = 8192
 
@@ -61,7 +61,7 @@ export async function* listObjects({ location, pageUrl, http, signal }: ListingR
   }
 }
 
-/** A page, or what is wrong with it. A listing that lacks objects must never pass for a whole one. */
+/** Parses a page, or returns the problem as a string. An incomplete listing must never pass for a whole one. */
 export function parsePage(xml: string): Page | string {
   if (!xml.trimEnd().endsWith('</ListBucketResult>')) return 'is none of S3: check the endpoint and the path style'
   const isEncoded = textIn(xml, 'EncodingType') === 'url'
@@ -84,7 +84,7 @@ export function parsePage(xml: string): Page | string {
   return { objects, token }
 }
 
-/** An ETag as listings and headers have it in common. */
+/** An ETag without quotes and `W/`, so that those of listings and of headers can be compared. */
 export function bareEtag(etag: string): string {
   return etag.replace(/^W\//, '').replaceAll('"', '')
 }

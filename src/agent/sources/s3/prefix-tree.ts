@@ -20,13 +20,13 @@ export interface PrefixTree {
 export interface PrefixTreeOptions {
   readonly bucket: string
   readonly prefix: string
-  /** Files tell when their objects were last written. */
+  /** Whether each file gets the modification time of its object. */
   readonly hasTimes: boolean
 }
 
-/** Objects and folders of one prefix. */
+/** The most objects and folders below one prefix. */
 export const MAX_PREFIX_ENTRIES = 250_000
-/** Their keys together. */
+/** The most bytes of all their keys together. */
 const MAX_KEYS_BYTES = 64 * 1024 * 1024
 /** Objects that were left out are named one by one up to this number. */
 const MAX_WARNINGS = 100
@@ -44,7 +44,7 @@ export async function treeOf(
   return builder.finish()
 }
 
-/** Tells an object from others, and from its other versions: 16 bytes. */
+/** 16 bytes that tell an object from others, and from its other versions. */
 export function markOf({ key, bytes, etag, modifiedAt }: ListedObject): Buffer {
   // The same bytes that were written again have the same ETag, and need not be read.
   return createHash('sha256')
@@ -95,7 +95,7 @@ class TreeBuilder {
     for (const [path, object] of this.#files) {
       const time = this.#options.hasTimes ? { modifiedAtUs: 1000 * object.modifiedAt } : {}
       if (!this.#directories.has(path)) entries.push({ kind: 'file', path, mode: FILE_MODE, bytes: object.bytes, object, ...time })
-      // An empty one marks the folder, as some tools do it.
+      // Some tools mark a folder by an empty object of the same name.
       else if (object.bytes > 0) this.#leaveOut(object.key, 'a folder has the same name')
     }
     const sorted = sortTree(entries)

@@ -1,6 +1,6 @@
 /**
- * Why a store has not given what it was asked for, in plain words. S3 says it by a code in the body of its answer ("Error responses",
- * Amazon S3 API Reference). The rest of that body may repeat the request with its token, so only code, message and region are taken.
+ * Explains in plain words why a store refused a request. S3 gives a code in the body of its answer ("Error responses", Amazon S3 API
+ * Reference). The rest of that body may repeat the request with its token, so only code, message and region are taken.
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { formatDuration } from '../../../core/lib/quantities.ts'
@@ -44,7 +44,7 @@ export async function readRefusal(answer: HttpAnswer, url: URL): Promise<Refusal
   try {
     return refusalIn(await readText(answer), answer.headers, url)
   } catch (error) {
-    // The status still tells what has happened.
+    // The status alone still explains the failure.
     if (error instanceof TransientError) return undefined
     throw error
   }
@@ -92,7 +92,7 @@ function otherCause(code: string, body: string, { searchParams }: URL): string {
   if (code !== 'AccessDenied' || !/^(?:Access Denied\.?)?$/i.test(message)) return `the store says "${message}"`
   const isSigned = [...searchParams.keys()].some((name) => /signature$/i.test(name))
   if (searchParams.has('list-type')) return isSigned ? 'these keys may not list it' : 'it may not be listed without keys'
-  // S3 tells that an object is missing only to those who may list its bucket.
+  // S3 reveals that an object is missing only to callers that may list its bucket.
   return `${isSigned ? 'these keys may not read it' : 'it may not be read without keys'}, or it does not exist`
 }
 

@@ -20,7 +20,7 @@ export interface SigningTerms {
 }
 
 const ALGORITHM = 'AWS4-HMAC-SHA256'
-/** AWS takes no longer one. */
+/** The longest lifetime that AWS accepts. */
 const MAX_LIFETIME_SEC = 7 * 86_400
 
 /** Signs any number of requests with the same keys and the same time. */

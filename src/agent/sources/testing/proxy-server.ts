@@ -1,4 +1,4 @@
-/** A real forward proxy on 127.0.0.1 for tests: passes on whole URLs and tunnels, and notes what it was asked. */
+/** A real forward proxy on 127.0.0.1 for tests. It forwards requests and tunnels, and records each request. */
 import { once } from 'node:events'
 import http from 'node:http'
 import https from 'node:https'
@@ -10,7 +10,7 @@ export class ProxyServer {
   readonly asked: { readonly line: string; readonly authorization: string | undefined }[] = []
   /** Answers everything with this status instead of passing it on. */
   refuses: number | undefined
-  /** Says this to everything instead, as it is, and closes the connection; nothing at all where it is empty. */
+  /** Sends this raw text to every request instead, and closes the connection. An empty text sends nothing. */
   says: string | undefined
   readonly #server: http.Server
   readonly #sockets = new Set<Socket>()

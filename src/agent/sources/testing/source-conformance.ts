@@ -1,11 +1,11 @@
-/** What every kind of source must do, as tests: a new kind passes them before anything uses it. */
+/** The contract of every kind of source, as tests. A new kind must pass them before anything uses it. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { describe, test } from 'node:test'
 import { isPolycastError, type ErrorCode } from '../../errors.ts'
 import type { OpenOptions, Source } from '../source.ts'
 
-/** A content at a source of the kind under test, and what can be done to it. */
+/** A content at a source of the kind under test, with ways to change it. */
 export interface Fixture {
   readonly source: Source
   /** The name that the stream must give it. */

@@ -1,6 +1,6 @@
 /**
- * A real HTTP server on 127.0.0.1 that misbehaves on command, for tests of everything that reads from a source. What it does is a
- * handler for each path, mostly `serve` with a description of the fault.
+ * A real HTTP server on 127.0.0.1 that misbehaves on command, for tests of everything that reads from a source.
+ * Each path has a handler, usually `serve` with a description of the fault.
  */
 import { once } from 'node:events'
 import http, { type IncomingMessage, type ServerResponse } from 'node:http'
@@ -11,7 +11,7 @@ import { CERTIFICATE, PRIVATE_KEY } from './certificate.ts'
 /** Answers a request; `count` is 1 for the first one to its path. */
 export type Handler = (request: IncomingMessage, response: ServerResponse, count: number) => void
 
-/** What is served at a path, and what is wrong with it. */
+/** The content at a path, and the faults with which it is served. */
 export interface Served {
   readonly bytes: Uint8Array
   readonly etag?: string
@@ -100,7 +100,7 @@ export function answer(status: number, headers: Readonly<Record<string, string>>
   return (_, response) => response.writeHead(status, headers).end()
 }
 
-/** A handler that does one thing at each request, the last of them for ever. */
+/** A handler that uses the next handler for each request, and repeats the last one. */
 export function inTurn(first: Handler, ...others: Handler[]): Handler {
   const handlers = [first, ...others]
   return (request, response, count) => handlers[Math.min(count, handlers.length) - 1]!(request, response, count)
@@ -111,7 +111,7 @@ export function serve(served: Served): Handler {
   return (request, response) => void send(request, response, served)
 }
 
-/** A handler that writes to the connection as it is, beside all rules of HTTP. */
+/** A handler that writes raw bytes to the connection, ignoring the rules of HTTP. */
 export function raw(bytes: string): Handler {
   return (_, response) => void response.socket?.end(bytes)
 }
@@ -138,7 +138,7 @@ async function send(request: IncomingMessage, response: ServerResponse, served: 
   else if (ending === 'close') response.socket?.end()
 }
 
-/** The first and the last byte of what is asked for; none where all of it is sent. */
+/** The first and last byte of the requested range. Both are absent if the whole is sent. */
 function rangeWanted(
   request: IncomingMessage,
   { bytes, etag, lastModified, knowsRange = true, honoursIfRange = true }: Served,
