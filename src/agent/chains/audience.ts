@@ -1,6 +1,7 @@
 /**
- * The listeners of a chain that this node publishes, and how a quiet chain reaches them: a call to each where they are few, else a notice over
- * the broadcast trees. Two more nodes keep a copy of a topic's last batch, for the day that the publisher is down (docs/specs/16-chains.md §5).
+ * Tracks the listeners of a chain that this node publishes, and brings a quiet chain's batches to them. A few listeners get a call each.
+ * Many get a notice over the broadcast trees.
+ * Two more nodes keep a copy of a topic's last batch, in case the publisher goes down (docs/specs/16-chains.md §5).
  */
 import { concatBytes, fromHex } from '../../core/lib/bytes.ts'
 import { encodeBatch, type Batch } from '../../core/live/batch.ts'
@@ -12,7 +13,7 @@ import { Throttle } from '../throttle.ts'
 import type { Chain, ChainHost } from './chain.ts'
 import type { PushParams } from './chain-messages.ts'
 
-/** Of the other nodes that listen, how many have some messages, and which have not. */
+/** How many of the other listening nodes have some messages, and which of them do not. */
 export interface Report {
   readonly reached: number
   readonly of: number
@@ -20,15 +21,15 @@ export interface Report {
 }
 
 export const KEEPERS = 2
-/** A listener has so long to confirm, ms. */
+/** The timeout for a listener's confirmation. */
 export const CONFIRM_MS = 10_000
 
-/** The trees pass every node of the cluster; up to so many listeners calls are cheaper. */
+/** Up to this many listeners, calls are cheaper than the trees, which pass every node of the cluster. */
 const MAX_CALLED = 8
 const MAX_NOTICE_BYTES = 8 * 1024
-/** Keepers are told, and a call that failed is repeated, so often at the most, ms. */
+/** The shortest interval between updates of the keepers, and between retries of a failed call. */
 const AGAIN_MS = 1000
-/** A busy chain has paused after so long without a batch, ms. */
+/** A busy chain counts as paused after this time without a batch. */
 const PAUSED_MS = 100
 const KEEPER_TIMEOUT_MS = 3000
 const CONFIRMS_AT_ONCE = 256
@@ -56,12 +57,12 @@ export class Audience {
     return this.#listeners.size
   }
 
-  /** Each listener gets a call of its own, which is repeated until it is answered. Other ways may lose the last batches unnoticed. */
+  /** Whether each listener gets its own call, which is repeated until it is answered. Other ways may lose the last batches unnoticed. */
   get isCalled(): boolean {
     return this.size <= MAX_CALLED
   }
 
-  /** Each listener has answered a call with the last batch. */
+  /** Whether each listener has answered a call with the last batch. */
   get hasToldAll(): boolean {
     return this.isCalled && this.#pushing.size === 0
   }
@@ -71,7 +72,7 @@ export class Audience {
     return this.isCalled || batches.every(({ body }) => body.length <= MAX_NOTICE_BYTES)
   }
 
-  /** The chain has new batches. The swarm carries those of a busy one. */
+  /** Tells the listeners of new batches, unless the chain is busy: then the swarm carries them. */
   tell(batches: readonly Batch[], isBusy: boolean): void {
     this.#keeping.poke()
     if (isBusy) return
@@ -84,7 +85,7 @@ export class Audience {
       this.#chain.note(this.#host.gossip.notify(concatBytes([epoch, encodeBatch(batch)])), 'a batch was not broadcast')
   }
 
-  /** A node has come or gone, or listens to something else. True where it is a new listener. */
+  /** Handles a node that has come, gone or changed its patterns. True if it is a new listener. */
   changed(node: string): boolean {
     const { directory, calls } = this.#host
     if (node === calls.selfName) return false
@@ -95,7 +96,7 @@ export class Audience {
     const wasListening = this.#listeners.delete(node)
     if (!directory.isUp(node) || !directory.listens(node, this.#chain.head)) return false
     this.#listeners.add(node)
-    // It may have asked where the chain is before this node heard that it listens.
+    // The node may have asked for the chain's tip before this node heard that it listens.
     if (!wasListening && this.isCalled) void this.#pushFrom(node, this.#chain.tip.number)
     return !wasListening
   }
@@ -141,7 +142,7 @@ export class Audience {
     return isFlowing && this.#keepers.length > 0 && this.#keepers.every((node) => this.#listeners.has(node))
   }
 
-  /** One call at a time goes to a node, with all that has come since the last one. */
+  /** Pushes batches to a node, one call at a time. Each call carries all batches since the last one. */
   async #pushFrom(node: string, first: number): Promise<void> {
     if (this.#pushing.has(node)) return
     this.#pushing.add(node)
@@ -156,10 +157,10 @@ export class Audience {
     this.#pushing.delete(node)
   }
 
-  /** Gives the number of the tip that the node was told; undefined where it was not. */
+  /** Returns the number of the tip that the node was told, or undefined if the call failed. */
   async #push(node: string, number: number, timeoutMs: number): Promise<number | undefined> {
     const chain = this.#chain
-    // Where the disk fails, the node hears of that when it asks.
+    // If the disk fails, only the tip is pushed. The node gets the error when it asks for the batches.
     const { tip, batches } = await chain.serve({ number, count: Infinity }).catch(() => ({ tip: chain.tip, batches: [] }))
     return (await this.#call(node, { head: chain.head, tip, batches }, timeoutMs)) ? tip.number : undefined
   }

@@ -1,4 +1,7 @@
-/** The heads of chains in the node state, and the calls about chains (docs/specs/16-chains.md §5). All of it comes from other nodes, and is checked. */
+/**
+ * The heads of chains in the node state, and the calls about chains (docs/specs/16-chains.md §5).
+ * All of these come from other nodes, so they are checked.
+ */
 import { z } from 'zod'
 import { decodeBatch, encodeBatch, type Batch, type Tip } from '../../core/live/batch.ts'
 import { streamProblem, topicProblem } from '../../core/live/names.ts'
@@ -19,16 +22,16 @@ export interface Head {
   readonly kind: ChainKind
   readonly name: string
   readonly epoch: string
-  /** The epoch before, whose messages below `seq` this one has, too. */
+  /** The previous epoch. This one shares its messages below `seq`. */
   readonly before?: { readonly epoch: string; readonly seq: number }
   /** When the chain began, by the publisher's steady time. */
   readonly bornAt: number
   readonly keepMs: number
-  /** The chain is at least so far. */
+  /** The chain has reached at least this tip. */
   readonly tip: Tip
   /** Empty while the chain is quiet. */
   readonly parts: readonly SharedPart[]
-  /** A source feeds the stream. */
+  /** Whether a source feeds the stream. */
   readonly isLive: boolean
 }
 
@@ -58,7 +61,7 @@ export interface ReadResult extends Progress {
   readonly place?: Place
   /** With a place from the publisher: the parts of its head, which gossip may bring only later. */
   readonly open?: readonly SharedPart[]
-  /** The part that the batches are from, where so much of it is left that its swarm is worth joining. */
+  /** The part that the batches are from, if enough of it is left that its swarm is worth joining. */
   readonly part?: Required<SharedPart>
 }
 
@@ -73,7 +76,7 @@ export interface ChainFigures {
   readonly epoch: string
   readonly lastSeq: number
   readonly readers: number
-  /** How old the last batch was when it came. */
+  /** The age of the last batch when it arrived. */
   readonly delayMs: number
   /** Messages that readers have missed, or times that players have skipped. */
   readonly skipped: number
@@ -134,7 +137,7 @@ export function batchText(batch: Batch): string {
   return Buffer.from(encodeBatch(batch).buffer).toString('base64')
 }
 
-/** The batches among some chunks; bytes that are none are left out. */
+/** Decodes chunks as batches. Invalid ones are left out. */
 export function batchesOf(chunks: readonly Uint8Array[]): Batch[] {
   return chunks.map(decodeBatch).filter((batch): batch is Batch => !isWireError(batch))
 }

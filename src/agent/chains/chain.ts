@@ -24,7 +24,7 @@ import { Window, type WindowBudget } from './window.ts'
 /** The ways by which batches come to a node. */
 export type Way = 'swarm' | 'broadcast' | 'push' | 'request'
 
-/** The node, as its chains need it. */
+/** The services of the node that chains use. */
 export interface ChainHost {
   readonly live: LivePlane
   readonly gossip: ChainGossip
@@ -34,7 +34,7 @@ export interface ChainHost {
   readonly time: Pick<Clock, 'now'>
   readonly log: ServiceLog
   readonly budget: WindowBudget
-  /** One chain takes so much of the disk at the most. */
+  /** The most disk that one chain takes. */
   readonly keepBytes: number
   /** Bytes that have come, for the metrics. */
   readonly received: Record<Way, number>
@@ -47,7 +47,7 @@ export interface Stored {
   readonly chunk: number
 }
 
-/** A batch counts so much more in an answer, for its head and the JSON around it. */
+/** Bytes that each batch adds to an answer, for its head and the JSON around it. */
 const BATCH_OVERHEAD_BYTES = 64
 
 export abstract class Chain {
@@ -77,10 +77,13 @@ export abstract class Chain {
   /** The publisher's steady time, as far as it is known here. */
   abstract now(): number
 
-  /** Finds where a reader begins, and waits as long as nobody can tell. `where` is asked anew for each try. Rejects when the signal aborts. */
+  /** Finds where a reader begins, and waits while nobody can tell. `where` is called again for each try. Rejects when the signal aborts. */
   abstract locate(where: () => Where, signal: AbortSignal): Promise<Place>
 
-  /** A batch before the tip. Where it is gone, the next one that is left; where none is, the tip that this holds for. */
+  /**
+   * Loads a batch before the tip. If it is gone, returns the next one that is left. If none is left, returns the tip up to which that
+   * holds.
+   */
   abstract load(number: number): Promise<Batch | Tip>
 
   /** The first batch from a number on that should be on the disk. */
@@ -90,7 +93,7 @@ export abstract class Chain {
     return this.#readers.size
   }
 
-  /** Calls a reader back when the chain has grown; the function returned ends that. */
+  /** Calls a reader back when the chain has grown. The returned function unsubscribes. */
   watch(reader: () => void): () => void {
     this.#readers.add(reader)
     if (this.trouble !== undefined) this.wake()
@@ -102,7 +105,7 @@ export abstract class Chain {
     return this.window.get(number)
   }
 
-  /** Answers another node from what is here. */
+  /** Answers another node from the batches that are here. */
   async serve(where: ReadParams['where']): Promise<ReadResult> {
     const { tip } = this
     if (!('number' in where)) return { tip, place: await this.find(where), now: this.now(), batches: [] }
@@ -126,7 +129,7 @@ export abstract class Chain {
     return trouble === undefined ? figures : { ...figures, trouble: trouble.message }
   }
 
-  /** Called now and then, with the time since the last call. A chain that rests gives its memory back. */
+  /** Called periodically, with the time since the last call. An idle chain gives its memory back. */
   sweep(passedMs: number): void {
     if (this.#bytes === 0 || this.host.budget.isSpent) this.window.shrink()
     this.#bytesPerSec = Math.round((1000 * this.#bytes) / passedMs)
@@ -142,7 +145,7 @@ export abstract class Chain {
     })
   }
 
-  /** Takes new batches, and how far the chain is said to be. */
+  /** Takes new batches, and the tip that came with them. */
   protected grow(batches: readonly Batch[], tip: Tip = this.tip): void {
     this.window.add(batches)
     this.tip = batches.map(tipAfter).reduce(laterTip, laterTip(this.tip, tip))
@@ -153,7 +156,7 @@ export abstract class Chain {
   protected wake(): void {
     if (this.#isWaking || this.#readers.size === 0) return
     this.#isWaking = true
-    // All that comes in one turn of the event loop goes to each reader in one write.
+    // All batches of one turn of the event loop go to each reader in one write.
     setImmediate(() => {
       this.#isWaking = false
       for (const reader of this.#readers) reader()
@@ -184,7 +187,7 @@ export abstract class Chain {
     const first = seq >= tip.seq && since >= tip.time ? undefined : await this.#search(tip.number, isWanted)
     const number = first?.number ?? tip.number
     if ('seq' in where) return { number, seq }
-    // A reader that was there before the chain has missed whatever is gone.
+    // A reader that began before the chain starts at 1, so that it is told of messages that are gone.
     if (since < this.head.bornAt) return { number, seq: 1 }
     return { number, seq: first === undefined ? tip.seq : first.time > since ? first.firstSeq : Math.max(seq, first.firstSeq) }
   }

@@ -17,13 +17,13 @@ import { WindowBudget } from './window.ts'
 export interface ChainsOptions extends Omit<ChainHost, 'directory' | 'budget' | 'received'> {
   readonly dataDirectory: string
   readonly boot: string
-  /** Messages of topics are kept so long. */
+  /** How long messages of topics are kept. */
   readonly topicKeepMs: number
 }
 
-/** Their heads take less than half of what a node may say in its state. */
+/** The heads of this many chains take less than half of a node's state. */
 const MAX_OWN_CHAINS = 1000
-/** The figures of so many chains fit one answer. */
+/** The figures of this many chains fit into one answer. */
 const MAX_FIGURES = 5000
 const SWEEP_MS = 2000
 const EPOCH_BYTES = 10
@@ -104,7 +104,7 @@ export class Chains {
     return chain
   }
 
-  /** Of the chains that this node publishes or reads. */
+  /** The figures of the chains that this node publishes or reads. */
   figures(): ChainFigures[] {
     const used = [...this.#all.values()].filter((chain) => chain instanceof OwnChain || chain.readers > 0)
     return used.slice(0, MAX_FIGURES).map((chain) => chain.figures())

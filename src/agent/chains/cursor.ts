@@ -5,11 +5,11 @@ import type { Chain } from './chain.ts'
 import type { Place, Where } from './chain-messages.ts'
 
 export interface CursorReader {
-  /** False where the reader takes nothing now; it calls `pump` when it does again. */
+  /** False if the reader takes nothing now. It calls `pump` when it has room again. */
   hasRoom(): boolean
   /** A `seek` has found its place. */
   placed(place: Place): void
-  /** The next batch that there is. Those before it may be gone. */
+  /** Takes the next batch that exists. Those before it may be gone. */
   take(batch: Batch): void
   /** Everything before this tip was handed out, or is gone. */
   reached(tip: Tip): void
@@ -30,7 +30,7 @@ export class Cursor {
   #toldTrouble: PolycastError | undefined
   #isStopped = false
 
-  /** `seek` comes next. */
+  /** The caller must call `seek` next. */
   constructor(chain: Chain, reader: CursorReader) {
     this.#chain = chain
     this.#reader = reader

@@ -1,4 +1,4 @@
-/** Knows which chains there are and who listens to which, from the state of all nodes. It also says there what this node listens to. */
+/** Knows all chains and their listeners, from the state of all nodes. It also publishes this node's own patterns in that state. */
 import type { z } from 'zod'
 import { covers } from '../../core/live/names.ts'
 import type { Clock } from '../clock.ts'
@@ -19,9 +19,9 @@ export interface Listed {
 export type Named = Pick<Head, 'kind' | 'name'>
 
 const KINDS = ['topic', 'stream'] as const
-/** A node says that it listens for so long after its last reader has left, ms: pages that reload cost the cluster nothing. */
+/** A node keeps listening for this time after its last reader has left, so a page that reloads costs the cluster nothing. */
 const LINGER_MS = 5000
-/** Changes of what a node listens to are told so often at the most, ms. */
+/** The shortest interval between updates of a node's patterns. */
 const TELL_MS = 200
 /** A node with more patterns says that it listens to everything. */
 const MAX_TOLD_PATTERNS = 128
@@ -29,7 +29,7 @@ const MAX_TOLD_PATTERNS = 128
 export class Directory {
   /** A head is new or has changed; with `isGone` it was removed. */
   readonly heads: Listeners<Listed & { readonly isGone: boolean }> = new Listeners()
-  /** The name of a node that listens to something else now, or has come or gone. */
+  /** Called with the name of a node that has come, gone or changed its patterns. */
   readonly nodes: Listeners<string> = new Listeners()
   readonly #gossip: ChainGossip
   readonly #calls: Calls
@@ -51,7 +51,7 @@ export class Directory {
     calls.onChange(({ name }) => this.nodes.call(name))
   }
 
-  /** The chains that a pattern means. */
+  /** The chains that match a pattern. */
   find(kind: ChainKind, pattern: string): Listed[] {
     return [...this.#listed.values()].filter(({ head }) => head.kind === kind && covers(pattern, head.name))
   }
@@ -74,7 +74,7 @@ export class Directory {
     return this.#listed.get(key)!
   }
 
-  /** This node listens to a pattern until the function returned is called. */
+  /** Listens to a pattern until the returned function is called. */
   listen(kind: ChainKind, pattern: string): () => void {
     const own = this.#own[kind]
     const count = (more: number): void => {
@@ -165,6 +165,6 @@ function parse<T>(schema: z.ZodType<T>, value: Uint8Array | undefined): T | unde
   try {
     return schema.safeParse(JSON.parse(new TextDecoder().decode(value))).data
   } catch {
-    return undefined // It is no JSON, and counts as not there.
+    return undefined // invalid JSON counts as absent
   }
 }

@@ -7,7 +7,7 @@ import { batchesOf, type SharedPart } from './chain-messages.ts'
 
 interface Part {
   readonly id: string
-  /** Undefined until the head or a batch tells. */
+  /** Undefined until the head or a batch reveals it. */
   firstBatch: number | undefined
   fromChunk: number
   readonly have: Bitfield
@@ -18,9 +18,9 @@ interface Part {
   swarm: FollowedPart | undefined
 }
 
-/** A swarm that has brought nothing for so long is not waited for, ms. */
+/** A swarm that has brought nothing for this time is not waited for. */
 const STILL_MS = 2000
-/** A part that the head names no more is left after so long without a batch, ms: others may still get theirs from here. */
+/** A part that the head no longer names is left after this time without a batch. Until then, others may still get batches from here. */
 const LEAVE_MS = 10_000
 
 export class FollowedParts {
@@ -89,7 +89,7 @@ export class FollowedParts {
     return first
   }
 
-  /** Leaves the swarms that are over, and removes parts by the limits that the publisher has. */
+  /** Leaves the swarms that are over, and removes parts by the same limits as the publisher. */
   sweep(): void {
     const { head, publisher } = this.#chain
     const named = this.#host.directory.isUp(publisher) ? head.parts.map(({ ticket }) => ticket.swarmId) : []

@@ -1,4 +1,4 @@
-/** Lists the topics or streams of the cluster for the operator: who publishes, who listens, and how well that goes. */
+/** Lists the topics or streams of the cluster for the operator, with their publishers, listeners and figures. */
 import { asPolycastError } from '../errors.ts'
 import { figuresResult, type ChainFigures, type ChainKind } from './chain-messages.ts'
 import type { Chains } from './chains.ts'
@@ -24,7 +24,7 @@ export interface ChainInfo {
   listeners: ListenerInfo[]
 }
 
-/** So many nodes are asked for their figures, publishers first. */
+/** The most nodes that are asked for their figures, publishers first. */
 const MAX_ASKED = 256
 const TIMEOUT_MS = 3000
 

@@ -26,13 +26,13 @@ interface Waiting {
 const BUSY_BATCHES = 100
 const BUSY_BYTES = 512 * 1024
 const QUIET_MS = 60_000
-/** Small writes of a busy chain are at least so far apart, ms: each costs every listener a signature to check. */
+/** The shortest gap between small writes of a busy chain. Each write costs every listener a signature check. */
 const BUSY_GAP_MS = 4
 const SMALL_BYTES = 64 * 1024
-/** The head tells the tip after a pause of this length, and at the second interval while there is no pause, ms. */
+/** The head announces the tip after a pause of `PAUSE_MS`, and every `TIP_MS` while there is no pause. */
 const PAUSE_MS = 1000
 const TIP_MS = 10_000
-/** Beyond this the publisher is refused. */
+/** Appends are refused while more bytes than this wait for the disk. */
 const MAX_WAITING_BYTES = 128 * 1024 * 1024
 
 export class OwnChain extends Chain {
@@ -45,7 +45,7 @@ export class OwnChain extends Chain {
   #busyUntil = 0
   #announcedAt = 0
   #isTipDue = false
-  /** Since the head has told the tip, calls alone have carried new batches. */
+  /** Whether calls alone have carried the new batches since the head last announced the tip. */
   #wereAllCalled = true
   #isClosed = false
 
@@ -108,7 +108,7 @@ export class OwnChain extends Chain {
     })
   }
 
-  /** A node has come or gone, or listens to something else. */
+  /** Handles a node that has come, gone or changed its patterns. */
   nodeChanged(node: string): void {
     if (this.audience.changed(node) && !this.audience.isCalled) this.#tellTipSoon(false)
   }
@@ -122,7 +122,7 @@ export class OwnChain extends Chain {
     )
   }
 
-  /** Writes what waits, and takes no more. With `isRemoved` all batches go. */
+  /** Writes the waiting drafts, and takes no more. With `isRemoved` all batches are removed. */
   async close(isRemoved: boolean): Promise<void> {
     if (isRemoved) this.host.directory.withdraw(this.head)
     this.#isClosed = true
@@ -144,7 +144,7 @@ export class OwnChain extends Chain {
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#turn.then(work)
-    this.#turn = done.catch(() => undefined) // Its caller is told.
+    this.#turn = done.catch(() => undefined) // the caller gets the error
     return done
   }
 
@@ -189,7 +189,7 @@ export class OwnChain extends Chain {
     return true
   }
 
-  /** A listener notices a lost batch by the next one. After the last one only the head can tell it, unless a call has. */
+  /** Announces the tip soon. A listener notices a lost batch by the next one, so only the head or a call can reveal a lost last batch. */
   #tellTipSoon(isCalled: boolean): void {
     this.#wereAllCalled &&= isCalled
     if (this.#isTipDue || this.#isClosed || this.head.tip.number === this.tip.number) return

@@ -43,12 +43,12 @@ export interface OwnHost extends ChainHost {
 /** A node that joins checks one signature for each batch of the part so far. */
 export const MAX_PART_BATCHES = 4096
 const MAX_PART_BYTES = 256 * 1024 * 1024
-/** Old batches go part by part, so a part is a fraction of what is kept. */
+/** Old batches are removed part by part, so a part is this fraction of the kept time and bytes. */
 const PARTS_PER_KEEP = 8
 const MAX_PARTS = 1024
-/** Listeners get so long to join the swarm of the next part before it is written to, ms. */
+/** Listeners get this time to join the swarm of the next part before it is written to. */
 const LEAD_MS = 1500
-/** A reader that lacks so much of a sealed part is sent to its swarm. */
+/** A reader that lacks at least this much of a sealed part is sent to its swarm. */
 const MIN_SHARED_BYTES = 2 * 1024 * 1024
 
 export function newRecord(host: OwnHost, { kind, name }: Named, keepMs: number): ChainRecord {
@@ -57,7 +57,7 @@ export function newRecord(host: OwnHost, { kind, name }: Named, keepMs: number):
 }
 
 /**
- * Brings a record up to what the store has. A chain that may have lost its last batches gets a new epoch: subscribers may have read them,
+ * Updates a record from the store's parts. A chain that may have lost its last batches gets a new epoch: subscribers may have read them,
  * and their numbers are about to be used again.
  */
 export async function recover(host: OwnHost, record: ChainRecord): Promise<void> {
@@ -77,7 +77,7 @@ export async function recover(host: OwnHost, record: ChainRecord): Promise<void>
   Object.assign(record, { boot: host.boot, home: host.home })
 }
 
-/** Its methods that change something are called one at a time. */
+/** The parts of one chain. Methods that change something must be called one at a time. */
 export class OwnParts {
   readonly record: ChainRecord
   readonly #host: OwnHost
@@ -100,7 +100,7 @@ export class OwnParts {
     return { number: part.firstBatch + chunk, part: part.id, chunk }
   }
 
-  /** Makes sure that there is a part to write to. True where the open parts are others than before. Errors: no-space, quota-exceeded. */
+  /** Makes sure that there is a part to write to. True if the set of open parts has changed. Errors: no-space, quota-exceeded. */
   async roll(hasLead: boolean): Promise<boolean> {
     if (this.#current !== undefined && !this.#isFull(this.#current)) return false
     const isNew = this.#next === undefined
@@ -113,7 +113,9 @@ export class OwnParts {
     return true
   }
 
-  /** After `roll`. Errors: no-space, quota-exceeded; then none of the batches counts, and no part is open. */
+  /**
+   * Writes batches; call `roll` first. Errors: no-space, quota-exceeded. After an error none of the batches counts, and no part is open.
+   */
   async append(batches: readonly Batch[]): Promise<void> {
     const part = this.#current!
     try {
@@ -149,7 +151,7 @@ export class OwnParts {
     return ticket && { ticket, firstBatch: part.firstBatch }
   }
 
-  /** Removes the parts that are too old or too much. The last one with batches stays: it has the retained message. */
+  /** Removes the parts that are too old or exceed the limits. The last one with batches stays, because it has the retained message. */
   async forgetOld(): Promise<void> {
     const { parts, keepMs } = this.record
     const { time, keepBytes, live } = this.#host
@@ -186,7 +188,7 @@ export class OwnParts {
     return isOld || count >= MAX_PART_BATCHES || bytes >= Math.min(MAX_PART_BYTES, keepBytes / PARTS_PER_KEEP)
   }
 
-  /** The record is synced before the part gets a batch: after a loss of power it is known that some may be lost. */
+  /** Opens a part. The record is synced before the first batch, so a start after a power loss knows that batches may be lost. */
   async #open(): Promise<Part> {
     const { live, records, time } = this.#host
     await this.forgetOld()
@@ -203,7 +205,7 @@ export class OwnParts {
     return part
   }
 
-  /** Syncing takes its time, and the chain goes on meanwhile. */
+  /** Seals a part in the background, because syncing takes time and the chain goes on meanwhile. */
   #seal(part: Part | undefined): void {
     if (part === undefined) return
     const sealing = this.#host.live.close(part.id).finally(() => {

@@ -1,6 +1,7 @@
 /**
- * This node's copy of another node's chain. Batches come by swarm, notice or push, in any order and perhaps twice. A batch that a reader needs
- * and no way brings is asked for: of the publisher, or of other holders while that one is down (docs/specs/16-chains.md §5).
+ * This node's copy of another node's chain. Batches come by swarm, notice or push, in any order and perhaps twice.
+ * If a reader needs a batch that does not come, it is requested from the publisher, or from other holders while the publisher is down
+ * (docs/specs/16-chains.md §5).
  */
 import type { Batch, Tip } from '../../core/live/batch.ts'
 import { pause } from '../contents/pause.ts'
@@ -27,7 +28,7 @@ interface Answer extends ReadResult {
   readonly first: Batch | undefined
 }
 
-/** A missing batch is left to a swarm that moves for so long, and to the broadcast trees for the second time, ms. */
+/** Before it is requested, a missing batch is awaited for `SWARM_MS` from a moving swarm, or `REORDER_MS` from the broadcast trees. */
 const SWARM_MS = 1000
 const REORDER_MS = 50
 const SLOW_ANSWER_MS = 2000
@@ -37,12 +38,12 @@ const MIN_RETRY_MS = 200
 const MAX_RETRY_MS = 10_000
 /** A publisher that restarts is back within this time, ms. After it, batches that nobody else has count as gone. */
 const RESTART_MS = 30_000
-/** A busy chain whose swarm has ended here is asked for so often, ms. */
+/** The interval for polling a busy chain whose swarm has ended here. */
 const POLL_MS = 200
-/** After so many tries, about one listener of a late swarm asks the publisher each second. */
+/** After this many tries, about one listener of a late swarm asks the publisher each second. */
 const SPARING_TRIES = 4
 const LISTENERS_ASKED = 3
-/** Swarms are left when there was no reader for so long, ms. */
+/** Swarms are left after this time without a reader. */
 const LINGER_MS = 5000
 
 export class Replica extends Chain {
@@ -54,7 +55,7 @@ export class Replica extends Chain {
   readonly #pauses: Map<AbortController, number | undefined> = new Map()
   /** The publisher's time minus this node's. */
   #offsetMs = -Infinity
-  /** Since the publisher has told a reader its place, this node has been getting all that is new. */
+  /** Whether this node has been getting all new batches since the publisher last told a reader its place. */
   #isCurrent = false
   #isPolling = false
   #readAt = 0
@@ -97,7 +98,7 @@ export class Replica extends Chain {
     }
   }
 
-  /** The publisher says something new of the chain. */
+  /** Takes a new head from the publisher. */
   headChanged(head: Head): void {
     this.head = head
     this.followNew(head.parts)
@@ -105,20 +106,20 @@ export class Replica extends Chain {
     this.publisherChanged()
   }
 
-  /** Joins the swarms of the publisher's open parts, for all that readers wait for or will. */
+  /** Joins the swarms of the publisher's open parts, for the batches that readers wait for and all later ones. */
   followNew(parts: readonly SharedPart[]): void {
     if (this.#isCurrent) this.#follow(parts, Math.min(this.tip.number, ...this.#loads.keys()))
   }
 
-  /** The publisher may be back: waiting tries are made now. */
+  /** Runs the waiting retries now, because the publisher may be back. */
   publisherChanged(): void {
     for (const [waiting, number] of this.#pauses) if (number === undefined) waiting.abort()
   }
 
-  /** Takes what a call has brought, and gives its first batch. */
+  /** Takes the tip and batches of a call, and returns the first batch. */
   hear({ tip, now, batches }: Progress, way: Way): Batch | undefined {
     const offsetMs = now - this.host.time.now()
-    // Messages take their time, so the greatest offset is the truest. A short answer sets it anew, for clocks drift.
+    // Messages take time, so the greatest offset is the most accurate. An answer without batches resets it, because clocks drift.
     this.#offsetMs = batches.length === 0 ? offsetMs : Math.max(this.#offsetMs, offsetMs)
     const taken = batchesOf(batches.map((text) => new Uint8Array(Buffer.from(text, 'base64'))))
     this.take(taken, way, tip)
@@ -143,7 +144,7 @@ export class Replica extends Chain {
     return () => {
       unwatch()
       this.#readAt = this.host.time.now()
-      // Soon the publisher tells this node nothing more.
+      // Without readers, the publisher soon stops telling this node of new batches.
       if (this.readers === 0) this.#isCurrent = false
     }
   }
@@ -168,7 +169,7 @@ export class Replica extends Chain {
     return this.#parts.stored(number)
   }
 
-  /** A thousand readers that begin now need not ask the publisher one by one. */
+  /** Whether a place can be found locally. It spares the publisher a call from each of a thousand readers that begin now. */
   #canFind(where: Where): boolean {
     if (!this.#isCurrent || 'seq' in where) return false
     if ('last' in where) return where.last === 0 && this.now() - where.ageMs >= this.tip.time && where.ageMs < SWARM_MS
@@ -180,7 +181,9 @@ export class Replica extends Chain {
     for (const part of parts) this.#parts.follow(part, from)
   }
 
-  /** An age counts from when the question arrives. After a slow answer it is asked again, and reaches back further by that much. */
+  /**
+   * Asks the publisher for a place. An age counts from the request's arrival, so after a slow answer it is asked again with a greater age.
+   */
   async #locateAtPublisher(where: Where): Promise<Answer | undefined> {
     const askedAt = this.host.time.now()
     const answer = await this.#ask(this.publisher, where)
@@ -195,7 +198,7 @@ export class Replica extends Chain {
     const newest = [...answers, ...own].filter(({ tip }) => tip.number === this.tip.number)
     const [place] = newest.flatMap((answer) => answer.place ?? []).toSorted((a, b) => a.number - b.number)
     if (place === undefined) return undefined
-    // The publisher may be back in a moment with what the holders lack.
+    // The publisher may be back in a moment, with batches that the holders lack.
     const isShort = 'last' in where && (where.last > 1 || place.number === this.tip.number)
     if (isShort && this.host.directory.isUp(this.publisher)) return undefined
     if ('seq' in where && !this.#isPublisherGone) return undefined
@@ -215,7 +218,7 @@ export class Replica extends Chain {
       const nearby = fellows[0] === undefined ? undefined : await this.#ask(fellows[0], where, SWARM_MS)
       const came = nearby?.first?.number === number ? nearby.first : this.peek(number)
       if (came !== undefined) return came
-      // A swarm that is late is late for many, and all need the publisher's link. So few of them ask there, and more with each second.
+      // A late swarm is late for many, and all need the publisher's link. So few of them ask the publisher at first, and more each second.
       if (Math.random() * fellows.length * SPARING_TRIES > tries) {
         await this.#pause(SWARM_MS, number)
         continue
@@ -281,7 +284,7 @@ export class Replica extends Chain {
     return [...all.slice(first), ...all.slice(0, first)]
   }
 
-  /** Members that came since the last batch may stand before the keepers, so more are asked than keep. */
+  /** Asks the keepers and some listeners. More members are asked than keep, because newcomers may now rank before the real keepers. */
   async #askHolders(where: ReadParams['where']): Promise<Answer[]> {
     const holders = new Set([
       ...this.host.directory.keepers(this.publisher, this.head).slice(0, 3 * KEEPERS),
@@ -301,7 +304,7 @@ export class Replica extends Chain {
       const result = await (name === this.publisher ? this.#silence.watch(call) : call)
       if (name === this.publisher) this.trouble = undefined
       if (result === null) return undefined
-      // Other holders know the publisher's time no better than this node may.
+      // Another holder's idea of the publisher's time may be worse than this node's.
       const now = name === this.publisher ? result.now : Math.max(result.now, this.now())
       return { ...result, first: this.hear({ ...result, now }, 'request') }
     } catch (error) {

@@ -1,19 +1,19 @@
 /**
- * Notices a publisher that gossip calls alive and that does not answer calls, as behind a firewall that closes its swarm port. Readers would
- * wait for it without a word otherwise.
+ * Notices a publisher that is alive in gossip but does not answer calls, for example behind a firewall that closes its swarm port.
+ * Without this, readers would wait for it with no explanation.
  */
 import type { Clock } from '../clock.ts'
 import { asPolycastError, fail, type PolycastError } from '../errors.ts'
 
-/** Gossip has found a publisher dead by then, or it has restarted, ms. */
+/** By this time gossip has found a dead publisher, or the publisher has restarted. */
 const LONG_MS = 4000
-/** A publisher that has been silent for long is asked again so often, ms. */
+/** The interval between calls to a publisher that has been silent for long. */
 const AGAIN_MS = 10_000
 
 export class Silence {
   readonly #publisher: string
   readonly #time: Pick<Clock, 'now'>
-  /** The first question that has no answer. */
+  /** When the first unanswered call was made. */
   #since = Infinity
   #askedAt = 0
   #underWay = 0
@@ -32,7 +32,7 @@ export class Silence {
     )
   }
 
-  /** Only a new question can tell whether it is still silent. */
+  /** Whether a new call is due, to find out if the publisher is still silent. */
   get needsQuestion(): boolean {
     return this.#since < Infinity && this.#underWay === 0 && (!this.#isLong || this.#time.now() - this.#askedAt >= AGAIN_MS)
   }

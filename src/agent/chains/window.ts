@@ -2,10 +2,10 @@
 import type { Batch } from '../../core/live/batch.ts'
 
 const MAX_BYTES = 16 * 1024 * 1024
-/** While all windows of a node together hold more, each shrinks to the least. */
+/** While all windows of a node together hold more than this, each shrinks to `MIN_BYTES`. */
 const MAX_TOTAL_BYTES = 64 * 1024 * 1024
 const MIN_BYTES = 64 * 1024
-/** A batch takes so much memory beside its body. */
+/** The memory that a batch takes beside its body. */
 const OVERHEAD_BYTES = 400
 
 /** Counts the bytes of all windows of a node. */
@@ -19,7 +19,7 @@ export class WindowBudget {
 
 export class Window {
   readonly #budget: WindowBudget
-  /** The one that came first goes first. */
+  /** In order of arrival, which is also the order of eviction. */
   readonly #batches: Map<number, Batch> = new Map()
   #newest = -1
   #bytes = 0

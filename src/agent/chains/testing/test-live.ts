@@ -5,7 +5,7 @@ import { realPlane } from '../../data-plane/testing/real-plane.ts'
 import { ChainGossip } from '../../gossip/chain-gossip.ts'
 import { LiveService, type Live } from '../../live-service.ts'
 
-/** They begin when they are first asked for, and end with the test. */
+/** Returns a function that starts topics and streams on its first call. They end with the test. */
 export function testLive(t: { after: (clean: () => Promise<void>) => void }, calls: Calls, dataDirectory: string): () => Promise<Live> {
   let opening: Promise<Live> | undefined
   const open = async (): Promise<Live> => {
