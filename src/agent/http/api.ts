@@ -1,4 +1,4 @@
-/** Types of the HTTP API that belong to nothing else, for the agent and for its clients. Plain data. */
+/** The general types of the HTTP API, for the agent and for its clients. Plain data. */
 import type { ContentInfo } from '../data-plane/data-plane.ts'
 import type { DeliveryInfo, GetInfo, TransferInfo } from '../deliveries/delivery-info.ts'
 import type { ErrorBody } from '../errors.ts'
@@ -7,12 +7,12 @@ import type { ListedMember } from './gossip-api.ts'
 /** The body of every answer that is an error. */
 export interface ErrorReply {
   error: ErrorBody
-  /** With reply=end: the delivery, or the get, that ended so. */
+  /** With reply=end: the delivery or the get that ended with this error. */
   delivery?: DeliveryInfo
   get?: GetInfo
 }
 
-/** What `GET /v1/agent` tells of the node itself. */
+/** The answer of `GET /v1/agent`: facts about the node itself. */
 export interface AgentInfo {
   name: string
   version: string
@@ -27,9 +27,9 @@ export interface AgentInfo {
     gossip: string
     swarm: string
     http: string
-    /** Of the mirror of images, where there is one. */
+    /** The address of the image mirror, if there is one. */
     mirror?: string
-    /** For players and browsers, where there is one. */
+    /** The address for players and browsers, if there is one. */
     play?: string
   }
   dataDirectory: string
@@ -37,7 +37,7 @@ export interface AgentInfo {
   destRoots: string[]
 }
 
-/** How a request wants its answer: what happens as it happens, the end alone, or just that it was begun. */
+/** How a request wants its answer: as a stream of events, as the final result alone, or as soon as the order has begun. */
 export type ReplyMode = 'stream' | 'end' | 'start'
 
 export interface MemberList {
@@ -57,21 +57,21 @@ export interface GetList {
   gets: GetInfo[]
 }
 
-/** What a garbage collection did. */
+/** The result of a garbage collection. */
 export interface GcResult {
   /** Contents removed. */
   removed: number
   bytes: number
 }
 
-/** What a verification found. */
+/** The result of a verification. */
 export interface VerifyResult {
   chunks: number
   /** Indexes of chunks whose bytes don't have their hash; they were dropped, and a get fetches them again. */
   bad: number[]
 }
 
-/** The answer of what changes something and has nothing to tell. */
+/** The answer of a route that changes something and has no result. */
 export interface Done {
   isDone: true
 }
@@ -86,7 +86,7 @@ export interface Rates {
   download: number
 }
 
-/** What is to change of them, each as the option of that name takes it: `20mbit`, `10MB`, `0`. */
+/** New rates, each written as for its option: `20mbit`, `10MB`, `0`. */
 export interface RatesChange {
   upload?: string
   download?: string
@@ -94,6 +94,6 @@ export interface RatesChange {
 
 export interface Readiness {
   status: 'ready' | 'not-ready'
-  /** Why it isn't. */
+  /** Why the node is not ready. */
   reason?: string
 }

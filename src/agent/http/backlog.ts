@@ -1,6 +1,6 @@
 /**
- * What waits for clients that read slowly or not at all (a suspended terminal, a hung script), of all of them together: beyond a limit those
- * for whom most is waiting are cut off, so that no number of them takes the agent's memory.
+ * Limits the bytes that wait for all slow clients together, such as a suspended terminal or a hung script.
+ * Beyond the limit, the clients with the most waiting bytes are cut off, so that no number of them can exhaust the agent's memory.
  */
 
 /** One client's connection. */
@@ -12,7 +12,7 @@ export interface Waiting {
 
 export class Backlog {
   readonly #limit: number
-  /** Bytes of each at its last writing. */
+  /** The waiting bytes of each client, as of its last write. */
   readonly #clients: Map<Waiting, number> = new Map()
   #total = 0
 
@@ -24,7 +24,7 @@ export class Backlog {
   written(client: Waiting): void {
     this.#note(client)
     if (this.#total <= this.#limit) return
-    // Most may have read since.
+    // Most clients may have read since they were counted.
     for (const known of this.#clients.keys()) this.#note(known)
     const byBytes = [...this.#clients].toSorted(([, a], [, b]) => b - a)
     for (const [slowest] of byBytes) {

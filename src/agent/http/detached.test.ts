@@ -1,4 +1,4 @@
-/** Orders that go on without their client: when they are answered, and what becomes of them when it leaves before. */
+/** Orders that go on without their client: when they are answered, and how they end if the client leaves earlier. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { request as httpRequest } from 'node:http'

@@ -14,12 +14,15 @@ export function beginEndless(response: ServerResponse, contentType: string): voi
     'content-type': contentType,
     'cache-control': 'no-store',
     'x-content-type-options': 'nosniff',
-    // nginx gathers an answer otherwise.
+    // Otherwise nginx buffers the answer.
     'x-accel-buffering': 'no',
   })
 }
 
-/** Linux would take megabytes for a client that does not read, and the agent would notice a slow one half a minute late. Without koffi it does. */
+/**
+ * Limits a socket's unsent bytes. Otherwise Linux buffers megabytes for a client that does not read, and the agent notices a slow client
+ * half a minute late. Does nothing without koffi.
+ */
 export function limitUnsent(socket: Socket): void {
   systemCalls()?.setOption(descriptorOf(socket), LEVEL, OPTION, MAX_UNSENT_BYTES)
 }

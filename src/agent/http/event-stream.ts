@@ -1,11 +1,11 @@
 /**
- * Answers that go on: one JSON object per line, flushed as it comes.
+ * Streamed answers: one JSON object per line, flushed at once.
  *
- * While nothing happens, a space comes now and then: clients and proxies close a connection that is silent for long (Node's fetch after 300 s,
- * many proxies after 60). Parsers of JSON pass over it in front of the next object, where an empty line would be a broken one to some.
+ * While nothing happens, a space is sent now and then, because clients and proxies close a silent connection (Node's fetch after 300 s,
+ * many proxies after 60). JSON parsers skip a space before the next object, while some would take an empty line for a broken object.
  *
- * A client that reads too slowly loses progress lines, never others; one that reads nothing at all is cut off when more than a bound is waiting
- * for all clients together (backlog.ts).
+ * A client that reads too slowly loses progress lines, never others. A client that reads nothing is cut off when too many bytes wait for
+ * all clients together (backlog.ts).
  */
 import type { ServerResponse } from 'node:http'
 import { systemClock } from '../clock.ts'
@@ -14,12 +14,12 @@ import { Backlog, type Waiting } from './backlog.ts'
 
 /** Waiting bytes beyond which progress is left out. */
 const SLOW_BYTES = 64 * 1024
-/** Bytes that may wait for all clients together: an event may have 16 MiB, and more where the agent is told so. */
+/** Bytes that may wait for all clients together. One event may have 16 MiB, or more if the agent is configured so. */
 const MAX_WAITING_BYTES = 128 * 1024 * 1024
 
 const backlog = new Backlog(MAX_WAITING_BYTES)
 
-/** How often it is looked whether anything was written: a client hears something within twice this time. */
+/** The interval of the check for silence. A client hears something within twice this time. */
 export const QUIET_MS: number = 15_000
 
 /** The lines of one answer. */
@@ -30,7 +30,7 @@ export class EventStream {
   readonly #waiting: Waiting
   #isQuiet = true
 
-  /** `left` is aborted when the client has closed the connection before the end: it may have done so before the answer begins. */
+  /** `left` aborts when the client closes the connection before the end. That may have happened already. */
   constructor(response: ServerResponse, left: AbortSignal, clock: Clock = systemClock) {
     this.#response = response
     this.#waiting = { bytes: () => response.writableLength, cutOff: () => response.destroy() }
@@ -55,7 +55,7 @@ export class EventStream {
     this.#isQuiet = false
   }
 
-  /** Ends the answer after what was written. */
+  /** Ends the answer after the lines written so far. */
   end(): void {
     this.#response.end()
   }

@@ -1,11 +1,11 @@
-/** Types of the HTTP API for what goes by gossip: members, tags, events, queries, state, keys, distances. Plain data, in JSON's terms. */
+/** Types of the HTTP API for gossip: members, tags, events, queries, state, keys, distances. Plain data, as JSON has it. */
 import type { ErrorBody } from '../errors.ts'
 import type { GossipMember } from '../gossip/gossip.ts'
 import type { MemberOutcome } from '../gossip/roll-call.ts'
 import type { Member } from '../membership/member.ts'
 import type { Verdict } from '../../core/gossip/verdict.ts'
 
-/** A member as the list shows it: the record of the membership, and what gossip knows beside it. */
+/** A member in the list: its membership record, plus details from gossip. */
 export interface ListedMember extends Member {
   isSuspect?: boolean
   /** Another Polycast node, not an agent of Serf alone. */
@@ -13,7 +13,7 @@ export interface ListedMember extends Member {
   /** When it changed last, ms since 1970. */
   changedAt?: number
   lastRttMs?: number
-  /** Of Polycast; not there where the member does not tell it. */
+  /** Its version of Polycast. Absent if the member does not tell it. */
   version?: string
 }
 
@@ -22,7 +22,7 @@ export interface JoinOrder {
   addresses: string[]
 }
 
-/** Whom to examine; this node and all members where nobody is named. */
+/** The target of an examination. Without one, this node and all members are examined. */
 export interface DoctorOrder {
   /** The name of a member, or `host:port`. */
   target?: string
@@ -41,7 +41,7 @@ export interface TagSet {
   tags: Record<string, string>
 }
 
-/** How a member stands, and why where it is not well. */
+/** A member's status, with the evidence if it is not alive. */
 export interface MemberVerdict {
   name: string
   status: GossipMember['status']
@@ -50,7 +50,7 @@ export interface MemberVerdict {
   verdict?: Verdict
 }
 
-/** Bytes to send: in base64, or a text that is sent as UTF-8; none is no bytes. */
+/** Bytes to send, in base64 or as a text that is sent as UTF-8. Neither means an empty payload. */
 export interface GivenBytes {
   payload?: string
   text?: string
@@ -74,11 +74,11 @@ export interface EventOrder extends GivenBytes {
 
 export interface EventSent {
   isSent: true
-  /** With `report` or `to`: who has got it, and what became of it at each member that it was for. */
+  /** With `report` or `to`: which members got the event, and its outcome at each member that it was for. */
   report?: { reached: number; of: number; missing: readonly string[]; members?: readonly MemberOutcome[] }
 }
 
-/** One line of the stream of what happens. */
+/** One line of the stream of cluster events. */
 export type ClusterEvent =
   | { event: 'started'; at: number }
   | {
@@ -115,7 +115,7 @@ export interface QueryResult {
   of: number
   acknowledgedBy: string[]
   answers: QueryAnswer[]
-  /** With acknowledgements: what became of it at each member that it was for, those that are down with them. */
+  /** With acknowledgements: the outcome at each member that the query was for, including those that are down. */
   members?: MemberOutcome[]
 }
 

@@ -1,9 +1,9 @@
 /**
- * Who may talk to the API: programs, and no web page; without tokens those of this machine alone.
+ * Restricts the API to programs and keeps web pages out. Without tokens, only programs of this machine may call it.
  *
- * A browser can be made to send requests here from a page of any site: with that site's Origin, or, after DNS rebinding,
- * with that site's name as the Host. So the Host must be a loopback address or `localhost`, and an Origin, where there is
- * one, must be the very host that was asked. Where tokens are asked for, any Host will do: no page has one.
+ * A page of any site can make a browser send requests here: with that site's Origin or, after DNS rebinding, with that site's name as the
+ * Host. So the Host must be a loopback address or `localhost`, and an Origin must be exactly the host that was asked. Where tokens are
+ * required, any Host is allowed, because no page has a token.
  */
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
@@ -12,7 +12,7 @@ import { TLSSocket } from 'node:tls'
 import { isLoopback } from '../addresses.ts'
 import { fail } from '../errors.ts'
 
-/** Refuses what isn't for the API. Errors: request-refused. */
+/** Refuses a request that breaks these rules. Errors: request-refused. */
 export function checkCaller(request: IncomingMessage, hasTokens: boolean = false): void {
   const { host, origin } = request.headers
   const isSealed = request.socket instanceof TLSSocket

@@ -1,4 +1,4 @@
-/** The document against the routes, both ways, by calling each for real. */
+/** Checks the OpenAPI document against the routes, both ways, by calling each route for real. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'

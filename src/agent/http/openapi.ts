@@ -26,7 +26,7 @@ const TAGS: Readonly<Record<Route['tag'], string>> = {
 
 /** Codes that any route may answer with. */
 const COMMON_ERRORS: readonly ErrorCode[] = ['bad-request', 'request-refused', 'shutting-down', 'overloaded', 'internal']
-/** Codes of those that ask for a role. */
+/** Codes of the routes that require a role. */
 const ROLE_ERRORS: readonly ErrorCode[] = ['token-needed', 'token-refused', 'role-too-small']
 
 /** The document. `version` is that of the package. */
@@ -59,7 +59,7 @@ export function openapiDocument(version: string): Json {
   }
 }
 
-/** The file docs/reference/openapi.json: of no version, so that it changes only with the API. */
+/** The file docs/reference/openapi.json. It names no version, so that it changes only with the API. */
 export function openapiReference(): string {
   return JSON.stringify(openapiDocument('0'), undefined, 2)
 }
@@ -120,7 +120,7 @@ function answer({ description, schema, contentType, json }: RouteResponse): Json
   }
 }
 
-/** Error codes by their status, each status once; one that the route declares itself keeps its own description. */
+/** Groups a route's error codes by status. A status that the route declares itself keeps its own description. */
 function errorResponses(route: Route): Json {
   const codes = new Map<number, ErrorCode[]>()
   for (const code of [...route.errors, ...COMMON_ERRORS, ...(route.role === 'none' ? [] : ROLE_ERRORS)])
@@ -150,7 +150,7 @@ function plainSchema(schema: z.ZodType): Json {
   return withoutNoise(z.toJSONSchema(schema, { io: 'input' }))
 }
 
-/** Without the keys that a schema inside a document has no use for, and without bounds that only say "a number of JavaScript". */
+/** Removes keys that a schema inside a document does not need, and bounds that only state JavaScript's safe integers. */
 function withoutNoise(value: unknown): Json {
   return clean(value) as Json
 }

@@ -1,4 +1,4 @@
-/** The three ways to answer an order that goes on: a stream of what happens, its end alone, or just that it was begun. */
+/** The three ways to answer a running order: with a stream of events, with its final result alone, or as soon as it has begun. */
 import { z } from 'zod'
 import { deserialiseError, fail } from '../errors.ts'
 import type { ReplyMode } from './api.ts'
@@ -22,7 +22,7 @@ export interface ReplyQuery {
   reply: ReplyMode
 }
 
-/** An order that goes on, whatever it is. */
+/** A running order of any kind. */
 export interface Following<Event extends { event: string }, Info> {
   info(): Info
   follow(listener: (event: Event) => void): () => void

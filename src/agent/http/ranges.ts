@@ -1,6 +1,6 @@
-/** The Range header of RFC 9110 §14, as far as a content has use for it: ranges of bytes. */
+/** Parses the Range header of RFC 9110 §14, for ranges of bytes. */
 
-/** Both ends are part of it. */
+/** Both ends are inclusive. */
 export interface ByteRange {
   readonly first: number
   readonly last: number
@@ -18,8 +18,8 @@ export function parseRange(header: string | undefined, totalBytes: number): Rang
 }
 
 /**
- * Reads a Range header that may ask for several: the ranges in the order of the header, without those of which no byte is there; none where that
- * is all. Undefined is the whole: without a header, or by one that isn't understood.
+ * Parses a Range header that may ask for several ranges. Returns them in the header's order, without the unsatisfiable ones, so perhaps
+ * none. Undefined means the whole: the header is missing or not understood.
  */
 export function parseRanges(header: string | undefined, totalBytes: number): ByteRange[] | undefined {
   const ranges = rangesIn(header)?.map((text) => readRange(text, totalBytes))
@@ -34,7 +34,7 @@ function rangesIn(header: string | undefined): string[] | undefined {
   return ranges?.length === 0 ? undefined : ranges
 }
 
-/** Undefined for what is no range. */
+/** Parses one range. Undefined if the text is not a range. */
 function readRange(text: string, totalBytes: number): ByteRange | 'nowhere' | 'backwards' | undefined {
   const [, from = '', to = ''] = /^\s*(\d{0,15})\s*-\s*(\d{0,15})\s*$/.exec(text) ?? []
   if (from === '' && to === '') return undefined

@@ -1,4 +1,4 @@
-/** A content's bytes as the body of an answer: the whole or a range, of one that is complete or still on its way here. */
+/** Answers with a content's bytes, whole or as a range. The content may be complete or still arriving. */
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { piecesOf } from '../contents/pieces.ts'
@@ -7,20 +7,23 @@ import { fail, serialiseError } from '../errors.ts'
 import { parseRange } from './ranges.ts'
 import type { ApiParts, RouteReply, RouteRequest } from './route.ts'
 
-/** What this node holds of the content that an id, or the beginning of one, names. Errors: content-not-found, content-ambiguous. */
+/** Looks up a content of this node by its id or a prefix of it. Errors: content-not-found, content-ambiguous. */
 export async function contentOf(parts: ApiParts, id = ''): Promise<ContentInfo> {
   const info = /^[0-9a-f]{8,64}$/i.test(id) ? await parts.dataPlane.content(id.toLowerCase()) : undefined
   if (info === undefined) throw fail('content-not-found', { id, where: 'here' })
   return info
 }
 
-/** Answers with bytes. What of them is still to come is waited for; nothing is said before the first are here. Errors: as `contentOf`, content-incomplete. */
+/**
+ * Answers with the bytes, and waits for those that are still to come. The head is sent only once the first bytes are here.
+ * Errors: as `contentOf`, content-incomplete.
+ */
 export async function readContent({ parts, path, raw, response, closed }: RouteRequest<undefined, undefined>): Promise<RouteReply> {
   const { id, state, mediaType, name, totalBytes } = await contentOf(parts, path['id'])
   const etag = `"${id}"`
   const ifRange = raw.headers['if-range']
   const wanted = ifRange === undefined || ifRange === etag ? raw.headers.range : undefined
-  // Of a content without a known end only the whole can be told.
+  // A content of unknown length can only be sent whole.
   const range = totalBytes === undefined ? ({ kind: 'whole' } as const) : parseRange(wanted, totalBytes)
   if (range.kind === 'unsatisfiable') {
     response.setHeader('content-range', `bytes */${totalBytes}`)
@@ -28,7 +31,7 @@ export async function readContent({ parts, path, raw, response, closed }: RouteR
     return { status: 416, json: { error } }
   }
   const [first, end] = range.kind === 'part' ? [range.first, range.last + 1] : [0, totalBytes ?? Infinity]
-  // Of one that is complete, nothing more comes.
+  // A complete content has no bytes to wait for.
   const arriving = state === 'complete' ? undefined : closed
   const pieces = piecesOf((offset, length) => parts.dataPlane.read(id, offset, length, arriving), first, end)
   try {
@@ -46,7 +49,7 @@ export async function readContent({ parts, path, raw, response, closed }: RouteR
     else await pipeline(Readable.from(following(begun.value, pieces)), response, { signal: closed })
   } catch (error) {
     if (closed.aborted) return undefined
-    // Where the head is out, the client sees a body that ends early.
+    // If the head has been sent, the client sees a body that ends early.
     if (response.headersSent) response.destroy()
     throw error
   }

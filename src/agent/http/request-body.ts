@@ -4,7 +4,7 @@ import { fail } from '../errors.ts'
 
 /** The longest body that is taken, bytes. */
 export const MAX_BODY_BYTES: number = 1024 * 1024
-/** The same of an order to send an event: the longest payload that the option event-payload-limit can allow, in base64, and some more. */
+/** The longest body of an order to send an event: the largest value of event-payload-limit in base64, plus room for the rest. */
 export const MAX_EVENT_BODY_BYTES: number = 4 * Math.ceil((64 * 1024 * 1024) / 3) + MAX_BODY_BYTES
 
 /** The body; undefined where it is too long. Errors: bad-request. */
@@ -16,7 +16,7 @@ export async function readBody(request: IncomingMessage, maxBytes: number): Prom
   try {
     for await (const piece of request as AsyncIterable<Buffer>) {
       bytes += piece.length
-      // The rest is read all the same: to stop here is to close the connection, with the answer on it.
+      // The rest is still read. Stopping here would close the connection, and the answer would be lost.
       if (bytes <= maxBytes) pieces.push(piece)
     }
   } catch (error) {
@@ -35,7 +35,7 @@ export async function readJson(request: IncomingMessage, maxBytes: number = MAX_
   const body = await readBody(request, maxBytes)
   if (body === undefined) throw fail('bad-request', { reason: `its body is longer than ${maxBytes} bytes` })
   if (body.length === 0) return undefined
-  // A page can send text/plain and forms anywhere without being asked; JSON it can't.
+  // A page can send text/plain and forms anywhere without a preflight request, but not JSON.
   const type = contentTypeOf(request)
   if (type === undefined || !/^application\/(?:[\w.-]+\+)?json$/.test(type))
     throw fail('bad-request', { reason: `its body is ${type ?? 'of no type'}, not application/json` })

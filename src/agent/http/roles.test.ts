@@ -16,7 +16,7 @@ interface Operation {
   readonly security: readonly { readonly token: readonly string[] }[]
 }
 
-/** The only ones that may be open: they say nothing but that the agent is well. */
+/** The only routes that may be open. They say nothing but that the agent is well. */
 const OPEN = ['checkHealth', 'checkReadiness']
 
 test('no route of the document answers without a token, nor to a role that is too small', async (t) => {
@@ -40,7 +40,7 @@ test('no route of the document answers without a token, nor to a role that is to
       for (const role of API_ROLES) {
         const token = tokens[role]
         const isEnough = API_ROLES.indexOf(role) >= API_ROLES.findIndex((one) => one === needed)
-        // Streams that never end are known by their head.
+        // Endless streams are checked by their head.
         const asked = isEnough && method === 'get' ? 'HEAD' : method.toUpperCase()
         const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
         const answer = await api.ask(asked, path.replace(/\{\w+\}/g, 'none0000'), { headers })

@@ -1,4 +1,4 @@
-/** What a route of the HTTP API is: one row of the table from which requests are checked and the OpenAPI document is made. */
+/** A route of the HTTP API is one row of a table. Requests are checked against that table, and the OpenAPI document is made from it. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { z } from 'zod'
 import type { ApiCaller, ApiRole } from '../access/api-access.ts'
@@ -20,11 +20,11 @@ export interface ApiParts {
   readonly gossip: Gossip
   readonly deliveries: Deliveries
   readonly catalog: CatalogParts
-  /** Loaded when somebody asks. */
+  /** Loaded on first use. */
   images(): Promise<Pick<Images, 'views' | 'preheats'>>
-  /** Topics and streams; loaded when somebody asks. */
+  /** Topics and streams. Loaded on first use. */
   live(): Promise<Live>
-  /** Of a node in a secured cluster; loaded when somebody asks. Errors: not-secured. */
+  /** The trust office of a node in a secured cluster. Loaded on first use. Errors: not-secured. */
   trust(): Promise<TrustOffice>
   /** Makes the agent leave the cluster and stop; returns at once. */
   leave(): void
@@ -35,7 +35,7 @@ export interface ApiParts {
   /** Examines a member or an address, or this node and its members. */
   doctor(target?: string): Promise<FullReport>
   rates(): Rates
-  /** Until the next start, or until the configuration is read anew. */
+  /** The new rates hold until the next start, or until the configuration is reloaded. */
   setRates(rates: Rates): Promise<void>
   /** The text for /metrics and its content type. */
   metrics(): Promise<{ text: string; contentType: string }>
@@ -50,7 +50,7 @@ export interface RouteRequest<Query = unknown, Body = unknown> {
   readonly body: Body
   readonly parts: ApiParts
   readonly caller: ApiCaller
-  /** Where the request has come to the address for players. */
+  /** Set if the request came to the address for players. */
   readonly play: PlayRules | undefined
   readonly raw: IncomingMessage
   /** For routes that write the answer themselves. */
@@ -59,7 +59,7 @@ export interface RouteRequest<Query = unknown, Body = unknown> {
   readonly closed: AbortSignal
 }
 
-/** What a handler answers: JSON with a status, or nothing when it wrote the answer itself. */
+/** A handler's answer: JSON with a status, or undefined if the handler wrote the answer itself. */
 export type RouteReply = { readonly status: number; readonly json: unknown } | undefined
 
 /** One answer of a route in the document. */
@@ -68,7 +68,7 @@ export interface RouteResponse {
   /** Absent where the body isn't JSON. */
   readonly schema?: z.ZodType
   readonly contentType: string
-  /** Where the answer may be a JSON document too. */
+  /** Set if the answer may also be a JSON document. */
   readonly json?: z.ZodType
 }
 
@@ -80,13 +80,13 @@ export interface Route {
   /** The last `{name}` takes the rest of the path. */
   readonly hasSlashes?: true
   readonly operationId: string
-  /** Whoever calls it in a secured cluster has to show a token with this role. */
+  /** The role that a caller's token needs in a secured cluster. */
   readonly role: ApiRole
-  /** Also answered at the address for monitoring, to whoever reaches it: it tells figures and changes nothing. */
+  /** Also answered at the address for monitoring, without a token. Such a route tells figures and changes nothing. */
   readonly isForMonitoring?: true
   /** Also answered at the address for players, as far as the configuration opens it. */
   readonly isForPlayers?: true
-  /** It orders or asks something of other members: just after a start it waits until they are known. */
+  /** The route involves other members, so just after a start it waits until they are known. */
   readonly needsMembers?: true
   readonly tag:
     | 'contents'
@@ -102,7 +102,7 @@ export interface Route {
     | 'operation'
   readonly summary: string
   readonly description?: string
-  /** What `{name}` in the path stands for. */
+  /** The description of each `{name}` in the path. */
   readonly pathParams?: Readonly<Record<string, string>>
   readonly query?: z.ZodObject
   readonly headers?: Readonly<Record<string, string>>
@@ -111,7 +111,7 @@ export interface Route {
   readonly bodyTypes?: readonly string[]
   /** That body may go on for ever. */
   readonly isEndless?: true
-  /** Where a body may be longer than `MAX_BODY_BYTES`. */
+  /** Overrides `MAX_BODY_BYTES`. */
   readonly maxBodyBytes?: number
   readonly responses: Readonly<Record<number, RouteResponse>>
   /** Codes that it is known to answer with, beside those that any route may. */

@@ -1,8 +1,8 @@
-/** Finds the route of a request, and what stands for `{name}` in its path. */
+/** Finds the route of a request, and the values of each `{name}` in its path. */
 import { fail } from '../errors.ts'
 import type { Route } from './route.ts'
 
-/** A route, and what its path was given. */
+/** A route, and the values of its path parameters. */
 export interface Found {
   readonly route: Route
   readonly path: Record<string, string>
@@ -16,7 +16,7 @@ export class Router {
     this.#routes = routes.map((route) => ({ route, parts: route.path.split('/') }))
   }
 
-  /** The route of GET is that of HEAD, too. Undefined where there is none. Errors: bad-request (a part of the path is no UTF-8). */
+  /** Finds a route, or returns undefined. HEAD uses the route of GET. Errors: bad-request (a part of the path is not UTF-8). */
   find(method: string, pathname: string): Found | undefined {
     return this.#at(pathname).find(({ route }) => route.method === (method === 'HEAD' ? 'GET' : method))
   }

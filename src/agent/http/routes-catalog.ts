@@ -154,7 +154,7 @@ async function sendExport({ parts, response, closed }: RouteRequest): Promise<Ro
   return undefined
 }
 
-/** A refusal in the middle leaves the connection open for the answer. */
+/** Yields the body. Stopping early leaves the connection open, so that a refusal can still be answered. */
 async function* piecesOf(request: IncomingMessage): AsyncGenerator<Buffer> {
   try {
     yield* request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>

@@ -1,4 +1,4 @@
-/** What routes of gossip do beyond answering as the document says (openapi.test.ts). */
+/** The behaviour of the gossip routes, beyond their agreement with the document (openapi.test.ts). */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { until } from '../test-time.ts'

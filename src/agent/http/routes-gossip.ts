@@ -1,4 +1,4 @@
-/** Routes of the cluster as gossip knows it: who is there and why not, joining and leaving, tags, keys, distances. */
+/** Routes of the cluster as gossip knows it: members and verdicts, joining and leaving, tags, keys, distances. */
 import { z } from 'zod'
 import { parseAddress } from '../addresses.ts'
 import { fail } from '../errors.ts'
@@ -25,7 +25,7 @@ import {
 } from './schemas-gossip.ts'
 
 const NAME_PARAM = { name: 'the name of a member' }
-/** What a key of gossip may have, bytes: those of AES-128, AES-192 and AES-256. */
+/** The allowed lengths of a gossip key: those of AES-128, AES-192 and AES-256. */
 const KEY_BYTES: readonly number[] = [16, 24, 32]
 
 const rttQuery = z.strictObject({
@@ -78,7 +78,7 @@ export const GOSSIP_ROUTES: readonly Route[] = [
     responses: { 200: json('The others are told.', done) },
     errors: ['member-not-found'],
     async handle({ parts, path, body }) {
-      // One that this node has forgotten already can be told to the others again.
+      // With `prune`, the others can be told even of a member that this node has forgotten already.
       const name = body.prune === true ? (path['name'] ?? '') : memberOf(parts.gossip, path['name']).name
       await parts.gossip.forget(name, { isPrune: body.prune === true })
       return { status: 200, json: { isDone: true } }
@@ -113,7 +113,7 @@ export const GOSSIP_ROUTES: readonly Route[] = [
     responses: { 200: json('It is going to: the others are told, then the agent ends.', done) },
     errors: [],
     handle({ parts, response }) {
-      // The answer first: the server is among what stops.
+      // Answer first, because leaving stops this server too.
       response.once('close', () => {
         parts.leave()
       })
@@ -173,7 +173,7 @@ export const GOSSIP_ROUTES: readonly Route[] = [
     errors: ['gossip-not-encrypted'],
     async handle({ parts, body }) {
       const key = Buffer.from(body.key, 'base64')
-      // The key itself is never said: errors are logged and shown.
+      // The message never holds the key, because errors are logged and shown.
       if (!KEY_BYTES.includes(key.length)) throw fail('bad-request', { reason: `a key has 16, 24 or 32 bytes, this one ${key.length}` })
       return { status: 200, json: await parts.gossip.keys(body.operation, key) }
     },

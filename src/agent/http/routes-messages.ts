@@ -1,4 +1,4 @@
-/** Routes of what members tell each other by gossip: events, queries, the state of each node. */
+/** Routes of the messages that go by gossip: events, queries, the state of each node. */
 import { z } from 'zod'
 import { parseSelector } from '../deliveries/selector.ts'
 import { fail, serialiseError } from '../errors.ts'
@@ -274,7 +274,7 @@ async function ask(request: RouteRequest<z.output<typeof queryQuery>, QueryOrder
     askMembers(parts.gossip, question, roll, onReply, closed)
   if (request.query.reply === 'end') return { status: 200, json: { ...(await gather(run, of)), ...called() } }
 
-  // Opened by the first line alone, so that a query that is refused is answered with a status that says so.
+  // The stream opens with its first line, so that a refused query is answered with an error status.
   let stream: EventStream | undefined
   const write = (event: QueryEvent): void => {
     stream ??= new EventStream(request.response, closed)

@@ -1,4 +1,4 @@
-/** Routes of the node itself: who it is, whether it is well, what the API is. */
+/** Routes of the node itself: its identity, rates, health and metrics, and the OpenAPI document. */
 import { readValue, Refusal } from '../config/kinds.ts'
 import { optionRow, type OptionName } from '../config/options.ts'
 import { fail } from '../errors.ts'
@@ -115,7 +115,7 @@ export const NODE_ROUTES: readonly Route[] = [
   }),
 ]
 
-/** A rate as the option takes it. */
+/** Parses a rate as its option does. */
 function rateOf(name: OptionName, text: string): number {
   const row = optionRow(name)
   const value = readValue(row, { baseDirectory: '', homeDirectory: '' }, text)

@@ -30,7 +30,7 @@ const CANCELLED_HERE = 'it was cancelled through the API'
 const DELIVERY_ID = { id: 'the id of a delivery, wherever it was ordered' }
 const LEFT = 'its client left before it was told the id'
 
-/** How long ago an order was given, in a header so that agents which don't know it pass it over. */
+/** How long ago an order was given. It is a header, so that agents which do not know it ignore it. */
 const AGE_HEADER = {
   'polycast-age':
     'how long ago the order was given, in milliseconds: what the source of a URL answered since then serves it, so that orders given together ask it once',
@@ -77,7 +77,7 @@ export const ORDER_ROUTES: readonly Route[] = [
       const earlier = (): Promise<string | undefined> => earlierSource(request)
       request.body.source = await new Names(request.parts.catalog).resolve(request.body.source, earlier)
       const { role, isRemote = false } = request.caller
-      // Else whoever may deliver something could have any file of this machine that its agent can read.
+      // Otherwise any caller that may deliver could get every file that this agent can read.
       if (role !== 'admin' && isRemote && parseSendSource(request.body.source).kind === 'path')
         throw fail('request-refused', { reason: 'files of a machine are sent from there, except with the role admin' })
       const same = await request.parts.deliveries.orders.findSame(request.body)
@@ -323,13 +323,18 @@ async function earlierSource({ parts: { deliveries }, body: { id } }: RouteReque
   return (deliveries.find(id)?.info() ?? (await deliveries.cluster.find(id).catch(() => undefined)))?.source
 }
 
-/** A caller on another machine uses the agent's own keys for S3 only with the role admin. Else he could have any object that they can read. */
+/**
+ * A caller on another machine may use the agent's own S3 keys only with the role admin. Otherwise it could get every object that they open.
+ */
 export function withoutOwnKeys(order: SendOrder, { role, isRemote }: Pick<RouteRequest['caller'], 'role' | 'isRemote'>): SendOrder {
   const isKeyless = role !== 'admin' && isRemote === true && isS3(order.source) && order.s3?.credentials === undefined
   return isKeyless ? { ...order, s3: { ...order.s3, anonymous: true } } : order
 }
 
-/** Waits until the source of a delivery may be deleted. Nobody else knows the id of one whose client has left by then. */
+/**
+ * Waits until the source of a delivery may be deleted. If the client leaves earlier and gave no id, cancels the delivery: nobody knows its
+ * id.
+ */
 async function untilRead({ body, closed }: RouteRequest<ReplyQuery, SendOrder>, delivery: Delivery): Promise<void> {
   const leave = (): void => {
     if (body.id === undefined) delivery.cancel(LEFT)

@@ -14,7 +14,7 @@ import { agoOf, durationOf, sentStream, streamList } from './schemas-live.ts'
 
 const TRANSPORT_STREAM = 'video/mp2t'
 const MIN_KEEP_MS = 30_000
-/** A source whose machine has lost power is noticed after about so long, and its name is free again, ms. */
+/** TCP keep-alive notices after about this time that a source's machine has lost power. The stream's name is then free again. */
 const KEEP_ALIVE_MS = 5000
 const optional = z.exactOptional
 
@@ -123,7 +123,7 @@ function screenOf(response: ServerResponse, begun: () => void, refuse: (error: P
   }
 }
 
-/** Set-top boxes take whole addresses only. They reach this node by the name that they have asked it by. */
+/** The M3U list of channels. Set-top boxes need absolute URLs, so these use the host name by which the box asked. */
 function channelList(names: readonly string[], { headers: { host = '' }, socket }: IncomingMessage): string {
   const authority = /^[\w.:[\]-]{1,260}$/.test(host) ? host : formatAddress(socket.localAddress ?? '', socket.localPort ?? 0)
   const base = `${socket instanceof TLSSocket ? 'https' : 'http'}://${authority}/live`
@@ -146,7 +146,7 @@ function sendWhole(response: ServerResponse, contentType: string, parts: readonl
   response.end()
 }
 
-/** The connection stays when the reading stops, so that the source can be told why. */
+/** Yields the body. Stopping early leaves the connection open, so that the source can be told why. */
 async function* bodyOf(request: IncomingMessage): AsyncGenerator<Uint8Array> {
   try {
     yield* request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>

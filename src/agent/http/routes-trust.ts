@@ -1,4 +1,4 @@
-/** Routes of a secured cluster's trust: who is let in, who is shut out, and the authority. */
+/** Routes of a secured cluster's trust: tokens, revocations, and the authority. */
 import type { TokenOrder } from '../trust/trust-office.ts'
 import { json, route } from './route.ts'
 import type { Route } from './route.ts'

@@ -1,4 +1,4 @@
-/** The shapes of what goes by gossip, as zod schemas; see schemas.ts for how they are held to their types. */
+/** The shapes of the gossip routes, as zod schemas; see schemas.ts for how they are held to their types. */
 import { z } from 'zod'
 import type { Finding, FindingCode } from '../gossip/diagnosis.ts'
 import type { GossipMember, KeyReport } from '../gossip/gossip.ts'
@@ -38,9 +38,9 @@ const text = z.string()
 const time = z.number().describe('milliseconds since 1970')
 const milliseconds = z.number().min(0).describe('milliseconds')
 const optional = z.exactOptional
-/** A key that is always there in the type and, where it is undefined, not there in JSON. */
+/** A key that the type always has, but that JSON omits when it is undefined. */
 const maybe = <T>(schema: z.ZodType<T>): z.ZodType<T | undefined> => optional(schema)
-/** Longer than anything that gossip takes: what is beyond its limits is refused there, in its own words. */
+/** Longer than anything that gossip takes, so that gossip refuses an overlong text with its own message. */
 const MAX_TEXT = 512 * 1024
 const tagMap = z.record(text.max(256), text.max(1024))
 const name = text.min(1).max(256)

@@ -12,7 +12,7 @@ const time = z.number().describe('milliseconds since 1970')
 const optional = z.exactOptional
 const role = z.enum(ROLES)
 const names = z.array(text)
-/** Whoever gets one is let in for so long: a longer one is a new token, and not a forgotten one. */
+/** The longest lifetime of a token. Longer access needs a new token, so that a forgotten one does not work for ever. */
 const MAX_LIFETIME_MS = 366 * 86_400_000
 
 export const tokenOrder: z.ZodType<TokenOrder> = named<TokenOrder>()(

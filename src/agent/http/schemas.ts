@@ -1,8 +1,8 @@
 /**
- * The shapes of the HTTP API as zod schemas: what requests are checked with, and what the OpenAPI document is made from.
+ * The shapes of the HTTP API as zod schemas. Requests are checked with them, and the OpenAPI document is made from them.
  *
- * The types are declared where they belong; the compiler holds each schema to its type, both ways, so that neither can
- * change alone. What clients send has strict schemas: a misspelt key is an error. What the agent sends may grow.
+ * The types are declared where they belong. The compiler holds each schema to its type, both ways, so neither can change alone.
+ * Requests have strict schemas, so a misspelt key is an error. Answers may gain keys.
  */
 import { z } from 'zod'
 import { MEMBER_STATES } from '../deliveries/delivery-info.ts'
@@ -63,7 +63,7 @@ const bytes = z.int().min(0).describe('bytes')
 const time = z.number().describe('milliseconds since 1970')
 const milliseconds = z.number().min(0).describe('milliseconds')
 const optional = z.exactOptional
-/** A key that is always there in the type and, where it is undefined, not there in JSON. */
+/** A key that the type always has, but that JSON omits when it is undefined. */
 const maybeUndefined = optional(bytes) as unknown as z.ZodType<number | undefined>
 
 export const errorBody: z.ZodType<ErrorBody> = named<ErrorBody>()(
@@ -358,7 +358,7 @@ const s3: z.ZodType<S3Access> = named<S3Access>()(
     ),
   }),
 )
-/** Below that a relay is of no use to anybody, as for the option upload-rate. */
+/** The lowest rate, as for the option upload-rate. A slower relay is of no use to anybody. */
 const LEAST_RATE = 16_384
 const rateBytesPerSec = z
   .number()

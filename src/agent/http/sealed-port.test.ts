@@ -1,4 +1,4 @@
-/** The port that takes TLS and plain text: whoever says nothing more does not stay. */
+/** Tests that the port for TLS and plain text drops clients that fall silent. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'

@@ -1,6 +1,6 @@
 /**
- * A port that other machines reach over TLS, and programs of this machine in plain text, too, as they are used to. The first byte of a
- * connection tells which it is: a handshake begins with 22, which no HTTP request does.
+ * A port that other machines reach over TLS, and that programs of this machine may also use in plain text.
+ * The first byte of a connection tells which it is: a TLS handshake begins with 22, which no HTTP request does.
  */
 import type { Server as HttpServer } from 'node:http'
 import { createServer } from 'node:net'
@@ -9,11 +9,11 @@ import { TLSSocket } from 'node:tls'
 import type { SecureContext } from 'node:tls'
 
 const HANDSHAKE = 22
-/** Until the first byte, and between those of the handshake. */
+/** The timeout until the first byte, and between the bytes of the handshake. */
 const SILENCE_MS = 10_000
 
 export interface SealedPort {
-  /** In front of the HTTP server, which gets its connections. It does not listen yet. */
+  /** Accepts connections and hands them to the HTTP server. It does not listen yet. */
   readonly door: Server
   /** Cuts all connections, also those that the HTTP server has not heard of. */
   cut(): void
@@ -39,12 +39,12 @@ export function sealedPort(http: HttpServer, context: () => SecureContext): Seal
       socket.unshift(first)
       if (first[0] !== HANDSHAKE) return hand(socket)
       const sealed = new TLSSocket(socket, { isServer: true, secureContext: context() })
-      // Whoever does not come as far as a request gets no answer.
+      // A client whose handshake fails gets no answer.
       sealed.once('error', drop)
       sealed.once('secure', () => hand(sealed))
     })
   })
-  // Node looks after time limits and idle connections from this event on, and this server never listens itself.
+  // This event starts Node's checks of timeouts and idle connections. The HTTP server never listens itself, so it is emitted here.
   http.emit('listening')
   return { door, cut: () => sockets.forEach((socket) => socket.destroy()) }
 }

@@ -197,7 +197,7 @@ test('HEAD is answered with the head of GET, also where the body would go on', {
 
 test('bodies that are too long, of another type, or no JSON', async (t) => {
   const api = await TestApi.open(t, ['n1'])
-  // More than the kernel keeps for a server that does not read, so that a client that is not read cannot send all.
+  // More than the kernel buffers, so the client can send it all only if the server reads it.
   const text = `{"source":"${'x'.repeat(10 * MAX_BODY_BYTES)}"}`
   for (let round = 0; round < 5; round++) assert.equal(codeOf(await api.ask('POST', '/v1/gets', { text })), 'bad-request')
   assert.equal((await api.ask('POST', '/nothing', { text })).status, 404)

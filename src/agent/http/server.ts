@@ -1,8 +1,8 @@
 /**
- * The HTTP server of the agent: checks who calls, finds the route, checks what it is given, and answers errors as JSON.
+ * The HTTP server of the agent. It checks the caller, finds the route, checks query and body, and answers errors as JSON.
  *
- * Every request goes through the table of routes (routes.ts); there is no other way in. The table comes with the first request: its schemas take 50 ms, and many agents
- * are never asked.
+ * Every request goes through the table of routes (routes.ts). The table is loaded with the first request, because its schemas take 50 ms
+ * and many agents are never asked.
  */
 import { createServer } from 'node:http'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -23,18 +23,18 @@ import { Router } from './router.ts'
 import { sealedPort } from './sealed-port.ts'
 import { answerUpgrades, UpgradableRequest } from './upgrade.ts'
 
-/** What the server needs. */
+/** The options of `startHttpServer`. */
 export interface HttpServerOptions {
-  /** A loopback address; for monitoring, for players, and with `context`, any. */
+  /** A loopback address. Any address is allowed for monitoring, for players, and with `context`. */
   readonly host: string
   readonly port: number
-  /** Answers other machines, and nothing but metrics and checks. */
+  /** The server answers other machines, but only metrics and checks. */
   readonly isForMonitoring?: boolean
-  /** Answers other machines, and nothing but the streams and topics that these rules open. */
+  /** The server answers other machines, but only the streams and topics that these rules open. */
   readonly play?: PlayRules
   /** Asks for tokens. Without it every caller is taken for the operator. */
   readonly access?: ApiAccess
-  /** The certificate of this node, as it is now: by it other machines are answered over TLS. */
+  /** Gives this node's current certificate, with which other machines are answered over TLS. */
   readonly context?: () => SecureContext
   readonly parts: ApiParts
   readonly log: { debug(fields: object, message: string): void; error(fields: object, message: string): void }
@@ -59,13 +59,13 @@ export interface HttpServer {
 const MAX_CONNECTIONS = 4096
 const MAX_PLAY_CONNECTIONS = 16_384
 const HEADERS_TIMEOUT_MS = 10_000
-/** For the request as a whole, its body included; answers may go on for as long as they like. */
+/** The timeout for a whole request, including its body. Answers have none. */
 const REQUEST_TIMEOUT_MS = 60_000
-/** The source of a stream that is refused has so long to read why. */
+/** The time that the refused source of a stream gets to read the error. */
 const REFUSAL_MS = 2000
-/** For answers under way when the server closes. */
+/** The time that running answers get when the server closes. */
 const CLOSE_GRACE_MS = 500
-/** What stands for the path of a request without a route in the metrics. */
+/** The metrics' label for the path of a request without a route. */
 const NO_ROUTE = 'none'
 
 /** Starts the server. Errors: address-in-use, address-unusable. */
@@ -76,7 +76,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   const server = createServer({ IncomingMessage: UpgradableRequest }, take)
   answerUpgrades(server, take)
   server.headersTimeout = HEADERS_TIMEOUT_MS
-  // Node's limit would end streams, too: each request gets its own.
+  // Node's timeout would end streams too, so each request gets its own instead.
   server.requestTimeout = 0
   const sealed = options.context === undefined ? undefined : sealedPort(server, options.context)
   const door = sealed?.door ?? server
@@ -87,7 +87,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     port: (door.address() as AddressInfo).port,
     async close() {
       const closed = new Promise((resolve) => door.close(resolve))
-      // Streams have been told the end by what they follow; who doesn't read it is cut off.
+      // Streams have been sent their end by now. A client that does not read it is cut off.
       const timer = setTimeout(() => {
         server.closeAllConnections()
         sealed?.cut()
@@ -168,7 +168,7 @@ async function answer(
   options.onRequest?.({ method, route: routePath, status: response.statusCode, durationMs: performance.now() - startedAt, error })
 }
 
-/** Ends a request whose body has not come in time; the function returned lifts that. */
+/** Ends a request whose body has not come in time. The returned function lifts the limit. */
 function limitBody(request: IncomingMessage, response: ServerResponse, limitMs: number): () => void {
   const timer = setTimeout(() => {
     if (request.complete) return
@@ -180,7 +180,7 @@ function limitBody(request: IncomingMessage, response: ServerResponse, limitMs: 
   return lift
 }
 
-/** To HEAD the head is the whole answer: a route that goes on to write a body piece by piece is told that its client has gone. */
+/** Ends the answer to HEAD after the head. A route that starts to stream a body is told that its client has gone. */
 function endWithHead(response: ServerResponse, closed: AbortController): void {
   response.write = () => {
     response.end(() => {
@@ -190,7 +190,7 @@ function endWithHead(response: ServerResponse, closed: AbortController): void {
   }
 }
 
-/** What was given, as the schema understands it; without a schema nothing may be given. */
+/** Parses `given` with the schema. Without a schema it must be empty. */
 function check(schema: z.ZodType | undefined, given: unknown, what: string): unknown {
   if (schema === undefined) {
     const isEmpty = given === undefined || (typeof given === 'object' && given !== null && Object.keys(given).length === 0)
@@ -216,7 +216,7 @@ function send(response: ServerResponse, reply: RouteReply): void {
   response.end(text)
 }
 
-/** `allowed` are the methods of a path that was asked by another one. */
+/** `allowed` lists the path's methods if the request used another one. */
 function sendError(response: ServerResponse, error: PolycastError, allowed: readonly string[]): void {
   if (response.headersSent) {
     response.destroy()

@@ -27,7 +27,7 @@ export interface Answer {
   lines(): { event: string; [key: string]: unknown }[]
 }
 
-/** What to send. */
+/** The body and headers of a request. */
 export interface Ask {
   readonly body?: unknown
   readonly text?: string
@@ -44,9 +44,9 @@ export class TestApi {
   /** How often the agent was told to leave. */
   leaves: number = 0
   readonly gossip: FakeGossip
-  /** What the doctor knows of links. */
+  /** The link speeds that the doctor reports. */
   links: LinkSpeed[] = []
-  /** That of images which name none. */
+  /** The registry of images that name none. */
   readonly registry: MockRegistry
   #server: HttpServer | undefined
 
@@ -56,7 +56,7 @@ export class TestApi {
     this.gossip = new FakeGossip(bed.node(name).membership)
   }
 
-  /** Serves the API of the first of these nodes; with `access` to those who show a token. */
+  /** Serves the API of the first of these nodes. With `access`, callers need a token. */
   static async open(
     t: { after: (clean: () => Promise<void>) => void },
     names: [string, ...string[]],

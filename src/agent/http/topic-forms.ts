@@ -17,9 +17,9 @@ export interface Form {
   readonly beat: Written
 }
 
-/** Each form begins its cache anew after so many bytes. */
+/** Each form clears its cache after this many bytes. */
 const MAX_SHARED_BYTES = 16 * 1024 * 1024
-/** A longer position stands behind each batch of events instead of each event. */
+/** A position with more entries is sent once per batch of events, instead of with each event. */
 const MAX_ENTRIES_PER_EVENT = 8
 /** A longer body is written from where it lies. A copy would be fresh memory, which costs more than a second write. */
 const MAX_COPIED_BYTES = 16 * 1024

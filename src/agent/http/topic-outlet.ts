@@ -12,9 +12,9 @@ import { wantsWebSocket } from './upgrade.ts'
 
 /** "Going away", RFC 6455 §7.4.1. */
 const GOING_AWAY = 1001
-/** A client has so long to take the last words, ms. */
+/** The time that a client gets to read the last lines. */
 const LAST_WORDS_MS = 500
-/** Clients have nothing to say. */
+/** Clients have nothing to send, so their messages are kept small. */
 const MAX_CLIENT_BYTES = 1024
 
 let handshakes: Promise<WebSocketServer> | undefined

@@ -1,4 +1,4 @@
-/** Types of the HTTP API for the trust of a cluster that belong to nothing else. Plain data. */
+/** The remaining types of the HTTP API for the trust of a cluster. Plain data. */
 import type { ListedToken } from '../trust/token-log.ts'
 
 export interface TokenList {

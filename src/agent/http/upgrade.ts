@@ -1,4 +1,4 @@
-/** Lets requests for a WebSocket take the way of all requests, with the same checks and the same errors. */
+/** Routes WebSocket requests like all other requests, with the same checks and the same errors. */
 import { IncomingMessage, ServerResponse, type Server } from 'node:http'
 import type { Socket } from 'node:net'
 
