@@ -1,7 +1,7 @@
 /**
- * What a member is: the record that every node keeps of every other, and the rules that names and tags obey.
+ * The record that every node keeps of every member, and the rules for tags.
  *
- * Not here: how records travel and which of two counts (`core/gossip`).
+ * `core/gossip` decides how records travel and which of two wins.
  */
 
 import { POLYCAST_TAG } from '../../core/gossip/polycast-tag.ts'
@@ -18,7 +18,7 @@ export interface Member {
   readonly swarmPort: number
   readonly status: MemberStatus
   readonly tags: Readonly<Record<string, string>>
-  /** Grows whenever the node contradicts what is said of it; a higher one wins. */
+  /** Grows whenever the node refutes a claim about itself. The higher one wins. */
   readonly incarnation: number
   /** See `isSeedBy`. */
   readonly isSeed: boolean
@@ -29,7 +29,7 @@ export function isSeedBy(tags: Readonly<Record<string, string>>): boolean {
   return tags['role'] === 'seed' || tags['seed'] === 'yes'
 }
 
-/** A change of a node's tags; what is removed and set is set. */
+/** A change of a node's tags. A tag that is both removed and set ends up set. */
 export interface TagsChange {
   readonly set?: Readonly<Record<string, string>> | undefined
   readonly remove?: readonly string[] | undefined
@@ -41,7 +41,7 @@ export function changedTags(tags: Readonly<Record<string, string>>, { set = {}, 
   return { ...Object.fromEntries(kept), ...set }
 }
 
-/** What all tags of a node together may take: what memberlist leaves for them. */
+/** The most bytes of all tags of a node together. It is memberlist's limit. */
 export const MAX_TAGS_BYTES = 512
 
 const TAG_KEY = /^[A-Za-z0-9_.-]{1,64}$/
@@ -49,7 +49,7 @@ const TAG_VALUE = /^[^\s,=!\p{Cc}]{1,256}$/u
 
 /** Why a set of tags is refused, or undefined when it is fine. */
 export function tagsProblem(tags: Readonly<Record<string, string>>): string | undefined {
-  // Counted as Serf encodes them: a map with short strings, two bytes of header each at most; and with the tag that Polycast sets itself.
+  // Counted as Serf encodes them: a map of short strings, each with at most two bytes of header. Polycast's own tag counts too.
   let bytes = 4 + POLYCAST_TAG.length + '65535'.length + 4
   for (const [key, value] of Object.entries(tags)) {
     if (!TAG_KEY.test(key)) return `"${key}" is no key of a tag: use 1 to 64 letters, digits, dots, hyphens and underscores`

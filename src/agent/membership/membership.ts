@@ -1,7 +1,7 @@
 /**
- * The membership as the rest of the agent sees it: who is there, in what state, and word of every change.
+ * The membership as the rest of the agent sees it: the members, their states, and a callback for every change.
  *
- * Not here: how that is found out, which is gossip's (`agent/gossip`).
+ * `agent/gossip` implements it.
  */
 
 import type { PolycastError } from '../errors.ts'
@@ -15,19 +15,18 @@ export interface Membership {
   readonly self: Member
   /** Every member known, this node included, dead and left ones until they are forgotten; sorted by name. */
   members(): Member[]
-  /** How long ago a dead member failed, ms, where that was before it is told here; otherwise it has just failed. */
+  /** How long ago a dead member failed, if that was before this node reported it. Otherwise it has just failed. */
   goneForMs?(name: string): number
   /** Which version of Polycast a member runs, where it says so and this node has heard of it. */
   agentVersion?(name: string): string | undefined
-  /** Calls back with the new record of each member that changes in any way; the function returned ends it. */
+  /** Calls back with the new record of each member that changes in any way. The returned function unsubscribes. */
   onChange(listener: (member: Member) => void): () => void
-  /** Calls back when a live agent elsewhere claims this node's name (`name-conflict`); the function returned ends it. */
+  /** Calls back when a live agent elsewhere claims this node's name (`name-conflict`). The returned function unsubscribes. */
   onConflict(listener: (error: PolycastError) => void): () => void
   /**
-   * Joins the agents at these gossip addresses (`host` or `host:port`) and goes on trying those that don't answer, until
-   * `leave` or `close`. Resolves with how many answered, the whole list of members learned from them; this node's own address
-   * counts for nothing. Rejects with `join-failed` if none of the others answered, with `name-conflict` if this node's name
-   * belongs to a live agent.
+   * Joins the agents at these gossip addresses (`host` or `host:port`), and retries those that do not answer until `leave` or `close`.
+   * Resolves with the number that answered, once the whole list of members is learned from them. This node's own address does not count.
+   * Rejects with `join-failed` if no other agent answered, or with `name-conflict` if this node's name belongs to a live agent.
    */
   join(addresses: readonly string[]): Promise<number>
   /** Tells the members that this node leaves, waits for that to be sent, and closes. */

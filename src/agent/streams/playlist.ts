@@ -1,4 +1,7 @@
-/** Makes HTTP Live Streaming (RFC 8216) of a stream's pieces: segments from key frame to key frame, and their list. All players of a node share it. */
+/**
+ * Turns a stream's pieces into HTTP Live Streaming (RFC 8216): segments from key frame to key frame, and their list.
+ * All players of a node share one playlist.
+ */
 import type { Batch } from '../../core/live/batch.ts'
 import type { Piece } from '../../core/live/piece.ts'
 import { PIECE_MS } from '../../core/live/ts-cutter.ts'
@@ -20,7 +23,7 @@ interface Segment {
 /** Players begin three segments before the end (§6.3.3). */
 const MIN_LISTED = 3
 const MAX_LISTED = 6
-/** A segment stays for as long again after it has left the list (§6.2.2). */
+/** A segment is kept after it has left the list, for as long as it was listed (§6.2.2). */
 const MAX_KEPT = 2 * MAX_LISTED + 1
 const MAX_KEPT_BYTES = 256 * 1024 * 1024
 const MIN_SEGMENT_MS = 900
@@ -75,7 +78,10 @@ export class Playlist implements Screen {
     this.#changed()
   }
 
-  /** Whether a player asks for the same list again within its target duration (§6.3.4). Chromium does at its start, and gives up if nothing is new. */
+  /**
+   * Whether a player asks for the same list again within its target duration (§6.3.4).
+   * Chromium does so at its start, and gives up if nothing is new.
+   */
   isAskedTooSoon(player: string, now: number): boolean {
     return !this.isEnded && now - (this.#givenAt.get(player) ?? -Infinity) < 1000 * this.#targetSeconds
   }
@@ -84,7 +90,7 @@ export class Playlist implements Screen {
     remember(this.#givenAt, player, now, MAX_PLAYERS)
   }
 
-  /** Calls back when the list changes; the function returned ends that. */
+  /** Calls back when the list changes. The returned function unsubscribes. */
   watch(onChange: () => void): () => void {
     this.#waiting.add(onChange)
     return () => void this.#waiting.delete(onChange)
@@ -114,7 +120,7 @@ export class Playlist implements Screen {
     return this.#segments.find((one) => one.number === number)?.parts
   }
 
-  /** `lastMs` is the length of its last piece, where no next piece tells. */
+  /** Ends the current segment. `lastMs` is the length of its last piece if no following piece gives that. */
   #finish(lastMs: number): void {
     const segment = this.#begun
     if (segment === undefined) return

@@ -5,13 +5,13 @@ import { PIECE_MS, TsCutter, type CutPiece } from '../../core/live/ts-cutter.ts'
 import type { OwnChain } from '../chains/own-chain.ts'
 import { fail } from '../errors.ts'
 
-/** After so many bytes without a packet the source is no transport stream. */
+/** After this many bytes without a packet, the source is not a transport stream. */
 const MAX_STRAY_BYTES = 64 * 1024
-/** Frames end a piece as a rule. Bytes that no frame has followed for so long go out by themselves, ms. */
+/** Normally a frame ends a piece. Bytes that no frame has followed for this time are written by themselves. */
 const FLUSH_MS = 1.5 * PIECE_MS
 
 /**
- * Reads a source to its end, and gives the bytes of its packets. With `isPaced` it is read as fast as it plays, as a file has to be.
+ * Reads a source to its end, and returns the number of bytes in its packets. With `isPaced` it is read at playing speed, as a file must be.
  * Errors: stream-unreadable, no-space, quota-exceeded, and those of the source.
  */
 export async function feed(chain: OwnChain, source: AsyncIterable<Uint8Array>, isPaced: boolean): Promise<number> {

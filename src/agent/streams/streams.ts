@@ -23,22 +23,24 @@ export interface StreamList {
 
 /** A stream that has just begun elsewhere is known here within this time, ms. */
 const GOSSIP_MS = 2000
-/** Viewers wait so long for a source that has broken off, ms. */
+/** How long viewers wait for a source that has broken off. */
 const SOURCE_MS = 30_000
-/** A new playlist begins so long ago, to have its first segments at once, ms. */
+/** A new playlist begins this far in the past, to have its first segments at once. */
 const PLAYLIST_BACK_MS = 8000
-/** A playlist waits so long for three segments, ms. Chromium gives up on a shorter list, and sources may begin slowly or have few key frames. */
+/**
+ * How long a playlist waits for three segments. Chromium gives up on a shorter list, and sources may begin slowly or have few key frames.
+ */
 const PLAYLIST_READY_MS = 28_000
-/** A player that asks again too soon waits so long for the next segment, ms. Then it gets the same list. */
+/** How long a player that asks again too soon waits for the next segment. Then it gets the same list. */
 const PLAYLIST_HELD_MS = 8000
-/** A playlist that nobody has asked for so long is given up, ms. */
+/** A playlist is dropped after this time without a request. */
 const PLAYLIST_IDLE_MS = 30_000
 const SWEEP_MS = 1000
 
 export class Streams {
   readonly counters: { skips: number } = { skips: 0 }
   readonly #chains: Chains
-  /** With the last time at which each had a source. */
+  /** Each viewer, with the last time at which it had a source. */
   readonly #viewers: Map<Viewer, number> = new Map()
   readonly #playlists: Map<string, { readonly playlist: Playlist; readonly viewer: Viewer; askedAt: number }> = new Map()
   readonly #sweeping: BusyInterval = new BusyInterval(() => this.#sweep(), {
@@ -109,7 +111,7 @@ export class Streams {
     return viewer
   }
 
-  /** The text of a stream's playlist, for a player by any name that stays the same. Errors: those of `find`, member-unreachable. */
+  /** The text of a stream's playlist. `player` is any stable name of the player. Errors: those of `find`, member-unreachable. */
   async playlist(name: string, player: string): Promise<string> {
     const { time, clock } = this.#chains.host
     const listed = await this.find(name, this.#playlists.has(name))

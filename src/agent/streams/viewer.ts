@@ -1,6 +1,6 @@
 /**
- * One viewer of a stream on this node. It begins at a key frame, skips to one when it falls behind, and goes on when the stream's source comes
- * back, on whichever node (docs/specs/16-chains.md §8).
+ * One viewer of a stream on this node. It begins at a key frame, and skips to one when it falls behind.
+ * It resumes when the stream's source comes back on any node (docs/specs/16-chains.md §8).
  */
 import type { Batch } from '../../core/live/batch.ts'
 import { decodePiece, type Piece } from '../../core/live/piece.ts'
@@ -19,15 +19,15 @@ export interface Screen {
   placed?(): void
   /** `entry` says that the piece is the first of all, or the first after a gap. */
   show(piece: Piece, batch: Batch, entry: 'first' | 'gap' | undefined): void
-  /** All that the stream has so far was shown. */
+  /** All pieces that the stream has so far were shown. */
   caughtUp?(): void
-  /** With an error the stream has not come to its end. */
+  /** The viewer has ended. An error means that this was not the stream's end. */
   end(error?: PolycastError): void
 }
 
 export interface ViewerOptions {
   readonly screen: Screen
-  /** It begins so long ago, ms; by default at the newest key frame. */
+  /** How far in the past it begins. By default it begins at the newest key frame. */
   readonly backMs?: number | undefined
   /** Whether it skips when it falls behind. */
   readonly staysLive: boolean
@@ -35,7 +35,7 @@ export interface ViewerOptions {
   readonly onEnd: () => void
 }
 
-/** A viewer skips when it is so much further behind than it has been at best, ms. */
+/** A viewer skips when its delay exceeds its best delay by this much. */
 const MAX_BEHIND_MS = 2000
 
 /** The chain that stands for a stream's name: the live one, else one that has ended. Chains of nodes that are down do not count. */
@@ -127,7 +127,7 @@ export class Viewer implements CursorReader {
     this.#hasShown = true
   }
 
-  /** A recording has nothing more, though its source may have broken off, or its end may lie before the viewer's beginning. */
+  /** Ends the viewer of a recording, even if its source broke off without an end. Also ends one that began after the stream's end. */
   reached(): void {
     this.#options.screen.caughtUp?.()
     if ((this.#isRecording || !this.#hasShown) && !this.#chain.head.isLive) this.end()

@@ -1,4 +1,4 @@
-/** One subscriber on this node: finds the chains that its patterns mean, also later ones, and keeps its position in all of them. */
+/** One subscriber on this node. It finds the chains that match its patterns, also later ones, and keeps its position in all of them. */
 import { covers } from '../../core/live/names.ts'
 import type { Position } from '../../core/live/position.ts'
 import type { Records } from '../../core/live/records.ts'
@@ -25,7 +25,7 @@ export interface Outlet {
 
 export interface Wish {
   readonly patterns: readonly string[]
-  /** Where it has been; `since` is always set. */
+  /** The position so far. Its `since` is always set. */
   readonly position: Position
   /** Whether `since` is that of an earlier connection. */
   readonly isResumed: boolean
@@ -41,11 +41,11 @@ export interface TopicCounters {
   missed: number
 }
 
-/** The start waits so long for publishers that do not answer, ms. Their messages come when they do. */
+/** How long the start waits for publishers that do not answer. Their messages come once they do. */
 const PLACING_MS = 2000
 /**
- * A chain that was not known at the start is read from so much before it, ms. The question takes its time to the publisher, and a message
- * from just before the start does less harm than a lost one.
+ * A chain that was not known at the start is read from this long before the start. The request takes time to reach the publisher, and a
+ * message from just before the start does less harm than a lost one.
  */
 const SLACK_MS = 5000
 
@@ -176,7 +176,7 @@ export class Subscription implements ReaderOwner {
     )
   }
 
-  /** Where the position goes on in a chain. The subscriber is told where the publisher has lost a part of its log since. */
+  /** The next sequence number in a chain, by the position. The subscriber is told if the publisher has lost a part of its log since. */
   #nextSeq(source: Source, { epoch, before }: Head): number | undefined {
     const mark = this.position.of(epoch)
     if (mark === undefined) return undefined

@@ -20,7 +20,7 @@ export interface Published extends Source {
   report?: Report
 }
 
-/** The first line of a subscription: nothing that is published from now on is missed without a word. */
+/** The first line of a subscription. Every later message is either delivered or reported as missed. */
 export interface Ready {
   type: 'ready'
   position: string
@@ -46,7 +46,7 @@ export interface MessageLine extends Source {
   /** By the publisher's clock, ms since 1970. */
   at: number
   key?: string
-  /** One of both: the text where the payload is UTF-8. */
+  /** The text, if the payload is UTF-8. Otherwise `payloadBase64` is set. */
   payload?: string
   payloadBase64?: string
 }
@@ -54,7 +54,7 @@ export interface MessageLine extends Source {
 /** A line of a subscription that is no message. */
 export type Notice = Ready | Missed | Waiting | { type: 'error'; error: ErrorBody }
 
-/** The head of a frame in the binary form; records follow it where it says so. */
+/** The head of a frame in the binary form. Records follow a head of the type `records`. */
 export type FrameHead = Notice | { type: 'alive' } | (Source & { type: 'records'; firstSeq: number; count: number; at: number })
 
 export interface TopicList {

@@ -12,7 +12,7 @@ import type { Missed, SlowPolicy, Source } from './topic-api.ts'
 /** The subscription that a reader belongs to. */
 export interface ReaderOwner {
   readonly slow: SlowPolicy
-  /** Where it is false, the reader's `resume` follows. */
+  /** After it returns false, the owner calls the reader's `resume` when there is room. */
   hasRoom(reader: TopicReader): boolean
   /** The first message that is wanted has this number. */
   placed(source: Source, seq: number): void
@@ -37,10 +37,10 @@ export class TopicReader implements CursorReader {
   #gap: { readonly to: number; readonly reason: Missed['reason'] } | undefined
   /** The batches so far of a long message. */
   #fragments: Batch[] = []
-  /** Since when the subscriber has not been level with the chain; and the time of the last batch that it got. */
+  /** Since when the subscriber has been behind the chain. `#takenTime` is the time of the last batch that it got. */
   #behindSince = Infinity
   #takenTime = 0
-  /** While it catches up by keys: the newest so far, and the batch at which that ends. */
+  /** Set while it catches up by keys: the newest message of each key so far, and the batch at which catching up ends. */
   #catchingUp: { readonly newest: NewestByKey; readonly until: number } | undefined
 
   constructor(chain: Chain, owner: ReaderOwner) {
@@ -120,7 +120,7 @@ export class TopicReader implements CursorReader {
     for (const message of newest.messages()) this.#hand(message, 'slow')
   }
 
-  /** `reason` is that of the messages before them that were not handed out. */
+  /** Hands out records. `reason` explains any messages before them that were not handed out. */
   #hand(records: Records, reason: Missed['reason']): void {
     this.#leaveOut(records.firstSeq, reason)
     this.#tellGap()

@@ -132,8 +132,8 @@ export class Topics {
   }
 
   /**
-   * The newer subscriber gets a name, for the older one may hang. A new name is written down at once: a subscriber that dies before its first
-   * message has then lost nothing.
+   * Gives a name to the newer subscriber, because the older one may hang. A new name is saved at once, so a subscriber that dies before its
+   * first message loses nothing.
    */
   async #claim(name: string, subscription: Subscription): Promise<void> {
     const { values } = this.#named
