@@ -1,6 +1,6 @@
 /**
- * Bringing a content into this node's store: what is here already is taken without a call; what isn't is opened at its
- * owner or at a member that has it, and fetched; when whoever gave it dies on the way, the next one is asked.
+ * Brings a content into this node's store. A content that is already here needs no call. Any other is opened at its owner, or at a member
+ * that has it, and fetched. If the giver dies during the transfer, the next one is asked.
  */
 import type { ContentInfo, DataPlane, Ticket, TransferProgress } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../errors.ts'
@@ -22,17 +22,17 @@ export interface Acquired {
   readonly receivedBytes: number
   readonly reusedBytes: number
   readonly from: 'store' | 'source' | 'cluster'
-  /** For whoever gave the order: a sentence each. */
+  /** Warnings for the user, one sentence each. */
   readonly warnings?: readonly string[]
 }
 
-/** How an acquisition is to go. */
+/** The options of one acquisition. */
 export interface AcquireOptions {
-  /** Read a URL's source whole, even where it says that nothing has changed. */
+  /** Read the whole source of a URL, even if it says that nothing has changed. */
   readonly isFresh: boolean
-  /** Where a URL's source can't be reached, the last content that it gave will do. */
+  /** Accept the last known content of a URL if its source cannot be reached. */
   readonly mayBeStale?: boolean
-  /** When it was ordered, by this node's steady time; now, where it is left out. */
+  /** The time of the order, by this node's steady time. Default: now. */
   readonly since?: number
   readonly signal: AbortSignal
   readonly onProgress: (progress: TransferProgress) => void
@@ -40,9 +40,9 @@ export interface AcquireOptions {
 
 /** Owners or holders that may fail before the acquisition does. */
 const MAX_ATTEMPTS = 8
-/** Readings of a URL that its source may refuse to go on with. */
+/** Readings of a URL that the source may break off with a refusal before the acquisition fails. */
 const MAX_BROKEN = 3
-/** A publication of this node has no progress of its own: the store is looked at this often. */
+/** A publication of this node reports no progress, so the store is polled at this interval. */
 const OWN_PROGRESS_MS = 250
 
 /** The acquisitions of a node. */
@@ -79,7 +79,7 @@ export class Acquisitions {
     this.#transfers = parts.transfers
   }
 
-  /** Brings what the source names. Errors: source-…, path-…, content-not-found, transfer-stalled, no-space, quota-exceeded, cancelled. */
+  /** Brings the content of a source. Errors: source-…, path-…, content-not-found, transfer-stalled, no-space, quota-exceeded, cancelled. */
   async acquire(source: SourceName, options: AcquireOptions): Promise<Acquired> {
     if (options.signal.aborted) throw cancelled()
     switch (source.kind) {
@@ -92,7 +92,7 @@ export class Acquisitions {
     }
   }
 
-  /** Brings what somebody said to have, from that one or, where that fails, from whoever has it. Errors as `acquire`. */
+  /** Fetches a content from the member that offered it, or else from any member that has it. Errors: as `acquire`. */
   async opened(opened: Opened & { readonly known: Sealed }, options: AcquireOptions): Promise<Acquired> {
     if (options.signal.aborted) throw cancelled()
     const { contentId } = opened.known
@@ -122,7 +122,7 @@ export class Acquisitions {
         const info = isS3(source.url) ? { ...acquired.info, name: opened.ticket.name } : acquired.info
         return { ...acquired, info, ...(warnings.length === 0 ? {} : { warnings }) }
       } catch (error) {
-        // It was read by the URL of another order, whose signature has ended on the way: this one's may still hold.
+        // The reading used another order's URL, whose signature expired on the way. This order's signature may still be valid.
         if (!isRefusal(error) || ++broken === MAX_BROKEN) throw error
         return read()
       }
@@ -150,7 +150,7 @@ export class Acquisitions {
     })
   }
 
-  /** Tries again as long as the failure is that of who gave the content, each giver at most once. */
+  /** Retries as long as the giver is at fault. Each giver is tried at most once. */
   async #attempts(what: string, avoid: Set<string>, options: AcquireOptions, attempt: () => Promise<Acquired>): Promise<Acquired> {
     for (let count = 1; ; count++) {
       try {
@@ -169,7 +169,7 @@ export class Acquisitions {
     }
   }
 
-  /** Fetches through the swarm; ends early when the owner says that the source failed. With `hasHeir` also when the owner is lost. */
+  /** Fetches through the swarm. Ends early if the owner reports that the source failed, and with `hasHeir` also if the owner is lost. */
   async #fetch(opened: Opened, options: AcquireOptions, hasHeir = false): Promise<Acquired> {
     const here = opened.known === undefined ? undefined : await this.#publications.complete(opened.known.contentId)
     if (here !== undefined) return { info: here, receivedBytes: 0, reusedBytes: 0, from: 'store' }
@@ -191,7 +191,7 @@ export class Acquisitions {
       const info = await this.#mustHave(result.contentId)
       return { info, receivedBytes: result.receivedBytes, reusedBytes: result.reusedBytes, from: 'cluster' }
     } catch (error) {
-      // An owner drops a content whose source fails at once. Its own error says why.
+      // An owner drops a content as soon as its source fails. The owner's own error gives the reason.
       if (isPolycastError(error, 'content-not-found')) await orCancelled(sealed, options.signal)
       if (opened.owner !== undefined && isGiversFault(error)) throw new GiverFailed(opened.owner.name, error)
       throw error
@@ -201,7 +201,7 @@ export class Acquisitions {
     }
   }
 
-  /** Waits for what this node itself reads from a source. Giving up doesn't stop it as long as others fetch it. */
+  /** Waits for a content that this node reads from a source. Cancelling does not stop the reading while other nodes fetch it. */
   async #ownPublication(publication: Publication, options: AcquireOptions): Promise<Acquired> {
     if (publication.known !== undefined) {
       return { info: await this.#mustHave(publication.known.contentId), receivedBytes: 0, reusedBytes: 0, from: 'store' }
@@ -254,7 +254,7 @@ export class Acquisitions {
   }
 }
 
-/** The failure of a transfer together with the member whose fault it is. */
+/** The failure of a transfer, with the name of the member at fault. */
 class GiverFailed extends Error {
   readonly giver: string
   readonly reason: unknown
@@ -266,7 +266,7 @@ class GiverFailed extends Error {
   }
 }
 
-/** Whether another member may give what this one couldn't. */
+/** Whether another member might succeed where this giver failed. */
 function isGiversFault(error: unknown): boolean {
   return (
     isPolycastError(error, 'transfer-stalled') || isPolycastError(error, 'member-unreachable') || isPolycastError(error, 'content-damaged')
@@ -281,7 +281,7 @@ function firstOf(hold: TransferHold, sealed: Promise<unknown>, signal: AbortSign
   return orCancelled(Promise.race([hold.done, failed]), signal)
 }
 
-/** What the promise gives, unless the signal aborts first. */
+/** The result of the promise. Rejects with `cancelled` if the signal aborts first. */
 export function orCancelled<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const stop = (): void => {

@@ -1,19 +1,19 @@
-/** Waiting for a change of something that has a key, within this process. Thousands may wait at a time. */
+/** Lets code in this process wait for a change of something that has a key. Thousands may wait at a time. */
 import type { Clock } from '../clock.ts'
 
-/** One who waits. */
+/** One wait for a change. */
 export interface Listening {
-  /** Resolves when it rings, after the time that was given, or at the end. */
+  /** Resolves when the key rings, when the delay has passed, or when `end` is called. */
   readonly heard: Promise<void>
   readonly end: () => void
 }
 
-/** Wakes those who wait for a change. */
+/** Wakes the listeners of a key. */
 export class Bells {
   readonly #clock: Clock
   readonly #waiting = new Map<string, Set<() => void>>()
 
-  /** When `closing` aborts, all of them ring. */
+  /** All keys ring when `closing` aborts. */
   constructor(clock: Clock, closing: AbortSignal) {
     this.#clock = clock
     const ringAll = (): void => {
@@ -22,12 +22,12 @@ export class Bells {
     closing.addEventListener('abort', ringAll, { once: true })
   }
 
-  /** Something has changed. */
+  /** Signals a change to the listeners of a key. */
   ring(key: string): void {
     for (const wake of [...(this.#waiting.get(key) ?? [])]) wake()
   }
 
-  /** Listens from now on: who looks after this, and waits then, misses no change that comes while it looks. */
+  /** Starts listening. Call this first, then check the state, then wait: a change during the check is not missed. */
   listen(key: string, delayMs: number): Listening {
     const waiting = this.#waiting.get(key) ?? new Set()
     let end = (): void => undefined

@@ -1,8 +1,8 @@
 /**
- * One blob on its way to this node, for all that need it here.
+ * One blob on its way to this node, shared by all local readers that need it.
  *
- * It comes by one content after the other where their givers fail: the bytes of a digest are the same, whichever content they come by. So whoever
- * reads goes on in the next one where the last one stopped, and what is on this disk already is taken from there.
+ * If a giver fails, the blob continues in another content. That is safe because a digest has the same bytes in every content. A reader goes
+ * on at the offset where the last content stopped, and bytes that are already on this disk are reused.
  */
 import { setMaxListeners } from 'node:events'
 import type { Clock } from '../clock.ts'
@@ -42,24 +42,24 @@ export interface ArrivalParts {
   readonly readings: BlobReadings
   readonly transfers: Transfers
   readonly acquainted: Promise<void>
-  /** How blobs are put together from older ones; undefined where they are not. */
+  /** The parts that rebuild a blob from an older build; undefined if rebuilding is off. */
   readonly rebuilding: RebuildingParts | undefined
-  /** This node reads a blob for all, and has older builds of it, perhaps. */
+  /** Called when this node reads a blob from the registry for the cluster and may have older builds of it. */
   readonly reads: (digest: string, older: readonly string[]) => void
 }
 
-/** The content that a blob comes by at the moment. */
+/** The content that carries the blob at the moment. */
 export interface Carrier {
   readonly id: string
   readonly from: ArrivingBlob['from']
-  /** Aborts when the blob comes by another one. */
+  /** Aborts when another content takes over. */
   readonly replaced: AbortController
 }
 
 type Come = Extract<AskResult, { state: 'come' }>
 type Report = Pick<AskParams, 'lost' | 'failed' | 'instead'>
 
-/** One who needs the blob. */
+/** One reader's hold on an arrival. */
 class ArrivalUse implements BlobBytes {
   readonly #arrival: BlobArrival
   readonly #leave: () => void
@@ -105,18 +105,18 @@ class ArrivalUse implements BlobBytes {
   }
 }
 
-/** Ways that may fail one after the other without a byte from any of them. */
+/** Attempts that may fail in a row without bringing a byte. */
 const MAX_IN_VAIN = 12
 const PAUSE_FIRST_MS = 100
 const PAUSE_MOST_MS = 5_000
-/** How long nothing may come before the giver is asked whether more will, ms. */
+/** After this time without progress, the giver is asked whether it still gives the blob, ms. */
 const STILL_MS = 1_000
-/** How long nothing may come from one that has all of it, ms. */
+/** A giver that has the whole blob counts as lost after this time without progress, ms. */
 const STUCK_MS = 5_000
-/** So often this node tries to reach a giver that the keepers do reach; then it reads the registry by itself. */
+/** Attempts to reach a giver that the keepers can reach. After that this node reads the registry itself. */
 const MAX_LOST = 3
 
-/** The node that gave the blob gives it no more. */
+/** The giver no longer gives the blob. */
 class GiverLost extends Error {
   readonly lost: NonNullable<AskParams['lost']>
 
@@ -128,39 +128,39 @@ class GiverLost extends Error {
 
 export class BlobArrival {
   readonly digest: string
-  /** Settles with the arrival. */
+  /** Resolves when the blob is whole here; rejects when the arrival fails. */
   readonly whole: Promise<Sealed>
   totalBytes: number | undefined
   readonly #parts: ArrivalParts
   readonly #ended = new AbortController()
   readonly #orders = new Set<BlobOrder>()
-  /** Those of them whose registry has not failed. */
+  /** The orders whose registry has not failed. */
   readonly #sources = new Set<SourcedOrder>()
-  /** The transfers and readings that bring it: let go of when the blob comes by other nodes again, and at the end. */
+  /** Release the transfers and readings that bring the blob. Called when a new transfer takes over, and at the end. */
   readonly #holds: (() => void)[] = []
-  /** Keeps the content in the store as long as somebody reads it. */
+  /** Releases the hold that keeps the content in the store while it has readers. */
   #letGo: () => void = () => undefined
   #carrier: Carrier | undefined
   #isWhole = false
   readonly #older = new Set<string>()
   #rebuilding: Rebuilding | undefined
   #onRebuild: WantedBlob['onOutcome'] = () => undefined
-  /** Grows with what comes. */
+  /** A counter that rises whenever bytes arrive. */
   #progress = 0
   #isWaitingForDisk = false
   #users = 0
   #handedBytes = 0
-  /** Why this node could not read it. */
+  /** The reason why this node could not read the blob from a registry. */
   #sourceError: PolycastError | undefined
-  /** The swarm that was lost last, and how often one after the other. */
+  /** The swarm that was lost last, and how many times in a row. */
   #lost = { swarmId: '', times: 0 }
-  /** Other members have it, and their ticket is of no use here. */
+  /** Other members have the blob, but this node cannot use their ticket. */
   #isLockedOut = false
-  /** Ends a question that was asked before there was a registry to read from. */
+  /** Aborts a question to the keeper that was asked before any order named a registry. */
   #asking = new AbortController()
   #settle: (sealed: Sealed) => void = () => undefined
 
-  /** Aborting `closing` ends it. */
+  /** The arrival ends when `closing` aborts. */
   constructor(parts: ArrivalParts, digest: string, closing: AbortSignal) {
     this.#parts = parts
     this.digest = digest
@@ -172,19 +172,19 @@ export class BlobArrival {
     const settled = new Promise<Sealed>((resolve) => {
       this.#settle = resolve
     })
-    // A transfer that was given up may still end well: its peers have the rest.
+    // An abandoned transfer may still succeed, if its peers have the rest.
     this.whole = Promise.race([settled, this.#bring()]).finally(() => {
       closing.removeEventListener('abort', stop)
       this.#close()
     })
     this.whole.then(
       () => removeParts(parts, digest),
-      // All that need it are told by what they ask for.
+      // Readers get the error from their own calls.
       (error: unknown) => (isPolycastError(error, 'digest-mismatch') ? discard(parts, digest, this.#carrier?.id) : undefined),
     )
   }
 
-  /** One more needs it, until that is released. */
+  /** Adds a reader. It counts until the returned object is released. */
   use(order: BlobOrder): BlobBytes {
     const { size, older = [] } = order
     const source = hasSource(order) ? order : undefined
@@ -200,7 +200,7 @@ export class BlobArrival {
     return new ArrivalUse(this, () => {
       this.#orders.delete(order)
       if (source !== undefined) this.#sources.delete(source)
-      // A client may have all and leave while the disk still syncs. The blob must be noted all the same: its next build is made of it.
+      // A client may get all bytes and leave while the disk still syncs. The blob must still be recorded, as a base for its next build.
       const isAboutToEnd = !this.isOver && this.#handedBytes >= (this.totalBytes ?? Infinity)
       if (--this.#users === 0 && !isAboutToEnd) this.#close()
     })
@@ -210,22 +210,22 @@ export class BlobArrival {
     return this.#isWhole
   }
 
-  /** It is being put together from an older build. */
+  /** Whether the blob is being rebuilt from an older build. */
   get isRebuilt(): boolean {
     return this.#rebuilding?.isRunning === true
   }
 
-  /** The content that it comes by, or came by. */
+  /** The current carrier, or the last one once the arrival has ended. */
   get now(): Carrier | undefined {
     return this.#carrier
   }
 
-  /** Nothing more comes of it: it is whole, has failed, or nobody needs it. */
+  /** Whether the arrival has ended: the blob is whole, has failed, or has no reader left. */
   get isOver(): boolean {
     return this.#ended.signal.aborted
   }
 
-  /** Bytes from an offset on, from whatever they come by; fewer at the end. Errors: why they don't come, cancelled. */
+  /** Reads bytes at an offset from the current carrier; fewer at the end of the blob. Errors: those of the arrival, cancelled. */
   async piece(offset: number, length: number, signal: AbortSignal): Promise<Uint8Array> {
     let carrier: Carrier | undefined
     for (;;) {
@@ -244,7 +244,7 @@ export class BlobArrival {
     }
   }
 
-  /** The content that it comes by now; waits for the first one, or for one after `last`. Errors: why it does not come, cancelled. */
+  /** The current carrier. Waits for the first one, or for the one after `last`. Errors: those of the arrival, cancelled. */
   async carrier(signal: AbortSignal, last?: Carrier): Promise<Carrier> {
     const { bells } = this.#parts
     for (;;) {
@@ -268,7 +268,7 @@ export class BlobArrival {
   async #bring(): Promise<Sealed> {
     const { readings, clock, log, acquainted } = this.#parts
     const { signal } = this.#ended
-    // The one who has begun it adds itself meanwhile.
+    // The caller that started the arrival adds its order during this wait.
     await orCancelled(acquainted, signal)
     let report: Report = {}
     for (let inVain = 0; ;) {
@@ -277,7 +277,7 @@ export class BlobArrival {
       if (this.#isLockedOut && source === undefined) throw this.#sourceError ?? notShown(this.digest)
       const isAlone = (this.#isLockedOut || this.#lost.times >= MAX_LOST) && source !== undefined
       const way: AskResult = running !== undefined || isAlone ? { state: 'read' } : await this.#ask(source !== undefined, report)
-      // The rest has been told.
+      // The keeper has heard the other fields, so they are not repeated.
       report = report.lost === undefined ? {} : { lost: report.lost }
       if (way.state === 'wait') continue
       if (way.state === 'none') throw this.#sourceError ?? this.#notFound(way)
@@ -292,7 +292,7 @@ export class BlobArrival {
         inVain = this.#progress > before ? 0 : inVain + 1
         if (inVain > MAX_IN_VAIN) throw asPolycastError(error instanceof GiverLost ? (error.cause ?? this.#notFound({})) : error)
         log.debug({ digest: this.digest, reason: String(error) }, 'a blob has to come by another way')
-        // At once where the first one fails: somebody may be reading it to a client.
+        // The first retry has no pause, because a client may be waiting for the bytes.
         if (inVain > 1) await pause(clock, Math.min(PAUSE_MOST_MS, PAUSE_FIRST_MS * 2 ** (inVain - 2)), signal)
       }
     }
@@ -301,12 +301,12 @@ export class BlobArrival {
   async #ask(mayRead: boolean, report: Report): Promise<AskResult> {
     const { signal } = this.#ended
     this.#asking = new AbortController()
-    // From now on it is the keeper's matter, who may choose this node again.
+    // The keeper now knows of the failure, and may choose this node again.
     this.#parts.readings.forgetFailure(this.digest)
     const asking = mayRead ? signal : AbortSignal.any([signal, this.#asking.signal])
     try {
       const answer = await this.#parts.blobCalls.ask({ digest: this.digest, mayRead, ...report }, asking)
-      // The answer may have been on its way when a reader with a registry came.
+      // A reader with a registry may have joined while the answer was on its way.
       return answer.state === 'none' && !mayRead && this.#sources.size > 0 ? { state: 'wait' } : answer
     } catch (error) {
       if (signal.aborted || !asking.aborted) throw error
@@ -314,7 +314,7 @@ export class BlobArrival {
     }
   }
 
-  /** Gets it from other nodes. */
+  /** Fetches the blob from other nodes. */
   async #fetch(way: Come): Promise<Sealed> {
     const followed = new AbortController()
     try {
@@ -338,7 +338,7 @@ export class BlobArrival {
       this.#comeBy(here.contentId, 'disk')
       return this.#sealed(here)
     }
-    // What was here before is no progress.
+    // Bytes that were here before the transfer do not count as progress.
     let have = Infinity
     this.#isWaitingForDisk = false
     const noteProgress = ({ haveBytes }: TransferProgress, isWaitingForDisk: boolean): void => {
@@ -356,7 +356,7 @@ export class BlobArrival {
     for (const release of former) release()
     void rebuilding?.run(ticket.swarmId)
     const done = hold.done.then((result) => {
-      // A registry's pace says nothing of the way between nodes.
+      // A blob that is still being read comes at the registry's pace, which says nothing about the links between nodes.
       if (isWhole) this.#notePace(result, this.#parts.clock.now() - begunAt)
       locks?.sealed(ticket.swarmId, result.contentId)
       return this.#sealed({ contentId: result.contentId, totalBytes: result.totalBytes })
@@ -365,20 +365,20 @@ export class BlobArrival {
       (sealed) => {
         this.#settle(sealed)
       },
-      () => undefined, // whoever waits for it here is told, too
+      () => undefined, // the race below reports the error
     )
     const lost = { swarmId: ticket.swarmId, giver }
     try {
       const gone = this.#untilGone(lost, isWhole, signal)
       return await orCancelled(Promise.race([done, gone]), this.#ended.signal)
     } catch (error) {
-      // A registry may be slow, and its reader there all the same: then it is gone on with.
+      // A stall while the giver still reads may only mean a slow registry, so the giver is not reported as lost.
       if (error instanceof GiverLost || isFinal(error) || (isPolycastError(error, 'transfer-stalled') && !isWhole)) throw error
       throw new GiverLost(lost, error)
     }
   }
 
-  /** What is alike in an older build need not come again, unless that takes longer. */
+  /** Starts a rebuild from an older build, unless fetching the plain bytes is expected to be faster. */
   #rebuild(from: Pick<WantedBlob, 'giver' | 'isWhole'>, signal: AbortSignal): Rebuilding | undefined {
     const { rebuilding } = this.#parts
     const older = [...this.#older]
@@ -398,7 +398,9 @@ export class BlobArrival {
     else if (reusedBytes > receivedBytes) paces?.noteRebuilt(this.digest, totalBytes, ms)
   }
 
-  /** Whether other nodes give nothing for some seconds from now on. While this node rebuilds or writes, the wait is its own, and no other giver would help. */
+  /**
+   * Whether nothing arrives for the next STUCK_MS. False while this node rebuilds or waits for its disk: another giver would not help then.
+   */
   async #isStuck(signal: AbortSignal): Promise<boolean> {
     const isBusyHere = (): boolean => this.isRebuilt || this.#isWaitingForDisk
     if (isBusyHere()) return false
@@ -407,7 +409,7 @@ export class BlobArrival {
     return this.#progress === before && !isBusyHere() && !signal.aborted
   }
 
-  /** Resolves when nothing has come for a moment: as long as something does, nobody need be asked whether he is there. */
+  /** Resolves when nothing has arrived for STILL_MS. While bytes arrive, there is no need to ask whether the giver is alive. */
   async #untilStill(signal: AbortSignal): Promise<void> {
     for (let before = -1; before !== this.#progress && !signal.aborted;) {
       before = this.#progress
@@ -415,7 +417,7 @@ export class BlobArrival {
     }
   }
 
-  /** Rejects once a member no longer gives what it gave: a transfer would wait for long for its return. */
+  /** Rejects when the giver no longer gives the blob. The transfer alone would wait a long time for its return. */
   async #untilGone(lost: NonNullable<AskParams['lost']>, isWhole: boolean, signal: AbortSignal): Promise<never> {
     const { blobCalls } = this.#parts
     const { digest } = this
@@ -423,22 +425,22 @@ export class BlobArrival {
     for (;;) {
       await this.#untilStill(signal)
       const standing = await blobCalls.standing(lost.giver, { digest, known, waitMs: STANDING_WAIT_MS }, signal)
-      // Of an earlier version, or not needed any more: then the transfer alone tells.
+      // The blob is no longer needed, or the giver is too old for this call. Only the transfer decides then.
       if (signal.aborted || blobCalls.isUnknowing(lost.giver)) return new Promise(() => undefined)
-      // One that has it may not know it by this digest.
+      // A giver with the whole content may not know it by this digest, so any answer counts.
       const isGiving = standing !== undefined && (isWhole || standing.state === 'reading' || standing.state === 'whole')
       if (!isGiving) throw new GiverLost(lost, standing?.state === 'failed' ? deserialiseError(standing.error) : undefined)
-      // All of it is there, and none of it comes: another way is looked for long before the transfer is given up.
+      // The giver has the whole blob by now, but nothing arrives. Look for another way long before the transfer times out.
       if (!isWhole && standing.state === 'whole' && (await this.#isStuck(signal))) throw new GiverLost(lost)
     }
   }
 
-  /** Gets it from its registry, for all. */
+  /** Follows this node's reading of the registry, which serves the whole cluster. */
   async #follow(reading: BlobReading): Promise<Sealed> {
     const { publications } = this.#parts
     const { signal } = this.#ended
     const { ticket } = await orCancelled(reading.begun, signal)
-    // Other nodes still give parts of the content before: these are taken, too, until all is here.
+    // The earlier holds stay until the blob is whole, because other nodes may still give parts of the previous content.
     this.#holds.push(publications.want(ticket.swarmId))
     this.totalBytes ??= reading.totalBytes
     this.#comeBy(ticket.swarmId, 'registry')
@@ -465,11 +467,11 @@ export class BlobArrival {
     return { contentId, totalBytes }
   }
 
-  /** The report of a failure for the keeper; throws where no other way helps. */
+  /** Turns a failure into a report for the keeper. Throws if no other way can help. */
   #reportOf(error: unknown, source: SourcedOrder | undefined): Report {
     if (error instanceof KnownElsewhere) return { instead: error.whereabouts }
     if (error instanceof LockedOut) {
-      // A registry that gives no key would give no blob either.
+      // A registry that refused the key would refuse the blob too.
       if (error.cause !== undefined) throw asPolycastError(error.cause)
       this.#isLockedOut = true
       return {}
@@ -483,7 +485,7 @@ export class BlobArrival {
     if (isFinal(failed)) throw failed
     if (source === undefined) return {}
     if (failed.code.startsWith('source-')) {
-      // It was tried often enough from here. Another node may come through, or be let in; so may another one who needs it here.
+      // The source has used up its retries. Another node, or another order on this node, may still reach the registry or be let in.
       this.#sources.delete(source)
       this.#sourceError = failed
     }
@@ -494,7 +496,7 @@ export class BlobArrival {
     return error === undefined ? fail('content-not-found', { id: this.digest, where: 'on any live member' }) : deserialiseError(error)
   }
 
-  /** Lets go of all that brings it; of the content itself when nobody reads it any more. */
+  /** Releases the transfers and readings. Releases the content too, once it has no reader. */
   #close(): void {
     this.#ended.abort()
     this.#parts.bells.ring(this.#key)
@@ -509,7 +511,7 @@ function hasSource(order: BlobOrder): order is SourcedOrder {
   return order.source !== undefined
 }
 
-/** Whether no other way helps: the bytes are wrong, or this machine can't take them. */
+/** Whether retrying is useless: the bytes are wrong, or this machine cannot store them. */
 function isFinal(error: unknown): boolean {
   return isPolycastError(error) && FINAL.has(error.code)
 }

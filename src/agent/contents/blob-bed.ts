@@ -1,4 +1,4 @@
-/** A cluster of nodes with blobs for the tests of this folder, on the fake data plane of fake-cluster.ts and a clock moved by hand. */
+/** A cluster of nodes with blobs for the tests of this folder. It runs on the fake data plane of fake-cluster.ts and a manual clock. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
@@ -41,13 +41,13 @@ export class BlobBed {
   readonly cluster: FakeCluster
   readonly clock: ManualClock = new ManualClock(1_700_000_000_000)
   readonly logged: string[] = []
-  /** Nodes that are started from now on know the others once it resolves. */
+  /** Nodes that start from now on know the other members once this promise resolves. */
   acquainted: Promise<void> = Promise.resolve()
   readonly #directory: string
   readonly #options: BedOptions
   readonly #nodes = new Map<string, BedNode>()
   readonly #crashed: BedNode[] = []
-  /** The memory of each node's catalog, over its restarts. */
+  /** Each node's catalog, kept across its restarts. */
   readonly #known = new Map<string, Map<string, string>>()
 
   private constructor(directory: string, options: BedOptions) {
@@ -72,7 +72,7 @@ export class BlobBed {
     return bed
   }
 
-  /** Starts a node, also one that crashed, with what it had. */
+  /** Starts a node. One that crashed gets its old data back. */
   async start(name: string, isOld: boolean = false): Promise<void> {
     if (isOld) this.cluster.unversioned.add(name)
     const node = await this.cluster.start(name)
@@ -92,7 +92,7 @@ export class BlobBed {
     const transfers = new Transfers(node)
     const publications = new Publications(node, calls, known, log)
     const readings = new UrlReadings({ publications, known, clock, time, log })
-    // No delivery names anybody here.
+    // These tests have no deliveries, so no content is restricted to a selector.
     const mayHave = this.#options.isSecured ? (): 'open' => 'open' : undefined
     const openings = new Openings({ calls, clock, time, log, publications, readings, transfers, closing: closing.signal, mayHave })
     const register = await BlobRegister.open(join(node.disk.directory, 'blobs'), log)
@@ -122,7 +122,7 @@ export class BlobBed {
     this.cluster.announce(node)
   }
 
-  /** kill -9; what it had written stays. The others notice by their connections, and by the membership when `isSeen`. */
+  /** Like kill -9: written data stays. Other nodes notice by their connections, and with `isSeen` also by the membership. */
   crash(name: string, isSeen: boolean = false): void {
     const crashed = this.#nodes.get(name)
     assert.ok(crashed, `no node ${name}`)
@@ -132,7 +132,7 @@ export class BlobBed {
     if (isSeen) this.cluster.setStatus(name, 'dead')
   }
 
-  /** Ends a node once all that it has noted is written, and starts it again. */
+  /** Restarts a node after its records are written. */
   async restart(name: string): Promise<void> {
     this.crash(name)
     await this.#crashed.pop()!.close()
@@ -211,7 +211,7 @@ export function digestOf(bytes: Uint8Array): string {
   return `sha256:${createHash('sha256').update(bytes).digest('hex')}`
 }
 
-/** All bytes of a blob, as one who reads it to its end gets them. */
+/** Reads a blob from an offset to its end. */
 export async function readAll(blob: ArrivingBlob, from: number = 0): Promise<Buffer> {
   const pieces: Uint8Array[] = []
   for await (const piece of blob.read(from, blob.totalBytes ?? Infinity, new AbortController().signal)) pieces.push(Uint8Array.from(piece))

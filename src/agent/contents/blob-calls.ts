@@ -1,8 +1,9 @@
 /**
- * Calls about blobs: to the keepers of one, and to those who read it.
+ * Calls about a blob, to its keepers and to the nodes that read it.
  *
- * The keepers of a digest are the first live members in rendezvous order: all nodes that see the same members ask the same one first, and that one
- * decides who reads the registry. Agents of version 0.1 don't know the calls, and say nothing of their version; all others pass them over.
+ * The keepers of a digest are the first live members in rendezvous order. All nodes that see the same members ask the same keeper first,
+ * and that keeper decides which node reads the registry. Agents of version 0.1 do not know these calls. They announce no version, so the
+ * others skip them.
  */
 import type { Clock } from '../clock.ts'
 import { asPolycastError, isPolycastError } from '../errors.ts'
@@ -23,21 +24,21 @@ import { isLive, isUnknownCall } from './calls.ts'
 import type { Calls, ServiceLog } from './calls.ts'
 import { rendezvousOrder } from './rendezvous.ts'
 
-/** Keepers of a digest. */
+/** The number of keepers of a digest. */
 const KEEPERS = 3
 /** Members that may fail to answer before a node acts as if it were alone. */
 const MAX_SILENT = 8
-/** How long an answer may take beyond the time for which it may be held back, ms. */
+/** The time allowed for an answer, on top of the time that the callee may hold it back, ms. */
 const ANSWER_MS = 8_000
-/** A keeper that does not answer within this time is not waited for before a registry is read, ms. */
+/** The longest wait for a keeper's answer before the registry is read, ms. */
 const BEGIN_MS = 4_000
-/** Calls to one that the membership has as alive: its link may have closed by chance, or its machine may be slow. */
+/** Calls to a member that the membership lists as alive. Its link may have closed by chance, or its machine may be slow. */
 const MAX_TRIES = 3
-/** How long it may take until a difference has begun, ms: an older blob of gigabytes is read first. */
+/** The longest wait for a difference to begin, ms. The giver may first have to read an older blob of gigabytes. */
 const DIFFERENCE_MS = 60_000
-/** Where nobody listens any more, a call fails within this time, ms: twice is enough. */
+/** A call that fails within this time was refused, ms. Nobody listens there, so two tries are enough. */
 const AT_ONCE_MS = 500
-/** So long after its start a node may not have heard yet what others say of themselves, ms. */
+/** For this time after its start, a node may not have heard the versions of other members yet, ms. */
 const LEARNING_MS = 30_000
 
 /** Calls about blobs. */
@@ -46,7 +47,7 @@ export class BlobCalls {
   readonly #clock: Clock
   readonly #log: ServiceLog
   readonly #locks: BlobLocks | undefined
-  /** Names of members that don't know the calls, until something about them changes. */
+  /** Members that do not know the calls. A name is forgotten when its member changes. */
   readonly #unknowing = new Set<string>()
   readonly #unwatch: () => void
   readonly #startedAt: number
@@ -64,7 +65,7 @@ export class BlobCalls {
     this.#unwatch()
   }
 
-  /** Asks the first keeper that answers. Where nobody does, this node reads by itself. Errors: cancelled. */
+  /** Asks the first keeper that answers. If none does, this node reads the registry itself. Errors: cancelled. */
   async ask(params: AskParams, signal: AbortSignal): Promise<AskResult> {
     let silent = 0
     for (const keeper of this.#inOrder(params.digest)) {
@@ -79,7 +80,7 @@ export class BlobCalls {
     return params.mayRead ? { state: 'read' } : { state: 'none' }
   }
 
-  /** Tells the keepers that this node is about to read a blob; gives what one of them knows better. */
+  /** Tells the keepers that this node is about to read a blob. Returns another place of the blob, if a keeper knows one. */
   async begin(params: BeginParams, signal: AbortSignal): Promise<BlobWhereabouts | undefined> {
     const keepers = this.#inOrder(params.digest).values()
     const tellNext = async (): Promise<BlobWhereabouts | undefined> => {
@@ -93,21 +94,21 @@ export class BlobCalls {
       return undefined
     }
     const answers = await Promise.all(Array.from({ length: KEEPERS }, tellNext))
-    // A node that has it whole is better than one that reads it.
+    // Prefer a node that has the whole blob to one that still reads it.
     return answers.find((instead) => instead?.at === 'whole') ?? answers.find((instead) => instead !== undefined)
   }
 
-  /** What a node can tell of a blob to one that has older builds of it. Never rejects. */
+  /** Asks a node for the difference between a blob and one of its older builds. Never rejects. */
   async difference(name: string, params: DifferenceParams, signal: AbortSignal): Promise<DifferenceResult> {
     try {
       const proven = this.#locks === undefined ? params : { ...params, proofs: await this.#locks.prove(name, params) }
       return await this.#calls.call({ name }, 'blob.difference', proven, differenceResult, { timeoutMs: DIFFERENCE_MS, signal })
     } catch {
-      return { state: 'none' } // the blob comes as it is
+      return { state: 'none' } // without a difference the plain blob is fetched
     }
   }
 
-  /** How a node stands with a blob; undefined where it can't be reached, or doesn't know the call. */
+  /** Asks a node for its state of a blob. Undefined if the node cannot be reached or does not know the call. */
   async standing(name: string, params: StandingParams, signal: AbortSignal, maxTries: number = MAX_TRIES): Promise<Standing | undefined> {
     for (let tries = 1; ; tries++) {
       const calledAt = this.#clock.now()
@@ -124,7 +125,7 @@ export class BlobCalls {
     }
   }
 
-  /** Whether a member is known not to know the calls. */
+  /** Whether a member has shown that it does not know the calls. */
   isUnknowing(name: string): boolean {
     return this.#unknowing.has(name)
   }

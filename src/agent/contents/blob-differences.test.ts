@@ -1,4 +1,4 @@
-/** What becomes of the next difference when the store takes one of them not. */
+/** The next difference is still made after the store has refused one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fail } from '../errors.ts'

@@ -1,8 +1,8 @@
 /**
- * Differences between builds of a blob, made here for nodes that have an older one: a rebuilt layer of an image travels as some percent of itself
- * (docs/specs/03-deliveries.md §10, docs/specs/13-layers.md).
+ * Makes differences between builds of a blob, for nodes that have an older build. A rebuilt layer of an image then costs a few percent of
+ * its size (docs/specs/03-deliveries.md §10, docs/specs/13-layers.md).
  *
- * Each difference is a content of its own. It can be fetched while it is being made, and while the newer blob itself still comes.
+ * Each difference is a content of its own. It can be fetched while it is being made, even while the newer blob is still arriving.
  */
 import type { DataPlane, PublishedContent, Ticket } from '../data-plane/data-plane.ts'
 import { asPolycastError, isPolycastError } from '../errors.ts'
@@ -24,9 +24,9 @@ export interface DifferencesParts {
   readonly publications: Publications
   readonly log: ServiceLog
   readonly layers: LayerDifferences
-  /** A blob that is whole here. */
+  /** Finds a blob that is whole here. */
   readonly held: (digest: string) => Promise<BlobHere | undefined>
-  /** A blob that this node reads from its registry. */
+  /** Finds a blob that this node is reading from its registry. */
   readonly reading: (digest: string) => BlobHere | undefined
   readonly closing: AbortSignal
 }
@@ -36,20 +36,20 @@ interface Pair {
   readonly newer: BlobHere
 }
 
-/** One between two blobs. */
+/** The difference between two blobs. */
 interface Made {
-  /** Undefined where there is none worth the while. */
+  /** Resolves to undefined if no useful difference exists. */
   readonly published: Promise<PublishedContent | undefined>
   hasBegun: boolean
-  /** Once it is whole. */
+  /** Set once the difference is whole. */
   contentId?: string
 }
 
-/** Smaller blobs come as quickly by themselves. */
+/** Smaller blobs arrive just as fast without a difference. */
 export const MIN_BLOB_BYTES: number = 1024 * 1024
 /** A difference of more than this share of the blob is given up. */
 const MAX_SHARE = 0.4
-/** Where nobody knows how long the blob is, bytes. */
+/** The size limit of a difference when the blob's length is unknown, bytes. */
 const MAX_BYTES = 256 * 1024 * 1024
 /** Pairs of blobs that are remembered. */
 const MAX_MADE = 512
@@ -62,12 +62,12 @@ export class BlobDifferences {
     this.#parts = parts
   }
 
-  /** This node is the one that reads a blob: others that have an older build will ask for the difference in a moment. */
+  /** Starts a difference early. This node reads the blob, so nodes with an older build will ask for the difference in a moment. */
   prepare(params: DifferenceParams): void {
-    void this.serve({ ...params, mayWait: true }).catch(() => undefined) // then they are told why
+    void this.serve({ ...params, mayWait: true }).catch(() => undefined) // a node that asks later gets the error
   }
 
-  /** The difference from one of the older blobs, the first that is here. */
+  /** The difference from the first older blob that is here and gives a useful one. */
   async serve({ digest, older, mayWait = false }: DifferenceParams): Promise<DifferenceResult> {
     const { held, reading } = this.#parts
     const newer = reading(digest) ?? (await held(digest))
@@ -114,7 +114,7 @@ export class BlobDifferences {
     const { dataPlane, publications, layers, log, closing } = this.#parts
     const ended = new AbortController()
     const signal = AbortSignal.any([closing, ended.signal])
-    // Neither of them goes meanwhile.
+    // Keep both blobs in the store until the difference is made.
     const letGo = [older, newer].map(({ contentId }) => dataPlane.beginDelivery(contentId, 0))
     const end = (): void => {
       ended.abort()
@@ -124,7 +124,7 @@ export class BlobDifferences {
     const maxBytes = newer.totalBytes === undefined ? MAX_BYTES : MAX_SHARE * newer.totalBytes
     const pieces = layers.make(bytesOf(older), bytesOf(newer), { maxBytes, signal })
     try {
-      // Whether there can be one is known with its first bytes.
+      // The first bytes tell whether a difference is possible.
       const first = await pieces.next()
       const second = first.done === true ? first : await pieces.next()
       if (second.done === true) {
@@ -136,7 +136,7 @@ export class BlobDifferences {
       return published
     } catch (error) {
       end()
-      // A disk that is full now may have room later.
+      // Other errors are not remembered: a disk that is full now may have room later.
       if (!isPolycastError(error, 'difference-impossible')) throw error
       log.debug({ reason: asPolycastError(error).message }, 'two blobs have no difference that is worth the while')
       return undefined
@@ -149,7 +149,8 @@ async function* following(first: readonly Uint8Array[], rest: AsyncGenerator<Uin
     yield* first
     yield* rest
   } finally {
-    // Also where the reader left before it came to these: else their thread would wait for it, and all who come next for the thread.
+    // Also runs if the reader left before it reached `rest`. Otherwise the thread would wait for that reader, and later jobs for the
+    // thread.
     await rest.return()
   }
 }

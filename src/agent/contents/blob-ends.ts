@@ -1,4 +1,4 @@
-/** The end of a blob on this node: it is whole, was found wrong, or does not come. */
+/** The bookkeeping at the end of a blob on this node: when it is whole, has a wrong digest, or never arrives. */
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import { asPolycastError } from '../errors.ts'
 import type { BlobRegister } from './blob-register.ts'
@@ -11,12 +11,12 @@ export interface BlobPartsHost {
   readonly log: ServiceLog
 }
 
-/** Remembers which content has the bytes of a digest, which this node or the one that read them has proved. */
+/** Records which content has the bytes of a digest. This node, or the node that read the registry, has verified the digest. */
 export async function keepWhole({ known }: { readonly known: KnownContents }, digest: string, contentId: string): Promise<void> {
   if (known.contentOfDigest(digest) !== contentId) await known.record({ t: 'digest', digest, contentId })
 }
 
-/** Of a blob that is built again and again the last build is what the next one is made of: it stays longest when room is needed, in place of older ones. */
+/** Marks the newest build of a blob as the base of the next one, in place of older builds. Bases are evicted last. */
 export async function keepAsBase(
   { dataPlane, known, log }: Pick<BlobPartsHost, 'dataPlane' | 'log'> & { readonly known: KnownContents },
   contentId: string,
@@ -32,7 +32,7 @@ export async function keepAsBase(
   }
 }
 
-/** Removes what is here of a blob in contents that never became whole. One that others still fetch from here stays for now. */
+/** Removes the partial contents of a blob. A content that other nodes still fetch from here stays for now. */
 export async function removeParts({ register, dataPlane, log }: BlobPartsHost, digest: string): Promise<void> {
   for (const part of register.parts(digest)) {
     try {
@@ -44,7 +44,7 @@ export async function removeParts({ register, dataPlane, log }: BlobPartsHost, d
   }
 }
 
-/** Throws away what came of a blob whose digest was found wrong: nobody is to go on from bytes of which some are. */
+/** Removes all contents of a blob whose digest was wrong, so that no reading resumes from bad bytes. */
 export async function discard({ register, dataPlane, log }: BlobPartsHost, digest: string, last?: string): Promise<void> {
   for (const part of new Set([...register.parts(digest), ...(last === undefined ? [] : [last])])) {
     register.forgetPart(digest, part)

@@ -1,8 +1,9 @@
 /**
- * This node as the keeper of blobs: it tells those who ask where they get one, and makes one of them its reader (docs/specs/03-deliveries.md §10).
+ * This node as the keeper of blobs. It tells callers where to get a blob, and makes one of them the reader of the registry
+ * (docs/specs/03-deliveries.md §10).
  *
- * A reader is followed by a call that it holds back: when its process ends, the call ends with it, and the next one that waits reads on. So nobody
- * has to tell that he lives, and a lease has no clock of its own.
+ * The keeper follows a reader with a long poll. If the reader's process ends, the call fails, and the next waiting node reads on. So
+ * readers send no heartbeats, and the lease needs no timer.
  */
 import type { Clock } from '../clock.ts'
 import type { Caller } from '../data-plane/data-plane.ts'
@@ -17,25 +18,25 @@ import type { Calls, ServiceLog } from './calls.ts'
 import { isRefusal } from './url-readings.ts'
 import type { WholeBlobs } from './whole-blobs.ts'
 
-/** One who reads a blob from its registry, or is to. */
+/** The node that reads a blob from its registry, or was chosen to. */
 interface Reader {
   readonly name: string
-  /** It knows of it; until then it was chosen here, and its answer is on the way. */
+  /** False while the answer that makes the node the reader is still on its way. */
   hasBegun: boolean
-  /** There once others can fetch what it has read. */
+  /** Set once other nodes can fetch from the reader. */
   ticket?: BlobTicket
   totalBytes?: number | undefined
 }
 
-/** A blob that somebody has asked for lately. */
+/** A blob that was asked for lately. */
 interface Asked {
   reader: Reader | undefined
-  /** The reader that was written down has been looked for after a restart of this node. */
+  /** The check, after a restart of this node, whether the recorded reader is still reading. */
   resumed: Promise<void> | undefined
-  /** How many ask at the moment, and how many of them could read it. */
+  /** The number of nodes that are asking now, and how many of them could read the registry. */
   asking: number
   mayRead: number
-  /** Members whose readings failed one after the other, when the last one did, and why. */
+  /** Members whose readings failed in a row, with the time and the error of the last failure. */
   readonly failed: Set<string>
   failedAt: number
   error: PolycastError | undefined
@@ -43,11 +44,11 @@ interface Asked {
   gone: string | undefined
 }
 
-/** One who asks. */
+/** One call of `blob.ask` that is being answered. */
 interface Asking extends AskParams {
   readonly from: string
   readonly begunAt: number
-  /** All members were asked for it. */
+  /** Whether all members were asked for the blob. */
   hasSearched: boolean
 }
 
@@ -62,15 +63,15 @@ export interface KeeperParts {
   readonly closing: AbortSignal
 }
 
-/** A node that has lost sight of a reader is sent to it again after this time, where the reader is still there, ms. */
+/** A node that has lost its reader is sent to it again after this time, if the reader is still there, ms. */
 const DOUBT_MS = 2_000
-/** A node that was chosen has to have heard of it within this time, ms. */
+/** A chosen node must have learned within this time that it is the reader, ms. */
 const CHOSEN_MS = 4_000
-/** So many members may fail to read a registry, one after the other, before the others are told that it fails. */
+/** Members that may fail in a row to read a registry before the other callers get the error. */
 const MAX_FAILED = 3
-/** For how long they are told so, ms; then the next one tries. */
+/** Callers get that error for this time, ms. Then the next one tries the registry. */
 const FAILED_MS = 5_000
-/** Blobs that are known to be asked for; idle ones go first. */
+/** Blobs whose state is kept. Idle ones are dropped first. */
 const MAX_ASKED = 10_000
 
 /** Answers for the blobs whose keeper this node is. */
@@ -82,7 +83,7 @@ export class BlobKeeper {
     this.#parts = parts
   }
 
-  /** Declares its calls. */
+  /** Registers the handlers of the keeper's calls. */
   serve(): void {
     const { calls } = this.#parts
     calls.handle('blob.ask', askParams, (params, from) => this.#ask(params, from))
@@ -93,7 +94,7 @@ export class BlobKeeper {
     const { digest, mayRead, lost, failed, instead } = params
     const { clock, closing, bells, whole } = this.#parts
     const asked = this.#of(digest)
-    // A node that asks does not read.
+    // A reader that asks again has stopped reading.
     if (asked.reader?.name === name) this.#over(digest, asked)
     if (failed !== undefined) this.#failed(asked, name, deserialiseError(failed))
     if (instead !== undefined) this.#learn(digest, asked, instead)
@@ -104,7 +105,7 @@ export class BlobKeeper {
     try {
       for (;;) {
         if (closing.aborted) throw fail('shutting-down', {})
-        // From here on a change is heard, whatever the looking takes.
+        // Listen first, so that no change is missed while the answer is worked out.
         const bell = bells.listen(digest, DOUBT_MS)
         try {
           const answer = await this.#answer(asked, asking)
@@ -121,7 +122,7 @@ export class BlobKeeper {
     }
   }
 
-  /** The answer as far as it is known now; undefined where the caller has to wait. */
+  /** The answer as far as it is known now; undefined if the caller has to wait. */
   async #answer(asked: Asked, asking: Asking): Promise<AskResult | undefined> {
     const { digest, mayRead, lost, from } = asking
     const { register, whole, clock, bells } = this.#parts
@@ -141,14 +142,14 @@ export class BlobKeeper {
       if (ticket === undefined || (lost?.swarmId === ticket.swarmId && clock.now() - asking.begunAt < DOUBT_MS)) return undefined
       return { state: 'come', ticket, giver: name, ...(totalBytes === undefined ? {} : { totalBytes }) }
     }
-    // Nothing is awaited from here to the choice: of all that ask, one alone finds no reader.
+    // Nothing is awaited from here to the choice, so only one caller can find that there is no reader.
     if (clock.now() - asked.failedAt >= FAILED_MS) forgetFailures(asked)
     const isWorthTrying = asked.failed.size < MAX_FAILED && asked.error?.code !== 'digest-mismatch'
     if (isWorthTrying && mayRead) {
       this.#begun(digest, asked, { name: from, hasBegun: false })
       return { state: 'read', ...(asked.gone === undefined ? {} : { gone: asked.gone }) }
     }
-    // Somebody who waits, too, is about to read it.
+    // Another waiting caller is about to become the reader.
     if (isWorthTrying && asked.mayRead > 0) return undefined
     if (!asking.hasSearched) {
       asking.hasSearched = true
@@ -160,7 +161,7 @@ export class BlobKeeper {
     return { state: 'none', ...(asked.error === undefined ? {} : { error: serialiseError(asked.error) }) }
   }
 
-  /** Somebody whom another keeper has chosen is about to read. */
+  /** Handles `blob.begin`: a node that another keeper has chosen is about to read. */
   async #begin({ digest, gone }: BeginParams, from: Caller): Promise<BeginResult> {
     const { register, whole, blobCalls, closing } = this.#parts
     const asked = this.#of(digest)
@@ -177,7 +178,7 @@ export class BlobKeeper {
     const other = asked.reader
     if (other !== undefined && other.name !== from.name) {
       const standing = await blobCalls.standing(other.name, { digest, known: 'none', waitMs: 0 }, closing)
-      // Two that were chosen in the same moment, by keepers that don't see each other: all keepers prefer the same one.
+      // Keepers that do not see each other may choose two readers at once. All keepers then prefer the smaller name.
       const isChosen = standing?.state === 'chosen' || (standing?.state === 'wanted' && !other.hasBegun)
       const isFirst = isChosen ? other.name < from.name : standing !== undefined && isReading(standing)
       if (isFirst) return { instead: { at: 'reader', reader: other.name } }
@@ -209,7 +210,7 @@ export class BlobKeeper {
     return asked
   }
 
-  /** Takes up again who was reading when this node was ended. */
+  /** After a restart of this node, follows the recorded reader again if it is still reading. */
   async #resume(digest: string, asked: Asked): Promise<void> {
     const { register, blobCalls, closing } = this.#parts
     asked.resumed ??= (async () => {
@@ -229,7 +230,7 @@ export class BlobKeeper {
     else if (asked.reader === undefined) this.#begun(digest, asked, { name: known.reader, hasBegun: true })
   }
 
-  /** Somebody is the reader now. */
+  /** Records a new reader and starts to follow it. */
   #begun(digest: string, asked: Asked, reader: Reader): void {
     asked.reader = reader
     this.#parts.register.noteReader(digest, reader.name)
@@ -239,12 +240,12 @@ export class BlobKeeper {
     })
   }
 
-  /** Follows a reader to its end. */
+  /** Follows a reader until it has the blob, fails or is gone. */
   async #follow(digest: string, asked: Asked, reader: Reader): Promise<void> {
     const { blobCalls, closing, bells, register, log } = this.#parts
     let known: Standing['state'] = reader.hasBegun ? 'chosen' : 'wanted'
     while (!closing.aborted) {
-      // One that goes on waiting itself was never told that it is the reader.
+      // A node that stays in the state `wanted` never learned that it is the reader.
       const waitMs = known === 'wanted' ? CHOSEN_MS : STANDING_WAIT_MS
       const standing = await blobCalls.standing(reader.name, { digest, known, waitMs }, closing)
       if (asked.reader !== reader || closing.aborted) return
@@ -269,14 +270,17 @@ export class BlobKeeper {
     }
   }
 
-  /** There is no reader any more; the next one that asks may be it. */
+  /** Forgets the reader. The next node that asks may take its place. */
   #over(digest: string, asked: Asked): void {
     asked.reader = undefined
     this.#parts.register.noteReader(digest, undefined)
     this.#parts.bells.ring(digest)
   }
 
-  /** A reading failed. A refusal is about who was refused, and a full disk about its machine; the rest is about the registry. */
+  /**
+   * Counts a failed reading against the registry. A refusal concerns only that caller and a full disk only its machine, so they do not
+   * count.
+   */
   #failed(asked: Asked, name: string, error: PolycastError): void {
     if (error.code !== 'digest-mismatch' && (!error.code.startsWith('source-') || isRefusal(error))) return
     asked.failed.add(name)
@@ -295,7 +299,7 @@ function isReading({ state }: Standing): boolean {
   return state === 'opening' || state === 'reading' || state === 'whole'
 }
 
-/** The ticket by which others can fetch from a reader, once there is one. */
+/** The ticket for fetching from a reader, once there is one. */
 function whatIsRead(standing: Standing): Pick<Reader, 'ticket' | 'totalBytes'> {
   return standing.state === 'reading' ? { ticket: standing.ticket, totalBytes: standing.totalBytes } : {}
 }

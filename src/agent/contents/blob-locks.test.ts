@@ -1,4 +1,4 @@
-/** Private blobs in a secured cluster: what members and clients get who have the key, and what those get who only know the digest. */
+/** Private blobs in a secured cluster: members and clients with the key get them, those that only know the digest do not. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test, { type TestContext } from 'node:test'
@@ -24,7 +24,7 @@ function keyOf(digest: string, bytes: Buffer): string {
   return blobKey(digest, bytes.length, pieces)
 }
 
-/** The order of somebody whose registry has these bytes for the digest. */
+/** The order of a client whose registry has these bytes for the digest. */
 function orderOf(bed: BlobBed, bytes: Buffer, how: { digest?: string; isPublic?: boolean; end?: Promise<void> } = {}): BlobOrder {
   const { digest = digestOf(bytes), isPublic = false, end } = how
   return { ...bed.blob(bytes, end).order, digest, isPublic, key: () => Promise.resolve(keyOf(digest, bytes)) }
@@ -45,7 +45,7 @@ function call(bed: BlobBed, from: string, to: string, method: string, params: ob
   return bed.during(bed.node(from).call(bed.node(to).address, method, params, { timeoutMs: 60_000 }))
 }
 
-/** Asks every node by every call for a blob and its contents; gives all answers as text. */
+/** Asks every node with every call for a blob and its contents. Returns all answers as text. */
 async function askAround(bed: BlobBed, from: string, digest: string, ids: readonly string[]): Promise<string> {
   const answers = []
   for (const to of bed.names) {

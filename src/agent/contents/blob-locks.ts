@@ -1,9 +1,9 @@
 /**
- * Keeps private blobs to those who have their key (blob-key.ts), in a secured cluster: other members as well as the clients of this node
- * (docs/specs/14-access.md §6).
+ * Restricts private blobs in a secured cluster to holders of their key (blob-key.ts). This applies to other members and to the clients of
+ * this node (docs/specs/14-access.md §6).
  *
- * A blob is private unless this node has noted otherwise. The note is on the content that carries the blob, and is made before its first byte is given out.
- * So a note that was lost, or the word of another member, opens nothing.
+ * A blob is private unless this node has noted that it is public. The note belongs to the content that carries the blob, and is made before
+ * the first byte is given out. So neither a lost note nor the claim of another member opens a blob.
  */
 import { createHmac } from 'node:crypto'
 import type { DataPlane, Ticket } from '../data-plane/data-plane.ts'
@@ -34,23 +34,23 @@ interface Parts {
 /** A ticket that this node may use. */
 export interface Unlocked {
   readonly ticket: Ticket
-  /** Undefined for a blob that is for everybody. */
+  /** Undefined for a public blob. */
   readonly key: string | undefined
 }
 
-/** This node cannot use the ticket that it was given. The cause, where there is one, says why no key could be had. */
+/** This node cannot use the ticket that it was given. The cause, if there is one, says why it got no key. */
 export class LockedOut extends Error {
   constructor(cause?: unknown) {
     super('the ticket of the blob is of no use here', { cause })
   }
 }
 
-/** The lock of a content that is for everybody. */
+/** The lock of a public content. */
 const NO_LOCK = ''
-/** Keys that are kept in memory; the others are made anew of the bytes. */
+/** Keys that are cached in memory. Others are computed again from the bytes. */
 const MAX_KEYS = 4_096
 
-/** The error for somebody who has not shown that he may have a blob. */
+/** The error for a caller that has not proved its access to a blob. */
 export function notShown(digest: string): PolycastError {
   return fail('content-not-found', { id: digest, where: 'for somebody who cannot read it at its registry' })
 }
@@ -59,16 +59,16 @@ export class BlobLocks {
   readonly #parts: Parts
   /** The keys of this node's contents, by digest and content. */
   readonly #keys = new Map<string, string>()
-  /** The key that has opened the last ticket of a blob, by digest. */
+  /** The key that opened the last ticket of a blob, by digest. */
   readonly #fitting = new Map<string, string>()
-  /** The keys that orders have shown: each is asked once. */
+  /** The key of each order, cached so that an order is asked only once. */
   readonly #shown = new WeakMap<BlobOrder, string>()
 
   constructor(parts: Parts) {
     this.#parts = parts
   }
 
-  /** Resolves if an order may have the bytes of a content. Errors: content-not-found where it may not, source-…, cancelled. */
+  /** Resolves if an order may have the bytes of a content. Errors: content-not-found if it may not, source-…, cancelled. */
   async admit(order: BlobOrder, contentId: string, signal: AbortSignal): Promise<void> {
     const { register } = this.#parts
     if (await this.#isPublic(contentId)) return
@@ -82,7 +82,7 @@ export class BlobLocks {
 
   // ---- reading a registry ----
 
-  /** The key under which a blob is read for an order; undefined where it is for everybody. Errors: as `admit`. */
+  /** The key under which a blob is read for an order; undefined for a public blob. Errors: as `admit`. */
   async keyToRead(order: BlobOrder): Promise<string | undefined> {
     if (order.isPublic === true) return undefined
     const key = await this.#keyOf(order, this.#parts.closing)
@@ -90,19 +90,19 @@ export class BlobLocks {
     return key
   }
 
-  /** Whether bytes of a content may become part of one that has this key, or none. */
+  /** Whether bytes of a content may be reused in a content with this key. An undefined key means a public content. */
   mayReuse(contentId: string, key: string | undefined): boolean {
     const lock = this.#parts.register.lock(contentId)
     return lock === NO_LOCK || lock === lockOf(key)
   }
 
-  /** This node reads a blob into a content. */
+  /** Notes the lock of a content into which this node reads a blob. */
   reads(digest: string, swarmId: string, key: string | undefined): void {
     this.#parts.register.noteLock(swarmId, lockOf(key))
     if (key !== undefined) remember(this.#keys, `${digest} ${swarmId}`, key, MAX_KEYS)
   }
 
-  /** A content that was read or fetched is whole, and has its final id. */
+  /** Copies the lock to the final id of a content that has become whole. */
   sealed(swarmId: string, contentId: string): void {
     const { register } = this.#parts
     register.noteLock(contentId, register.lock(swarmId))
@@ -110,7 +110,7 @@ export class BlobLocks {
 
   // ---- tickets ----
 
-  /** A ticket of this node as other members get it; undefined where the bytes of its key are damaged. */
+  /** Locks a ticket of this node for other members. Undefined if the bytes that make the key are damaged. */
   async lock(digest: string, ticket: Ticket): Promise<BlobTicket | undefined> {
     if (await this.#isPublic(ticket.swarmId)) return ticket
     const key = await this.#ownKey(digest, ticket.swarmId)
@@ -132,8 +132,10 @@ export class BlobLocks {
   }
 
   /**
-   * Notes the lock of the content that a ticket names, before it is fetched. Gives the content instead where it is whole here and has the digest.
-   * Errors: LockedOut, where this node has that content as something else. A member could get any content so, by calling it a public blob.
+   * Notes the lock of the content that a ticket names, before it is fetched. Returns the content instead if it is whole here and has the
+   * digest.
+   * Errors: LockedOut, if this node holds that content for another purpose. Otherwise a member could get any content by calling it a public
+   * blob.
    */
   async claim(digest: string, { ticket, key }: Unlocked, signal: AbortSignal): Promise<Sealed | undefined> {
     const { dataPlane, register, transfers } = this.#parts
@@ -147,7 +149,7 @@ export class BlobLocks {
     }
     const isHere = info !== undefined || transfers.ticketOf(swarmId) !== undefined
     const isOwn = (info?.isForImages === true || transfers.isForImages(swarmId)) && this.mayReuse(swarmId, key)
-    // Without a pass the node would fetch it by those that it has from others.
+    // Without a pass in the ticket, the node would fetch the content with passes that it got from other members.
     if ((isHere && !isOwn) || ticket.pass === undefined) throw new LockedOut()
     register.noteLock(swarmId, lockOf(key))
     return undefined
@@ -155,7 +157,7 @@ export class BlobLocks {
 
   // ---- differences ----
 
-  /** Proofs for a giver that this node has the keys of the blobs between which it wants a difference. */
+  /** Proves to a giver that this node has the keys of the blobs between which it wants a difference. */
   async prove(giver: string, { digest, older }: DifferenceParams): Promise<Record<string, string>> {
     const { calls, contentOf } = this.#parts
     const proofs: Record<string, string> = {}
@@ -167,7 +169,7 @@ export class BlobLocks {
     return proofs
   }
 
-  /** The question for a difference without the older blobs that a member may not have; with none where it may not have the newer one. */
+  /** Removes the older blobs that a member may not have from its request. Removes all of them if it may not have the newer blob. */
   async permitted(params: DifferenceParams, member: string): Promise<DifferenceParams> {
     const { calls, contentOf } = this.#parts
     const mayHave = async (digest: string): Promise<boolean> => {
@@ -181,7 +183,7 @@ export class BlobLocks {
     return { ...params, older: params.older.filter((_, at) => isNewerShown === true && areShown[at] === true) }
   }
 
-  /** A note alone does not do: it may be from a ticket that led nowhere, for a content that a delivery has brought since. */
+  /** The note alone is not enough. It may stem from a ticket that led nowhere, for a content that a delivery has brought since. */
   async #isPublic(contentId: string): Promise<boolean> {
     const { dataPlane, register } = this.#parts
     const info = await dataPlane.content(contentId)
@@ -209,7 +211,7 @@ export class BlobLocks {
     const reads = keyRanges(digest, info.haveBytes).map(({ offset, end }) => dataPlane.read(contentId, offset, end - offset, closing))
     return Promise.all(reads).then(
       (pieces) => blobKey(digest, info.haveBytes, pieces),
-      () => undefined, // The content is damaged there. The next client that reads it has it mended.
+      () => undefined, // The content is damaged there. It is repaired when the next client reads it.
     )
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The calls between nodes about blobs, which are named by the digest of their bytes (docs/specs/03-deliveries.md §10). Checked as all others are
- * (messages.ts). No credential is in any of them: who reads a registry does it with what it was given itself.
+ * The calls between nodes about blobs, which are named by the digest of their bytes (docs/specs/03-deliveries.md §10). They are validated
+ * like all calls (messages.ts). None carries a credential: a node reads a registry with the credential of its own client.
  */
 import { z } from 'zod'
 import type { Ticket } from '../data-plane/data-plane.ts'
@@ -23,7 +23,7 @@ export interface BlobTicket extends Ticket {
 }
 const blobTicket: z.ZodType<BlobTicket> = z.intersection(ticket, z.object({ lock: z.exactOptional(z.base64().max(1024 * 1024)) }))
 
-/** The place of a blob, as one node tells another: the node that has it whole, or the one that reads it from its registry. */
+/** The place of a blob: the node that has it whole, or the node that reads it from its registry. */
 export type BlobWhereabouts =
   | { readonly at: 'whole'; readonly contentId: string; readonly totalBytes: number; readonly holder: string }
   | { readonly at: 'reader'; readonly reader: string }
@@ -32,16 +32,16 @@ const whereabouts: z.ZodType<BlobWhereabouts> = z.discriminatedUnion('at', [
   z.object({ at: z.literal('reader'), reader: nodeName }),
 ])
 
-/** `blob.ask`: where the caller gets a blob; asked of a keeper, which makes one of those who ask the reader. */
+/** `blob.ask`: asks a keeper where to get a blob. The keeper makes one of the callers the reader. */
 export interface AskParams {
   readonly digest: string
   /** The caller has a registry to read it from. */
   readonly mayRead: boolean
-  /** The last answer to the caller, which can't get the blob from there any more. */
+  /** The swarm and giver of the last answer, from which the caller can no longer get the blob. */
   readonly lost?: { readonly swarmId: string; readonly giver: string }
   /** The caller was the reader, and failed. */
   readonly failed?: ErrorBody
-  /** The caller was to be the reader, and learned that it is not needed. */
+  /** The caller was chosen as the reader, but learned that the blob is at this place. */
   readonly instead?: BlobWhereabouts
 }
 export const askParams: z.ZodType<AskParams> = z.object({
@@ -52,7 +52,7 @@ export const askParams: z.ZodType<AskParams> = z.object({
   instead: z.exactOptional(whereabouts),
 })
 
-/** `come`: it can be fetched by the ticket, which `giver` serves. `read`: the caller is the reader. `wait`: ask again. `none`: nobody has it. */
+/** `come`: fetch the blob by the ticket, from `giver`. `read`: the caller is the reader. `wait`: ask again. `none`: nobody has the blob. */
 export type AskResult =
   | {
       readonly state: 'come'
@@ -77,7 +77,7 @@ export const askResult: z.ZodType<AskResult> = z.discriminatedUnion('state', [
   z.object({ state: z.literal('none'), error: z.exactOptional(errorBody) }),
 ])
 
-/** `blob.begin`: the caller is about to read a blob from its registry; told to the other keepers, which may know better. */
+/** `blob.begin`: tells the other keepers that the caller is about to read a blob from its registry. They may know a better place. */
 export interface BeginParams {
   readonly digest: string
   /** A content that had these bytes, and that nobody has any more. */
@@ -89,7 +89,7 @@ export interface BeginResult {
 }
 export const beginResult: z.ZodType<BeginResult> = z.object({ instead: z.exactOptional(whereabouts) })
 
-/** `blob.standing`: how the called node stands with a blob; it answers when that is no longer `known`, or after `waitMs`. */
+/** `blob.standing`: asks a node for its state of a blob. It answers when the state differs from `known`, or after `waitMs`. */
 export interface StandingParams {
   readonly digest: string
   readonly known: Standing['state']
@@ -102,8 +102,13 @@ export const standingParams: z.ZodType<StandingParams> = z.object({
 })
 
 /**
- * `wanted`: somebody there waits for it. `chosen`: it is to read it, and asks the keepers whether they know better. `opening`: its registry is being asked. `reading`: what has come can be fetched. `failed`: the reading
- * failed a short while ago. `whole` has a ticket in a secured cluster, where no blob is given by its content id.
+ * A node's state of a blob.
+ *  - `wanted`: a client of the node waits for it.
+ *  - `chosen`: the node is the reader, and first asks the keepers whether they know a better place.
+ *  - `opening`: the registry is being asked.
+ *  - `reading`: the bytes that have arrived can be fetched.
+ *  - `whole`: the node has it. In a secured cluster the answer has a ticket, because no blob is given by its content id there.
+ *  - `failed`: the reading failed a short while ago.
  */
 export type Standing =
   | { readonly state: 'none' | 'wanted' | 'chosen' | 'opening' }
@@ -117,14 +122,14 @@ export const standingResult: z.ZodType<Standing> = z.discriminatedUnion('state',
   z.object({ state: z.literal('failed'), error: errorBody }),
 ])
 
-/** `blob.difference`: what the called node can tell of a blob to one that has older builds of it. */
+/** `blob.difference`: asks a node for the difference between a blob and one of the caller's older builds. */
 export interface DifferenceParams {
   readonly digest: string
-  /** The likeliest first. */
+  /** Digests of older builds, the likeliest first. */
   readonly older: readonly string[]
-  /** Answers only when the difference has begun, or there is none. */
+  /** Hold the answer until the difference has begun, or turns out to be impossible. */
   readonly mayWait?: boolean
-  /** In a secured cluster: that the caller has the keys of these blobs, by digest. */
+  /** In a secured cluster: proofs that the caller has the keys of these blobs, by digest. */
   readonly proofs?: Readonly<Record<string, string>>
 }
 export const differenceParams: z.ZodType<DifferenceParams> = z.object({
@@ -134,7 +139,7 @@ export const differenceParams: z.ZodType<DifferenceParams> = z.object({
   proofs: z.exactOptional(z.record(digest, z.string().max(64))),
 })
 
-/** `making`: it has not begun yet. */
+/** `making`: the difference has no bytes yet. */
 export type DifferenceResult =
   | { readonly state: 'come'; readonly older: string; readonly ticket: Ticket }
   | { readonly state: 'making' | 'none' }

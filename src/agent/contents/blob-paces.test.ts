@@ -15,7 +15,7 @@ test('a blob is put together until its last build took longer than blobs that ca
   assert.ok(paces.isRebuildingQuicker('jars 2', ['jars 1']), 'another layer has its own pace')
   assert.ok(paces.isRebuildingQuicker('new', ['unknown']))
 
-  // What came as it is has a pace for its next build all the same, and a slower link changes the answer.
+  // A build that came plain still passes a pace to the next one, and a slower link changes the answer.
   assert.ok(!paces.isRebuildingQuicker('text 3', ['text 2', 'text 1']))
   for (let i = 0; i < 3; i++) paces.notePlain(64 * MB, 5_400)
   assert.ok(paces.isRebuildingQuicker('text 4', ['text 3']))

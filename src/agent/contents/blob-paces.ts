@@ -1,13 +1,15 @@
 /**
- * How fast blobs have come to this node from nodes that had them: as they are, and put together from an older build. It decides which way the next one takes.
+ * Measures how fast blobs came from nodes that had them whole, either plain or rebuilt from an older build. The paces decide which way the
+ * next blob takes.
  *
- * Links differ, and so do layers: archives are put together at several times the pace of text. So a blob is taken for as quick as its last build was.
+ * Links differ, and so do layers: archives are rebuilt several times faster than text. So a rebuild is expected to be as fast as that of
+ * the blob's last build.
  */
 import { remember } from '../remember.ts'
 
-/** Less than this comes too quickly for its time to say anything, bytes. */
+/** Smaller blobs arrive too fast for a useful measurement, bytes. */
 const MIN_BYTES = 4 * 1024 * 1024
-/** Share of the newest blob in the pace of those that came as they are. */
+/** The weight of the newest blob in the moving average of the plain pace. */
 const NEWEST_SHARE = 0.5
 /** Blobs whose pace is remembered. */
 const MAX_REMEMBERED = 512
@@ -15,26 +17,28 @@ const MAX_REMEMBERED = 512
 /** Paces are in bytes per ms. */
 export class BlobPaces {
   #plain: number | undefined
-  /** Of blobs that were put together, by digest; the newest last. */
+  /** The paces of rebuilt blobs, by digest; the newest last. */
   readonly #rebuilt: Map<string, number> = new Map()
 
-  /** A blob came as it is. */
+  /** Notes a blob that came as plain bytes. */
   notePlain(bytes: number, ms: number): void {
     if (bytes < MIN_BYTES) return
     const pace = bytes / Math.max(1, ms)
     this.#plain = this.#plain === undefined ? pace : this.#plain + (pace - this.#plain) * NEWEST_SHARE
   }
 
-  /** A blob was put together. */
+  /** Notes a blob that was rebuilt. */
   noteRebuilt(digest: string, bytes: number, ms: number): void {
     if (bytes >= MIN_BYTES) this.#remember(digest, bytes / Math.max(1, ms))
   }
 
-  /** Whether a blob is to be put together from one of its older builds, the likeliest first. It is, as long as nothing speaks against it: that spares links. */
+  /**
+   * Whether to rebuild a blob from its older builds (the likeliest first). Without measurements the answer is yes, which spares the links.
+   */
   isRebuildingQuicker(digest: string, older: readonly string[]): boolean {
     const last = older.map((one) => this.#rebuilt.get(one)).find((pace) => pace !== undefined)
     if (last === undefined || this.#plain === undefined || last >= this.#plain) return true
-    // The next build is asked about this one; by then links may be slower.
+    // Pass the pace on to this digest. The next build is compared with it, and links may be slower by then.
     this.#remember(digest, last)
     return false
   }

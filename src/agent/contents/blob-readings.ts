@@ -1,8 +1,8 @@
 /**
- * Blobs that this node reads from their registries, for itself and for all that fetch them meanwhile. One goes on after whoever ordered it here has
- * left, as long as somebody else fetches it.
+ * Reads blobs from their registries, for this node and for all nodes that fetch them meanwhile. A reading continues after its local client
+ * has left, as long as another node fetches the blob.
  *
- * Only what was read to its end with the right digest becomes a content, and is remembered by its digest. Other bytes are thrown away.
+ * Only a blob that was read to its end with the right digest becomes a content and is recorded by its digest. Other bytes are discarded.
  */
 import type { DataPlane, Ticket } from '../data-plane/data-plane.ts'
 import { asPolycastError, isPolycastError } from '../errors.ts'
@@ -26,27 +26,27 @@ export type SourcedOrder = BlobOrder & Required<Pick<BlobOrder, 'source'>>
 
 /** A blob that is to be read. */
 export interface ReadOrder {
-  /** The order in whose name it is read. */
+  /** The order whose source and credential are used. */
   readonly by: SourcedOrder
   readonly size?: number | undefined
   /** A content that had these bytes, and that nobody has any more. */
   readonly gone?: string | undefined
-  /** The keepers can't help this node: they are not told. */
+  /** Do not tell the keepers, because they cannot help this node. */
   readonly isAlone: boolean
 }
 
 /** A blob that is being read. */
 export interface BlobReading extends Readonly<Progress> {
-  /** Resolves once the registry has answered; rejects with `KnownElsewhere` where it need not be asked. */
+  /** Resolves once the registry has answered. Rejects with `KnownElsewhere` if the registry need not be asked. */
   readonly begun: Promise<Publication>
   readonly sealed: Promise<Sealed>
 }
 
-/** How far a reading is. */
+/** The progress of a reading. */
 interface Progress {
-  /** No keeper knows better: the registry is being asked. */
+  /** No keeper knew a better place, so the registry is being asked. */
   isOpening: boolean
-  /** Once it has answered. */
+  /** Set once the registry has answered. */
   ticket?: Ticket
   totalBytes?: number | undefined
 }
@@ -63,7 +63,7 @@ interface Parts {
   readonly closing: AbortSignal
 }
 
-/** Failures that keepers may still ask for. */
+/** Failures that are remembered for keepers that ask later. */
 const MAX_FAILED = 1_024
 
 /** A registry need not be read: another node has the blob, or reads it. */
@@ -86,18 +86,18 @@ export class BlobReadings {
     this.#parts = parts
   }
 
-  /** The reading of a blob that runs. */
+  /** The running reading of a blob. */
   find(digest: string): BlobReading | undefined {
     return this.#running.get(digest)
   }
 
-  /** What has come of a blob that is being read. */
+  /** The growing content of a blob that is being read. */
   here(digest: string): BlobHere | undefined {
     const reading = this.#running.get(digest)
     return reading?.ticket === undefined ? undefined : { contentId: reading.ticket.swarmId, totalBytes: reading.totalBytes }
   }
 
-  /** Why the last reading of a blob failed, where that was lately. */
+  /** The error of a blob's last reading, if it failed lately. */
   failureOf(digest: string): PolycastError | undefined {
     return this.#failed.get(digest)
   }
@@ -106,7 +106,7 @@ export class BlobReadings {
     this.#failed.delete(digest)
   }
 
-  /** Reads a blob. One at a time for each digest. */
+  /** Starts to read a blob. Only one reading of a digest may run at a time. */
   begin(order: ReadOrder): BlobReading {
     const { digest } = order.by
     const progress: Progress = { isOpening: false }

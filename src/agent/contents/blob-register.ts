@@ -1,16 +1,16 @@
 /**
- * The knowledge of this node about blobs beyond its own store: who has and who reads those whose keeper it is, and which contents of its own have a
- * part of one. In a secured cluster it also has the locks of these contents (blob-locks.ts).
+ * This node's records about blobs, beyond its own store. For the blobs whose keeper it is, they name the holders and the reader. For its
+ * own blobs they list the partial contents and, in a secured cluster, the locks (blob-locks.ts).
  *
- * It is a log of records, so that a keeper that was restarted sends nobody to a registry for what the cluster has. All of it may be wrong by
- * now: who uses it asks those that it names. No URL is in it, and no credential.
+ * The records are kept in a log, so that a restarted keeper sends no node to a registry for a blob that the cluster has. Any record may be
+ * out of date, so its user checks with the nodes that it names. The log holds no URL and no credential.
  */
 import { asPolycastError } from '../errors.ts'
 import type { ServiceLog } from './calls.ts'
 import { remember } from '../remember.ts'
 import { RecordLog } from './record-log.ts'
 
-/** A blob that somebody has whole. */
+/** A blob that some member has whole. */
 export interface WholeBlob {
   readonly contentId: string
   readonly totalBytes: number
@@ -22,22 +22,22 @@ type BlobRecord =
   | ({ readonly t: 'whole'; readonly digest: string } & WholeBlob)
   /** Nobody has it any more. */
   | { readonly t: 'gone'; readonly digest: string }
-  /** The node that reads it; none where there is no name. */
+  /** The node that reads the blob. Without a name, no node does. */
   | { readonly t: 'reader'; readonly digest: string; readonly reader?: string }
-  /** Contents of this node that have some of it; none once it is whole. */
+  /** This node's partial contents of the blob; empty once it is whole. */
   | { readonly t: 'parts'; readonly digest: string; readonly parts: readonly string[] }
-  /** The lock of a content of this node; not known where there is none. */
+  /** The lock of a content of this node. Without `lock` it is unknown. */
   | { readonly t: 'lock'; readonly contentId: string; readonly lock?: string }
 
-/** Blobs that are remembered, the last ones: those of some thousand images. */
+/** The newest blobs that are remembered: enough for some thousand images. */
 const MAX_WHOLE = 50_000
 const MAX_READERS = 4_096
 const MAX_PARTS = 1_024
-/** A blob has two: one for its growing id, one for its content id. */
+/** A blob has two locks: one for its growing id, one for its content id. */
 const MAX_LOCKS = 2 * MAX_WHOLE
-/** Names for each blob: one of them will be there. */
+/** Holders that are recorded for each blob: enough that one of them is likely to be alive. */
 const MAX_HOLDERS = 8
-/** Parts of one blob: each reader that died has left one. */
+/** Partial contents of one blob. Each reader that died leaves one. */
 const MAX_PARTS_OF_ONE = 4
 
 /** The register of one data directory, opened by `BlobRegister.open`. */
@@ -66,17 +66,17 @@ export class BlobRegister {
     return this.#state.whole.get(digest)
   }
 
-  /** The node that was reading a blob when that was last heard of. */
+  /** The last known reader of a blob. */
   reader(digest: string): string | undefined {
     return this.#state.readers.get(digest)
   }
 
-  /** Contents of this node that have some of a blob. */
+  /** This node's partial contents of a blob. */
   parts(digest: string): readonly string[] {
     return this.#state.parts.get(digest) ?? []
   }
 
-  /** Blobs of which this node has such contents. */
+  /** The blobs of which this node has partial contents. */
   partial(): string[] {
     return [...this.#state.parts.keys()]
   }
@@ -89,16 +89,16 @@ export class BlobRegister {
     if (this.lock(contentId) !== lock) this.#note({ t: 'lock', contentId, ...(lock === undefined ? {} : { lock }) })
   }
 
-  /** Somebody has a blob whole, or is about to. */
+  /** Notes that a member has a blob whole, or soon will. */
   noteHolder(digest: string, { contentId, totalBytes }: Omit<WholeBlob, 'holders'>, holder: string): void {
     const known = this.whole(digest)
     const before = known?.contentId === contentId ? known.holders : []
-    // A thousand that come together are not written down one by one: a few of them will do.
+    // A thousand nodes may ask together; recording a few of them is enough.
     if (before.includes(holder) || before.length >= MAX_HOLDERS) return
     this.#note({ t: 'whole', digest, contentId, totalBytes, holders: [...before, holder] })
   }
 
-  /** Those who were named have it no more, and this one does. */
+  /** Replaces the recorded holders, which no longer have the blob, by this one. */
   replaceHolders(digest: string, blob: Omit<WholeBlob, 'holders'>, holder: string): void {
     this.#note({ t: 'whole', digest, contentId: blob.contentId, totalBytes: blob.totalBytes, holders: [holder] })
   }
@@ -121,7 +121,7 @@ export class BlobRegister {
     if (before.includes(contentId)) this.#note({ t: 'parts', digest, parts: before.filter((id) => id !== contentId) })
   }
 
-  /** Anything that is learned afterwards is not written down. */
+  /** Closes the log. Later changes stay in memory only. */
   close(): Promise<void> {
     this.#isClosed = true
     return this.#log.close()
@@ -165,7 +165,7 @@ class State {
         keep(this.parts, digest, record.parts.length === 0 ? undefined : record.parts, MAX_PARTS)
         return
       default:
-        // A record of a later version: what this version can't understand it doesn't act on.
+        // A record of a later version is ignored.
         record satisfies never
     }
   }
@@ -178,7 +178,7 @@ class State {
   }
 }
 
-/** Remembers a value, or takes out what was there where there is none. */
+/** Remembers a value, or deletes the key if the value is undefined. */
 function keep<T>(map: Map<string, T>, key: string, value: T | undefined, limit: number): void {
   if (value === undefined) map.delete(key)
   else remember(map, key, value, limit)

@@ -1,4 +1,4 @@
-/** Whether a registry is read once for all, by whom, and what becomes of those who wait when somebody dies. */
+/** One node reads a registry for all, and the waiting nodes get the blob even if a reader or a keeper dies. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
@@ -75,7 +75,7 @@ test('a node alone reads by itself, and agents of earlier versions are passed ov
   const both = await bed.during(Promise.all([get(bed, 'n1', second.order), get(bed, 'n2', second.order)]))
   for (const got of both) assert.ok(got.equals(second.source.bytes))
   assert.deepEqual([first.source.fetches, second.source.fetches], [1, 1])
-  // By now they would have said which version they are.
+  // By now newer agents would have announced their version.
   await pass(bed.clock, 31_000)
   bed.cluster.calls.splice(0)
   for (let blob = 0; blob < 20; blob++) {
@@ -116,7 +116,7 @@ test('a part that nobody goes on with is kept for some minutes, and then removed
   first.release()
   await pass(bed.clock, 4 * 60_000)
   assert.ok(partOf() > 20)
-  // A client that comes back goes on with it, and another while begins when it leaves.
+  // A client that comes back resumes from the part, and the wait starts anew when it leaves.
   ;(await open()).release()
   await pass(bed.clock, 4 * 60_000)
   assert.ok(partOf() > 20)

@@ -1,8 +1,8 @@
 /**
- * Blobs by digest: the front door, and what joins its parts (docs/specs/03-deliveries.md §10).
+ * The entry point for blobs by digest. It wires the other blob modules together (docs/specs/03-deliveries.md §10).
  *
- * Of the whole cluster one node reads a registry (blob-readings.ts), chosen by the keeper of the digest (blob-keeper.ts); all others that need the blob
- * fetch it from there while it comes (blob-arrival.ts).
+ * The keeper of a digest (blob-keeper.ts) chooses one node of the cluster to read the registry (blob-readings.ts). All other nodes that
+ * need the blob fetch it from that node while it arrives (blob-arrival.ts).
  */
 import type { Clock } from '../clock.ts'
 import type { ContentInfo, DataPlane } from '../data-plane/data-plane.ts'
@@ -43,11 +43,11 @@ export interface BlobsParts {
   readonly publications: Publications
   readonly openings: Openings
   readonly transfers: Transfers
-  /** Resolves when the other members are known: whoever knows none would read the registry by itself. */
+  /** Resolves when the other members are known. A node that knows none would read the registry itself. */
   readonly acquainted: Promise<void>
-  /** Takes layers apart and puts them together; where there is none, all blobs come as they are. */
+  /** Makes and applies differences between layers. Without it, all blobs come as plain bytes. */
   readonly layers?: LayerDifferences | undefined
-  /** In a secured cluster private blobs go only to those who have their key (blob-locks.ts). */
+  /** In a secured cluster private blobs go only to holders of their key (blob-locks.ts). */
   readonly isSecured: boolean
   /** Aborts when the node ends. */
   readonly closing: AbortSignal
@@ -72,7 +72,7 @@ export class Blobs implements BlobSupply {
   readonly #arrivals = new Map<string, BlobArrival>()
   readonly #leftovers: LeftoverParts
 
-  /** Declares the calls. */
+  /** Registers the handlers of the calls about blobs. */
   constructor(parts: BlobsParts) {
     const { dataPlane, calls, clock, log, known, register, publications, openings, transfers, acquainted, layers, isSecured, closing } =
       parts
@@ -148,7 +148,7 @@ export class Blobs implements BlobSupply {
     return (await this.#held(parseDigest(digest).text))?.id
   }
 
-  /** After `closing`. */
+  /** Call this after `closing` has aborted. */
   async close(): Promise<void> {
     this.#leftovers.close()
     this.#calls.close()
@@ -161,7 +161,7 @@ export class Blobs implements BlobSupply {
     return info?.state === 'complete' ? info : undefined
   }
 
-  /** The place that gives the bytes of a blob, with one use of it. */
+  /** Finds the blob on this disk, or joins or starts its arrival. The caller must release the result. */
   async #bytesOf(order: BlobOrder): Promise<BlobBytes> {
     const { digest } = order
     const held = await this.#held(digest)
@@ -183,9 +183,9 @@ export class Blobs implements BlobSupply {
     return arrival.use(order)
   }
 
-  /** The bytes of a blob once more, of which this disk has lost some: these are fetched again, or read from the registry. */
+  /** Opens a blob again after some of its bytes were lost on this disk. The lost bytes come from peers or from the registry. */
   async #again(order: BlobOrder, damagedId: string): Promise<BlobBytes> {
-    // One whose file was cut short does not know yet what is missing; one that is gone has nothing left to be looked at.
+    // Verifying finds the missing chunks of a truncated file. It fails if the content is gone, and then there is nothing to find.
     await this.#dataPlane.verify(damagedId).catch(() => undefined)
     this.#register.notePart(order.digest, damagedId)
     return this.#bytesOf(order)

@@ -1,4 +1,6 @@
-/** Calls to members by name: finds their address, gives up when the membership says that they died, checks what they answer. */
+/**
+ * Calls to members by name. This module finds the address, aborts when the membership declares the member dead, and validates the answer.
+ */
 import type { z } from 'zod'
 import type { Caller, CallOptions, DataPlane, Ticket } from '../data-plane/data-plane.ts'
 import { fail, isPolycastError } from '../errors.ts'
@@ -15,7 +17,7 @@ export interface ServiceLog {
   error(fields: object, message: string): void
 }
 
-/** Whom to call: the address counts only where the membership doesn't know the name. */
+/** The target of a call. The address is used only if the membership does not know the name. */
 export interface Callee {
   readonly name: string
   readonly address?: string
@@ -26,17 +28,17 @@ export class Calls {
   readonly #dataPlane: DataPlane
   readonly #membership: Membership
   readonly #members = new Map<string, Member>()
-  /** When members were seen to die, by the steady time; those that were dead before this node's start are not in it. */
+  /** The steady time at which each member was seen to die. Members that were dead before this node started are missing. */
   readonly #diedAt = new Map<string, number>()
   readonly #now: () => number
-  /** What to end when a member dies, by its name: one listener at the membership serves all calls. */
+  /** Callbacks that abort the pending calls to a member, by its name. One listener at the membership serves all calls. */
   readonly #pending = new Map<string, Set<() => void>>()
   readonly #unwatch: () => void
   #selfAddress: string
-  /** Swarm addresses that this node has had before; none was one too. */
+  /** This node's former swarm addresses. The empty one stands for the time when it had none. */
   readonly #formerAddresses = new Set([''])
   #answer: () => void = () => undefined
-  /** Calls that come while what a restart interrupted is not yet taken up again wait here: they would find half of the truth. */
+  /** After a restart, incoming calls wait here until interrupted work is resumed. Otherwise they would see incomplete state. */
   readonly #answering: Promise<void> = new Promise((resolve) => {
     this.#answer = resolve
   })
@@ -61,7 +63,7 @@ export class Calls {
     return this.#now() - (this.#diedAt.get(name) ?? -Infinity)
   }
 
-  /** Lets the handlers see calls, those that came already first. */
+  /** Lets incoming calls reach their handlers, the waiting ones first. */
   answer(): void {
     this.#answer()
   }
@@ -92,7 +94,7 @@ export class Calls {
     this.#selfAddress = selfAddress
   }
 
-  /** What is told of a ticket that names this node at an address that it does not have any more. */
+  /** Replaces former addresses of this node in the ticket of a message by its current address. */
   #withAddressOfNow(told: unknown): unknown {
     if (typeof told !== 'object' || told === null || !('ticket' in told)) return told
     const ticket = told.ticket as Ticket
@@ -128,7 +130,7 @@ export class Calls {
     return member !== undefined && isLive(member)
   }
 
-  /** Which version of Polycast a member says that it runs; one of 0.1 says none. */
+  /** The version of Polycast that a member announces. Agents of 0.1 announce none. */
   agentVersion(name: string): string | undefined {
     return this.#membership.agentVersion?.(name)
   }
@@ -138,12 +140,14 @@ export class Calls {
     return swarmAddress(member)
   }
 
-  /** Follows the membership; the function returned ends it. */
+  /** Subscribes to changes of the membership. The returned function unsubscribes. */
   onChange(listener: (member: Member) => void): () => void {
     return this.#membership.onChange(listener)
   }
 
-  /** Calls a member. Errors: member-unreachable (also when it dies meanwhile, or answers nonsense), cancelled, or what the member raised. */
+  /**
+   * Calls a member. Errors: member-unreachable (also if it dies meanwhile or its answer is invalid), cancelled, or the member's own error.
+   */
   async call<T>(callee: Callee, method: string, params: unknown, result: z.ZodType<T>, options: Omit<CallOptions, 'member'>): Promise<T> {
     const member = this.member(callee.name)
     const address = member === undefined ? callee.address : swarmAddress(member)
@@ -181,7 +185,7 @@ export class Calls {
     }
   }
 
-  /** Declares a method: params are checked before the handler sees them, which is not before `answer`. */
+  /** Registers a method. Its params are validated first, and the handler does not run before `answer` was called. */
   handle<T>(method: string, params: z.ZodType<T>, handler: (params: T, from: Caller) => Promise<unknown>): void {
     this.#dataPlane.onCall(method, async (raw, from) => {
       const given = checked(params, raw)
@@ -196,7 +200,7 @@ export function isLive(member: Member): boolean {
   return member.status === 'alive' || member.status === 'suspect'
 }
 
-/** Whether a member's agent has not heard of the call. */
+/** Whether the error says that the member's agent does not know the method. */
 export function isUnknownCall(error: unknown, method: string): boolean {
   return isPolycastError(error, 'bad-request') && String(error.params['reason']).endsWith(`no method ${method}`)
 }

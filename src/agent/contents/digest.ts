@@ -1,4 +1,4 @@
-/** The `--digest` of a user: a hash of a content's bytes, not to be confused with its content id, which is the hash of its manifest. */
+/** A user's `--digest`: a hash of a content's bytes. It differs from the content id, which is the hash of the manifest. */
 import { createHash } from 'node:crypto'
 import { Blake3Hasher } from '@napi-rs/blake-hash'
 import { fail } from '../errors.ts'

@@ -1,11 +1,14 @@
 /**
- * A cluster for tests, in one process: members that know each other at once, and a data plane that keeps the promises of
- * data-plane.ts without sockets, threads or chunk hashes.
+ * A cluster for tests, in one process. Its members know each other at once. Its data plane keeps the contract of data-plane.ts without
+ * sockets, threads or chunk hashes.
  *
- * Faithful where the delivery service could tell: calls and their errors pass through JSON; a publication may be fetched
- * before its source has ended; a transfer takes from whoever is alive and has bytes of the swarm, reuses pieces of other
- * contents, and stalls when nobody is left; what a node held outlives its crash; a crashed node's promises never settle.
- * Not modelled: time on the wire.
+ * It behaves like the real one wherever the delivery service could tell:
+ *  - Calls and their errors pass through JSON.
+ *  - A publication can be fetched before its source has ended.
+ *  - A transfer takes bytes from any live node of the swarm, reuses pieces of other contents, and stalls when no node is left.
+ *  - A node's data survives its crash, and the promises of a crashed node never settle.
+ *
+ * Time on the wire is not modelled.
  */
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -24,7 +27,7 @@ export class FakeCluster {
   readonly listeners: Set<(member: Member) => void> = new Set()
   /** Every call that reached a node: `from>to method`. */
   readonly calls: string[] = []
-  /** Why publications failed, by swarm: those who fetch them are told. */
+  /** The errors of failed publications, by swarm. Transfers of these swarms fail with them. */
   readonly failures: Map<string, Error> = new Map()
   /** Members that say nothing of their version, as agents of 0.1. */
   readonly unversioned: Set<string> = new Set()
@@ -32,7 +35,7 @@ export class FakeCluster {
   readonly seedRoles: Set<string> = new Set()
   /** Pairs of addresses that can't reach each other, `a b`, both ways. */
   readonly cuts: Set<string> = new Set()
-  /** While the cluster is parted: the members of one side. */
+  /** During a partition: the members of one side. */
   #side: ReadonlySet<string> | undefined
   /** Transfers wait here before each piece: a test may hold them back. */
   pieceGate: ((node: string, piece: number) => Promise<void>) | undefined
@@ -63,7 +66,7 @@ export class FakeCluster {
     return source
   }
 
-  /** Starts a node, or starts one again that crashed, with what it had; `announce` makes it reachable and tells the others. */
+  /** Starts a node. One that crashed gets its old data back. `announce` makes it reachable and tells the others. */
   async start(name: string, tags: Record<string, string> = {}): Promise<FakeNode> {
     const directory = join(this.#directory, name)
     await mkdir(directory, { recursive: true })
@@ -86,7 +89,7 @@ export class FakeCluster {
     return node
   }
 
-  /** Tells all nodes that a started one is there: as a real agent does when it answers calls. */
+  /** Tells all nodes that a started node is there, as a real agent does once it answers calls. */
   announce(node: FakeNode): void {
     this.nodes.set(node.address, node)
     this.change(node.membership.self)
@@ -107,13 +110,13 @@ export class FakeCluster {
     for (const listener of [...this.listeners]) listener(member)
   }
 
-  /** The promises of crashed nodes fail from now on and transfers end, so that what a test left behind can be closed. */
+  /** Ends all transfers and rejects the promises of crashed nodes, so that a test can close everything. */
   end(): void {
     this.isOver = true
     this.#end()
   }
 
-  /** What a crashed node gets: nothing, until the end of the test. */
+  /** The answer that a crashed node gets: it stays pending until the test ends. */
   async never(): Promise<never> {
     await this.#over
     throw fail('shutting-down', {})

@@ -1,7 +1,7 @@
-/** What the fake data plane of the tests keeps: contents as whole buffers, in pieces of a fixed length, under ids that are no manifest's. */
+/** The contents of the fake data plane: whole buffers in pieces of a fixed length. Their ids are plain hashes, not those of manifests. */
 import { createHash } from 'node:crypto'
 
-/** Pieces in which fake transfers go, and which they reuse. */
+/** The unit that fake transfers move and reuse. */
 export const PIECE_BYTES = 1024
 
 /** A source that a test controls. */
@@ -11,23 +11,23 @@ export interface FakeSource {
   fetches: number
   /** How often it said that nothing had changed. */
   unchanged: number
-  /** It answers no request before this resolves. */
+  /** The source answers no request before this resolves. */
   answers?: Promise<void>
-  /** It can't be reached, or refuses. */
+  /** The error of a source that cannot be reached or refuses. */
   failure?: Error
-  /** It can't tell one version from another. */
+  /** The source names no versions. */
   isNameless?: boolean
-  /** Headers that it was last asked with. */
+  /** The headers of the last request. */
   headers: Readonly<Record<string, string>> | undefined
-  /** Bytes that it sent: without those that whoever asked had already. */
+  /** Bytes sent, without those that the reader already had. */
   sentBytes?: number
-  /** Refuses some, by their headers. */
+  /** Refuses requests by their headers. */
   refuses?: (headers: Readonly<Record<string, string>> | undefined) => Error | undefined
   /** Holds back the end of the fetch until it resolves; a rejection is the source's failure. */
   gate?: Promise<void>
 }
 
-/** What a fake store holds of one content. */
+/** One content in a fake store. */
 export interface Content {
   id: string
   aliases: string[]
@@ -39,7 +39,7 @@ export interface Content {
   isForImages?: boolean
 }
 
-/** What outlives a crash of its node. */
+/** The data that survives a crash of its node. */
 export interface FakeDisk {
   readonly directory: string
   readonly contents: Map<string, Content>
@@ -50,7 +50,7 @@ export function idOf(bytes: Buffer): string {
   return createHash('sha256').update('content').update(bytes).digest('hex')
 }
 
-/** How many pieces bytes have. */
+/** The number of pieces of a buffer. */
 export function pieceCount(bytes: Buffer): number {
   return Math.ceil(bytes.length / PIECE_BYTES)
 }

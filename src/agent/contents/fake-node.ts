@@ -37,7 +37,7 @@ export class FakeNode implements DataPlane {
   readonly publishing: Set<string> = new Set()
   readonly handlers: Map<string, (params: unknown, from: Caller) => Promise<unknown>> = new Map()
   readonly watchers: Map<string, Set<(progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void>> = new Map()
-  /** Of the deliveries under way. */
+  /** The upload limits of the deliveries under way. */
   readonly uploadLimits: Set<{ readonly swarmId: string; readonly bytesPerSec: number }> = new Set()
   readonly sent: Map<string, number> = new Map()
   readonly peers: Map<string, Map<string, SwarmPeerProgress>> = new Map()
@@ -47,7 +47,7 @@ export class FakeNode implements DataPlane {
   readonly crashed: Promise<void> = new Promise((resolve) => {
     this.crash = resolve
   })
-  /** Told of the ticket of each fetch. */
+  /** Called with the ticket of each fetch. */
   fetched: (ticket: Ticket) => void = () => undefined
   publishes = 0
   /** Bytes that were made here instead of coming from others. */
@@ -121,7 +121,7 @@ export class FakeNode implements DataPlane {
     sealed.catch((error: unknown) => {
       this.cluster.failures.set(swarmId, error as Error)
       this.publishing.delete(swarmId)
-      // As a peer sees it: the swarm has nobody left who will ever have the rest.
+      // To a peer it looks as if no node of the swarm will ever have the rest.
       this.disk.contents.delete(swarmId)
     })
     return { ticket: this.withPass({ swarmId, trackers: [this.address], name }), ...version, sealed }
@@ -157,7 +157,7 @@ export class FakeNode implements DataPlane {
     }
   }
 
-  /** Whole pieces are taken where their bytes are right. */
+  /** Accepts whole pieces whose bytes are right. */
   supply(swarmId: string): ContentSupply {
     let rest = Buffer.alloc(0)
     let from = 0
@@ -252,7 +252,7 @@ export class FakeNode implements DataPlane {
     }
   }
 
-  /** What a test says that is under way. */
+  /** The swarms that `underWay` reports; set by the test. */
   swarms: SwarmUnderWay[] = []
 
   underWay(): Promise<SwarmUnderWay[]> {

@@ -8,7 +8,7 @@ export function turn(): Promise<void> {
   })
 }
 
-/** What the promise gives, unless the node has crashed by then: then nothing ever. */
+/** The result of the promise, unless the node has crashed by then. In that case it stays pending until the test ends. */
 export async function alive<T>(node: FakeNode, promise: Promise<T>): Promise<T> {
   try {
     return await promise

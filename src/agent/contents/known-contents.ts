@@ -1,6 +1,6 @@
-/** What a node remembers of where contents came from, as those who bring contents here need it. The catalog keeps it. */
+/** A node's memory of where its contents came from. The catalog keeps it; this is the part that the modules of this folder need. */
 
-/** The content that a URL stood for when it was last fetched, and the source's version of it, where it names one. */
+/** The content that a URL stood for when it was last fetched, and the source's version of it, if it names one. */
 export interface KnownName {
   readonly contentId: string
   readonly version?: string
@@ -11,19 +11,19 @@ export type KnownRecord =
   | { t: 'name'; url: string; contentId: string; version?: string }
   | { t: 'digest'; digest: string; contentId: string }
   | { t: 'path'; path: string; stamp: string; contentId: string }
-  /** Members of this selector were given the content; an empty one stands for whoever proves at its source that he may have it. */
+  /** The members of this selector were given the content. An empty selector means any member that proves its access at the source. */
   | { t: 'given'; contentId: string; to: string }
 
-/** What is remembered. */
+/** Looks up and records the origins of contents. */
 export interface KnownContents {
-  /** What a URL stood for when it was last fetched. */
+  /** The content that a URL stood for when it was last fetched. */
   nameOf(url: string): KnownName | undefined
   /** The content id whose bytes were found to have a digest (`sha256:…`, `blake3:…`). */
   contentOfDigest(digest: string): string | undefined
-  /** The content id that was read from a file when it looked like this (path-stamp.ts). */
+  /** The content id that was read from a file when it had this stamp (path-stamp.ts). */
   contentOfPath(path: string, stamp: string): string | undefined
-  /** What a path was when it was last read, and its content. */
+  /** The stamp and the content of a path when it was last read. */
   knownPath(path: string): { readonly stamp: string; readonly contentId: string } | undefined
-  /** Remembers it at once; resolves when that outlives the process. */
+  /** Applies the record at once. Resolves when it would survive the end of the process. */
   record(record: KnownRecord): Promise<void>
 }

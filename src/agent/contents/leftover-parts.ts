@@ -1,6 +1,6 @@
 /**
- * Removes what is here of blobs that never came whole. It is kept for some minutes, since clients whose pull has failed try again, and go on from
- * there; after that nobody is likely to.
+ * Removes the partial contents of blobs that never became whole. They are kept for some minutes, because a client whose pull failed usually
+ * retries and resumes from them.
  */
 import type { Clock } from '../clock.ts'
 import { removeParts } from './blob-ends.ts'
@@ -8,16 +8,16 @@ import type { BlobPartsHost } from './blob-ends.ts'
 
 interface Options extends BlobPartsHost {
   readonly clock: Clock
-  /** Whether somebody here needs a blob, or reads it for others. */
+  /** Whether this node needs a blob, or reads it for others. */
   readonly isWanted: (digest: string) => boolean
 }
 
-/** A part that nobody has wanted goes after this time, ms, and before twice of it. */
+/** An unwanted part is removed between once and twice this time later, ms. */
 const KEEP_MS = 5 * 60_000
 
 export class LeftoverParts {
   readonly #options: Options
-  /** Blobs that nobody has wanted since the last look. */
+  /** Blobs that were not wanted since the last sweep. */
   #idle = new Set<string>()
   #cancel: (() => void) | undefined
   #isClosed = false
@@ -27,7 +27,7 @@ export class LeftoverParts {
     this.look()
   }
 
-  /** Looks after a while, and then again as long as there are parts. */
+  /** Schedules a sweep. Sweeps repeat as long as there are parts. */
   look(): void {
     if (this.#isClosed || this.#cancel !== undefined || this.#options.register.partial().length === 0) return
     this.#cancel = this.#options.clock.schedule(KEEP_MS, () => {
@@ -38,7 +38,7 @@ export class LeftoverParts {
     })
   }
 
-  /** Somebody goes on with a blob. */
+  /** Marks a blob as wanted again. */
   touch(digest: string): void {
     this.#idle.delete(digest)
   }

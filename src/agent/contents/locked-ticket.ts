@@ -1,4 +1,7 @@
-/** Tickets of private blobs. Keepers hand them on and cannot use them: the pass and the header are encrypted by the blob's key (docs/specs/14-access.md §6). */
+/**
+ * Tickets of private blobs. The pass and the header are encrypted with the blob's key, so keepers can hand a ticket on but cannot use it
+ * (docs/specs/14-access.md §6).
+ */
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto'
 import type { Ticket } from '../data-plane/data-plane.ts'
 import type { BlobTicket } from './blob-messages.ts'
@@ -15,7 +18,7 @@ export function lockTicket({ pass, header, ...open }: Ticket, key: string): Blob
   return { ...open, lock: Buffer.concat([nonce, cipher.getAuthTag(), ...hidden]).toString('base64') }
 }
 
-/** Undefined where the key does not fit. */
+/** Undefined if the key does not fit. */
 export function unlockTicket({ lock = '', ...open }: BlobTicket, key: string): Ticket | undefined {
   const bytes = Buffer.from(lock, 'base64')
   try {
@@ -24,7 +27,7 @@ export function unlockTicket({ lock = '', ...open }: BlobTicket, key: string): T
     const text = Buffer.concat([decipher.update(bytes.subarray(NONCE_BYTES + TAG_BYTES)), decipher.final()]).toString()
     return ticketSchema.parse({ ...(JSON.parse(text) as object), ...open })
   } catch {
-    return undefined // Another key has locked it, or it holds no ticket: it is of no use either way.
+    return undefined // Another key locked it, or it holds no ticket. It is useless either way.
   }
 }
 

@@ -1,8 +1,8 @@
 /**
- * The calls between nodes about contents: their names, what they take and what they give (docs/specs/03-deliveries.md §2).
+ * The calls between nodes about contents: their names, params and results (docs/specs/03-deliveries.md §2).
  *
- * Everything here came from another node: bounded, and checked before use. Both sides check: params on arrival, results on
- * return. Unknown keys are dropped, so that a later version may add some.
+ * All of this comes from other nodes, so it is bounded and validated before use: params on arrival, results on return. Unknown keys are
+ * dropped, so that a later version may add some.
  */
 import { z } from 'zod'
 import type { Ticket } from '../data-plane/data-plane.ts'
@@ -42,17 +42,17 @@ export const ticket: z.ZodType<Ticket> = z.object({
 /** Members that one call asks an owner to pass over. */
 export const MAX_AVOIDED = 16
 
-/** `content.open`: lets the caller fetch a content. An owner that doesn't have the URL's content begins to fetch it; an id that isn't here gives null. */
+/** `content.open`: lets the caller fetch a content. An owner that lacks a URL's content starts to read it. An unknown id gives null. */
 export interface OpenParams {
   url?: string
   headers?: Record<string, string>
-  /** Read the source whole, even where it says that nothing has changed. */
+  /** Read the whole source, even if it says that nothing has changed. */
   fresh?: boolean
-  /** What the URL stands for, where its own text does not tell. */
+  /** The key of the source, if it cannot be derived from the URL. */
   key?: string
-  /** Where the source can't be reached, the last content that it gave will do. */
+  /** Accept the last known content if the source cannot be reached. */
   staleIfError?: boolean
-  /** How long ago the order was given, ms: what the source answered since then serves it. */
+  /** The age of the order, ms. Any answer that the source gave since then serves it. */
   ageMs?: number
   /** Members that have failed to give the URL's content to the caller. */
   avoid?: string[]
@@ -76,13 +76,13 @@ export interface OpenResult {
   /** Known once the source was read to its end. */
   contentId?: string
   totalBytes?: number
-  /** The source of the URL was asked; version 0.1 gives what it knows. */
+  /** The owner asked the source of the URL. Owners of version 0.1 answer from memory and omit this. */
   isCurrent?: boolean
-  /** It is not for every member: the caller is not to give it to others by its id. */
+  /** The content is not for every member: the caller must not give it to others by its id. */
   isPrivate?: boolean
-  /** The member whose ticket this is, where the owner of the URL does not have the content itself. */
+  /** The member that issued the ticket, if the owner of the URL does not have the content itself. */
   holder?: string
-  /** For whoever gave the order: a sentence each. */
+  /** Warnings for the user, one sentence each. */
   warnings?: readonly string[]
 }
 export const openResult: z.ZodType<OpenResult | null> = z.nullable(
@@ -97,7 +97,7 @@ export const openResult: z.ZodType<OpenResult | null> = z.nullable(
   }),
 )
 
-/** `content.sealed`: waits a while for a publication's end; raises the error that it ended with. */
+/** `content.sealed`: waits a while for the end of a publication. Raises the publication's error if it failed. */
 export interface SealedParams {
   swarmId: string
 }
@@ -112,7 +112,7 @@ export const sealedResult: z.ZodType<SealedResult> = z.discriminatedUnion('state
 /** The answer of calls that give nothing. */
 export const nothing: z.ZodType<unknown> = z.unknown()
 
-/** What was received, checked. Errors: bad-request, which names the first thing that is wrong. */
+/** Validates a received value. Errors: bad-request, which names the first thing that is wrong. */
 export function checked<T>(schema: z.ZodType<T>, value: unknown): T {
   const result = schema.safeParse(value)
   if (result.success) return result.data

@@ -1,9 +1,9 @@
 /**
- * A blob as one reader has it. Its last bytes are given out only when the digest of the whole was found right, by whoever read it: nobody ever gets
- * all of a wrong one.
+ * A blob as one reader sees it. The last bytes are given out only after the node that read the registry has verified the digest. So no
+ * client ever gets all of a wrong blob.
  *
- * In a secured cluster each piece is given only if the reader may have the content that it came from: a blob that arrives for several readers may begin in
- * a public content, and go on in a private one.
+ * In a secured cluster each piece is given only if the reader may have the content that it came from. A blob that arrives for several
+ * readers may begin in a public content and continue in a private one.
  */
 import { asPolycastError, fail } from '../errors.ts'
 import type { ArrivingBlob } from './blob-supply.ts'
@@ -12,28 +12,28 @@ import type { Sealed } from './publications.ts'
 
 /** A place that gives the bytes of a blob: this disk, or an arrival. */
 export interface BlobBytes {
-  /** Of a content that has them, or will; empty before `begun`. */
+  /** The id of the content that has the bytes, or will have them; empty before `begun`. */
   readonly contentId: string
   readonly totalBytes: number | undefined
   readonly from: ArrivingBlob['from']
   readonly isWhole: boolean
   readonly whole: Promise<Sealed>
-  /** Resolves once it is known that they come. Errors: why they don't, cancelled. */
+  /** Resolves once the bytes are known to be coming. Errors: the reason why they cannot come, cancelled. */
   begun(signal: AbortSignal): Promise<void>
-  /** Bytes from an offset on; fewer at the end, once it is known to be the end. Errors: as `begun`. */
+  /** Reads bytes at an offset. Returns fewer only once the end of the blob is known. Errors: as `begun`. */
   piece(offset: number, length: number, signal: AbortSignal): Promise<Uint8Array>
   release(): void
 }
 
 /** The parts of the node that a blob needs for its reader. */
 export interface ReaderHost {
-  /** Finds the bytes of a content anew of which this disk has lost some. */
+  /** Opens the blob again after this disk lost some bytes of its content. */
   again(damagedId: string): Promise<BlobBytes>
-  /** Rejects where the reader may not have the content. */
+  /** Rejects if the reader may not have the content. */
   admit(contentId: string, signal: AbortSignal): Promise<void> | undefined
 }
 
-/** So much is held back until the digest is known to be right: little, for the client waits for it. */
+/** The tail that is held back until the digest is verified. It is short because the client waits for it. */
 const TAIL_BYTES = 16 * 1024
 /** How often a blob that was whole may turn out damaged while it is read. */
 const MAX_DAMAGES = 3
@@ -88,7 +88,7 @@ export class OpenedBlob implements ArrivingBlob {
 
   async #read(offset: number, length: number, signal: AbortSignal): Promise<Uint8Array> {
     const { totalBytes = 0 } = this
-    // One byte more than there is comes never: the end of the content does, with its digest.
+    // Asking for one byte past the end makes the read wait until the content is sealed, and so until its digest is verified.
     const asked = offset + length >= totalBytes ? length + 1 : length
     for (;;) {
       const bytes = this.#bytes

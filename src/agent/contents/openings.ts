@@ -1,10 +1,11 @@
 /**
- * How a node finds from whom to fetch a content: `content.open` and `content.sealed`, both sides.
+ * Finds the member from which to fetch a content. This module has both sides of `content.open` and `content.sealed`.
  *
- * A URL has one owner among the live seeds, chosen by rendezvous hashing: it alone reads the source, for everybody. An owner
- * that can't be reached is passed over for the next in order; where there is no seed the node reads the source itself. A
- * content id is asked for among all members, seeds first, in parallel, and the first that has it is taken. An owner that does not
- * have the current content of a URL looks for it in the same way, and answers with the ticket of the member that holds it.
+ * A URL has one owner among the live seeds, chosen by rendezvous hashing. Only the owner reads the source, for all nodes. An owner that
+ * cannot be reached is skipped for the next one in order. Without a seed, the node reads the source itself.
+ *
+ * For a content id all members are asked in parallel, seeds first, and the first that has it is taken. An owner that lacks the current
+ * content of a URL searches in the same way, and answers with the ticket of the member that holds it.
  */
 import type { Caller, Ticket } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../errors.ts'
@@ -26,17 +27,17 @@ import type { Transfers } from './transfers.ts'
 import { staleWarning } from './url-readings.ts'
 import type { FindHolder, Freshness, UrlContent, UrlReadings } from './url-readings.ts'
 
-/** From whom a content may be fetched. */
+/** A content that can be fetched, and the member that gives it. */
 export interface Opened {
   readonly ticket: Ticket
   readonly known: Sealed | undefined
-  /** Undefined where this node itself publishes it. */
+  /** Undefined if this node itself publishes the content. */
   readonly owner: Callee | undefined
-  /** This node's publication, where it is the owner. */
+  /** This node's publication, if it is the owner. */
   readonly publication: Publication | undefined
-  /** It is not for every member. */
+  /** The content is not for every member. */
   readonly isPrivate?: boolean
-  /** For whoever gave the order: a sentence each. */
+  /** Warnings for the user, one sentence each. */
   readonly warnings?: readonly string[] | undefined
 }
 
@@ -48,18 +49,18 @@ interface Search {
 
 interface IdOptions {
   readonly avoid: ReadonlySet<string>
-  /** Only a member that has all of it will do. */
+  /** Accept only a member that has the whole content. */
   readonly isWhole?: boolean
   /** This node asks as the owner of a URL or as an heir, and hands the ticket on. */
   readonly isForSource?: boolean
-  /** Whom to ask; by default all live members, seeds first. */
+  /** The members to ask. Default: all live members, seeds first. */
   readonly among?: readonly Member[]
   readonly signal: AbortSignal
 }
 
 /**
- * An owner answers once the source has sent its headers. It tries one that fails several times, and waits as long as the source asks it
- * to, which may be 10 min each time. One that dies meanwhile is noticed by the membership, not by this.
+ * An owner answers once the source has sent its headers. It retries a failing source several times, and waits as long as the source asks,
+ * which may be 10 min each time. The membership, not this timeout, detects an owner that dies meanwhile.
  */
 const OPEN_URL_TIMEOUT_MS = 3_600_000
 const OPEN_ID_TIMEOUT_MS = 5_000
@@ -73,7 +74,7 @@ const MAX_HOLDERS = 1024
 const SEALED_WAIT_MS = 12_000
 const SEALED_TIMEOUT_MS = 40_000
 
-/** Whether a member may have a content that was found for an id, or for the beginning of one: not at all, as one of some, or as any member may. */
+/** Whether a member may have the content found for an id or an id prefix: not at all, as one of a chosen few, or like any member. */
 export type MayHave = (found: OpenResult, asked: string, member: string) => 'no' | 'private' | 'open'
 
 /** Both sides of opening. */
@@ -87,7 +88,9 @@ export class Openings {
   readonly #transfers: Transfers
   readonly #closing: AbortSignal
   readonly #mayHave: MayHave | undefined
-  /** By content: the last search for a member that holds it. Later ones wait for it and ask that member first, so that not each asks all. */
+  /**
+   * The last search for a holder, by content. Later searches wait for it and ask its member first, so that not every search asks everyone.
+   */
   readonly #searches = new Map<string, Search>()
 
   constructor(parts: {
@@ -116,7 +119,7 @@ export class Openings {
 
   /**
    * Opens a URL at its owner, which asks the source. Owners that fail are added to `avoid` and not asked again.
-   * Errors: source-… as the owner met them, cancelled.
+   * Errors: the owner's source-…, cancelled.
    */
   async url(source: UrlSource, options: Freshness & { avoid: Set<string>; signal: AbortSignal }): Promise<Opened> {
     const { avoid } = options
@@ -145,7 +148,10 @@ export class Openings {
     }
   }
 
-  /** Asks the members who has a content, or with `isWhole` who has all of it; undefined if none of those that answer does. Errors: cancelled, content-ambiguous. */
+  /**
+   * Finds a member that has a content (all of it, with `isWhole`). Undefined if no answering member does. Errors: cancelled,
+   * content-ambiguous.
+   */
   async id(id: string, options: IdOptions): Promise<Opened | undefined> {
     const members = (options.among ?? this.#calls.live()).filter((member) => !options.avoid.has(member.name))
     const params: OpenParams = options.isForSource === true ? { id, isForSource: true } : { id }
@@ -194,8 +200,8 @@ export class Openings {
   }
 
   /**
-   * How the publication of an opened content ends, as its owner tells; rejects with the error that it ended with. Undefined
-   * where the owner doesn't know any more or can't be reached: then only the transfer tells.
+   * Asks the owner how the publication of an opened content ends. Rejects with the publication's error. Undefined if the owner has
+   * forgotten it or cannot be reached; only the transfer can tell then.
    */
   async sealed(opened: Opened, signal: AbortSignal): Promise<Sealed | undefined> {
     if (opened.known !== undefined) return opened.known
@@ -219,7 +225,7 @@ export class Openings {
     return undefined
   }
 
-  /** An owner's answer. The member that it names may be this node. */
+  /** Interprets an owner's answer. The holder that it names may be this node. */
   async #fromOwner(owner: Callee, answer: OpenResult): Promise<Opened> {
     const { holder, contentId = '', ticket, warnings } = answer
     const info = holder === this.#calls.selfName ? await this.#publications.complete(contentId) : undefined
@@ -248,13 +254,14 @@ export class Openings {
     try {
       return (last && isLive(last) ? await this.id(id, { ...options, among: [last] }) : undefined) ?? (await this.id(id, options))
     } catch {
-      return undefined // This node shuts down, or a member says nonsense about a whole id: the source is still there to be read.
+      return undefined // This node shuts down, or a member calls a full id ambiguous. The source can still be read.
     }
   }
 
   /**
-   * Resolves when the member that gives a URL's content is lost: gossip says so, or it has stopped reading without an end. The next owner can
-   * then be asked long before a transfer stalls. `sealed` is what `sealed` has given for it. Never settles once the signal has aborted.
+   * Resolves when the giver of a URL's content is lost: gossip says so, or it stopped reading before the end. The next owner can then be
+   * asked long before a transfer stalls. The argument `sealed` is the result of the method `sealed`. Never settles once the signal has
+   * aborted.
    */
   lost(opened: Opened, sealed: Promise<Sealed | undefined>, signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
@@ -263,13 +270,13 @@ export class Openings {
         if (member.name === opened.owner?.name && !isLive(member)) resolve()
       })
       signal.addEventListener('abort', unwatch, { once: true })
-      // It is asked a second time, for a link may have broken.
+      // Ask the owner a second time, because only a link may have broken.
       sealed
         .then((end) => end ?? this.sealed(opened, signal))
         .then((end) => {
           if (end === undefined && !signal.aborted) resolve()
         })
-        .catch(() => undefined) // The source has failed, and the transfer ends with that.
+        .catch(() => undefined) // The source has failed, and the transfer ends with that error.
     })
   }
 
@@ -291,12 +298,12 @@ export class Openings {
     const ask = (asked: OpenParams): Promise<OpenResult | null> =>
       this.#calls.call(owner, 'content.open', asked, openResult, { timeoutMs: OPEN_URL_TIMEOUT_MS, signal: options.signal })
     const answer = await ask(params)
-    // An owner of version 0.1 gives what it knows without asking the source.
+    // An owner of version 0.1 answers from memory, without asking the source.
     const isUnasked = answer?.contentId !== undefined && answer.isCurrent !== true && !options.isFresh
     return isUnasked ? ask({ ...params, fresh: true }) : answer
   }
 
-  /** The last content of a source that the owner can't reach, where that will do and is known here or there. */
+  /** The last known content of a source that the owner cannot reach, if the order accepts it and some node still has it. */
   async #lastOf(source: UrlSource, options: Freshness & { signal: AbortSignal }, error: unknown): Promise<Opened> {
     if (!options.mayBeStale || !isPolycastError(error, 'source-failed')) throw error
     const id = this.#readings.lastId(source)
@@ -311,7 +318,7 @@ export class Openings {
 
   async #serveOpen(params: OpenParams, { name: caller, hasSeedRole }: Caller): Promise<OpenResult | null> {
     if (params.url !== undefined) {
-      // Another node has no business with this machine's files.
+      // Other nodes must not read this machine's files.
       if (!/^(?:https?|s3):\/\//i.test(params.url))
         throw fail('source-unsupported', {
           url: loggable(params.url),
@@ -334,15 +341,15 @@ export class Openings {
     if (params.id === undefined) throw fail('bad-request', { reason: 'content.open needs a url or an id' })
     const found = await this.#held(params.id)
     const own = found && this.#mayHave?.(found, params.id, caller)
-    // The seed hands the ticket on: to a member for which it has asked the source, or to the receivers of an order that it has inherited.
+    // The seed hands the ticket on, to a member for which it asked the source or to the receivers of an order that it inherited.
     const access = own === 'no' && params.isForSource === true && hasSeedRole === true ? 'private' : own
-    // A member that may not have it gets the answer for a content that is not here.
+    // A member without access gets the same answer as for a content that is not here.
     if (found === null || access === 'no') return null
     if (access === 'open' && (await this.#isForImages(found.ticket.swarmId))) return null
     return access === 'private' ? { ...found, isPrivate: true } : found
   }
 
-  /** Blobs and their differences go by the calls about blobs, which know which of them are private. */
+  /** Blobs and their differences are given only by the calls about blobs, which know which of them are private. */
   async #isForImages(swarmId: string): Promise<boolean> {
     return this.#transfers.isForImages(swarmId) || this.#publications.isForImages(swarmId)
   }
@@ -379,7 +386,7 @@ export class Openings {
   }
 }
 
-/** Whether the next owner may do better: the fault is the owner's, not the source's. */
+/** Whether the owner, and not the source, is at fault, so that the next owner may do better. */
 export function isOwnersFault(error: unknown): error is PolycastError {
   return (
     isPolycastError(error, 'member-unreachable') ||

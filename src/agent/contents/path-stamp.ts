@@ -1,37 +1,37 @@
 /**
- * Whether a file is still the one that was read: by size, inode and times of change, as make and git do it.
+ * Tells whether a file is unchanged since it was read. Like make and git, it compares size, inode and times of change.
  *
- * A file that changed again within the same tick of the clock that stamps it would look the same. So a stamp counts only
- * when it was taken again, unchanged, after the file was read, and the file's last change was at least a tick ago by then.
+ * A file that changed again within one tick of the file system's clock would look the same. So a stamp counts only if it is still the same
+ * after the file was read, and the last change is at least one tick old by then.
  */
 import { stat } from 'node:fs/promises'
 import { errnoOf } from '../errors.ts'
 import { nativePath } from '../native-path.ts'
 import { COARSE_TICK_MS, TICK_MS } from '../sources/source-file.ts'
 
-/** What a regular file looks like, and when it last changed. */
+/** The stamp of a regular file, and the time of its last change. */
 export interface PathStamp {
   readonly text: string
   readonly changedAt: number
   readonly isCoarse: boolean
 }
 
-/** The stamp of a regular file that lies on a disk; undefined for anything else, and for what can't be looked at. */
+/** The stamp of a regular file on a disk. Undefined for anything else, and if `stat` fails. */
 export async function stampOf(path: string): Promise<PathStamp | undefined> {
   try {
     const found = await stat(nativePath(path), { bigint: true })
-    // A file without blocks is empty or made up when it is read, as those of /proc: its times tell nothing.
+    // A file without blocks is empty or generated on each read, like those of /proc. Its times say nothing.
     if (!found.isFile() || found.blocks === 0n) return undefined
     const { dev, ino, size, mtimeNs, ctimeNs, ctimeMs } = found
     return { text: [dev, ino, size, mtimeNs, ctimeNs].join(':'), changedAt: Number(ctimeMs), isCoarse: ctimeNs % 1_000_000_000n === 0n }
   } catch (error) {
-    // Who reads the file says what is wrong with it.
+    // The code that reads the file reports the error.
     if (errnoOf(error) !== undefined) return undefined
     throw error
   }
 }
 
-/** Whether content read between two stamps can be recognised by them later; `now` is the machine's clock, which stamps files. */
+/** Whether the stamps before and after a read can identify the content later. `now` is the machine's clock, which stamps files. */
 export function isReliable(before: PathStamp, after: PathStamp, now: number): boolean {
   return before.text === after.text && now - after.changedAt >= (after.isCoarse ? COARSE_TICK_MS : TICK_MS)
 }

@@ -1,7 +1,7 @@
 /** Waiting that can be cut short. */
 import type { Clock } from '../clock.ts'
 
-/** Resolves after `delayMs`, or at once when `signal` aborts: who waits looks at the signal afterwards. */
+/** Resolves after `delayMs`, or at once when `signal` aborts. The caller checks the signal afterwards. */
 export function pause(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) {

@@ -4,7 +4,7 @@ import { discardRead } from '../data-plane/discard.ts'
 
 const PIECE_BYTES = 1024 * 1024
 
-/** Reads so many bytes from an offset on; fewer mean that the content ends there. */
+/** Reads `length` bytes at an offset. A shorter result means that the content ends there. */
 export type ReadPiece = (offset: number, length: number) => Promise<Uint8Array>
 
 /** The bytes from one offset up to another, or to the end of the content; the next piece is read while the last one is used. */
@@ -12,7 +12,7 @@ export async function* piecesOf(read: ReadPiece, from: number, to: number): Asyn
   const lengthAt = (at: number): number => Math.min(PIECE_BYTES, to - at)
   const ask = (at: number): Promise<Uint8Array> => {
     const piece = read(at, lengthAt(at))
-    piece.catch(() => undefined) // heard when its turn comes, unless the reader has gone by then
+    piece.catch(() => undefined) // the error is thrown when the piece is awaited, unless the reader has left by then
     return piece
   }
   if (from >= to) return
@@ -35,7 +35,7 @@ export async function* borrowedPieces(dataPlane: DataPlane, contentId: string, s
   }
 }
 
-/** The same for a content that grows by little: each piece is given as soon as it is here, however short. */
+/** Like `borrowedPieces`, for a content that grows slowly: each piece is yielded as soon as it is here, however short. */
 export async function* eagerPieces(dataPlane: DataPlane, contentId: string, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
   for (let at = 0; ;) {
     const piece = await dataPlane.read(contentId, at, PIECE_BYTES, signal, true)

@@ -1,9 +1,10 @@
 /**
- * A prefix of S3 as one node names it to its owner. The text is a URL, so that a prefix has an owner, versions and shared readings as any URL has.
+ * A prefix of S3 as one node names it to its owner. The text is a URL, so that a prefix has an owner, versions and shared readings as any
+ * URL has.
  *
  *   s3://BUCKET/PREFIX?at=URL [&times=1] [&holder=HASH] [&polycast-signer=MEMBER&polycast-grant=ID]
  *
- * Signer and grant are left out of what the URL stands for (source-key.ts), as a signature is.
+ * Like a signature, the signer and the grant are left out of the source's key (source-key.ts).
  */
 import { createHash } from 'node:crypto'
 import { fail } from '../errors.ts'
@@ -19,7 +20,7 @@ export interface PrefixUrl {
   readonly hasTimes: boolean
   /** In a secured cluster, `holderOf` the access key. Other keys may list the same objects without the right to read them. */
   readonly holder?: string | undefined
-  /** The member that signs the requests, and its name for this order; none for an anonymous one. */
+  /** The member that signs the requests, and its id for this order. Missing for an anonymous order. */
   readonly grant?: { readonly signer: string; readonly id: string } | undefined
 }
 
@@ -45,7 +46,7 @@ export function parsePrefixUrl(url: string): PrefixUrl {
   return { bucket, prefix: decodePercent(prefix), at, hasTimes: query.has('times'), holder, grant }
 }
 
-/** Stands for an access key where that itself may not be written down. */
+/** A hash that stands for an access key, which itself must not be written to disk. */
 export function holderOf(accessKeyId: string): string {
   return createHash('sha256').update(accessKeyId).digest('hex').slice(0, 32)
 }

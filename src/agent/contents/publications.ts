@@ -1,4 +1,7 @@
-/** What this node publishes: contents that it reads from a source while others fetch them already. When a URL is read is the matter of url-readings.ts. */
+/**
+ * This node's publications: contents that it reads from a source while other nodes already fetch them. url-readings.ts decides when a URL
+ * is read.
+ */
 import { basename } from 'node:path'
 import type { ContentInfo, DataPlane, PublishInput, PublishOptions, PublishedContent, Ticket, UrlInput } from '../data-plane/data-plane.ts'
 import type { Placing } from '../data-plane/placing.ts'
@@ -11,29 +14,29 @@ import { isReliable, stampOf } from './path-stamp.ts'
 import type { S3Sources } from './s3-sources.ts'
 import { isS3 } from './source-name.ts'
 
-/** How a publication ends. */
+/** The result of a publication. */
 export interface Sealed {
   contentId: string
   totalBytes: number
-  /** That of the source, where it names one. */
+  /** The source's version, if it names one. */
   version?: string
 }
 
 /** A content that others may fetch from here. */
 export interface Publication {
   readonly ticket: Ticket
-  /** What of the source was left out, and why: a sentence each. */
+  /** The parts of the source that were left out and why, one sentence each. */
   readonly warnings?: readonly string[] | undefined
-  /** There from the beginning if the content was complete here already. */
+  /** Set if the content was already complete here. */
   readonly known?: Sealed
   /** The version that a URL's source has begun to give. */
   readonly version?: string
   readonly sealed: Promise<Sealed>
 }
 
-/** Readings of a source that changes each time. */
+/** Attempts to read a source that keeps changing. */
 const MAX_READINGS = 3
-/** Ends of publications that are remembered for those who ask a little later. */
+/** Results of publications that are remembered for nodes that ask a little later. */
 const MAX_ENDS = 1024
 
 /** The publications of a node. */
@@ -54,7 +57,7 @@ export class Publications {
     this.#s3 = s3
   }
 
-  /** Publishes what a URL gives now; undefined where that is the version which is held. Errors: source-…. */
+  /** Publishes the current content of a URL. Undefined if the source still has the version `held`. Errors: source-…. */
   async url(url: string, headers: Record<string, string>, held?: string): Promise<Publication | undefined> {
     const plain = Object.keys(headers).length > 0 ? { url, headers } : { url }
     const input = this.#s3 !== undefined && isS3(url) ? await this.#s3.list(url, held) : plain
@@ -70,19 +73,19 @@ export class Publications {
     return this.#s3 !== undefined && isS3(url) ? this.#s3.leftOut(url) : []
   }
 
-  /** Publishes what a URL gives, which has to have a digest. Errors: source-…, digest-mismatch. */
+  /** Publishes the content of a URL, which must match the digest. Errors: source-…, digest-mismatch. */
   blob(input: UrlInput & { readonly digest: string }): Promise<Publication> {
     return this.#publish(input, { isForImages: true })
   }
 
-  /** Publishes what this node makes, while it makes it. */
+  /** Publishes bytes while this node produces them. */
   made(pieces: AsyncIterable<Uint8Array>, options: PublishOptions): Promise<PublishedContent> {
     return this.#dataPlane.publishMade(pieces, { ...this.#options(), ...options })
   }
 
   /**
-   * Publishes a file or directory of this machine; one that is known to be unchanged is not read again, unless it is to be kept: what is
-   * known of it may lie in the file itself. Errors: path-….
+   * Publishes a file or directory of this machine. A path that is known to be unchanged is not read again, except with `isKept`: the known
+   * content may have its bytes in that very file. Errors: path-….
    */
   async path(
     path: string,
@@ -111,12 +114,12 @@ export class Publications {
     return publication
   }
 
-  /** Publishes a file that will be gone: nothing of it is remembered but the content. Errors: path-…. */
+  /** Publishes a temporary file. The content is copied into the store, and the path is not remembered. Errors: path-…. */
   passing(path: string, name: string): Promise<Publication> {
     return this.#publish({ path, isKept: true }, { name })
   }
 
-  /** Somebody waits for a publication, until the function returned is called: what nobody waits for is not read any further. */
+  /** Marks a publication as wanted until the returned function is called. A publication that no one wants is not read further. */
   want(swarmId: string): () => void {
     return this.#dataPlane.watchSwarm(swarmId, () => undefined)
   }
@@ -143,13 +146,13 @@ export class Publications {
     return (await this.#dataPlane.content(id))?.isForImages === true
   }
 
-  /** The running publication whose swarm id begins so. */
+  /** The running publication whose swarm id has this prefix. */
   running(idPrefix: string): Publication | undefined {
     for (const [swarmId, publication] of this.#bySwarm) if (swarmId.startsWith(idPrefix)) return publication
     return undefined
   }
 
-  /** How a publication of this node ended: undefined while it runs, or if it is none of this node's life. */
+  /** The result or error of a publication. Undefined while it runs, or if this process did not start it. */
   endOf(swarmId: string): Sealed | PolycastError | undefined {
     return this.#ends.get(swarmId)
   }
@@ -158,12 +161,12 @@ export class Publications {
     return this.#begun(await this.#dataPlane.publish(input, { ...this.#options(), ...options }))
   }
 
-  /** Whoever is there may want it. */
+  /** Every live member counts as a possible receiver. */
   #options(name?: string): PublishOptions {
     return { ...(name === undefined ? {} : { name }), receivers: this.#calls.live().length }
   }
 
-  /** A short source is read before anybody hears of it: one that is written to meanwhile is read again. */
+  /** A short source is read before any node hears of it, so it can be read again if it changed meanwhile. */
   async #publishSteady(input: PublishInput, name: string, held: string | undefined): Promise<Publication | undefined> {
     for (let reading = 1; ; reading++) {
       try {

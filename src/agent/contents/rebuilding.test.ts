@@ -1,4 +1,4 @@
-/** How long a node waits for a difference before it asks for the blob itself, and what it tells of a rebuild that fails. */
+/** How long a node waits for a difference before it asks for the plain blob, and how it reports a failed rebuild. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { realPlane } from '../data-plane/testing/real-plane.ts'
@@ -41,7 +41,7 @@ test('a blob that its giver has whole is asked for while the difference is being
   assert.equal(isWaiting(), false)
 })
 
-/** Rebuilds a blob of two pieces for 20 s; gives what was told of it, and whether other nodes are asked for the rest. */
+/** Rebuilds a blob of two pieces for 20 s. Returns the reported outcomes, and whether other nodes are asked for the rest. */
 async function rebuild(
   add: () => Promise<boolean>,
   error?: Error,

@@ -1,6 +1,6 @@
 /**
- * A blob that is put together on this node from an older build and their difference, while it is being fetched. Each chunk is verified as those of
- * other nodes are, and whatever is left out or wrong comes from these.
+ * Rebuilds a blob on this node from an older build and a difference, while the blob's transfer runs. Each rebuilt chunk is verified like a
+ * chunk from a peer. Chunks that are missing or wrong come from the peers.
  */
 import type { Clock } from '../clock.ts'
 import type { DataPlane, Ticket } from '../data-plane/data-plane.ts'
@@ -24,37 +24,38 @@ export interface RebuildingParts {
   readonly transfers: Transfers
   readonly layers: LayerDifferences
   readonly blobCalls: BlobCalls
-  /** A blob that is whole here. */
+  /** Finds a blob that is whole here. */
   readonly held: (digest: string) => Promise<BlobHere | undefined>
   /** How fast blobs have come so far. */
   readonly paces: BlobPaces
 }
 
-/** A blob that other nodes have, or are about to. */
+/** A blob that other nodes have, or will have soon. */
 export interface WantedBlob {
   readonly digest: string
   readonly totalBytes: number | undefined
   /** Blobs that may be older builds of it, the likeliest first. */
   readonly older: readonly string[]
-  /** Who gives it. */
+  /** The name of the member that gives the blob. */
   readonly giver: string
-  /** That one has all of it. Else it is still reading it from the registry. */
+  /** True if the giver has the whole blob; false while it still reads the registry. */
   readonly isWhole: boolean
   readonly onOutcome: (outcome: RebuildOutcome) => void
 }
 
-/** What it can be made of. */
+/** The inputs of a rebuild. */
 interface Found {
   readonly olderId: string
   readonly difference: Ticket
 }
 
-/** Whoever gives the blob says at once whether there is a difference; one who is silent for so long is not waited for, ms. */
+/** A giver with the whole blob has this long to say whether there is a difference, ms. It normally answers at once. */
 const AT_ONCE_MS = 2_000
 /**
- * A difference may take this long to begin while its blob is still being read, and this long between two pieces, ms. Then the other nodes are asked.
- * Waiting loses little: the blob comes no faster than its registry gives it, and rebuilding catches up. Giving up early costs every link the whole blob.
- * A giver that is gone is noticed sooner (blob-arrival.ts).
+ * The longest wait for a difference to begin while its blob is still being read, and between two pieces, ms. After that the peers are asked
+ * for the blob.
+ * Waiting costs little: the blob comes no faster than its registry sends it, and the rebuild catches up. Giving up early costs every link
+ * the whole blob. A dead giver is noticed sooner (blob-arrival.ts).
  */
 const STILL_MS = 20_000
 
@@ -65,17 +66,17 @@ const OUTCOMES: Partial<Record<ErrorCode, RebuildOutcome>> = {
 }
 
 export class Rebuilding {
-  /** Resolves when it is known whether there is a difference: until then the blob itself is not asked for. */
+  /** Resolves when it is known whether there is a difference. The blob itself is not requested before that. */
   readonly begun: Promise<void>
   isRunning = false
-  /** There was a difference. */
+  /** Whether a difference was found and the rebuild started. */
   hasBegun = false
   readonly #parts: RebuildingParts
   readonly #blob: WantedBlob
   readonly #signal: AbortSignal
   readonly #found: Promise<Found | undefined>
 
-  /** Asks for a difference; `signal` ends all of it. */
+  /** Asks the giver for a difference. `signal` aborts the question and the rebuild. */
   constructor(parts: RebuildingParts, blob: WantedBlob, signal: AbortSignal) {
     this.#parts = parts
     this.#blob = blob
@@ -85,7 +86,7 @@ export class Rebuilding {
     this.begun = pause(parts.clock, blob.isWhole ? AT_ONCE_MS : STILL_MS, AbortSignal.any([signal, answered.signal]))
   }
 
-  /** The blob is being fetched by this swarm: what can be made of it here is not asked of others. Resolves when nothing more can. Never rejects. */
+  /** Supplies rebuilt bytes to the blob's swarm, so that peers are not asked for them. Resolves when the rebuild ends; never rejects. */
   async run(swarmId: string): Promise<void> {
     const found = await this.#found
     if (found === undefined) return
@@ -126,7 +127,7 @@ export class Rebuilding {
     fetching.done.catch((error: unknown) => ended.abort(error))
     const supply = dataPlane.supply(swarmId)
     const older = borrowedPieces(dataPlane, olderId, signal)
-    // Some kilobytes of a difference may stand for most of the blob.
+    // A few kilobytes of a difference may describe most of the blob, so short pieces are passed on at once.
     const changes = eagerPieces(dataPlane, difference.swarmId, signal)
     const wait = (): (() => void) =>
       clock.schedule(STILL_MS, () => ended.abort(fail('transfer-stalled', { missing: 'rest of the difference', id: difference.swarmId })))
@@ -142,7 +143,7 @@ export class Rebuilding {
       return 'done'
     } catch (error) {
       if (this.#signal.aborted) return isAtEnd ? 'done' : 'overtaken'
-      // A wait that was cut short says only "cancelled".
+      // An aborted wait only says "cancelled"; the signal has the real reason.
       const { code, message } = asPolycastError(ended.signal.aborted ? ended.signal.reason : error)
       log.info({ digest, reason: message }, 'the rest of a blob comes as it is, and not by its difference to an older one')
       return OUTCOMES[code] ?? 'failed'

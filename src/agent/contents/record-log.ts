@@ -1,12 +1,12 @@
 /**
  * An append-only file of JSON records, as the catalog keeps it.
  *
- * It knows nothing of what the records mean. Grammar, the same idea as the store's journal:
+ * It does not interpret the records. The grammar follows the idea of the store's journal:
  *
  *     log    = record*
  *     record = u32 length of body (big endian) | u32 CRC-32 of body | body (JSON, UTF-8)
  *
- * Replay stops at the first record that is cut short or whose checksum is wrong and truncates the file there: what a crash
+ * Replay stops at the first record that is cut short or has a wrong checksum, and truncates the file there. A record that a crash
  * left half-written was never acknowledged. Appends that come while a write runs go out together in the next one, and so
  * do syncs. A write that fails (disk full) is taken back by truncation, so that the next one doesn't follow a torn record.
  */
@@ -19,9 +19,9 @@ import { fromErrno } from '../errors.ts'
 const HEADER_BYTES = 8
 /** A record longer than this is a bug when written and damage when read. */
 const MAX_RECORD_BYTES = 16 * 1024 * 1024
-/** So much is read or written at a time. */
+/** The size of one read or write. */
 const PIECE_BYTES = 4 * 1024 * 1024
-/** A log that keeps itself short is rewritten when it is so many times as long as after the last time, and at least so long. */
+/** A log with `keepShort` is rewritten when it has grown by this factor since the last rewrite, and has at least MIN_LONG_BYTES. */
 const GROWTH = 4
 const MIN_LONG_BYTES = 16 * 1024 * 1024
 
@@ -42,7 +42,7 @@ export class RecordLog {
   #broken: unknown
   #isClosed = false
   #records: (() => Iterable<unknown>) | undefined
-  /** The length from which on it is to be rewritten. */
+  /** The length at which the log is rewritten. */
   #longBytes = Infinity
 
   private constructor(path: string, file: FileHandle, bytes: number) {
@@ -84,8 +84,8 @@ export class RecordLog {
   }
 
   /**
-   * From now on the log is rewritten by itself when it has grown to several times what `records` gives. They are asked for one by one while
-   * changes go on: what changes meanwhile is appended again afterwards, so that records have to say how things are, not by how much they change.
+   * Makes the log rewrite itself from `records` when it has grown to several times their size. The records are read one by one while
+   * changes go on, and those changes are appended again afterwards. So a record must state a value, not an increment.
    * `shortBytes` is about how long the log would be after a rewrite now.
    */
   keepShort(records: () => Iterable<unknown>, shortBytes: number = this.#bytes): void {
@@ -93,12 +93,12 @@ export class RecordLog {
     this.#longBytes = Math.max(MIN_LONG_BYTES, GROWTH * shortBytes)
   }
 
-  /** Length of the file, what is queued not counted. */
+  /** The length of the file, without queued records. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** Resolves once the record is with the operating system: it then survives the end of the process, but not yet of the machine. */
+  /** Resolves once the operating system has the record. It then survives the end of the process, but not yet a crash of the machine. */
   append(record: unknown): Promise<void> {
     const frame = encodeRecord(record)
     return new Promise((resolve, reject) => {
@@ -169,7 +169,7 @@ export class RecordLog {
   #run(): void {
     this.#running ??= this.#work().finally(() => {
       this.#running = undefined
-      // What came between the end of the work and now.
+      // Requests may have been queued between the end of the work and this callback.
       if (this.#queue.length > 0 || this.#syncWaiters.length > 0) this.#run()
     })
   }
@@ -194,7 +194,7 @@ export class RecordLog {
   }
 
   async #shorten(): Promise<void> {
-    // On a full disk it stays as it is, and is tried again when it is twice as long.
+    // On a full disk the log stays as it is. The rewrite is tried again when the log has grown by the factor GROWTH.
     await this.rewrite(this.#records?.() ?? []).catch(() => undefined)
     this.#longBytes = Math.max(MIN_LONG_BYTES, GROWTH * this.#bytes)
   }
@@ -241,10 +241,10 @@ function* together(records: Iterable<unknown>): Generator<Buffer> {
   yield Buffer.concat(frames)
 }
 
-/** Reads a log piece by piece, for it may be longer than memory; resolves with the number of leading bytes that are whole, sound records. */
+/** Reads a log piece by piece, because it may not fit into memory. Returns the number of leading bytes that are whole, valid records. */
 async function replay(file: FileHandle, onText: (text: Buffer) => void): Promise<number> {
   let goodBytes = 0
-  // One buffer for all pieces: what is left of a record that goes on in the next piece lies at its beginning.
+  // One buffer serves all pieces. The start of a record that continues in the next piece is moved to its front.
   let buffer = Buffer.allocUnsafe(PIECE_BYTES)
   let restBytes = 0
   for (;;) {
@@ -265,7 +265,7 @@ function replayPiece(content: Buffer, onText: (text: Buffer) => void): { offset:
   while (offset + HEADER_BYTES <= content.length) {
     const bodyBytes = content.readUInt32BE(offset)
     const end = offset + HEADER_BYTES + bodyBytes
-    // After a loss of power a file may end with zeros, and the checksum of nothing is 0.
+    // After a power loss a file may end with zeros, and the checksum of an empty body is 0.
     if (bodyBytes === 0 || bodyBytes > MAX_RECORD_BYTES) return { offset, isTorn: true }
     if (end > content.length) break
     const body = content.subarray(offset + HEADER_BYTES, end)

@@ -1,6 +1,6 @@
 /**
- * Rendezvous hashing (Thaler and Ravishankar, 1998): every node that sees the same members puts them into the same order
- * for a key, without asking anybody; when one goes, only what it owned moves, to the next in its order.
+ * Rendezvous hashing (Thaler and Ravishankar, 1998). All nodes that see the same members put them into the same order for a key, without
+ * any message. When a member goes, only its own keys move, each to the next member in its order.
  */
 import { hash } from 'node:crypto'
 

@@ -1,8 +1,9 @@
 /**
- * The side of an `s3://` order that has the keys. They never leave it: the owner of the source gets signatures that expire.
+ * The side of an `s3://` order that has the keys. The keys never leave this node: the owner of the source gets signatures that expire.
  *
- * An object becomes a presigned URL, and is from then on a source like any other. A prefix needs a signature for each page of its listing and
- * for each object, so its owner gets a grant. With it the owner may ask for signatures below that prefix, until the order has been answered.
+ * An object becomes a presigned URL, and is from then on a source like any other. A prefix needs a signature for each page of its listing
+ * and for each object, so its owner gets a grant. With it the owner may ask for signatures below that prefix, until the order has been
+ * answered.
  */
 import { randomBytes } from 'node:crypto'
 import { asPolycastError, fail, isPolycastError } from '../errors.ts'
@@ -18,7 +19,7 @@ import type { S3Parts, SignParams } from './s3-sources.ts'
 import { isS3Prefix, type UrlSource } from './source-name.ts'
 
 export type S3OpenOptions = Parameters<Openings['url']>[1] & {
-  /** The files of a prefix tell when their objects were last written. */
+  /** Give the files of a prefix the modification times of their objects. */
   readonly hasTimes?: boolean
 }
 
@@ -56,7 +57,7 @@ const MAX_REGIONS = 1024
 export class S3Openings {
   readonly #parts: S3Parts
   readonly #grants = new Map<string, Grant>()
-  /** The answers of stores, by endpoint and bucket. */
+  /** The regions that stores have named, by endpoint and bucket. */
   readonly #regions = new Map<string, string>()
 
   constructor(parts: S3Parts) {
@@ -73,10 +74,10 @@ export class S3Openings {
       const attempt = { source, location, access, openings, options }
       try {
         const opened = await (isS3Prefix(source.url) ? this.#openPrefix(attempt) : this.#openObject(attempt))
-        // Not what a header of the object says, nor what another object with the same bytes was called.
+        // Use the name from the order, not that from a header of the object or of another object with the same bytes.
         return named(opened, nameOf(location))
       } catch (error) {
-        // Where nobody has named a region, the store's word is taken.
+        // If no region is configured, use the one that the store names in its error.
         const region = isFirst && given.region === undefined ? rightRegionIn(asPolycastError(error).message) : undefined
         if (region === undefined) throw worded(error, attempt)
         remember(this.#regions, place, region, MAX_REGIONS)
@@ -84,7 +85,7 @@ export class S3Openings {
     }
   }
 
-  /** Errors: cancelled where the grant has ended, bad-request for a key that it does not cover. */
+  /** Errors: cancelled if the grant has ended, bad-request for a key that it does not cover. */
   sign({ grant: id, keys, token }: SignParams): SignResult {
     const grant = this.#grants.get(id)
     if (grant === undefined || grant.signal.aborted) throw fail('cancelled', { reason: 'the order that the keys belong to has ended' })
@@ -97,7 +98,7 @@ export class S3Openings {
     }
   }
 
-  /** Fills in what an order leaves out. The agent's own settings and keys are for its own store alone. */
+  /** Fills in the settings that an order leaves out. The agent's own settings and keys are used only for its own store. */
   async #completed(order: S3Access): Promise<S3Access> {
     const { settings } = this.#parts
     const { credentials } = order
@@ -172,7 +173,7 @@ function named(opened: OpenedS3, name: string): OpenedS3 {
   return { ...opened, ticket, publication: opened.publication && { ...opened.publication, ticket } }
 }
 
-/** A refusal of the store in the terms of the order: its `s3://` URL, and which store and keys were used. */
+/** Rewords a store's refusal in the terms of the order: its `s3://` URL, and the store and keys that were used. */
 function worded(error: unknown, { source: { url }, location, access }: Attempt): unknown {
   if (!isPolycastError(error, 'source-forbidden') && !isPolycastError(error, 'source-not-found')) return error
   const reason = reasonOf(error)

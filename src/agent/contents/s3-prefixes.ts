@@ -20,7 +20,7 @@ import { MAX_SIGNED_KEYS, type S3Parts, type SignParams } from './s3-sources.ts'
 import { unsignedUrl } from './source-key.ts'
 
 const SIGN_TIMEOUT_MS = 30_000
-/** Prefixes for which it is remembered what was left out. */
+/** Prefixes whose left-out objects are remembered. */
 const MAX_LEFT_OUT = 256
 
 const text = z.string().max(8192)
@@ -40,7 +40,7 @@ const signResult: z.ZodType<SignResult> = z.object({
 export class S3Prefixes {
   readonly #parts: S3Parts
   readonly #signHere: (params: SignParams) => Promise<unknown>
-  /** By what the URL stands for. */
+  /** One queue for each unsigned URL. */
   readonly #listings = new Queues()
   readonly #leftOut = new Map<string, readonly string[]>()
 
@@ -49,7 +49,10 @@ export class S3Prefixes {
     this.#signHere = signHere
   }
 
-  /** Undefined where the prefix has the version that is held. Listings of one prefix take turns, since each is held in memory. Errors: source-…. */
+  /**
+   * Undefined if the prefix still has the version `held`. Listings of one prefix take turns, since each is kept in memory. Errors:
+   * source-….
+   */
   async list(url: string, held: string | undefined): Promise<UrlInput | undefined> {
     const key = unsignedUrl(url)
     return this.#listings.run(key, () => this.#list(parsePrefixUrl(url), key, held))
@@ -100,7 +103,7 @@ export class S3Prefixes {
       throw fail('bad-request', { reason: 'its signatures are not those that were asked for' })
     } catch (error) {
       if (closing.aborted) throw fail('shutting-down', {})
-      // As a refusal, so that other orders which wait for this listing go on with their own keys.
+      // Raised as a refusal, so that other orders that wait for this listing go on with their own keys.
       const cause = `: ${grant.signer} has not signed for ${calls.selfName}, which reads it: ${asPolycastError(error).message.replace(/\.$/, '')}`
       throw fail('source-forbidden', { url: locationOf(source), status: 403, cause }, error)
     }
@@ -111,7 +114,7 @@ function locationOf({ bucket, prefix }: PrefixUrl): string {
   return `s3://${bucket}/${prefix}`
 }
 
-/** The key is part of it, so that no listing of another store or holder can pass for this one. */
+/** The source's key is part of the hash, so that a listing of another store or holder cannot pass for this one. */
 function versionOf(key: string, { tree, files }: PrefixTree): string {
   const hash = createHash('sha256').update(`${key}\n`).update(tree)
   for (const file of files) hash.update(markOf(file))

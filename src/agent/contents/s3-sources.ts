@@ -17,14 +17,14 @@ import { isS3, type UrlSource } from './source-name.ts'
 export interface S3Settings {
   readonly chosen: S3Choices
   readonly environment: Environment
-  /** How long a signature holds, ms. */
+  /** How long a signature is valid, ms. */
   readonly lifetimeMs: number
   readonly http: HttpSourceOptions
 }
 
 export interface S3Parts {
   readonly calls: Calls
-  /** Without them the node has no keys of its own. */
+  /** Without settings the node has no keys of its own. */
   readonly settings?: S3Settings | undefined
   readonly isSecured: boolean
   readonly closing: AbortSignal
@@ -57,13 +57,13 @@ export class S3Sources {
     parts.calls.handle('s3.sign', signParams, async (params) => (await this.#asker()).sign(params))
   }
 
-  /** Opens a URL at its owner; one of S3 is signed first. Errors: object-…, aws-settings-unusable, source-…, usage, cancelled. */
+  /** Opens a URL at its owner. An `s3://` URL is signed first. Errors: object-…, aws-settings-unusable, source-…, usage, cancelled. */
   async open(source: UrlSource, openings: Openings, options: S3OpenOptions): Promise<OpenedS3> {
     if (!isS3(source.url)) return { ...(await openings.url(source, options)), source }
     return (await this.#asker()).open(source, openings, options)
   }
 
-  /** Lists a prefix that this node owns, for the data plane to read; undefined where it has the version that is held. Errors: source-…. */
+  /** Lists a prefix that this node owns, for the data plane to read. Undefined if it still has the version `held`. Errors: source-…. */
   async list(url: string, held: string | undefined): Promise<UrlInput | undefined> {
     return (await this.#owner()).list(url, held)
   }

@@ -1,15 +1,15 @@
 /**
- * What a URL stands for, as far as its text tells: the URL without the parameters that only sign it. Each machine may be given a signed
- * URL of its own, and all of them stand for one object.
+ * The key of a URL: the URL without the parameters that only sign it. Each machine may be given its own signed URL, and all of them stand
+ * for one object.
  *
- * Left out are the parameters that the documentation of Amazon S3 and CloudFront, Google Cloud Storage and Azure Storage has for
- * signatures: who signed, until when it holds, for whom. What chooses bytes or their name stays: `versionId`, `generation`, `snapshot`,
+ * The key leaves out the signature parameters that Amazon S3 and CloudFront, Google Cloud Storage and Azure Storage document: the signer,
+ * the expiry, the audience. Parameters that choose the bytes or their name stay: `versionId`, `generation`, `snapshot`,
  * `response-content-disposition`, `rscd` and everything that is not listed here.
  *
- * Short names such as `Expires` and `se` mean this only beside the signature that they belong to.
+ * Short names such as `Expires` and `se` are left out only beside the signature that they belong to.
  */
 interface Scheme {
-  /** Its signature; without it none of the others is left out. */
+  /** The parameter with the signature. Without it, none of the other names is left out. */
   readonly signature: string
   readonly names: ReadonlySet<string>
 }
@@ -34,7 +34,7 @@ function scheme(signature: string, others: string): Scheme {
   return { signature, names: new Set([signature, ...others.split(' ')]) }
 }
 
-/** The URL without what signs it, and the rest of its parameters by name; the same text where nothing signs it. */
+/** The URL without its signature parameters, the others sorted by name. An unsigned URL is returned unchanged. */
 export function unsignedUrl(url: string): string {
   const begin = url.indexOf('?')
   if (begin < 0) return url
@@ -42,7 +42,7 @@ export function unsignedUrl(url: string): string {
   const names = parameters.map((parameter) => nameOf(parameter).toLowerCase())
   const signing = SCHEMES.filter(({ signature }) => names.includes(signature))
   if (signing.length === 0) return url
-  // Who signs may put them in any order: a signature holds for all of them, and the server reads them by name.
+  // A signer may put the parameters in any order: the signature is valid for each order, and the server reads them by name.
   const left = parameters
     .filter((_, index) => !signing.some((one) => one.names.has(names[index]!)))
     .toSorted((a, b) => (nameOf(a) < nameOf(b) ? -1 : nameOf(a) > nameOf(b) ? 1 : 0))

@@ -1,8 +1,8 @@
 /**
- * What a user may name as the thing to get or to send: a content id, a URL, or (to send) a path.
+ * Parses the source that a user names: a content id, a URL, or (for sending) a path.
  *
- * Credentials in a URL (`https://user:password@host/`) become a header at once, so that the URL, which is logged, recorded
- * and told to other nodes, never holds them.
+ * Credentials in a URL (`https://user:password@host/`) become a header at once. The URL is logged, recorded and sent to other nodes, so it
+ * must never hold them.
  */
 import { isAbsolute, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -10,21 +10,21 @@ import { fail } from '../errors.ts'
 import type { S3Access } from '../sources/s3/access.ts'
 import { unsignedUrl } from './source-key.ts'
 
-/** A URL that was understood, with what the source is to be told. */
+/** A parsed URL, with the headers for its source. */
 export interface UrlSource {
   readonly kind: 'url'
   readonly url: string
   readonly headers: Record<string, string>
-  /** What the URL stands for, where whoever gave it says so; else `keyOf` tells. */
+  /** The key of the source, if the order names one. Otherwise `keyOf` derives it. */
   readonly key?: string
-  /** For an `s3://` URL, what the order says about its store. */
+  /** For an `s3://` URL: the order's settings for its store. */
   readonly s3?: S3Access
 }
 
-/** A source that was understood. */
+/** A parsed source. */
 export type SourceName = { readonly kind: 'id'; readonly id: string } | UrlSource | { readonly kind: 'path'; readonly path: string }
 
-/** What an order names, without what is never written down. */
+/** The source of an order without its secrets, as it may be written to disk. */
 export type RecordedSource =
   | { kind: 'path'; path: string }
   | {
@@ -32,7 +32,7 @@ export type RecordedSource =
       url: string
       /** The order had headers or keys. */
       hasHeaders: boolean
-      /** What the URL stands for, where the order says so. */
+      /** The key of the source, if the order names one. */
       key?: string
       s3?: Omit<S3Access, 'credentials'>
     }
@@ -42,7 +42,7 @@ const MAX_URL_CHARACTERS = 8192
 const MAX_HEADERS = 64
 const MAX_HEADER_CHARACTERS = 16 * 1024
 
-/** Understands what is to be fetched to this node: URL or content id (or a prefix of one, 8 hex digits at least). Errors: usage, source-unsupported. */
+/** Parses the source of a get: a URL, a content id, or an id prefix of at least 8 hex digits. Errors: usage, source-unsupported. */
 export function parseGetSource(text: string, headers: Record<string, string> = {}, key?: string, s3?: S3Access): SourceName {
   if (isContentId(text)) return { kind: 'id', id: text.toLowerCase() }
   if (isS3(text)) return parseS3(text, headers, key, s3)
@@ -50,13 +50,16 @@ export function parseGetSource(text: string, headers: Record<string, string> = {
   throw fail('source-unsupported', { url: printable(text), reason: 'it is neither a URL nor a content id' })
 }
 
-/** Understands what is to be sent: URL, absolute path, or content id; a file that is named like an id is given as `./…` and so as a path. Errors: usage, source-unsupported. */
+/**
+ * Parses the source of a send: a URL, an absolute path or a content id. A file with a name like an id is given as `./…`, and so arrives
+ * here as a path. Errors: usage, source-unsupported.
+ */
 export function parseSendSource(text: string, headers: Record<string, string> = {}, key?: string, s3?: S3Access): SourceName {
   if (isAbsolute(text)) return { kind: 'path', path: resolve(text) }
   return parseGetSource(text, headers, key, s3)
 }
 
-/** What a URL stands for: URLs of the same key are one source. */
+/** The key of a URL. URLs with the same key are one source. */
 export function keyOf({ url, key }: Pick<UrlSource, 'url' | 'key'>): string {
   return key ?? unsignedUrl(url)
 }

@@ -1,7 +1,8 @@
 /**
- * The content that a URL stood for, as a record on the keepers: the next owner of the URL knows it, too. docs/specs/17-records.md §6.
+ * Keeps the last content of a URL as a record on the keepers, so that the next owner of the URL knows it too (docs/specs/17-records.md §6).
  *
- * A record holds no URL and no header. Its subject is a hash of the source's key. Headers may hold a password, so they go through scrypt first.
+ * A record holds no URL and no header. Its subject is a hash of the source's key. Headers may hold a password, so they go through scrypt
+ * first.
  */
 import { hash, scrypt } from 'node:crypto'
 import { z } from 'zod'
@@ -16,7 +17,7 @@ export interface SourceRecord {
   readonly contentId: string
   readonly totalBytes: number
   readonly name: string
-  /** The source's own, where it names one. */
+  /** The source's own version, if it names one. */
   readonly version?: string
   /** The source gave it without headers or a signature. */
   readonly isOpen: boolean
@@ -32,12 +33,12 @@ const sourceRecord: z.ZodType<SourceRecord> = z.object({
 /** One source as one asker sees it. A server may give other bytes for other headers. */
 export interface SourceIdentity {
   readonly key: string
-  /** As text; empty where there are none. */
+  /** The headers as text; empty if there are none. */
   readonly headers: string
 }
 
 const KEY = 'content'
-/** An order waits so long for keepers that do not answer. Without them it reads the source. */
+/** The longest wait of an order for silent keepers. After that it reads the source. */
 const READ_WITHIN_MS = 1_000
 /** Sources with headers whose subject is remembered. */
 const MAX_SUBJECTS = 4096
@@ -56,14 +57,17 @@ export class SourceRecords {
     this.#isSecured = isSecured
   }
 
-  /** With `isChecked` the caller asks the source about it, so a keeper takes its own copy: an old one costs a body, and no wrong content. */
+  /**
+   * With `isChecked` the caller checks the record at the source, so a keeper may use its own copy. A stale copy costs one download, but
+   * never gives a wrong content.
+   */
   async find(source: SourceIdentity, isChecked: boolean = false): Promise<SourceRecord | undefined> {
     if (!this.#mayUse) return undefined
     const subject = await this.#subjectOf(source)
     const { keepers } = this.#records
     const isOwnEnough = isChecked && keepers.isKeeper(this.#calls.selfName, subject)
     const own = isOwnEnough ? this.#records.held(subject) : undefined
-    // A keeper that has lost its disk is not believed alone.
+    // Wait for a majority, because a single keeper may have lost its disk.
     const isEnough = (names: readonly string[]): boolean => keepers.areMost(names, subject)
     const records = own ?? (await this.#records.read(subject, { isEnough, withinMs: READ_WITHIN_MS })).records
     return sourceRecord.safeParse(valueOf(records.get(KEY))).data

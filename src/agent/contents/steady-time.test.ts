@@ -77,7 +77,7 @@ test('a clock that stood still or went back while the machine was off is not bel
 
 test('a callback comes at its time, also where no timer is as long', () => {
   const machine = new Machine()
-  // As the timers of Node: none is longer than some weeks.
+  // Like the timers of Node, these last some weeks at most.
   const clock: Clock = {
     now: () => machine.clock.now(),
     schedule: (delayMs, callback) => machine.clock.schedule(Math.min(delayMs, 24 * MINUTE), callback),

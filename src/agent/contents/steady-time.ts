@@ -1,30 +1,29 @@
 /**
- * The time of a node's deliveries: milliseconds that only pass. Nobody sets it, so that an order of three minutes has three minutes
- * whatever becomes of the machine's clock. It counts on over a restart of the process; where two of its times come from, their difference
- * is how long it really was.
+ * The time of a node's deliveries: monotonic milliseconds. An order of three minutes has three minutes, whatever happens to the machine's
+ * clock. The time continues across a restart of the process, so the difference of two values is always the real time between them.
  *
- * It begins as the clock's time, for a catalog that was written before there was such a time has the clock's. From then on it follows
- * the machine's uptime. A mark in the catalog says where it was: after a restart within the same boot the uptime tells how long the
- * process was away; after a reboot only the clock can tell, and a clock that stood still or went back while the machine was off tells nothing.
+ * It starts at the clock's time, because catalogs of older versions hold clock times. From then on it follows the machine's uptime. A mark
+ * in the catalog records its last value. After a restart within the same boot, the uptime tells how long the process was away. After a
+ * reboot only the clock can tell. If the clock stood still or went back while the machine was off, the gap is unknown.
  */
 import { readFileSync } from 'node:fs'
 import type { Clock } from '../clock.ts'
 
 /** How long a machine has been up. */
 export interface Uptime {
-  /** Which boot it was; empty where the system does not say. */
+  /** The id of this boot; empty if the system has none. */
   readonly boot: string
-  /** Milliseconds of that boot. */
+  /** Milliseconds since the boot. */
   now(): number
 }
 
-/** Where the steady time was at a moment. */
+/** The steady time at one moment, with the clock and the uptime of that moment. */
 export interface TimeMark {
   readonly boot: string
   readonly uptimeMs: number
   readonly clockMs: number
   readonly steadyMs: number
-  /** Before this, times are not known to be as long ago as they say. */
+  /** Earlier times may be longer ago than they seem. */
   readonly reliableFromMs: number
 }
 
@@ -42,10 +41,10 @@ export class SteadyTime {
   readonly #clock: Clock
   readonly #uptime: Uptime
   readonly #beganMs: number
-  /** Times before this one are of a boot after which nobody knows how long the machine was off: they may be longer ago than they say. */
+  /** Earlier times are from before a shutdown of unknown length, so they may be longer ago than they seem. */
   readonly reliableFromMs: number
 
-  /** Goes on from the last mark; begins anew without one. */
+  /** Continues from the last mark, or starts anew without one. */
   constructor(clock: Clock, uptime: Uptime, mark?: TimeMark) {
     this.#clock = clock
     this.#uptime = uptime
@@ -58,7 +57,7 @@ export class SteadyTime {
     return this.#beganMs + this.#uptime.now()
   }
 
-  /** What the next process needs in order to go on. */
+  /** The mark from which the next process continues. */
   mark(): TimeMark {
     const { boot } = this.#uptime
     return {
@@ -70,17 +69,17 @@ export class SteadyTime {
     }
   }
 
-  /** What the clock, as it is set now, shows at a steady time: for people. */
+  /** Converts a steady time to the clock as it is set now, for display. */
   clockAt(steadyMs: number): number {
     return this.#clock.now() + steadyMs - this.now()
   }
 
-  /** Calls back once when a steady time has come, however far it is; the function returned prevents it. */
+  /** Calls back once when a steady time is reached, however far away it is. The returned function cancels. */
   wakeAt(steadyMs: number, callback: () => void): () => void {
     let cancel = (): void => undefined
     const wait = (): void => {
       cancel = this.#clock.schedule(Math.max(0, steadyMs - this.now()), () => {
-        // Timers end early where they would be longer than the system's longest, and by a fraction of a millisecond.
+        // A timer may fire early: by a fraction of a millisecond, or because the delay exceeds the system's maximum.
         if (this.now() < steadyMs) wait()
         else callback()
       })
@@ -97,7 +96,7 @@ function resume(clockMs: number, uptime: Uptime, mark: TimeMark | undefined): { 
   const upMs = uptime.now()
   const isSameBoot = uptime.boot !== '' && uptime.boot === mark.boot && upMs >= mark.uptimeMs
   if (isSameBoot) return { steadyMs: mark.steadyMs + upMs - mark.uptimeMs, isKnown: true }
-  // The machine has been up for so long at least, where it says which boot this is.
+  // If the system names its boots, this is a new one, so at least the uptime has passed.
   const leastMs = uptime.boot === '' ? 0 : upMs
   const byClockMs = clockMs - mark.clockMs
   return { steadyMs: mark.steadyMs + Math.max(leastMs, byClockMs), isKnown: byClockMs > leastMs + STILL_MS }

@@ -1,13 +1,13 @@
-/** The transfers into this node's store, each shared by all gets and deliveries that want the same swarm; the last one to let go cancels it. */
+/** The transfers into this node's store. All gets and deliveries that want the same swarm share one; the last to release it cancels it. */
 import type { DataPlane, ProgressListener, Ticket, Transfer } from '../data-plane/data-plane.ts'
 
-/** What a transfer brought. */
+/** The result of a transfer. */
 export type TransferResult = Awaited<Transfer['done']>
 
 /** One user's hold on a transfer. */
 export interface TransferHold {
   readonly done: Promise<TransferResult>
-  /** Lets go; without other holds the transfer is cancelled. Does nothing after the end or the second time. */
+  /** Releases the hold. The last release cancels the transfer. Does nothing after the end, or when called again. */
   release(): void
 }
 
@@ -61,7 +61,7 @@ export class Transfers {
     }
   }
 
-  /** The ticket of a running transfer whose swarm id begins so: what another node that asks for the id is given. */
+  /** The ticket of a running transfer whose swarm id has this prefix. Another node that asks for the id gets this ticket. */
   ticketOf(idPrefix: string): Ticket | undefined {
     for (const { ticket } of this.#running.values()) if (ticket.swarmId.startsWith(idPrefix)) return ticket
     return undefined

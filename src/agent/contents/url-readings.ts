@@ -1,14 +1,14 @@
 /**
- * What URLs stand for now, as their sources say.
+ * Finds the current content of a URL by asking its source.
  *
- * The rule: an order gets what the source has after the order was given. So each order has its source asked, by one small request where
- * the source can tell that nothing has changed, and one answer serves all orders that were given before it was asked for: of a thousand
- * that come together the first asks, and those that come meanwhile share the next answer. Nothing is taken unasked because it is young
- * enough; that is what RFC 9111 allows a cache, and who delivers a new version can't wait for the old one to age.
+ * An order gets the content that the source has after the order was given. So the source is asked for each order, with a small conditional
+ * request if it names versions. One answer serves all orders that were given before the request: of a thousand orders that come together,
+ * the first asks, and those that come meanwhile share the next answer. A content is never reused just because it is young. RFC 9111 allows
+ * that to a cache, but a user who delivers a new version cannot wait for the old one to expire.
  *
- * An order with other headers may be entitled to other bytes and is kept apart. The content of a URL is remembered in two places: on this
- * node (in the catalog, or with headers in memory only), and as a record on the keepers (source-records.ts). By that record a node that never
- * had the content asks the source only whether it has changed, and then names a member that holds it.
+ * An order with other headers may be entitled to other bytes, so it is kept apart. The content of a URL is remembered in two places: on
+ * this node (in the catalog, or only in memory if there are headers), and as a record on the keepers (source-records.ts). With that record,
+ * a node that never had the content only asks the source whether it has changed, and then names a member that holds it.
  */
 import { createHmac, randomBytes } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
@@ -27,11 +27,11 @@ import type { SteadyTime } from './steady-time.ts'
 
 /** How new a URL's content has to be. */
 export interface Freshness {
-  /** Read it whole, even where the source says that nothing has changed. */
+  /** Read the whole source, even if it says that nothing has changed. */
   readonly isFresh: boolean
-  /** Where the source can't be reached, the last content that it gave will do. */
+  /** Accept the last known content if the source cannot be reached. */
   readonly mayBeStale: boolean
-  /** When the order was given, by this node's steady time: what the source answers from then on serves it. */
+  /** The time of the order, by this node's steady time. Any request to the source from then on serves it. */
   readonly since: number
 }
 
@@ -59,13 +59,13 @@ interface Reading {
   /** Resolves once the source has answered. */
   readonly publication: Promise<UrlContent>
   state: 'asked' | 'reading' | 'read'
-  /** What it gave, once it was read to its end. */
+  /** The resulting content, once the source was read to its end. */
   contentId?: string
 }
 
 /** URLs with headers whose content is remembered. */
 const MAX_PRIVATE_NAMES = 4096
-/** An answer is kept for orders that were given before it and come later: as long as starting a command and a call may take, ms. */
+/** An answer is kept this long for orders that were given before it but arrive later, ms. That covers starting a command and one call. */
 const KEEP_MS = 60_000
 
 /** The sources that this node reads. */
@@ -80,7 +80,7 @@ export class UrlReadings {
   readonly #privateNames = new Map<string, KnownName>()
   readonly #privateKey = randomBytes(32)
 
-  /** Whoever has another URL for what was read shows at the source that it holds: in a secured cluster members don't answer for each other. */
+  /** In a secured cluster, an order with another URL of the same object must prove at the source that its own URL is valid. */
   readonly #mustProve: boolean
 
   constructor(parts: {
@@ -129,10 +129,11 @@ export class UrlReadings {
     }
   }
 
-  /** A member has opened a source that is not for everybody: from now on it may have the content by its id, too. False for other sources. */
+  /** Notes that a member has opened a private source, so that it may also have the content by its id. Returns false for public sources. */
   proved(source: UrlSource, { sealed }: Publication, member: string): boolean {
     if (!this.isPrivate(source)) return false
-    sealed.then(({ contentId }) => this.#known.record({ t: 'given', contentId, to: `name=${member}` })).catch(() => undefined) // Then it has it by the URL alone.
+    // The member can still get it by the URL.
+    sealed.then(({ contentId }) => this.#known.record({ t: 'given', contentId, to: `name=${member}` })).catch(() => undefined)
     return true
   }
 
@@ -146,19 +147,19 @@ export class UrlReadings {
     return this.#known.record({ t: 'given', contentId, to: '' })
   }
 
-  /** The id of the last content that this node knows a URL to have stood for. None for a source that has to answer for each asker. */
+  /** The id of the last content that this node knows for a URL. Undefined for a source that must authorize each asker. */
   lastId(source: UrlSource): string | undefined {
     return isOpen(source) ? this.#nameOf(this.#key(source))?.contentId : undefined
   }
 
-  /** Remembers what a URL stands for. */
+  /** Remembers the content of a URL. */
   async name(source: UrlSource, contentId: string): Promise<void> {
     const key = this.#key(source)
-    // Who read the source knows its version as well.
+    // Keep a record of the same content: if this node read the source, that record has the version too.
     if (this.#nameOf(key)?.contentId !== contentId) await this.#remember(key, { contentId })
   }
 
-  /** The last content of a source that cannot be reached. Only the source can tell whether headers or a signature hold, so these get none. */
+  /** The last content of an unreachable source. Orders with headers or a signature get none, because only the source can check those. */
   async #lastForAll({ source, key, findHolder }: Question): Promise<UrlContent | undefined> {
     if (!isOpen(source)) return undefined
     const record = await this.#records?.find(this.#identity(source))
@@ -180,7 +181,7 @@ export class UrlReadings {
           if (shared === undefined) return await this.#read(question)
           return this.#mustProve && last.url !== source.url ? await this.#proven(source, key, shared) : shared
         } catch (error) {
-          // Another URL of the same object may have another signature, which still holds.
+          // Another URL of the same object may have another signature, which is still valid.
           if (last.url === source.url || !isRefusal(error)) throw error
           refused.add(last)
         }
@@ -191,12 +192,12 @@ export class UrlReadings {
     }
   }
 
-  /** Asks the source by another URL of the same object whether it still gives what was read: that is small where it names versions, else it is read again. */
+  /** Proves another URL of the same object at the source. The request is small if the source names versions; otherwise it is read again. */
   async #proven({ url, headers }: UrlSource, key: string, shared: UrlContent): Promise<UrlContent> {
     return (await this.#publications.url(url, headers, shared.version ?? this.#nameOf(key)?.version)) ?? shared
   }
 
-  /** The content of a reading that has ended; undefined where nobody has that any more. */
+  /** The content of a finished reading; undefined if no member has it any more. */
   async #again({ publication }: Reading, { findHolder }: Question): Promise<UrlContent | undefined> {
     const { sealed, ticket } = await publication
     return this.#wherever({ ...(await sealed), name: ticket.name }, findHolder)
@@ -218,7 +219,7 @@ export class UrlReadings {
       reading.state = 'read'
       reading.contentId = contentId
       this.#clock.schedule(KEEP_MS, forget)
-      // One that was asked later knows better.
+      // A later reading has the newer result.
       if (this.#readings.get(key) !== reading) return
       const known = { contentId, ...(version === undefined ? {} : { version }) }
       const shared = recorded.then((record) => this.#share(source, { ...known, totalBytes, name }, record))
@@ -234,25 +235,25 @@ export class UrlReadings {
     return publication
   }
 
-  /** Tells the keepers what a source gave, unless they know it. */
+  /** Tells the keepers the content of a source, unless they know it already. */
   async #share(source: UrlSource, gave: Omit<SourceRecord, 'isOpen'>, before: SourceRecord | undefined): Promise<void> {
     const record = { ...gave, isOpen: isOpen(source) || (before?.contentId === gave.contentId && before.isOpen) }
     if (!isDeepStrictEqual(record, before)) await this.#records?.keep(this.#identity(source), record)
   }
 
-  /** Nobody gets it by its id who has not shown at the source that he may have it. */
+  /** Restricts the content, by its ids, to members that have proved their access at the source. */
   #keepFrom(publication: Promise<Publication>): void {
     publication
       .then(({ ticket, sealed }) =>
         Promise.all([this.keepPrivate(ticket.swarmId), sealed.then(({ contentId }) => this.keepPrivate(contentId))]),
       )
-      .catch(() => undefined) // There is no content, or no disk that could give it.
+      .catch(() => undefined) // The reading failed, or the disk cannot be written: there is no content to protect.
   }
 
   async #ask(question: Question, running: UrlContent | undefined, record: SourceRecord | undefined): Promise<UrlContent> {
     const { source, key, isFresh, findHolder } = question
     const { url, headers } = source
-    // A source that names no version can't say whether it has another one by now: whoever comes while it is read gets what is read.
+    // A source without versions cannot say whether it has changed, so orders that come during a reading share that reading.
     if (running !== undefined && running.version === undefined && !isFresh) return running
     const held = running ?? (record === undefined ? await this.#held(key) : undefined)
     const version = isFresh ? undefined : (held ?? record)?.version
@@ -270,7 +271,7 @@ export class UrlReadings {
     return changed
   }
 
-  /** What is complete here of a URL, with the version that the source is to be asked for. */
+  /** The complete content of a URL on this node, with the version for the conditional request. */
   async #held(key: string): Promise<Publication | undefined> {
     const { contentId = '', version } = this.#nameOf(key) ?? {}
     const here = version === undefined ? undefined : await this.#here(contentId)
@@ -282,7 +283,7 @@ export class UrlReadings {
     return info === undefined ? undefined : this.#publications.ofContent(info)
   }
 
-  /** A content from here, else from a member. It keeps the source's name for it: whoever holds it may know it by another one. */
+  /** Finds a content here, or else at a member. It keeps the source's name, because the holder may know it by another one. */
   async #wherever(content: Sealed & { readonly name: string }, findHolder: FindHolder): Promise<UrlContent | undefined> {
     const { contentId, totalBytes, version, name } = content
     const here = await this.#here(contentId)
@@ -315,14 +316,14 @@ export class UrlReadings {
   }
 
   #identity(source: UrlSource): SourceIdentity {
-    // A source that somebody else has chosen proves nothing, whatever it is said to stand for.
+    // A key given by the user counts only together with the host. Otherwise a member could prove access at a server of its own.
     const key = this.#mustProve && source.key !== undefined ? `${new URL(source.url).host} ${source.key}` : keyOf(source)
     const names = Object.keys(source.headers).toSorted()
     return { key, headers: names.length === 0 ? '' : JSON.stringify(names.map((name) => [name, source.headers[name]])) }
   }
 }
 
-/** Tells whoever gave an order that its content is not known to be the current one. */
+/** The warning for a user whose order gets a content that may be out of date. */
 export function staleWarning({ params: { url = '', reason = '' } }: PolycastError): string {
   return `This is the last known content of ${url}, because the source could not be fetched: ${reason}.`
 }
@@ -333,15 +334,15 @@ function versioned(publication: Publication, version: string | undefined): Publi
     : { ...publication, version, sealed: publication.sealed.then((sealed) => ({ ...sealed, version })) }
 }
 
-/** Whether everybody may read a source who knows where it is. */
+/** Whether a source needs neither headers nor a signature. */
 function isOpen({ url, headers }: UrlSource): boolean {
   return Object.keys(headers).length === 0 && unsignedUrl(url) === url
 }
 
-/** How the keys of sources with headers begin: no URL does, and no key that somebody gives may. */
+/** The prefix of the keys of sources with headers. No URL begins with it, and a key given by a user must not. */
 const PRIVATE = '\0'
 
-/** Whether the source refuses this URL, and not everybody. */
+/** Whether the source refuses this particular URL, while it may serve others. */
 export function isRefusal(error: unknown): boolean {
   return isPolycastError(error, 'source-forbidden') || isPolycastError(error, 'source-not-found')
 }

@@ -1,4 +1,4 @@
-/** Finds who has all of a blob: among those that are known to, and where nobody is, among all members. One search serves all that ask meanwhile. */
+/** Finds a member that has a whole blob: first among the recorded holders, then among all members. Concurrent callers share one search. */
 import type { Clock } from '../clock.ts'
 import { remember } from '../remember.ts'
 import type { BlobCalls } from './blob-calls.ts'
@@ -11,7 +11,7 @@ import { openResult } from './messages.ts'
 import type { Openings } from './openings.ts'
 import type { Publications } from './publications.ts'
 
-/** Where all of a blob can be fetched. */
+/** The place from which a whole blob can be fetched. */
 export interface FoundBlob {
   readonly ticket: BlobTicket
   readonly giver: string
@@ -32,13 +32,13 @@ interface Parts {
 
 interface Search<T> {
   readonly found: Promise<T | undefined>
-  /** When it ended. */
+  /** The time at which the search ended. */
   endedAt: number
 }
 
-/** A node that was found is given to all that ask within this time, ms. */
+/** The result of a search is reused for this time, ms. */
 const FOUND_MS = 5_000
-/** One whom somebody has lost is looked for again after this time, ms. */
+/** If a caller has lost the holder that was found, the search is repeated no sooner than this, ms. */
 const DOUBTED_MS = 500
 /** How long a member may take to say whether it has a content, or a blob, ms. */
 const OPEN_MS = 2_000
@@ -56,21 +56,21 @@ export class WholeBlobs {
     this.#parts = parts
   }
 
-  /** Somebody who has what is known to have been the blob; undefined where nobody has it any more, which is noted. */
+  /** Finds a holder of the blob's recorded content. If no member has it any more, notes that and returns undefined. */
   find(digest: string, known: WholeBlob): Promise<FoundBlob | undefined> {
     return this.#once(this.#finds, digest, async () => {
       const { register, isSecured } = this.#parts
       const found = await (isSecured ? this.#findByDigest(digest, known) : this.#findById(known))
       if (found === undefined) {
         register.noteGone(digest)
-        // A node that gets it from now on is found.
+        // Do not cache the miss: a node may get the blob at any moment.
         this.#finds.delete(digest)
       } else if (!known.holders.includes(found.giver)) register.replaceHolders(digest, found, found.giver)
       return found
     })
   }
 
-  /** Somebody can't get the blob from one who was found: the next to ask has it looked for again. */
+  /** Notes that a caller cannot get the blob from the holder that was found, so that the next `find` searches again. */
   async doubt(digest: string, giver: string): Promise<void> {
     const last = this.#finds.get(digest)
     if (last === undefined || this.#parts.clock.now() - last.endedAt < DOUBTED_MS) return
@@ -95,7 +95,7 @@ export class WholeBlobs {
     return search.found
   }
 
-  /** The id of a content is only some member's word. A ticket that this node got for it, by its own rights, could be that of anything. */
+  /** The content id is only some member's claim. A ticket that this node got for that id, with its own rights, could open any content. */
   async #findByDigest(digest: string, { holders }: WholeBlob): Promise<FoundBlob | undefined> {
     for (const name of new Set([this.#parts.calls.selfName, ...holders])) {
       const found = await this.#askHolder(digest, name)
@@ -128,7 +128,8 @@ export class WholeBlobs {
         .catch(() => null) // the next one may have it
       if (answer?.contentId === contentId) return { ticket: answer.ticket, giver: name, contentId, totalBytes }
     }
-    const opened = await openings.id(contentId, { avoid: new Set(), isWhole: true, signal: closing }).catch(() => undefined) // this node ends
+    // this node shuts down
+    const opened = await openings.id(contentId, { avoid: new Set(), isWhole: true, signal: closing }).catch(() => undefined)
     if (opened?.owner === undefined) return undefined
     return { ticket: opened.ticket, giver: opened.owner.name, contentId, totalBytes }
   }
