@@ -1,8 +1,9 @@
 /**
- * Orders for the blobs of a repository, in the name of whoever needs them. In a secured cluster an order also says whether its blob is for everybody,
- * and can get its key (docs/specs/14-access.md §6).
+ * Builds the orders for the blobs of a repository, with the credential of the client that needs them. In a secured cluster an order also
+ * says whether its blob is public, and can get the blob's key (docs/specs/14-access.md §6).
  *
- * A key that a repository has given is kept, so its registry is asked for it once. It serves only those whom the registry has let in at this node.
+ * Keys are cached, so a registry is asked for each key once. A cached key serves only clients whose credential the registry has accepted at
+ * this node.
  */
 import type { BlobOrder } from '../contents/blob-supply.ts'
 import { fail } from '../errors.ts'
@@ -16,7 +17,7 @@ import { readBlobKey } from './registry-key.ts'
 export interface BlobOrdersParts {
   readonly access: ImageAccess
   readonly registry: RegistryClient
-  /** How registries are read. */
+  /** The settings for reading registries. */
   readonly source: HttpSourceOptions
   readonly isSecured: boolean
 }
@@ -28,7 +29,7 @@ export interface NamedBlob {
   readonly size: number | undefined
 }
 
-/** Keys that are kept: those of a thousand images. */
+/** Cached keys: enough for a thousand images. */
 const MAX_KEYS = 16_384
 
 export class BlobOrders {
@@ -40,7 +41,7 @@ export class BlobOrders {
     this.#parts = parts
   }
 
-  /** Errors: registry-failed, where no token can be had. */
+  /** Errors: registry-failed, if the registry gives no token. */
   async order(blob: NamedBlob, credential: Credential): Promise<BlobOrder> {
     const { access, registry, isSecured } = this.#parts
     const { repository, digest, size } = blob
@@ -56,12 +57,12 @@ export class BlobOrders {
     return { ...order, isPublic, key }
   }
 
-  /** The key of a blob, where this node has it without asking. */
+  /** The cached key of a blob. */
   keyOf({ repository, digest }: Omit<NamedBlob, 'size'>): string | undefined {
     return this.#keys.get(formatImage({ ...repository, digest }))
   }
 
-  /** Keeps the key that a registry has given, here or to the origin of an order. */
+  /** Caches a key that a registry gave to this node, or to the origin of an order. */
   learnKey({ repository, digest }: Omit<NamedBlob, 'size'>, key: string): void {
     remember(this.#keys, formatImage({ ...repository, digest }), key, MAX_KEYS)
   }

@@ -1,6 +1,7 @@
 /**
- * One blob on its way to a client of the mirror. Whoever gives it may fail: then it goes on where it was, and where this node cannot keep it, or the cluster
- * cannot bring it, its bytes come from the registry past the store. A client that was given a manifest gets its blobs.
+ * Streams one blob to a client of the mirror. If the supply fails, the stream resumes at the same offset. If this node cannot store the
+ * blob, or the cluster cannot bring it, the bytes come straight from the registry, past the store. So a client that got a manifest also
+ * gets its blobs.
  */
 import type { ArrivingBlob, BlobOrder, BlobSupply } from '../contents/blob-supply.ts'
 import type { ServiceLog } from '../contents/calls.ts'
@@ -19,18 +20,18 @@ export interface BlobStreamOptions {
   /** For errors: `docker.io/library/nginx@sha256:…`. */
   readonly name: string
   readonly supply: BlobSupply
-  /** Made anew for each try: tokens of registries last for minutes. */
+  /** Builds a new order for each try, because registry tokens last only minutes. */
   readonly order: () => Promise<BlobOrder>
-  /** What the registry itself says to this client. */
+  /** Asks the registry whether it gives the blob to this client. */
   readonly askRegistry: () => Promise<Word>
   readonly openPast: (order: BlobOrder, signal: AbortSignal) => Promise<PassingBlob>
   readonly clock: Clock
   readonly log: ServiceLog
-  /** Told of bytes as they are handed on. */
+  /** Called for the bytes that are handed to the client. */
   readonly onBytes: (from: BlobOrigin, bytes: number) => void
 }
 
-/** The registry itself has said no, or gives other bytes: another way would bring the same. */
+/** The registry refused, or gave wrong bytes. Another way would have the same result. */
 const OF_THE_SOURCE: ReadonlySet<ErrorCode> = new Set([
   'source-not-found',
   'source-forbidden',
@@ -38,15 +39,15 @@ const OF_THE_SOURCE: ReadonlySet<ErrorCode> = new Set([
   'source-changed',
   'digest-mismatch',
 ])
-/** Whether a blob that breaks off so would break off again. A token may end while a long one is read: the next try has another one. */
+/** Whether a retry would fail with the same error. A refusal is worth a retry: the token may have expired during a long blob. */
 export function isOfTheSource(error: unknown): boolean {
   const { code } = asPolycastError(error)
   return OF_THE_SOURCE.has(code) && code !== 'source-forbidden'
 }
 
-/** A client that gets nothing for so long in the middle of a body hangs; better is to ask somebody else, ms. */
+/** After this time without a byte in the middle of a body, the stream tries another way, ms. */
 const STALL_MS = 60_000
-/** After so long without a first byte the registry is asked whether it gives the blob, ms. */
+/** After this time without a first byte, the registry is asked whether it gives the blob at all, ms. */
 const PATIENCE_MS = 30_000
 /** Tries without a new byte; the last one goes past the store. */
 const MAX_FAILURES = 3
@@ -63,7 +64,7 @@ export class BlobStream {
     this.#signal = signal
   }
 
-  /** Resolves once somebody gives it. Errors: as `BlobSupply.open`, as far as they are the registry's; cancelled. */
+  /** Resolves once the blob has a supplier. Errors: those of `BlobSupply.open` that come from the registry, cancelled. */
   static async open(options: BlobStreamOptions, signal: AbortSignal): Promise<BlobStream | Refusal> {
     const blob = await openPatiently(options, signal)
     return 'refusal' in blob ? blob : new BlobStream(options, blob, signal)
@@ -77,7 +78,7 @@ export class BlobStream {
     this.#blob.release()
   }
 
-  /** The bytes from one offset up to another; to its end where that is not known. */
+  /** Yields the bytes from one offset up to another. `end` is Infinity if the length is unknown. */
   async *read(first: number, end: number): AsyncGenerator<Uint8Array> {
     let at = first
     while (at < end) {
@@ -129,8 +130,8 @@ export class BlobStream {
 }
 
 /**
- * Waits for a blob that does not come as long as its registry gives it at all. One that is too busy for minutes says so to the client, which may know
- * better than to wait.
+ * Waits for a slow blob as long as its registry is willing to give it. If the registry stays busy, its refusal goes to the client, which
+ * may have a better option than waiting.
  */
 async function openPatiently(options: BlobStreamOptions, signal: AbortSignal): Promise<PassingBlob | Refusal> {
   const given = new AbortController()
@@ -144,7 +145,7 @@ async function openPatiently(options: BlobStreamOptions, signal: AbortSignal): P
     const word = await options.askRegistry()
     if (settled.signal.aborted || !isPassing(word)) continue
     given.abort()
-    // It may have come at the last moment.
+    // The blob may have opened at the last moment; release it then.
     opening.then(
       (blob) => ('refusal' in blob ? undefined : blob.release()),
       () => undefined,
@@ -170,7 +171,7 @@ async function openBlob(options: BlobStreamOptions, signal: AbortSignal, isPast:
   }
 }
 
-/** Opens a blob that is brought to the store. Where its registry refuses, that is asked once more: a token may have ended, or none was ever needed. */
+/** Opens a blob through the store. If the registry refuses, it is asked once more: the token may have expired, or none was fetched yet. */
 export async function openArriving(
   { supply, order, askRegistry }: Pick<BlobStreamOptions, 'supply' | 'order' | 'askRegistry'>,
   signal: AbortSignal,

@@ -1,10 +1,10 @@
-/** A body of bytes, the whole or ranges of it (RFC 9110 §14): what its head says, and its writing at the speed of the client. */
+/** An HTTP body of bytes, whole or in ranges (RFC 9110 §14): plans its status and headers, and writes it at the speed of the client. */
 import { randomBytes } from 'node:crypto'
 import type { ServerResponse } from 'node:http'
 import { discardRead } from '../data-plane/discard.ts'
 import type { ByteRange } from '../http/ranges.ts'
 
-/** A range with what goes before it, where there are several. */
+/** A range, with its part header in a multipart body. */
 export interface BodyPart extends ByteRange {
   readonly before: Buffer
 }
@@ -19,10 +19,10 @@ export interface BodyPlan {
 const TYPE = 'application/octet-stream'
 const NOTHING = Buffer.alloc(0)
 
-/** How `totalBytes` are answered; `ranges` as `parseRanges` gives them, at least one. */
+/** Plans the answer for a body of `totalBytes`. `ranges` come from `parseRanges`, and are at least one. */
 export function planBody(totalBytes: number, ranges: readonly ByteRange[] | undefined): BodyPlan {
   const asked = (ranges ?? []).reduce((sum, { first, last }) => sum + last - first + 1, 0)
-  // Whoever asks for more than there is gets the whole, as the RFC advises.
+  // If the ranges add up to more than the body, send the whole body, as the RFC advises.
   if (ranges === undefined || (ranges.length > 1 && asked > totalBytes)) {
     const parts = totalBytes === 0 ? [] : [{ first: 0, last: totalBytes - 1, before: NOTHING }]
     return { status: 200, headers: { 'content-type': TYPE, 'content-length': totalBytes }, parts, after: NOTHING }
@@ -33,7 +33,7 @@ export function planBody(totalBytes: number, ranges: readonly ByteRange[] | unde
     const headers = { 'content-type': TYPE, 'content-length': last - first + 1, 'content-range': `bytes ${first}-${last}/${totalBytes}` }
     return { status: 206, headers, parts: [{ first, last, before: NOTHING }], after: NOTHING }
   }
-  // In the order of the request: podman takes them so.
+  // Keep the order of the request, because podman expects it.
   const boundary = randomBytes(16).toString('hex')
   const parts = ranges.map(({ first, last }) => {
     const head = `\r\n--${boundary}\r\nContent-Type: ${TYPE}\r\nContent-Range: bytes ${first}-${last}/${totalBytes}\r\n\r\n`
@@ -49,7 +49,7 @@ export function planBody(totalBytes: number, ranges: readonly ByteRange[] | unde
   }
 }
 
-/** Writes bytes and waits while the client is behind. Resolves with false where it has left. Bytes that the data plane has read are freed afterwards. */
+/** Writes bytes and waits while the client is behind. Returns false if it has left. Buffers from the data plane are freed afterwards. */
 export async function writeBytes(response: ServerResponse, bytes: Uint8Array): Promise<boolean> {
   if (response.destroyed) return false
   if (bytes.length === 0 || response.write(bytes, () => discardRead(bytes))) return true

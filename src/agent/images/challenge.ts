@@ -1,9 +1,9 @@
-/** What a registry wants to be shown, by its header WWW-Authenticate (RFC 9110 §11.6.1): a list of schemes, each with parameters. */
+/** Parses a registry's header WWW-Authenticate (RFC 9110 §11.6.1): a list of schemes, each with parameters. */
 
 export interface Challenge {
   /** In lower case: `bearer`, `basic`. */
   readonly scheme: string
-  /** By names in lower case. */
+  /** The names are in lower case. */
   readonly parameters: Readonly<Record<string, string>>
 }
 
@@ -12,7 +12,7 @@ const MAX_HEADER = 16 * 1024
 const PART =
   /\s*(?:,\s*)*(?:(?<name>[\w!#$%&'*+.^`|~-]+)\s*=\s*(?:"(?<quoted>(?:[^"\\]|\\.)*)"|(?<bare>[^\s,"]*))|(?<scheme>[\w!#$%&'*+.^`|~-]+))/y
 
-/** The challenges of a header, in its order; what cannot be read ends the list. */
+/** The challenges of a header, in order. The list ends at the first text that cannot be parsed. */
 export function parseChallenges(header: string | undefined): Challenge[] {
   const found: { scheme: string; parameters: Record<string, string> }[] = []
   const text = (header ?? '').slice(0, MAX_HEADER)

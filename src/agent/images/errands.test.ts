@@ -4,7 +4,7 @@ import { turns } from '../test-time.ts'
 import { ManualClock } from '../manual-clock.ts'
 import { Errands, type Turn } from './errands.ts'
 
-/** Asks, and notes what came of it. */
+/** Asks a question and records its turn. */
 function asker(errands: Errands<string>, key: string = 'k'): { turn?: Turn<string> } {
   const asked: { turn?: Turn<string> } = {}
   void errands.take(key).then((turn) => (asked.turn = turn))

@@ -1,14 +1,15 @@
 /**
- * The side of a question's keeper: of all nodes that want to know the same of a registry, one is sent to ask it, and its answer is given to the others.
+ * The keeper's side of a question. Of all nodes that have the same question for a registry, one gets the errand to ask it. The others get
+ * its answer.
  *
- * An answer is given to those alone who were waiting when its errand was handed out: what a registry says afterwards is newer than their question, so that
- * nobody gets a tag as it was before he asked. Those who come meanwhile share the next errand, unless the answer holds for ever. Where many come one after
- * the other, errands are spaced.
+ * An answer goes only to the nodes that were waiting when its errand was handed out. It is then newer than their question, so no node gets
+ * an outdated tag. Nodes that come meanwhile share the next errand, unless the answer can never change. If nodes keep coming, errands are
+ * spaced out.
  */
 import type { Clock } from '../clock.ts'
 import { fail } from '../errors.ts'
 
-/** An answer, or the number of an errand: whoever gets that one asks the registry and tells the answer by this number. */
+/** An answer, or the number of an errand. The node with the errand asks the registry and reports the answer under this number. */
 export type Turn<Answer> = { readonly answer: Answer } | { readonly errand: number }
 
 interface Waiting<Answer> {
@@ -16,21 +17,21 @@ interface Waiting<Answer> {
 }
 
 interface Question<Answer> {
-  /** The errand under way, and who waits for its answer. */
+  /** The errand under way, and the nodes that wait for its answer. */
   errand: { readonly number: number; readonly waiting: Waiting<Answer>[]; readonly cancelLease: () => void } | undefined
-  /** Who came since. */
+  /** The nodes that came after that errand was handed out. */
   waiting: Waiting<Answer>[]
-  /** When the last errands were handed out. */
+  /** The times at which the last errands were handed out. */
   readonly handedOutAt: number[]
   cancelTimer: () => void
 }
 
-/** Whoever has not told an answer by then is gone, or gets none, ms: those who wait get what is known without it, or another one tries. */
+/** The time allowed for an errand, ms. After that the waiting nodes get the last known answer, or the next one of them is sent. */
 const LEASE_MS = 10_000
-/** No more errands of one question than this are handed out within this time, ms: the next one serves all who come meanwhile. */
+/** The most errands of one question within SPACING_MS. The next errand serves all nodes that come meanwhile. */
 const MAX_ERRANDS = 3
 const SPACING_MS = 1000
-/** Questions that are under way at once; whoever comes with another one asks for himself. */
+/** Questions under way at once. A node with a further question asks the registry itself. */
 const MAX_QUESTIONS = 10_000
 
 export class Errands<Answer> {
@@ -39,7 +40,7 @@ export class Errands<Answer> {
   readonly #known: (key: string) => Answer | undefined
   #next = 1
 
-  /** `known` gives what is known of a question where no answer comes. */
+  /** `known` gives the last known answer to a question whose errand has timed out. */
   constructor(clock: Clock, known: (key: string) => Answer | undefined = () => undefined) {
     this.#clock = clock
     this.#known = known
@@ -59,7 +60,10 @@ export class Errands<Answer> {
     })
   }
 
-  /** Tells the answer of an errand; undefined is none, so that another one has to go. One that `isLasting` is for those as well who came meanwhile. */
+  /**
+   * Reports the answer of an errand. If it is undefined, the next node is sent. With `isLasting` it also serves the nodes that came
+   * meanwhile.
+   */
   tell(key: string, number: number, answer: Answer | undefined, isLasting: boolean = false): void {
     const question = this.#questions.get(key)
     if (question?.errand?.number !== number) return

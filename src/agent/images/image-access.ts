@@ -1,14 +1,15 @@
 /**
- * What tags stand for, and who may have what: both are for a registry to say, and it is asked as little as that takes.
+ * Resolves tags and checks access to repositories. The registry decides both, and is asked as rarely as possible.
  *
- * A client that shows nothing gets what the registry gives to everybody: one node asks for all (keepers.ts). One that shows a credential has it tried at the
- * registry, once for each repository; that it was right holds for some minutes. Whoever may read a repository may have the manifests and blobs that are
- * known to be in it, wherever they come from; of anything else the registry is asked.
+ * A client without a credential gets the public answer, for which one node asks on behalf of all (keepers.ts). A client's credential is
+ * tried at the registry once for each repository, and a success is cached for some minutes. A client that may read a repository may have
+ * the manifests and blobs that are known to be in it, wherever their bytes come from. For anything else the registry is asked.
  *
- * A registry that is silent, busy or broken is replaced by what it said last, for a limited time: tags as well as rights.
+ * While a registry is silent, busy or broken, its last answers about tags and rights are used, for a limited time.
  *
- * In a secured cluster the word of a registry or of a member opens no private bytes: a client may run a registry, and a member may lie. A private manifest
- * is given only in a repository that has shown its bytes, to those whom that registry has let in at this node. Blobs: blob-orders.ts.
+ * In a secured cluster the claim of a registry or a member opens no private bytes: a client may run a registry, and a member may lie. A
+ * private manifest is given only in a repository that has shown its bytes, and only to clients that this registry has accepted at this
+ * node. For blobs see blob-orders.ts.
  */
 import type { Clock } from '../clock.ts'
 import { remember } from '../remember.ts'
@@ -21,24 +22,24 @@ import { identityOf, type Credential } from './registry-client.ts'
 import { isPassing, type RegistryWords } from './registry-words.ts'
 import { Rights } from './rights.ts'
 
-/** The words with which a registry sends somebody away. */
+/** A registry's refusal. */
 export interface Refusal {
   readonly refusal: Word
 }
 
-/** What a reference stands for. */
+/** The manifest that a reference resolves to. */
 export interface Resolved extends Target {
-  /** Where the registry does not tell: how old its last word is, ms, and why it is silent. */
+  /** Set if the registry did not answer: the age of its last answer in ms, and the reason. */
   readonly stale?: { readonly ageMs: number; readonly reason: string }
 }
 
-/** How somebody stands with a repository. */
+/** A client's access to a repository. */
 export interface Right {
-  /** The credential by which manifests and blobs are read for him. */
+  /** The credential with which manifests and blobs are read for this client. */
   readonly shown: Credential
-  /** Whatever is read so is for everybody. */
+  /** Whether everything that is read with `shown` is public. */
   readonly isPublic: boolean
-  /** He may have what this node has got from the repository before. */
+  /** Whether the client may have the data that this node got from the repository earlier. */
   readonly isLetIn: boolean
 }
 
@@ -46,18 +47,18 @@ export interface ImageAccessOptions {
   readonly words: RegistryWords
   readonly book: ImageBook
   readonly clock: Clock
-  /** How long the last words of a registry count while it is silent, ms. */
+  /** How long the last answers of a silent registry stay valid, ms. */
   readonly staleMs: number
-  /** Whether manifests and blobs of a registry go to whoever knows their digest. */
+  /** Whether manifests and blobs of a registry go to any client that knows their digest. */
   readonly isOpen: (host: string) => boolean
   readonly isSecured: boolean
 }
 
-/** With something to fall back on, a registry is not waited for any longer, ms. */
+/** The timeout for a registry if an older answer is there to fall back on, ms. */
 const IMPATIENT_MS = 8_000
-/** That a repository is open to all is written down again after so long, ms. */
+/** The record that a repository is public is renewed after this time, ms. */
 const PUBLIC_AGAIN_MS = 60_000
-/** Blobs that were proven one by one. */
+/** The size of the cache of blobs whose access was checked one by one. */
 const MAX_PROVEN_BLOBS = 4096
 
 /** Longer manifests are fetched by each node for itself. */
@@ -70,9 +71,9 @@ export class ImageAccess {
   readonly #options: ImageAccessOptions
   readonly #keepers: Keepers
   readonly #rights: Rights
-  /** Questions in somebody's name that are under way: a client often asks for many blobs at once. */
+  /** Running requests with a credential. They are shared, because a client often asks for many blobs at once. */
   readonly #asking: Map<string, Promise<Word>> = new Map()
-  /** Sizes of blobs that registries gave to somebody though no known manifest lists them, by repository, blob and credential. */
+  /** The sizes of blobs that a registry gave although no known manifest lists them, by repository, blob and credential. */
   readonly #provenBlobs: Map<string, number | undefined> = new Map()
 
   constructor(options: ImageAccessOptions, keepers: (memory: KeeperMemory) => Keepers) {
@@ -94,13 +95,13 @@ export class ImageAccess {
     const name = formatImage(repository)
     const isProven = (maxAgeMs?: number): boolean => credential !== undefined && this.#rights.isProven(name, credential, maxAgeMs)
     if (isProven()) return { shown: credential, isPublic: false, isLetIn: true }
-    // That a repository is public may be a member's word. Reading it without a credential finds out.
+    // Only a member may have claimed that the repository is public. Reading it without a credential puts that to the test.
     const isSaidPublic = this.#rights.may(name, undefined) || this.#rights.may(name, undefined, staleMs)
     if (credential === undefined || isSaidPublic) return { shown: undefined, isPublic: true, isLetIn: false }
     return { shown: credential, isPublic: false, isLetIn: isProven(staleMs) }
   }
 
-  /** What a tag stands for now, to somebody with this credential. */
+  /** Resolves a tag for a client with this credential. */
   async tag(repository: Repository, tag: string, credential: Credential): Promise<Resolved | Refusal> {
     const word = await this.#head(repository, tag, credential)
     const target = targetOf(word)
@@ -108,7 +109,7 @@ export class ImageAccess {
     return (isPassing(word) ? this.#lastOf(repository, tag, credential, word) : undefined) ?? { refusal: word }
   }
 
-  /** Why somebody may not have a manifest; undefined where he may. */
+  /** Checks a client's access to a manifest. Returns the refusal, or undefined if access is allowed. */
   async manifest(repository: Repository, digest: string, credential: Credential): Promise<Refusal | undefined> {
     const name = formatImage(repository)
     if (this.#options.isOpen(repository.host)) return undefined
@@ -121,7 +122,7 @@ export class ImageAccess {
     return isPassing(word) && this.#lastOf(repository, digest, credential, word) !== undefined ? undefined : { refusal: word }
   }
 
-  /** The size of a blob, where it is known, for somebody who may have it. */
+  /** Checks a client's access to a blob. Returns the refusal, or the blob's size as far as it is known. */
   async blob(repository: Repository, digest: string, credential: Credential): Promise<{ readonly size: number | undefined } | Refusal> {
     const listed = this.#options.book.known.blobIn(formatImage(repository), digest)
     if (this.#options.isOpen(repository.host)) return { size: listed?.size }
@@ -134,7 +135,7 @@ export class ImageAccess {
     return { size: word.size }
   }
 
-  /** What the registry itself says to somebody who wants a blob. */
+  /** Asks the registry itself whether it gives a blob for this credential. */
   async registryOnBlob(repository: Repository, digest: string, credential: Credential): Promise<Word> {
     const { words } = this.#options
     const ask = (): Promise<Word> => words.blob(repository, digest, identityOf(credential))
@@ -146,7 +147,7 @@ export class ImageAccess {
     return word
   }
 
-  /** A manifest for somebody who may have it: from here, from its keeper, or from the registry. */
+  /** Gets a manifest for a client whose access was checked: from this node, from its keeper, or from the registry. */
   async fetch(repository: Repository, digest: string, credential: Credential, size: number = 0): Promise<KnownManifest | Refusal> {
     const { shown, isPublic, isLetIn } = this.rightOf(repository, credential)
     const here = isLetIn || this.#isForAll(digest) ? this.known(repository, digest) : undefined
@@ -156,14 +157,14 @@ export class ImageAccess {
       status === 200 ? manifest !== undefined && manifest.length <= MAX_TOLD_CHARACTERS : shown === undefined
     const isAskedForAll = isPublic && size <= MAX_TOLD_BYTES
     let word = isAskedForAll ? await this.#keepers.ask(`${MANIFEST}${digest}`, () => ask(shown), isShared) : await ask(shown)
-    // That others were refused says nothing of this credential.
+    // A refusal of other nodes says nothing about this credential.
     const isAskedAgain = word.status !== 200 && credential !== undefined && isPublic
     if (isAskedAgain) word = await ask(credential)
     if (!this.#keep(digest, word, isPublic && (!isAskedAgain || shown === credential))) return { refusal: word }
     return this.#given(repository, digest)!
   }
 
-  /** A manifest that is here, and may be taken for one of the repository. */
+  /** A manifest that is here and may count as part of the repository. */
   known(repository: Repository, digest: string): KnownManifest | undefined {
     const isOwn = this.#isForAll(digest) || this.#options.book.known.isGiven(formatImage(repository), digest)
     return isOwn ? this.#given(repository, digest) : undefined
@@ -173,7 +174,7 @@ export class ImageAccess {
     return !this.#options.isSecured || this.#options.book.known.isOpen(digest)
   }
 
-  /** A manifest that is here, and known to be of the repository from now on. */
+  /** Returns a manifest that is here, and notes that it belongs to the repository. */
   #given(repository: Repository, digest: string): KnownManifest | undefined {
     const { book } = this.#options
     const found = book.known.manifest(digest)
@@ -182,7 +183,7 @@ export class ImageAccess {
     return found
   }
 
-  /** Takes over a manifest of a repository that another node gives. */
+  /** Stores a manifest of a repository that another node has sent. */
   learnManifest(
     repository: Repository,
     { digest, mediaType, base64 }: { readonly digest: string; readonly mediaType: string; readonly base64: string },
@@ -193,7 +194,7 @@ export class ImageAccess {
       this.#given(repository, digest)
   }
 
-  /** Takes over what another node was told by a registry, so long ago. */
+  /** Stores the target of a reference that another node got from the registry `ageMs` ago. */
   learnReference(
     repository: Repository,
     reference: string,
@@ -235,11 +236,11 @@ export class ImageAccess {
     return word
   }
 
-  /** What a reference stood for when the registry last told, here or to its keeper. */
+  /** The last known target of a reference, from this node or from the reference's keeper. */
   #lastOf(repository: Repository, reference: string, credential: Credential, { last, reason, status }: Word): Resolved | undefined {
     const { book, clock, staleMs } = this.#options
     const name = formatImage(repository)
-    // Keepers remember what everybody may know.
+    // Keepers remember only public answers, so the repository is public.
     if (last !== undefined) this.#rights.prove(name, undefined, last.ageMs)
     const own = book.known.reference(name, reference)
     const known = [
@@ -252,7 +253,7 @@ export class ImageAccess {
     return { digest, mediaType, size, stale: { ageMs, reason: reason ?? `HTTP ${status}` } }
   }
 
-  /** Remembers whether a repository is somebody's to read. */
+  /** Notes from a registry's answer whether this credential may read the repository. */
   #judge(repository: Repository, credential: Credential, { status }: Word): void {
     const { book, clock } = this.#options
     const name = formatImage(repository)
@@ -293,7 +294,7 @@ export class ImageAccess {
     return { ...word, last: { digest, mediaType, size, ageMs: Math.max(0, clock.now() - at) } }
   }
 
-  /** Takes over a manifest whose bytes are told, if they are those that its digest names. */
+  /** Stores the manifest in an answer, if its bytes match the digest. */
   #keep(digest: string, { status, mediaType = '', manifest: base64 }: Word, isForAll: boolean): boolean {
     const { book } = this.#options
     if (status !== 200 || base64 === undefined || !hasDigest(Buffer.from(base64, 'base64'), digest)) return false

@@ -1,4 +1,7 @@
-/** What a node knows of images, over its restarts: each change goes to a log in its data directory. A disk that is full costs the memory of it, and no pull. */
+/**
+ * Keeps a node's knowledge of images across restarts: each change goes to a log in the data directory. A full disk loses these records, but
+ * fails no pull.
+ */
 import { mkdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import type { ServiceLog } from '../contents/calls.ts'
@@ -10,7 +13,7 @@ export class ImageBook {
   readonly known: ImageKnowledge = new ImageKnowledge()
   readonly #log: ServiceLog
   #records: RecordLog | undefined
-  /** The last record could not be written, and that was said. */
+  /** The last record could not be written, and the warning was logged. */
   #isFailing = false
 
   private constructor(log: ServiceLog) {
@@ -42,7 +45,7 @@ export class ImageBook {
 
   async close(): Promise<void> {
     const records = this.#records
-    // A member may still be told something: that is not written down.
+    // Calls from members may still bring records. Those are not written.
     this.#records = undefined
     await records?.close()
   }

@@ -2,11 +2,11 @@
 
 /** Asks the keeper of a question. */
 export const ASK_CALL = 'images.ask'
-/** Tells it what a registry said. */
+/** Reports a registry's answer to the keeper. */
 export const TELL_CALL = 'images.tell'
-/** Orders a node to bring an image to its store, or asks how it stands with that. */
+/** Orders a node to bring an image to its store, or asks for the progress of that order. */
 export const BRING_CALL = 'images.bring'
-/** Tells the origin of such an order how its sender stands. */
+/** Reports the caller's progress to the origin of such an order. */
 export const STANDING_CALL = 'images.standing'
 /** Tells a node that such an order is over. */
 export const LEAVE_CALL = 'images.leave'

@@ -2,48 +2,48 @@
 
 /** An image that this node has given to a container engine. */
 export interface ImageInfo {
-  /** As it is pulled: `docker.io/library/nginx:1.27`, with its digest where it was pulled without a tag. */
+  /** The name that was pulled: `docker.io/library/nginx:1.27`, or with a digest if it was pulled without a tag. */
   name: string
   registry: string
   repository: string
   tag?: string
-  /** Of the manifest, or of the index of several platforms. */
+  /** The digest of the manifest, or of the index of several platforms. */
   digest: string
   mediaType: string
-  /** Those that were pulled here. */
+  /** The platforms that were pulled here. */
   platforms: string[]
-  /** Config and layers of what was pulled. */
+  /** The size of the pulled configs and layers. */
   totalBytes: number
-  /** Of these, what the store of this node has. */
+  /** The part of `totalBytes` that this node's store has. */
   haveBytes: number
   /** Milliseconds since 1970. */
   pulledAt: number
   from: ImageOrigins
 }
 
-/** Where the bytes came from that engines were given, or that an order has brought here, all together. */
+/** The bytes that engines got, or that an order brought here, summed by origin. */
 export interface ImageOrigins {
   registry: number
   peers: number
-  /** Made of an older layer and what differs. */
+  /** Rebuilt from an older layer and a difference. */
   difference: number
   disk: number
 }
 
-/** A config, a layer, or what else a manifest lists. */
+/** A config, a layer, or another blob that a manifest lists. */
 export interface ImageBlob {
   digest: string
   mediaType: string
   totalBytes: number
   /** The store has all of it. */
   isHere: boolean
-  /** Left out where nobody asked for it here. */
+  /** Missing if the blob was never requested here. */
   given?: BlobGiven
 }
 
 export interface BlobGiven {
   from: ImageOrigins
-  /** Of the last time, ms: until the first byte was there, and until the last had gone. */
+  /** The times of the last request until the first byte and until the last one, ms. */
   firstMs: number
   totalMs: number
   /** Milliseconds since 1970. */

@@ -1,4 +1,4 @@
-/** Which older builds of a layer a node thinks of. */
+/** The older builds that a node considers for a layer. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
@@ -6,7 +6,7 @@ import { ImageKnowledge } from './image-knowledge.ts'
 
 const digestOf = (text: string): string => `sha256:${createHash('sha256').update(text).digest('hex')}`
 
-/** Knows images of one repository: names of layers with their sizes, the oldest image first. */
+/** Knowledge of the images of one repository, the oldest first. Each image is given as layer names with sizes. */
 function knowing(...images: readonly Record<string, number>[]): ImageKnowledge {
   const known = new ImageKnowledge()
   for (const [at, layers] of images.entries()) {

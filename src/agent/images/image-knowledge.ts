@@ -1,17 +1,17 @@
 /**
- * What a node knows of images: manifests with the repositories that have them, what tags stood for last, what was pulled here, and where the bytes of blobs
- * came from. It is made of records, which image-book.ts keeps on the disk, and says how things are by the same records.
+ * A node's knowledge of images: manifests with their repositories, the last targets of tags, the pulls at this node, and the origins of the
+ * blobs' bytes. It is built from records, which image-book.ts keeps on disk, and can list its state as such records.
  *
- * Each list has a limit; what was used longest ago goes first.
+ * Each list has a limit, and evicts its least recently used entry first.
  */
 import { remember } from '../remember.ts'
 import { readManifest, type Descriptor, type OciManifest } from './oci-manifest.ts'
 
-/** Where bytes that were given to a client came from; `difference` is a layer made of the one before it. */
+/** The origins of the bytes that a client gets. `difference` means a layer that was rebuilt from an older one. */
 export const BLOB_ORIGINS = ['registry', 'peers', 'difference', 'disk'] as const
 export type BlobOrigin = (typeof BLOB_ORIGINS)[number]
 
-/** What a tag, or a digest, stands for. */
+/** The manifest that a tag or a digest resolves to. */
 export interface Target {
   readonly digest: string
   readonly mediaType: string
@@ -22,11 +22,11 @@ export interface Target {
 export type ImageRecord =
   | { readonly t: 'manifest'; readonly digest: string; readonly mediaType: string; readonly base64: string }
   | { readonly t: 'in'; readonly repository: string; readonly digest: string }
-  /** In a secured cluster: a manifest that is for everybody. */
+  /** In a secured cluster: a public manifest. */
   | { readonly t: 'open'; readonly digest: string }
-  /** Its registry gave a manifest of it to somebody who showed nothing. */
+  /** The registry gave a manifest of this repository without a credential. */
   | { readonly t: 'public'; readonly repository: string; readonly at: number }
-  /** What a tag, or a digest, was found to stand for; `isPublic` where the registry said so to somebody who showed nothing. */
+  /** The target of a tag or a digest. With `isPublic` the registry told it without a credential. */
   | ({
       readonly t: 'reference'
       readonly repository: string
@@ -37,13 +37,13 @@ export type ImageRecord =
   | { readonly t: 'pull'; readonly repository: string; readonly tag?: string; readonly digest: string; readonly at: number }
   | ({ readonly t: 'blob'; readonly digest: string } & BlobFigures)
 
-/** How the bytes of a blob went to clients of this node. */
+/** Figures on how a blob was served to the clients of this node. */
 export interface BlobFigures {
-  /** Of the last time: until the first byte was there, and until the last one had gone. */
+  /** The times of the last request until the first byte and until the last one. */
   readonly firstMs: number
   readonly ms: number
   readonly at: number
-  /** Bytes of all times. */
+  /** The bytes of all requests, by origin. */
   readonly from: Readonly<Partial<Record<BlobOrigin, number>>>
 }
 
@@ -61,9 +61,9 @@ const MAX_PUBLIC = 4096
 const MAX_PULLS = 1024
 const MAX_BLOBS = 16_384
 
-/** Older builds that are told of a blob. */
+/** The most older builds that are named for a blob. */
 const MAX_OLDER_BUILDS = 8
-/** A layer that is longer or shorter than another one by this factor is no older build of it. */
+/** Two layers whose sizes differ by more than this factor are not taken for builds of each other. */
 const MAX_GROWTH = 4
 
 export class ImageKnowledge {
@@ -121,35 +121,35 @@ export class ImageKnowledge {
     return found
   }
 
-  /** Whether a manifest is for everybody in a secured cluster. */
+  /** Whether a manifest is public in a secured cluster. */
   isOpen(digest: string): boolean {
     return this.#open.has(digest)
   }
 
-  /** Whether a repository is known to have a manifest: it was given there, or an index of it lists it. */
+  /** Whether a repository is known to have a manifest: the manifest was given there, or one of its indexes lists it. */
   has(repository: string, digest: string): boolean {
     const digests = this.#repositories.get(repository)
     return digests !== undefined && (digests.has(digest) || this.#listed(digests, (manifest) => manifest.manifests, digest) !== undefined)
   }
 
-  /** Whether a manifest itself was given in a repository: `blobIn` and `olderBuilds` look at these alone. */
+  /** Whether a manifest itself was given in a repository. `blobIn` and `olderBuilds` look only at such manifests. */
   isGiven(repository: string, digest: string): boolean {
     return this.#repositories.get(repository)?.has(digest) === true
   }
 
-  /** Whether the registry has named this digest for a tag of the repository, or for itself. */
+  /** Whether the registry has named this digest as the target of a reference in the repository. */
   isNamed(repository: string, digest: string): boolean {
     return this.#named.has(`${repository} ${digest}`)
   }
 
-  /** A blob as a manifest of the repository lists it, with the digest of that. */
+  /** The descriptor of a blob in a manifest of the repository, with that manifest's digest. */
   blobIn(repository: string, digest: string): (Descriptor & { readonly manifest: string }) | undefined {
     return this.#listed(this.#repositories.get(repository) ?? [], (manifest) => manifest.blobs, digest)
   }
 
   /**
-   * Blobs that may be older builds of one, the likeliest first: those at its place in other manifests of the same repository, counted from the first layer or
-   * from the last one.
+   * Blobs that may be older builds of this one, the likeliest first. They are the layers at the same position in other manifests of the
+   * same repository, counted from the first layer or from the last.
    */
   olderBuilds(digest: string): string[] {
     const found = new Set<string>()
@@ -171,7 +171,7 @@ export class ImageKnowledge {
     return this.#references.get(`${repository} ${reference}`)
   }
 
-  /** Repositories that their registry shows to everybody, with when it last did. */
+  /** The public repositories, each with the time at which its registry last confirmed that. */
   get publicRepositories(): ReadonlyMap<string, number> {
     return this.#public
   }
@@ -180,7 +180,7 @@ export class ImageKnowledge {
     return this.#public.get(repository)
   }
 
-  /** The last one comes last. */
+  /** The pulls, the newest last. */
   pulls(): Pull[] {
     return [...this.#pulls.values()]
   }

@@ -1,4 +1,4 @@
-/** The images that were pulled here, as people want to see them: put together from what is noted and what the store has. */
+/** The images that were pulled here, for display. The views combine the node's records with the contents of its store. */
 import type { BlobSupply } from '../contents/blob-supply.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import { fail } from '../errors.ts'
@@ -8,9 +8,9 @@ import { BLOB_ORIGINS, type BlobFigures, type KnownManifest, type Pull } from '.
 import { platformText } from './oci-manifest.ts'
 import { parseImage, splitHost, type ImageName } from './reference.ts'
 
-/** The config of an image is read for its platform; no real one is longer. */
+/** The config of an image is read to find its platform. No real config is longer than this. */
 const MAX_CONFIG_BYTES = 1024 * 1024
-/** Of a digest, as people type it. */
+/** The beginning of a digest, as users type it. */
 const DIGEST_PREFIX = /^(?:sha256:|sha512:)?[0-9a-f]{8,128}$/
 
 export class ImageViews {
@@ -24,7 +24,7 @@ export class ImageViews {
     this.#dataPlane = parts.dataPlane
   }
 
-  /** The last pulled one first. */
+  /** The most recent pull comes first. */
   async list(): Promise<ImageInfo[]> {
     const images: ImageInfo[] = []
     for (const pull of this.#book.known.pulls().toReversed()) {
@@ -34,7 +34,10 @@ export class ImageViews {
     return images
   }
 
-  /** By its name, by a digest of it or of one of its blobs, or by the beginning of one. Errors: image-name-invalid, image-not-found. */
+  /**
+   * Finds an image by its name, or by a digest (or digest prefix) of it or of one of its blobs. Errors: image-name-invalid,
+   * image-not-found.
+   */
   async show(reference: string): Promise<ImageDetail> {
     const pulls = this.#book.known.pulls().toReversed()
     const named = parseImage(reference)
@@ -72,7 +75,7 @@ export class ImageViews {
     }
   }
 
-  /** The manifests with the blobs that an engine was given: of an index those that were fetched. */
+  /** The image's manifest or, for an index, those of its manifests that were fetched. */
   #manifestsOf(digest: string): KnownManifest[] {
     const manifest = this.#book.known.manifest(digest)
     if (manifest === undefined || manifest.content.manifests.length === 0) return manifest === undefined ? [] : [manifest]
@@ -87,7 +90,7 @@ export class ImageViews {
     return (await Promise.all(told)).filter((platform) => platform !== undefined)
   }
 
-  /** An image alone tells its platform in its config, if that is one. */
+  /** An image without an index names its platform in its config. */
   async #platformIn({ content }: KnownManifest): Promise<string | undefined> {
     const config = content.blobs[0]
     const contentId = config === undefined || config.size > MAX_CONFIG_BYTES ? undefined : await this.#supply.held(config.digest)
@@ -95,7 +98,7 @@ export class ImageViews {
     try {
       return platformText(JSON.parse(Buffer.from(await this.#dataPlane.read(contentId, 0, config!.size)).toString('utf8')))
     } catch {
-      return undefined // the config of something else, or one that has just gone
+      return undefined // not the config of an image, or it was just evicted
     }
   }
 
@@ -108,7 +111,7 @@ export class ImageViews {
   }
 }
 
-/** Without a tag any of the repository is meant, the last one first. */
+/** A name without a tag matches every pull of the repository. */
 function isMeant({ host, name, tag, digest }: ImageName, pull: Pull): boolean {
   return (
     pull.repository === `${host}/${name}` && (tag === undefined || pull.tag === tag) && (digest === undefined || pull.digest === digest)

@@ -1,4 +1,4 @@
-/** All that an agent does with images, put together when the first engine, member or person asks for one. */
+/** Wires together all parts of the agent that handle images. It is loaded when the first engine, member or user asks for an image. */
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import type { OrderGuard } from '../access/order-guard.ts'
@@ -24,7 +24,7 @@ import { registryHost } from './reference.ts'
 import { isNamed, RegistryClient } from './registry-client.ts'
 import { RegistryWords } from './registry-words.ts'
 
-/** What the metrics are told. */
+/** The events that feed the metrics. */
 export interface ImagesObserver extends MirrorObserver {
   /** A registry answered with this status, or `none`. */
   askedRegistry(code: string): void
@@ -32,7 +32,7 @@ export interface ImagesObserver extends MirrorObserver {
 }
 
 export interface ImagesOptions {
-  /** Who may order what, in a secured cluster. */
+  /** Checks and signs orders in a secured cluster. */
   readonly guard?: OrderGuard | undefined
   readonly config: AgentConfig
   readonly dataPlane: DataPlane
@@ -42,7 +42,7 @@ export interface ImagesOptions {
   readonly clock: Clock
   readonly log: ServiceLog
   readonly observer: ImagesObserver
-  /** Where the mirror listens. */
+  /** The addresses at which the mirror listens. */
   readonly ownHosts: readonly string[]
   readonly isLoopback: boolean
 }
@@ -87,7 +87,7 @@ export class Images {
       (memory) => new Keepers({ calls: this.#calls, memory, clock }),
     )
     this.#keepers = access.keepers
-    // The table of options has checked it.
+    // The table of options has validated this value.
     const defaultHost = registryHost(config.mirrorRegistry)!
     const pulls = new PullNotes(book, clock)
     const registry = this.#registry

@@ -1,9 +1,9 @@
 /**
- * Asking the cluster before a registry is asked (docs/specs/12-images.md): each question has a keeper, whom all nodes find by the same order, and who sends one of
- * those that ask to the registry. Manifests stay with their keeper.
+ * Asks the cluster before a registry is asked (docs/specs/12-images.md). Each question has a keeper, which all nodes find by rendezvous
+ * hashing. The keeper sends one of the asking nodes to the registry. Manifests stay cached at their keeper.
  *
- * Only answers to somebody who shows nothing are shared as such; manifests are taken from others by their digest alone. No credential is part of a question.
- * Members of a cluster believe each other what a tag stands for.
+ * Only answers to requests without a credential are shared. Manifests from other nodes are verified by their digest. No question contains a
+ * credential. Members of a cluster trust each other about the target of a tag.
  */
 import { z } from 'zod'
 import type { Clock } from '../clock.ts'
@@ -16,38 +16,38 @@ import { Errands, type Turn } from './errands.ts'
 import { ASK_CALL, TELL_CALL } from './image-calls.ts'
 import { isDigest } from './reference.ts'
 
-/** The words of a registry that nodes tell each other. */
+/** A registry's answer, in the form in which nodes pass it on. */
 export interface Word {
-  /** Of HTTP; 0 where the registry did not answer, and `reason` says why. */
+  /** The HTTP status. 0 means that the registry did not answer, and `reason` says why. */
   readonly status: number
   readonly digest?: string
   readonly mediaType?: string
   readonly size?: number
-  /** What the registry wants to be shown. */
+  /** The registry's header WWW-Authenticate. */
   readonly challenge?: string
   readonly retryAfter?: string
   readonly reason?: string
   /** A manifest, base64. */
   readonly manifest?: string
-  /** Where the registry does not tell: what the tag stood for last, and how long ago, ms. */
+  /** If the registry did not answer: the last known target of the tag, and its age in ms. */
   readonly last?: { readonly digest: string; readonly mediaType: string; readonly size: number; readonly ageMs: number }
 }
 
-/** How the keeper of a question takes part in its answer. */
+/** The cache of a keeper, which contributes to the answers. */
 export interface KeeperMemory {
-  /** What is known without a registry. */
+  /** The answer, if it is known without asking a registry. */
   recall(key: string): Word | undefined
-  /** Keeps what there is to keep, and adds what is known beside it. */
+  /** Stores an answer, and returns it together with anything that the cache can add. */
   remember(key: string, word: Word): Word
 }
 
-/** Manifests that are longer in base64 are told nobody: a call may have 1 MiB. */
+/** A manifest that is longer in base64 is not shared, because a call may have only 1 MiB. */
 export const MAX_TOLD_CHARACTERS: number = 1000 * 1024
-/** A keeper that does not answer by then is given up: a node that it has sent may take its time, and may be gone, ms. */
+/** The timeout of a call to a keeper, ms. It is long because the node on the errand may be slow or gone. */
 const PATIENCE_MS = 25_000
 /** Keepers that are tried for a question. */
 const MAX_KEEPERS = 2
-/** Members of an earlier version are not asked again for so long, ms. */
+/** Members of an earlier version are not asked again for this time, ms. */
 const UNABLE_MS = 600_000
 
 const text = z.string().max(4096)
@@ -73,7 +73,7 @@ export class Keepers {
   readonly #memory: KeeperMemory
   readonly #clock: Clock
   readonly #errands: Errands<Word>
-  /** Until when members are not asked. */
+  /** The time until which each such member is skipped. */
   readonly #unable: Map<string, number> = new Map()
 
   constructor({ calls, memory, clock }: { calls: Calls; memory: KeeperMemory; clock: Clock }) {
@@ -87,8 +87,8 @@ export class Keepers {
   }
 
   /**
-   * The answer to a question: another node's, or that of `askRegistry`, which is told the others. An answer that `isShared` says is nobody else's business
-   * is not told, so that the next one asks for himself.
+   * Answers a question, either with another node's answer or by calling `askRegistry` and sharing the result. A result that `isShared`
+   * rejects is not shared, so the next node asks the registry itself.
    */
   async ask(key: string, askRegistry: () => Promise<Word>, isShared: (word: Word) => boolean = () => true): Promise<Word> {
     for (const keeper of this.#keepersOf(key)) {
@@ -122,12 +122,12 @@ export class Keepers {
     try {
       answer = await askRegistry()
     } finally {
-      // Without an answer the next one that waits is sent.
+      // Without an answer, the keeper sends the next waiting node.
       if (answer === undefined || !isShared(answer)) this.#tellKeeper(keeper, errand).catch(() => undefined)
     }
     if (!isShared(answer)) return answer
     const full = this.#tellKeeper(keeper, { ...errand, answer }).catch(() => undefined)
-    // The keeper may remember what a registry does not tell.
+    // If the registry failed, the keeper may add its last known answer.
     return answer.status === 200 ? answer : ((await full) ?? answer)
   }
 
@@ -152,7 +152,7 @@ export class Keepers {
     return (await this.#calls.call({ name }, TELL_CALL, tidings, word.nullable(), { timeoutMs: PATIENCE_MS })) ?? undefined
   }
 
-  /** Seeds keep for all, where there are some. */
+  /** The keepers of a question are chosen among the seeds, or among all members if there is no seed. */
   #keepersOf(question: string): Member[] {
     const seeds = this.#calls.seeds()
     const now = this.#clock.now()

@@ -3,7 +3,7 @@ import type { ErrorCode, PolycastError } from '../errors.ts'
 import type { Word } from './keepers.ts'
 import type { MirrorRequest } from './mirror-request.ts'
 
-/** What clients are told. */
+/** An error response for a client. */
 export interface MirrorError {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
@@ -14,7 +14,7 @@ export type RequestKind = MirrorRequest['kind'] | 'other'
 
 const UNKNOWN: Readonly<Partial<Record<RequestKind, string>>> = { manifest: 'MANIFEST_UNKNOWN', blob: 'BLOB_UNKNOWN' }
 
-/** Codes of the specification for errors of the agent; where none is named, the mirror is unavailable to the client. */
+/** The specification's codes for errors of the agent. All other errors become UNAVAILABLE. */
 const CODES: Readonly<Partial<Record<ErrorCode, string>>> = {
   'image-name-invalid': 'NAME_INVALID',
   'image-not-found': 'MANIFEST_UNKNOWN',
@@ -25,13 +25,13 @@ const CODES: Readonly<Partial<Record<ErrorCode, string>>> = {
   'source-not-found': 'BLOB_UNKNOWN',
 }
 
-/** An error of the agent. */
+/** The response for an error of the agent. */
 export function toldError({ code, status, message, advice, params }: PolycastError): MirrorError {
   const told = /digest/.test(String(params['reason'])) && code === 'image-name-invalid' ? 'DIGEST_INVALID' : (CODES[code] ?? 'UNAVAILABLE')
   return { status, headers: status === 405 ? { allow: 'GET, HEAD' } : {}, body: errorBody(told, message, { advice, code }) }
 }
 
-/** A registry's refusal, passed on with what the registry wants to be shown. */
+/** The response for a registry's refusal, with the registry's challenge. */
 export function toldRefusal({ status, challenge, retryAfter, reason }: Word, kind: RequestKind): MirrorError {
   const code =
     status === 401

@@ -1,4 +1,4 @@
-/** What the mirror makes of registries that are away, busy or broken. */
+/** The mirror with registries that are away, busy or broken. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
@@ -77,7 +77,7 @@ test('a new node gets what the others know while the registry is away, a restart
     `/v2/private/app/manifests/${image.digest}`,
   ])
     bed.registry.faults.set(path, SILENT['hangs up']!)
-  // n1 keeps all questions: it was alone.
+  // n1 was alone, so it is the keeper of all questions.
   await first.service.close(0)
   bed.cluster.crash(first.node)
   const again = await bed.start('n1', QUICK)

@@ -1,4 +1,4 @@
-/** Who gets what through the mirror: what his registry would give him, and no secret goes anywhere else. */
+/** Through the mirror a client gets only the data that its registry would give it, and no secret goes anywhere else. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { readdir, readFile } from 'node:fs/promises'
@@ -30,13 +30,13 @@ test('a private image is for those whom its registry lets have it', async (t) =>
   const asked = await node.ask(paths[0]!)
   assert.deepEqual([asked.status, asked.code, asked.headers['www-authenticate']], [401, 'UNAUTHORIZED', 'Basic realm="mock"'])
   for (const path of paths) assert.equal(await statusOf(node, path, RIGHT), 200, path)
-  // Now that all of it is here:
+  // The whole image is on this node now.
   for (const path of paths) {
     assert.equal(await statusOf(node, path), 401, path)
     assert.equal(await statusOf(node, path, WRONG), 401, path)
   }
   assert.equal(node.figures.refused, 3)
-  // Another repository is no way to it, whether that is open or another's.
+  // Another repository does not open the image, whether it is public or belongs to another user.
   assert.equal(await statusOf(node, `/v2/open/app/manifests/v1`), 200)
   for (const path of [`/v2/open/app/manifests/${image.digest}`, `/v2/open/app/blobs/${BLOB}`])
     assert.equal(await statusOf(node, path), 404, path)
@@ -137,7 +137,7 @@ test('another node gets a private manifest from its keeper, and nobody hears a s
     for (const secret of secrets) assert.ok(!text.includes(secret), text.slice(0, 300))
 })
 
-/** What all nodes have written. */
+/** The folder that holds the files of all nodes. */
 function tmp(nodes: readonly ImageNode[]): string {
   return join(nodes[0]!.node.disk.directory, '..')
 }

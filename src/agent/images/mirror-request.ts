@@ -1,13 +1,16 @@
 /**
- * What a client of the mirror asks for: one path of the distribution specification, of one registry.
+ * Parses a request to the mirror into a path of the distribution specification and the registry that it is meant for.
  *
- * Which registry that is, clients say in four ways: containerd and docker 29 by `?ns=HOST`, podman and who names images by the mirror's address by the
- * first part of the name, clients that take the mirror for an HTTP proxy by the target of the request, and docker for Docker Hub not at all.
+ * Clients name the registry in four ways:
+ *  - containerd and docker 29 use `?ns=HOST`.
+ *  - podman, and users who name images by the mirror's address, use the first part of the name.
+ *  - Clients that use the mirror as an HTTP proxy use the target of the request.
+ *  - docker names none for Docker Hub.
  */
 import { fail } from '../errors.ts'
 import { isDigest, isRepositoryName, isTag, registryHost, repositoryAt, splitHost, type Repository } from './reference.ts'
 
-/** What is asked for, below `/v2/`. */
+/** A parsed request below `/v2/`. */
 export type MirrorRequest =
   | { readonly kind: 'ping' }
   | { readonly kind: 'manifest'; readonly repository: Repository; readonly reference: string }
@@ -16,11 +19,11 @@ export type MirrorRequest =
   | { readonly kind: 'tags' | 'referrers'; readonly repository: Repository; readonly path: string; readonly query: URLSearchParams }
 
 export interface RequestTarget {
-  /** As it came: a path, or the whole URL that a proxy is given. */
+  /** The target as it was sent: a path, or a whole URL in a proxy request. */
   readonly target: string
-  /** Where this mirror listens, `host:port`: no registry, though clients may take it for one. */
+  /** The mirror's own addresses, `host:port`. Clients may name one as the registry; that is ignored. */
   readonly ownHosts: readonly string[]
-  /** The registry of those who name none. */
+  /** The registry for requests that name none. */
   readonly defaultHost: string
 }
 
@@ -72,7 +75,7 @@ function decoded(path: string): string {
   try {
     return decodeURIComponent(path)
   } catch {
-    return path // no name has a percent sign: it is refused as such
+    return path // no name has a percent sign, so the path is refused as an invalid name
   }
 }
 

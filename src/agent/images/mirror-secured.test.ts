@@ -1,4 +1,4 @@
-/** The mirror in a secured cluster: neither the word of a client's own registry nor that of a member opens a private image. */
+/** The mirror in a secured cluster: neither a client's own registry nor a member's claim opens a private image. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test, { type TestContext } from 'node:test'

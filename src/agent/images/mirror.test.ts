@@ -1,4 +1,4 @@
-/** What the mirror answers, as the distribution specification has it, and where from. */
+/** The mirror's answers follow the distribution specification, and come from the right source. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { Agent } from 'node:http'
@@ -153,7 +153,7 @@ test('the registry is named in four ways', async (t) => {
     `/v2/${host}/team/app/manifests/v1`,
     `/v2/${host.replace(':', '_')}/team/app/manifests/v1`,
     `http://${host}/v2/team/app/manifests/v1`,
-    // An image that was named by the mirror's own address, in a client that says whose it is.
+    // The image is named by the mirror's own address, and the client sends that address as `ns`.
     `/v2/${host}/team/app/manifests/v1?ns=${node.service.address}`,
   ]) {
     bed.clock.advance(1000)
@@ -244,7 +244,7 @@ test('a manifest leaves its registry once for the cluster, and a tag is asked fo
   for (const answer of await Promise.all(nodes.map((node) => node.ask('/v2/team/app/manifests/v1')))) assertManifest(answer, image)
   assert.equal(bed.registry.count('GET', `/v2/team/app/manifests/${image.digest}`), 1)
   assert.ok(bed.registry.count('HEAD', '/v2/team/app/manifests/v1') <= 3)
-  // By its digest it is known to be open to all, too.
+  // The image is known to be public by its digest, too.
   for (const answer of await Promise.all(nodes.map((node) => node.ask(`/v2/team/app/manifests/${image.digest}`))))
     assertManifest(answer, image)
   assert.equal(bed.registry.count('GET', `/v2/team/app/manifests/${image.digest}`), 1)

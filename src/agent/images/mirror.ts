@@ -1,7 +1,8 @@
 /**
- * The pull side of the distribution specification, for the container engine of this machine: images, charts, models, signatures of any registry.
+ * The pull side of the distribution specification, for the container engine of this machine: images, charts, models and signatures of any
+ * registry.
  *
- * An answer may begin late, while something is being found; a body that has begun goes on. Nothing is taken here.
+ * An answer may begin late, while its data is being found, but a body that has begun does not stall. Pushes are refused.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { BlobSupply } from '../contents/blob-supply.ts'
@@ -24,11 +25,11 @@ import type { PullNotes } from './pull-notes.ts'
 import { formatImage, isDigest, type Repository } from './reference.ts'
 import { identityOf, OWN_MARK, type Credential, type RegistryClient } from './registry-client.ts'
 
-/** What the metrics are told. */
+/** The events that feed the metrics. */
 export interface MirrorObserver {
   answered(kind: RequestKind, status: number): void
   gave(from: BlobOrigin, bytes: number): void
-  /** A client has got a blob, or its ranges, so long after its request, ms. */
+  /** A client got a blob or its ranges. The times from its request to the first and the last byte are in ms. */
   gaveBlob(firstMs: number, lastMs: number): void
   wasStale(): void
   refused(): void
@@ -43,17 +44,17 @@ export interface MirrorOptions {
   readonly clock: Clock
   readonly log: ServiceLog
   readonly observer: MirrorObserver
-  /** Of those who name no registry. */
+  /** The registry for requests that name none. */
   readonly defaultHost: string
-  /** Where the mirror listens. */
+  /** The addresses at which the mirror listens. */
   readonly ownHosts: readonly string[]
-  /** Only this machine reaches it, so that whoever comes by another name is a web page. */
+  /** Only this machine reaches the mirror, so a request with another host name comes from a web page. */
   readonly isLoopback: boolean
-  /** How blobs are read past the store. */
+  /** The settings for reading blobs past the store. */
   readonly source: HttpSourceOptions
 }
 
-/** One request, and what is known of it. */
+/** One request with its response. */
 interface Exchange {
   readonly request: IncomingMessage
   readonly response: ServerResponse
@@ -78,7 +79,7 @@ export class Mirror {
     this.#pulls = options.pulls
   }
 
-  /** Answers a request, whatever becomes of it. Never rejects. */
+  /** Answers a request, also when it fails. Never rejects. */
   async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const left = new AbortController()
     response.once('close', () => {
@@ -105,7 +106,7 @@ export class Mirror {
     this.#options.observer.answered(kind, left.signal.aborted ? 499 : response.statusCode)
   }
 
-  /** Refuses what is no request of a container engine. Errors: request-refused, mirror-unsupported, registry-failed. */
+  /** Refuses requests that no container engine would send. Errors: request-refused, mirror-unsupported, registry-failed. */
   #check(request: IncomingMessage): void {
     const { method = 'GET', headers, url = '' } = request
     const isProxied = /^https?:\/\//i.test(url)
@@ -143,7 +144,7 @@ export class Mirror {
       if ('refusal' in resolved) return this.#refuse(resolved.refusal, 'manifest', exchange)
       target = resolved
       if (resolved.stale !== undefined) this.#warnOfStale(repository, reference, resolved.stale, exchange)
-      // Its digest is none of its bytes: clients that still know the kind ask the registry.
+      // The digest of a schema 1 manifest is not the hash of its bytes. Clients that still support it go on at the registry.
       if (/distribution\.manifest\.v1\+/.test(resolved.mediaType)) {
         throw fail('image-not-found', {
           name: `${formatImage(repository)}:${reference}`,
@@ -222,7 +223,7 @@ export class Mirror {
     )
   }
 
-  /** What only the registry knows, for whom it tells it. */
+  /** Passes a request for a list on to the registry, with the client's credential. Lists are not cached. */
   async #list({ repository, path, query }: Asked<'tags' | 'referrers'>, exchange: Exchange): Promise<void> {
     const { credential, isHead, request } = exchange
     const text = query.size === 0 ? path : `${path}?${query.toString()}`
@@ -239,7 +240,7 @@ export class Mirror {
   }
 
   #refuse(word: Word, kind: RequestKind, exchange: Exchange): void {
-    // Who has shown nothing yet is asked to, and not refused.
+    // A 401 to a client without a credential is a challenge, not a refusal.
     if (word.status === 403 || (word.status === 401 && exchange.credential !== undefined)) this.#options.observer.refused()
     sendError(exchange, toldRefusal(word, kind))
   }
@@ -250,19 +251,19 @@ export class Mirror {
     const minutes = Math.round(ageMs / 60_000)
     log.warn({ image, reason, minutes }, 'a registry does not say what a tag stands for: its last answer is given')
     observer.wasStale()
-    // In the form that the specification has for warnings to people.
+    // The specification prescribes this form for warnings to users.
     response.setHeader('warning', `299 - "the registry does not answer: this is what ${image} stood for ${minutes} min ago"`)
   }
 }
 
-/** Writes the head once the first bytes are there, and the body after it; gives the time of the first. */
+/** Writes the head once the first bytes are there, then the body. Returns the time of the first byte. */
 async function writeBody(
   stream: BlobStream,
   totalBytes: number | undefined,
   ranges: ReturnType<typeof parseRanges>,
   { response, headers }: Exchange & { readonly headers: Readonly<Record<string, string>> },
 ): Promise<number> {
-  // Of a length that nobody knows, the end of the chunks tells.
+  // A blob of unknown length is sent with chunked encoding.
   const unknown = {
     status: 200,
     headers: { 'content-type': 'application/octet-stream' },
@@ -302,15 +303,15 @@ function sendError(
   { response, request, isHead }: Pick<Exchange, 'response' | 'request' | 'isHead'>,
   { status, headers, body }: MirrorError,
 ): void {
-  // Where the head is out, the client sees a body that ends early.
+  // After the head was sent, the only way to signal an error is to cut the body short.
   if (response.headersSent) return void response.destroy()
-  // What somebody wanted to push is not read.
+  // The body of a push is not read, so the connection must be closed.
   const closing = request.method === 'GET' || isHead ? {} : { connection: 'close' }
   response.writeHead(status, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body), ...headers, ...closing })
   response.end(isHead ? undefined : body)
 }
 
-/** The next page of a list by the way that this one was asked for, of which the registry knows the query alone. */
+/** The link to the next page of a list: the path of the client's request with the query of the registry's link. */
 function nextLink(header: string | string[] | undefined, target: string): string | undefined {
   const next = /<([^>]*)>\s*;\s*rel="?next"?/i.exec(String(header ?? ''))?.[1]
   const from = next === undefined ? null : URL.parse(next, 'http://registry.invalid')

@@ -1,19 +1,19 @@
 /**
- * What a registry's manifest lists: the blobs of an image, or the manifests of several platforms. In this folder a manifest is always a registry's, and
- * never one of the store.
+ * Reads a registry's manifest, which lists the blobs of an image or the manifests of several platforms. In this folder "manifest" always
+ * means a registry's manifest, never one of the store.
  *
- * All kinds are read by one shape: OCI's and docker's manifests and indexes, and those of charts, models and signatures, which are OCI's with other media types.
- * Keys that are unknown here mean nothing.
+ * One reader serves all kinds: the manifests and indexes of OCI and docker, and those of charts, models and signatures, which are OCI
+ * manifests with other media types. Unknown keys are ignored.
  */
 import { createHash } from 'node:crypto'
 import { isDigest } from './reference.ts'
 
-/** What a manifest says of something else. */
+/** A manifest's reference to a blob or to another manifest. */
 export interface Descriptor {
   readonly digest: string
   readonly size: number
   readonly mediaType: string
-  /** `linux/arm64/v8`, where it is told. */
+  /** `linux/arm64/v8`, if the descriptor names a platform. */
   readonly platform?: string
 }
 
@@ -24,10 +24,10 @@ export interface OciManifest {
   readonly manifests: readonly Descriptor[]
 }
 
-/** Entries of one list that are read: far more than the length of a manifest allows to be meant. */
+/** The most entries that are read of one list. Real manifests have far fewer. */
 const MAX_ENTRIES = 20_000
 
-/** Media types that are asked for: a registry that doesn't find its own among them may give a converted manifest, of another digest. */
+/** The media types for the Accept header. A registry that misses its own type here may send a converted manifest with another digest. */
 export const MANIFEST_TYPES: string = [
   'application/vnd.oci.image.index.v1+json',
   'application/vnd.oci.image.manifest.v1+json',
@@ -46,7 +46,7 @@ export function digestOf(bytes: Uint8Array, algorithm: string = 'sha256'): strin
   return `${algorithm}:${createHash(algorithm).update(bytes).digest('hex')}`
 }
 
-/** Reads a manifest; what is none lists nothing. */
+/** Reads a manifest. Bytes that are no manifest give empty lists. */
 export function readManifest(bytes: Uint8Array): OciManifest {
   const { config, layers, blobs, manifests } = record(parse(bytes))
   return { blobs: descriptors([config, ...list(layers), ...list(blobs)]), manifests: descriptors(list(manifests)) }
@@ -56,7 +56,7 @@ function parse(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(Buffer.from(bytes).toString('utf8'))
   } catch {
-    return undefined // its digest is right, so that it is what somebody has pushed
+    return undefined // the digest is right, so these bytes were really pushed
   }
 }
 
@@ -71,11 +71,11 @@ function descriptors(given: readonly unknown[]): Descriptor[] {
   })
 }
 
-/** `linux/arm64/v8` of the keys that manifests and configs of images have for it; undefined where none is told. */
+/** Formats the platform keys of a descriptor or config as `linux/arm64/v8`. Undefined if they name no platform. */
 export function platformText(platform: unknown): string | undefined {
   const { os, architecture, variant } = record(platform)
   const parts = [os, architecture, variant].filter((part) => typeof part === 'string' && /^[\w.-]{1,64}$/.test(part))
-  // Attestations are listed under a platform that is none.
+  // Attestations are listed under the platform `unknown/unknown`.
   return parts.length < 2 || parts[0] === 'unknown' ? undefined : parts.join('/')
 }
 

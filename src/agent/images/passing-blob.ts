@@ -1,11 +1,11 @@
-/** A blob that is read from its registry for one client alone, and not kept: for a node whose disk takes no more. */
+/** Reads a blob from its registry for one client, without storing it. This serves a node whose disk is full. */
 import { createHash } from 'node:crypto'
 import type { BlobOrder } from '../contents/blob-supply.ts'
 import { fail } from '../errors.ts'
 import { createHttpSource, type HttpSourceOptions } from '../sources/http-source.ts'
 import type { PassingBlob } from './blob-stream.ts'
 
-/** Resolves once the registry has answered. Errors: source-…, content-not-found where the order names no source. */
+/** Resolves once the registry has answered. Errors: source-…, content-not-found if the order names no source. */
 export async function openPassingBlob(
   { digest, size, source: ordered }: BlobOrder,
   options: HttpSourceOptions,
@@ -23,7 +23,8 @@ export async function openPassingBlob(
     totalBytes,
     async *read(from, to, reading) {
       const ending = AbortSignal.any([either, reading])
-      // A part in the middle cannot be checked by the digest of the whole; clients that ask for such parts have digests of their own for them.
+      // A range in the middle cannot be checked against the blob's digest. Clients that ask for such ranges have their own digests for
+      // them.
       if (totalBytes !== undefined && to < totalBytes) {
         yield* (await source.openPart!({ signal: ending, offset: from, end: to })).chunks
         return
@@ -36,7 +37,7 @@ export async function openPassingBlob(
   }
 }
 
-/** Keeps the last bytes back until the digest of all was found right: a faulty blob never comes to its end. */
+/** Holds the last piece back until the digest is verified, so a client never gets all of a wrong blob. */
 async function* checked(pieces: AsyncIterable<Uint8Array>, digest: string): AsyncGenerator<Uint8Array> {
   const [algorithm = ''] = digest.split(':')
   const hash = createHash(algorithm)

@@ -1,4 +1,6 @@
-/** Notes which images were pulled here, for people: a tag that was looked up and whose manifest was then fetched, or a digest alone. */
+/**
+ * Records the pulls at this node, for display. A pull is a tag that was resolved and whose manifest was then fetched, or a digest alone.
+ */
 import type { Clock } from '../clock.ts'
 import type { ImageBook } from './image-book.ts'
 import type { BlobFigures, BlobOrigin } from './image-knowledge.ts'
@@ -18,7 +20,7 @@ export class PullNotes {
     this.#clock = clock
   }
 
-  /** A client was told what a tag stands for. Many then ask by the digest. */
+  /** Notes that a client has resolved a tag. Many clients then ask by the digest. */
   resolved(repository: Repository, tag: string, digest: string): void {
     const key = formatImage({ ...repository, digest })
     this.#lookedUp.delete(key)
@@ -32,7 +34,7 @@ export class PullNotes {
     const name = formatImage(repository)
     const tag = isDigest(reference) ? this.#lookedUp.get(formatImage({ ...repository, digest })) : reference
     const pulls = this.#book.known.pulls().filter((pull) => pull.repository === name)
-    // One platform of an index belongs to the pull of that.
+    // The manifest of one platform belongs to the pull of its index.
     const isPart = pulls.some((pull) => this.#book.known.manifest(pull.digest)?.content.manifests.some((one) => one.digest === digest))
     if (tag === undefined && isPart) return
     this.#book.note({ t: 'pull', repository: name, digest, at: this.#clock.now(), ...(tag === undefined ? {} : { tag }) })

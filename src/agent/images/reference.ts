@@ -4,14 +4,14 @@
  * A registry is known by its host, with its port where one is named. Docker Hub has several hosts and is `docker.io` here.
  */
 
-/** What a registry keeps the images of one name in. */
+/** The place in a registry that holds the images of one name. */
 export interface Repository {
   readonly host: string
   /** Without the host: `team/app`. */
   readonly name: string
 }
 
-/** An image, or several of one name, where neither tag nor digest is given. */
+/** An image. Without tag and digest it stands for all images of the repository. */
 export interface ImageName extends Repository {
   readonly tag?: string
   readonly digest?: string
@@ -29,7 +29,7 @@ const NAME = new RegExp(`^${COMPONENT}(?:/${COMPONENT})*$`)
 const TAG = /^\w[\w.-]{0,127}$/
 const DIGEST = /^(?:sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$/
 
-/** The host of a registry as it is known here; undefined for what is none. */
+/** The normalised host of a registry; undefined if the text is no host. */
 export function registryHost(text: string): string | undefined {
   const host = text.toLowerCase()
   if (host.length > MAX_HOST || !HOST.test(host)) return undefined
@@ -50,8 +50,8 @@ export function isDigest(text: string): boolean {
 }
 
 /**
- * Parts a path that may begin with the host of its registry. Podman takes no colon in the middle of a name, so that `HOST_PORT` is `HOST:PORT` there.
- * Undefined where it begins with none.
+ * Splits a path that may begin with the host of its registry; undefined if it does not. Podman allows no colon in the middle of a name, so
+ * `HOST_PORT` stands for `HOST:PORT`.
  */
 export function splitHost(path: string): Repository | undefined {
   const slash = path.indexOf('/')
@@ -61,12 +61,12 @@ export function splitHost(path: string): Repository | undefined {
   return host === undefined ? undefined : repositoryAt(host, path.slice(slash + 1))
 }
 
-/** A repository of a registry; images of Docker Hub without a name before theirs are in `library`. */
+/** A repository of a registry. Images of Docker Hub without a namespace are in `library`. */
 export function repositoryAt(host: string, name: string): Repository {
   return { host, name: host === DOCKER_HUB && !name.includes('/') ? `library/${name}` : name }
 }
 
-/** Understands what people write after `docker pull`; a text says what is wrong. */
+/** Parses a reference as `docker pull` takes it. A returned string says what is wrong. */
 export function parseImage(text: string, defaultHost: string = DOCKER_HUB): ImageName | string {
   const [, path = '', tag, digest] = /^(.*?)(?::([^/:@]+))?(?:@(.*))?$/s.exec(text.trim()) ?? []
   const repository = splitHost(path) ?? repositoryAt(defaultHost, path)

@@ -1,8 +1,8 @@
 /**
- * Requests to registries by this agent's own connections: proxies, authorities, the filter of addresses and redirects are those of all sources
- * (src/agent/sources). What an answer means is not decided here.
+ * Sends requests to registries. Proxies, certificate authorities, the address filter and redirects work as for all sources
+ * (src/agent/sources). This module does not interpret the answers.
  *
- * A credential goes to the registry's own host alone. Each answer is limited in length and time, whatever the registry does.
+ * A credential goes only to the registry's own host. Each answer is limited in length and time, whatever the registry does.
  */
 import { randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
@@ -16,34 +16,34 @@ import { DOCKER_HUB, type Repository } from './reference.ts'
 import { RegistryTokens, type Login } from './registry-tokens.ts'
 
 /**
- * In whose name a registry is asked: that of a client, with the header that it sent, or the agent's own, which gets tokens by itself, for a user or for
- * nobody in particular.
+ * The identity of a request. It is either a client's, with the header that the client sent, or the agent's own. The agent fetches its own
+ * tokens, with a login or anonymously.
  */
 export type Identity = { readonly authorization: string } | { readonly login?: Login }
 
 /** The header Authorization of a client, if it sent one, or a user for whom the agent itself asks. */
 export type Credential = string | Login | undefined
 
-/** In whose name somebody with this credential is answered. */
+/** The identity for requests on behalf of this credential. */
 export function identityOf(credential: Credential): Identity {
   if (typeof credential === 'string') return { authorization: credential }
   return credential === undefined ? {} : { login: credential }
 }
 
-/** What the agent asks a registry for. */
+/** A request to a registry. */
 export interface RegistryQuestion {
   readonly method: 'GET' | 'HEAD'
   readonly repository: Repository
   /** Below the repository: `manifests/latest`. */
   readonly path: string
   readonly headers?: Readonly<Record<string, string>>
-  /** Of the answer's body; more is an error. With 0 it is not read at all. */
+  /** The limit of the answer's body; a longer one is an error. With 0 the body is not read. */
   readonly maxBytes?: number
-  /** For the whole answer, ms. */
+  /** The timeout for the whole answer, ms. */
   readonly limitMs?: number
 }
 
-/** What a registry said, whatever its status. */
+/** A registry's answer, of any status. */
 export interface RegistryAnswer {
   readonly status: number
   readonly headers: IncomingHttpHeaders
@@ -56,15 +56,15 @@ export interface RegistryClientOptions extends ConnectionOptions {
   /** Registries that speak plain HTTP: `host` or `host:port`. */
   readonly insecure: readonly string[]
   readonly clock: Clock
-  /** Told the status of each answer, `none` where there was none. */
+  /** Called with the status of each answer, or with `none` if there was no answer. */
   readonly onAnswer: (code: string) => void
 }
 
 /** The longest manifest that registries have to take, and more than any real one. */
 export const MAX_MANIFEST_BYTES: number = 4 * 1024 * 1024
-/** For one answer as a whole, ms, where nothing else is said: a server that sends a byte now and then is none that answers. */
+/** The default timeout for a whole answer, ms. It also ends a server that only sends a byte now and then. */
 const ANSWER_LIMIT_MS = 60_000
-/** A connection that was kept may have been closed by the other end: so soon after the beginning of a request, that is tried again, ms. */
+/** A request that fails within this time is retried once, ms: the other end may have closed a kept connection. */
 const QUICK_MS = 1000
 
 /** Marks requests of this agent, so that it notices when it is sent to itself. */
@@ -87,7 +87,7 @@ export class RegistryClient {
     this.#connections.close()
   }
 
-  /** Errors: registry-failed, where there is no answer; source-refused. */
+  /** Errors: registry-failed if there is no answer, source-refused. */
   async ask(question: RegistryQuestion, identity: Identity): Promise<RegistryAnswer> {
     if ('authorization' in identity) return this.#send(question, identity.authorization)
     const { repository } = question
@@ -96,11 +96,11 @@ export class RegistryClient {
     if (first.status !== 401) return first
     const authorization = await this.#tokens.answer(first.headers['www-authenticate'], repository, login)
     const second = authorization === undefined ? first : await this.#send(question, authorization)
-    // What it wants to see is told best by its answer to one that has shown nothing.
+    // The answer to the first request has the more useful challenge.
     return second.status === 401 ? first : second
   }
 
-  /** Where a blob is read, with headers for the registry alone. Errors as `ask`. */
+  /** The URL of a blob, with headers that are only for the registry. Errors: as `ask`. */
   async blobSource(
     { host, name }: Repository,
     digest: string,
@@ -127,7 +127,7 @@ export class RegistryClient {
     try {
       return JSON.parse(answer.body.toString('utf8'))
     } catch {
-      return undefined // a page for people, as some gateways answer
+      return undefined // some gateways answer with an HTML page
     }
   }
 
@@ -171,7 +171,7 @@ export class RegistryClient {
     }
   }
 
-  /** Only loopback and those that were named speak plain HTTP. */
+  /** Plain HTTP is used only for loopback and for the hosts of `insecure`. */
   #baseUrl(host: string): string {
     if (host === DOCKER_HUB) return 'https://registry-1.docker.io'
     const name = parseAddress(host, 1)?.host ?? host
@@ -180,7 +180,7 @@ export class RegistryClient {
   }
 }
 
-/** Whether a registry is in a list of hosts, where one without a port means all of its ports. */
+/** Whether a registry is in a list of hosts. An entry without a port matches all ports. */
 export function isNamed(host: string, list: readonly string[]): boolean {
   const name = parseAddress(host, 1)?.host
   return list.some((one) => one.toLowerCase() === host || one.toLowerCase() === name)
@@ -210,7 +210,7 @@ async function bodyOf(answer: HttpAnswer, maxBytes: number, host: string): Promi
   return Buffer.concat(pieces)
 }
 
-/** One that speaks no TLS answers with what OpenSSL takes for a wrong version, or hangs up. */
+/** A server without TLS sends an answer that OpenSSL takes for a wrong version, or hangs up. */
 const NO_TLS = /wrong version number|packet length too long|EPROTO/i
 
 function failureOf(error: unknown, host: string): PolycastError {

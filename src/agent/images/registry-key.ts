@@ -1,4 +1,4 @@
-/** The key of a blob as its registry gives it (src/agent/contents/blob-key.ts). Requests are repeated as those for the blob itself are. */
+/** Reads the key of a blob from its registry (src/agent/contents/blob-key.ts). The requests are retried like those for the blob itself. */
 import { blobKey, keyRanges, type KeyRange } from '../contents/blob-key.ts'
 import type { Source, SourceStream } from '../sources/source.ts'
 
@@ -13,7 +13,7 @@ export async function readBlobKey(source: Source, digest: string, totalBytes: nu
   } finally {
     ended.abort()
   }
-  // Each answer would begin at the first byte. One pass over the blob gives both ranges.
+  // The registry ignores ranges, so each answer would begin at the first byte. One pass over the blob gives both ranges.
   const { offset } = ranges[0]!
   return blobKey(digest, totalBytes, await pick(await source.openPart!({ offset, end: totalBytes, signal }), offset, ranges))
 }

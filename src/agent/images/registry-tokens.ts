@@ -1,8 +1,8 @@
 /**
- * How this agent shows a registry who it is where no client does it: by a token, which the server that the registry's challenge names gives to
- * everybody for public images and to a user for private ones, or by user and password themselves.
+ * Authenticates this agent at a registry when no client supplies a header. It uses a bearer token, or user and password directly. The token
+ * comes from the server that the registry's challenge names: anonymously for public images, with a login for private ones.
  *
- * Tokens are kept in memory as long as they last. The password goes to the server of the challenge, as with every client.
+ * Tokens are cached in memory until they expire. The password goes to the server of the challenge, as with every client.
  */
 import { createHmac, randomBytes } from 'node:crypto'
 import type { Clock } from '../clock.ts'
@@ -16,7 +16,7 @@ export interface Login {
   readonly password: string
 }
 
-/** Asks a server of tokens; gives its answer's JSON, or undefined where it refuses. */
+/** Asks a token server. Returns the JSON of its answer, or undefined if it refuses. */
 export type FetchToken = (url: URL, authorization: string | undefined) => Promise<unknown>
 
 interface Token {
@@ -26,9 +26,9 @@ interface Token {
 }
 
 const MAX_TOKENS = 2048
-/** By the specification of tokens, where the server does not say how long one lasts, ms. */
+/** The lifetime of a token whose server names none, by the token specification, ms. */
 const DEFAULT_LIFE_MS = 60_000
-/** A token is replaced when so much of its time is left: a request with it may take a while to begin. */
+/** A token is renewed when this share of its lifetime is left, because a request with it may take a while to begin. */
 const RESERVE = 1 / 4
 
 export class RegistryTokens {
@@ -36,7 +36,7 @@ export class RegistryTokens {
   readonly #clock: Clock
   readonly #tokens: Map<string, Token> = new Map()
   readonly #running: Map<string, Promise<string | undefined>> = new Map()
-  /** Passwords are no keys, not even in memory. */
+  /** Keys the hash of logins, so that no password is a map key, even in memory. */
   readonly #secret = randomBytes(32)
 
   constructor(fetch: FetchToken, clock: Clock) {
@@ -44,14 +44,14 @@ export class RegistryTokens {
     this.#clock = clock
   }
 
-  /** The header that the repository took last from this login; undefined where it asked for none. */
+  /** The header that the repository last accepted for this login; undefined if it asked for none. */
   async header(repository: Repository, login?: Login): Promise<string | undefined> {
     const token = this.#tokens.get(this.#key(repository, login))
     if (token === undefined || token.until > this.#clock.now()) return token?.authorization
     return this.#renew(token.challenge, repository, login)
   }
 
-  /** The header that answers a challenge; undefined where this login has none. */
+  /** The header that answers a challenge; undefined if this login cannot answer it. */
   async answer(header: string | undefined, repository: Repository, login?: Login): Promise<string | undefined> {
     const challenges = parseChallenges(header)
     const challenge =
@@ -60,7 +60,7 @@ export class RegistryTokens {
     return challenge === undefined ? undefined : this.#renew(challenge, repository, login)
   }
 
-  /** One request serves all who need the same token. */
+  /** Concurrent callers that need the same token share one request. */
   #renew(challenge: Challenge, repository: Repository, login: Login | undefined): Promise<string | undefined> {
     const key = this.#key(repository, login)
     const running = this.#running.get(key)
@@ -97,7 +97,7 @@ export class RegistryTokens {
   }
 }
 
-/** Where a token for pulls is had: the realm of the challenge, asked for what the challenge names. */
+/** The URL of a pull token: the realm of the challenge, with its service and scope. */
 function tokenUrl({ parameters }: Challenge, repository: Repository): URL | undefined {
   const url = URL.parse(parameters['realm'] ?? '')
   if (url === null || (url.protocol !== 'http:' && url.protocol !== 'https:')) return undefined
@@ -110,7 +110,7 @@ function tokenOf(answer: unknown): { token: string; lifeMs: number } | undefined
   if (typeof answer !== 'object' || answer === null) return undefined
   const { token, access_token: accessToken, expires_in: lifeSeconds } = answer as Record<string, unknown>
   const text = typeof token === 'string' && token !== '' ? token : accessToken
-  // What a header cannot hold is no token.
+  // A token must be valid in a header.
   if (typeof text !== 'string' || !/^[\x21-\x7e]+$/.test(text)) return undefined
   return { token: text, lifeMs: typeof lifeSeconds === 'number' && lifeSeconds > 0 ? lifeSeconds * 1000 : DEFAULT_LIFE_MS }
 }

@@ -1,4 +1,4 @@
-/** What is asked of registries, and their answers in few words. One that can't be asked answers with status 0. */
+/** The questions that are put to registries, with each answer reduced to a `Word`. An unreachable registry gives status 0. */
 import type { IncomingHttpHeaders } from 'node:http'
 import { fail, isPolycastError, type PolycastError } from '../errors.ts'
 import { rangeOf } from '../sources/http-identity.ts'
@@ -8,7 +8,7 @@ import { digestOf, hasDigest, MANIFEST_TYPES } from './oci-manifest.ts'
 import { formatImage, isDigest, type Repository } from './reference.ts'
 import type { Identity, RegistryAnswer, RegistryClient, RegistryQuestion } from './registry-client.ts'
 
-/** What a registry says of its errors is for people: so much of it is passed on. */
+/** The most characters of a registry's error message that are passed on. */
 const MAX_REASON = 500
 
 export class RegistryWords {
@@ -18,7 +18,7 @@ export class RegistryWords {
     this.#registry = registry
   }
 
-  /** What a tag or a digest stands for. It costs nothing at registries that count pulls. */
+  /** Resolves a tag or a digest by HEAD, which is free at registries that count pulls. */
   async head(repository: Repository, reference: string, identity: Identity, limitMs?: number): Promise<Word> {
     const path = `manifests/${reference}`
     const headers = { accept: MANIFEST_TYPES }
@@ -30,12 +30,12 @@ export class RegistryWords {
     const isTold = answer.status === 200 && typeof digest === 'string' && isDigest(digest) && size !== undefined
     if (isTold) return { status: 200, digest, mediaType: mediaTypeFrom(answer.headers['content-type']), size }
     if (answer.status !== 200 && answer.status !== 405 && answer.status !== 501) return wordsOf(answer)
-    // Some answer no HEAD, or without what it is for.
+    // Some registries do not support HEAD, or omit the digest or the length. Use GET then.
     const { manifest = '', ...word } = await this.manifest(repository, reference, identity)
     return manifest === '' || manifest.length > MAX_TOLD_CHARACTERS ? word : { ...word, manifest }
   }
 
-  /** A manifest, whose bytes have the digest that is told. */
+  /** Fetches a manifest and verifies its bytes against the digest. */
   async manifest(repository: Repository, reference: string, identity: Identity): Promise<Word> {
     const question = { method: 'GET', repository, path: `manifests/${reference}`, headers: { accept: MANIFEST_TYPES } } as const
     const answer = await this.#ask(question, identity)
@@ -50,12 +50,12 @@ export class RegistryWords {
     return { status: 200, digest, mediaType, size: body.length, manifest: body.toString('base64') }
   }
 
-  /** Whether a blob is there, and how long it is: by its first byte, since what registries redirect to often answers no HEAD. */
+  /** Finds whether a blob exists and how long it is. It asks for the first byte, because targets of redirects often do not support HEAD. */
   async blob(repository: Repository, digest: string, identity: Identity): Promise<Word> {
     const question = { method: 'GET', repository, path: `blobs/${digest}`, headers: { range: 'bytes=0-0' }, maxBytes: 0 } as const
     const answer = await this.#ask(question, identity)
     if ('reason' in answer) return answer
-    // An empty one has no first byte.
+    // An empty blob has no first byte, and gives 416.
     const size = answer.status === 206 ? rangeOf(answer.headers)?.total : answer.status === 416 ? 0 : lengthOf(answer.headers)
     if (![200, 206, 416].includes(answer.status)) return wordsOf(answer)
     return { status: 200, digest, ...(size === undefined ? {} : { size }) }
@@ -72,7 +72,7 @@ export class RegistryWords {
   }
 }
 
-/** Whether a registry that says this may say something else a little later, to the same question. */
+/** Whether the failure is temporary, so that the same question may succeed a little later. */
 export function isPassing({ status }: Word): boolean {
   return status === 0 || status === 429 || status >= 500
 }
@@ -104,7 +104,7 @@ function reasonIn(body: Buffer): string | undefined {
     const message = errors?.[0]?.message
     return typeof message === 'string' ? message.replaceAll(/\p{Cc}/gu, ' ').slice(0, MAX_REASON) : undefined
   } catch {
-    return undefined // a page for people, or nothing
+    return undefined // an HTML page, or an empty body
   }
 }
 

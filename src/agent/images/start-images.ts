@@ -1,6 +1,6 @@
 /**
- * What runs of the images from an agent's start on: the socket of the mirror, and the names of the calls of other nodes. All else (images.ts) is loaded
- * with the first request, since many agents are never asked for an image.
+ * The part of the image service that runs from the agent's start: the mirror's socket, and the handlers for calls from other nodes. The
+ * rest (images.ts) is loaded with the first request, since many agents are never asked for an image.
  */
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -14,29 +14,32 @@ import type { Images, ImagesOptions } from './images.ts'
 import type { PreheatPort } from './preheat/preheat-port.ts'
 
 export interface StartImagesOptions extends Omit<ImagesOptions, 'ownHosts' | 'isLoopback'> {
-  /** Where the mirror listens; empty for none. */
+  /** The mirror's address; empty for no mirror. */
   readonly address: string
 }
 
 export interface ImageService {
-  /** Where the mirror listens, `host:port`; undefined where it does not. */
+  /** The address at which the mirror listens, `host:port`; undefined if it does not. */
   readonly address: string | undefined
-  /** Loads what there is to load. */
+  /** Loads the rest of the service, once. */
   images(): Promise<Images>
-  /** Takes no more requests; lets pulls go on for so long, ms. */
+  /** Stops taking requests, and lets running pulls go on for `graceMs`. */
   close(graceMs: number): Promise<void>
 }
 
 const MAX_CONNECTIONS = 1024
-/** Ranges of podman by the hundred, and tokens of some registries, are longer than the 16 KiB that Node takes. */
+/** Podman's hundreds of ranges, and the tokens of some registries, exceed Node's default of 16 KiB. */
 const MAX_HEAD_BYTES = 128 * 1024
 const HEADERS_TIMEOUT_MS = 10_000
-/** Engines keep their connections and take it badly when one is closed under a request. */
+/** Engines reuse their connections, and fail if one is closed just as they send a request. */
 const KEEP_ALIVE_MS = 65_000
-/** How often connections that have become idle are closed at the end, ms. */
+/** During shutdown, idle connections are closed at this interval, ms. */
 const SWEEP_MS = 50
 
-/** An agent whose port for the mirror is taken does all else. Errors, of the port for registries, which somebody has asked for: address-in-use, address-unusable, config-invalid, selector-invalid. */
+/**
+ * Starts the image service. If the mirror's port is taken, the agent runs without a mirror. The preheat port is configured explicitly, so
+ * its failure is an error: address-in-use, address-unusable, config-invalid, selector-invalid.
+ */
 export async function startImages(options: StartImagesOptions): Promise<ImageService> {
   const { address, dataPlane, log } = options
   const wanted = parseListenAddress(address)
@@ -111,10 +114,10 @@ function mirrorServer(images: () => Promise<Images>, log: ImagesOptions['log']):
   return server
 }
 
-/** A client that takes the mirror for its proxy tries a tunnel first, and then asks the mirror itself for what is to be had over plain HTTP. */
+/** A client that uses the mirror as its proxy tries a tunnel first. After this refusal it asks the mirror over plain HTTP. */
 function refuseTunnel(socket: Duplex): void {
   const body = '{"errors":[{"code":"UNSUPPORTED","message":"this is a mirror of images and no proxy: it opens no tunnel","detail":null}]}'
-  socket.on('error', () => undefined) // whoever has gone needs no answer
+  socket.on('error', () => undefined) // a client that has left needs no answer
   socket.end(
     `HTTP/1.1 405 Method Not Allowed\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\nconnection: close\r\n\r\n${body}`,
   )

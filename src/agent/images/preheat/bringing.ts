@@ -1,8 +1,8 @@
 /**
- * One image on its way to the store of this node, by order of some node. What everybody may read is read from the registry, by one node for all; of a
- * private image the origin of the order gives what nobody else has, so that no credential leaves it.
+ * Brings one image into this node's store, by the order of some node. A public image is read from the registry, by one node for all. For a
+ * private image, the origin of the order supplies the parts that no other node has, so its credential never leaves it.
  *
- * Blobs stay in use until all are here: none of them makes room for the next.
+ * The blobs stay in use until all have arrived, so that none is evicted to make room for the next.
  */
 import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../contents/blob-supply.ts'
 import type { ServiceLog } from '../../contents/calls.ts'
@@ -31,13 +31,13 @@ export interface BringingParts {
   readonly dataPlane: Pick<DataPlane, 'content'>
   readonly clock: Clock
   readonly log: ServiceLog
-  /** This node. */
+  /** The name of this node. */
   readonly name: string
 }
 
 /** Blobs of one image that come at the same time. */
 const MAX_AT_ONCE = 4
-/** How soon something that nobody had is asked for again, ms. */
+/** The pause before a missing manifest or blob is asked for again, ms. */
 const ASK_AGAIN_MS = 1000
 
 /** How a blob came. */
@@ -64,10 +64,10 @@ export class Bringing {
   #totalBytes = 0
   #receipt: Receipt | undefined
   #why: PolycastError | undefined
-  /** Ends a pause: something that was lacking may be there. */
+  /** Aborted when the origin gives something, to end the pause before the next try. */
   #given = new AbortController()
 
-  /** `changed` is called when it has ended, or begins to lack something. */
+  /** `changed` is called when the bringing has ended, or starts to lack something. */
   constructor(parts: BringingParts, params: BringParams, changed: () => void) {
     this.#parts = parts
     this.#params = params
@@ -76,7 +76,7 @@ export class Bringing {
     this.ended = this.#run()
   }
 
-  /** Takes what the origin gives. */
+  /** Accepts manifests and keys from the origin. */
   give({ manifests, keys = {} }: Pick<BringParams, 'manifests' | 'keys'>): void {
     const { repository, isPublic } = this.#params
     for (const manifest of manifests) this.#parts.access.learnManifest(repository, manifest, isPublic)
@@ -85,7 +85,7 @@ export class Bringing {
     this.#given = new AbortController()
   }
 
-  /** Gives it up; what has come is kept. */
+  /** Cancels the bringing. Blobs that have arrived are kept. */
   cancel(why: PolycastError): void {
     this.#why ??= why
     this.#abort.abort()
@@ -97,7 +97,7 @@ export class Bringing {
       [...this.#arriving.values()].map(async ({ contentId }) => (await dataPlane.content(contentId))?.haveBytes ?? 0),
     )
     if (this.#receipt === undefined) {
-      // A content may know more than was counted as arrived, and never counts back.
+      // The reported progress never exceeds the total and never goes back.
       const sum = coming.reduce((total, bytes) => total + bytes, this.#sum())
       this.#haveBytes = Math.max(this.#haveBytes, Math.min(sum, this.#totalBytes))
     }
@@ -109,7 +109,7 @@ export class Bringing {
     const { access, pulls, log } = this.#parts
     const { repository, digest, tag, isPublic, mediaType, size, ageMs } = this.#params
     const image = formatImage({ ...repository, ...(tag === undefined ? {} : { tag }) })
-    // Whoever has ordered it is answered first.
+    // Let the call that started this be answered first.
     await Promise.resolve()
     try {
       access.learnReference(repository, tag ?? digest, { digest, mediaType, size }, { isPublic, ageMs })
@@ -147,7 +147,7 @@ export class Bringing {
     try {
       await Promise.all(Array.from({ length: MAX_AT_ONCE }, take))
     } finally {
-      // Where one fails, the others are not brought for nothing.
+      // If one blob fails, stop bringing the others.
       this.#abort.abort()
     }
   }
@@ -207,7 +207,7 @@ export class Bringing {
       const key = this.#keys.get(digest)
       try {
         const blob = await supply.open({ digest, size, ...(key === undefined ? {} : { key: () => Promise.resolve(key) }) }, signal)
-        // With it the engines here get the blob while the registry is down.
+        // With the key, local engines get the blob even while the registry is down.
         if (key !== undefined) orders.learnKey({ repository, digest }, key)
         return blob
       } catch (error) {
@@ -217,7 +217,7 @@ export class Bringing {
     }
   }
 
-  /** Tells that something is lacking, and waits until it may be there. */
+  /** Reports that a manifest or blob is missing, and waits until it may be available. */
   async #untilGiven(digest: string): Promise<void> {
     const { signal } = this.#abort
     this.#lacks.add(digest)

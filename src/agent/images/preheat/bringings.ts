@@ -1,9 +1,12 @@
-/** The images that nodes have ordered to be brought to this one. Each is told its origin's now and then how it stands, and ends when nobody asks for it any more. */
+/**
+ * The orders that bring images to this node. Each reports its progress to its origin from time to time, and ends when the origin stops
+ * asking for it.
+ */
 import { fail } from '../../errors.ts'
 import { Bringing, type BringingParts } from './bringing.ts'
 import type { BringParams, Standing } from './messages.ts'
 
-/** Tells the origin of an order. */
+/** Reports progress to the origin of an order. */
 export type TellOrigin = (origin: string, id: string, standing: Standing) => Promise<unknown>
 
 interface Ordered {
@@ -14,7 +17,7 @@ interface Ordered {
 
 /** Orders that run here at the same time. */
 const MAX_RUNNING = 64
-/** An order that its origin has not asked for in so long is given up; one that has ended is remembered as long, ms. */
+/** An order that its origin has not asked for in this time is cancelled, or forgotten if it has ended, ms. */
 const FORGOTTEN_MS = 600_000
 
 export class Bringings {
@@ -29,7 +32,7 @@ export class Bringings {
     this.#tell = tell
   }
 
-  /** Begins an order, or says how it stands. Errors: overloaded, shutting-down. */
+  /** Starts an order, or returns its progress. Errors: overloaded, shutting-down. */
   bring(params: BringParams, origin: string): Promise<Standing> {
     const key = `${origin} ${params.id}`
     this.#forget()
@@ -39,7 +42,7 @@ export class Bringings {
     return known.bringing.standing()
   }
 
-  /** The order is over. */
+  /** Cancels an order that its origin has ended. */
   leave(id: string, origin: string): void {
     this.#ordered.get(`${origin} ${id}`)?.bringing.cancel(fail('cancelled', { reason: 'its order was ended' }))
   }
@@ -60,7 +63,7 @@ export class Bringings {
       const standing = await bringing.standing()
       const text = JSON.stringify(standing)
       if (text === told) return
-      // Its process ends, and begins again when it is asked: that is no end of the order.
+      // A shutdown does not end the order: the next process starts again when the origin asks.
       if (standing.receipt?.error?.code === 'shutting-down') return
       await this.#tell(origin, params.id, standing)
       told = text

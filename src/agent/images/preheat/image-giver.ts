@@ -1,6 +1,7 @@
 /**
- * What the origin of an order does for members that can't have a private image from its registry: it tells them the manifests, and reads the blobs that
- * nobody has, by its own login, so that they spread through the cluster from here. In a secured cluster it also tells them the keys of these blobs.
+ * The origin's help for members that cannot read a private image at its registry. It sends them the manifests. It reads the blobs that no
+ * member has with its own login, so that they spread through the cluster from here. In a secured cluster it also sends the keys of these
+ * blobs.
  */
 import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../contents/blob-supply.ts'
 import { asPolycastError, type PolycastError } from '../../errors.ts'
@@ -21,20 +22,20 @@ export interface ImageGiverParts {
 }
 
 export class ImageGiver {
-  /** Resolves with why something that members lack cannot be had here either. */
+  /** Resolves with the error if this node cannot get a part that members lack. */
   readonly failed: Promise<PolycastError>
   readonly #parts: ImageGiverParts
   readonly #repository: Repository
   readonly #credential: Credential
   readonly #known: KnownManifest[]
   readonly #keys: Map<string, string> = new Map()
-  /** Each resolves once members can be told of it. */
+  /** Each promise resolves once members can be told of that manifest or blob. */
   readonly #given: Map<string, Promise<void>> = new Map()
   readonly #held: ArrivingBlob[] = []
   readonly #abort = new AbortController()
   #fail: (error: PolycastError) => void = () => undefined
 
-  /** `top` is the manifest or index that was ordered; `credential` is that by which it was read. */
+  /** `top` is the manifest or index that was ordered; `credential` is the one it was read with. */
   constructor(parts: ImageGiverParts, repository: Repository, top: KnownManifest, credential: Credential) {
     this.#parts = parts
     this.#repository = repository
@@ -51,12 +52,12 @@ export class ImageGiver {
     return { manifests: this.#known.map(toldOf), ...(this.#keys.size === 0 ? {} : { keys: Object.fromEntries(this.#keys) }) }
   }
 
-  /** How many they are; it only grows. */
+  /** The number of these manifests and keys. It only grows. */
   get toldCount(): number {
     return this.#known.length + this.#keys.size
   }
 
-  /** Gives what a member lacks, as far as it is part of the image; resolves once there is no more to tell of it. */
+  /** Supplies the manifests and blobs that a member lacks, if they belong to the image. Resolves once `told` has all there is for them. */
   async give(digests: readonly string[]): Promise<void> {
     try {
       await Promise.all(digests.map((digest) => this.#give(digest)))
@@ -65,7 +66,7 @@ export class ImageGiver {
     }
   }
 
-  /** Lets go of what it reads. */
+  /** Stops reading and releases the blobs. */
   close(): void {
     this.#abort.abort()
     for (const blob of this.#held.splice(0)) blob.release()
@@ -85,13 +86,14 @@ export class ImageGiver {
   async #giveBlob(digest: string, size: number): Promise<void> {
     const { orders } = this.#parts
     const blob = { repository: this.#repository, digest, size }
-    // Members get it while it comes.
+    // Wait only for the beginning: members fetch the blob while it arrives.
     await new Promise<void>((begun) => {
       this.#read(digest, size, begun).catch((error: unknown) => this.#failed(error))
     })
     // The blob may be public here, and private at the member that gives it to the others.
     const order = await orders.order(blob, this.#credential)
-    if (order.isPublic === false) await order.key?.(this.#abort.signal).catch(() => undefined) // It has come without one here, so it may there, too.
+    // The blob came here without a key, so it may come there too.
+    if (order.isPublic === false) await order.key?.(this.#abort.signal).catch(() => undefined)
     const key = orders.keyOf(blob)
     if (key !== undefined) this.#keys.set(digest, key)
   }

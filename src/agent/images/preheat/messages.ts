@@ -1,4 +1,4 @@
-/** What nodes tell each other of images that are brought to their stores (docs/specs/12-images.md §5). */
+/** The messages between nodes about orders that bring images to their stores (docs/specs/12-images.md §5). */
 import { z } from 'zod'
 import type { OrderSignature } from '../../access/signed-order.ts'
 import { hex } from '../../contents/messages.ts'
@@ -7,49 +7,49 @@ import type { Receipt } from '../../deliveries/delivery-info.ts'
 import { MAX_TOLD_CHARACTERS } from '../keepers.ts'
 import { isDigest, isRepositoryName, isTag, registryHost } from '../reference.ts'
 
-/** A manifest as it is told: its digest proves it. */
+/** A manifest in a message. Its digest verifies it. */
 export interface ToldManifest {
   readonly digest: string
   readonly mediaType: string
   readonly base64: string
 }
 
-/** `images.bring`: bring this image to your store; the same id again asks how that stands. */
+/** `images.bring`: orders the called node to bring an image to its store. Repeating the id asks for the progress. */
 export interface BringParams {
   readonly id: string
   readonly repository: { readonly host: string; readonly name: string }
   readonly tag?: string
-  /** What the image is: of its manifest, or of the index of several platforms. */
+  /** The digest of the image's manifest, or of its index of several platforms. */
   readonly digest: string
   readonly mediaType: string
   readonly size: number
-  /** Everybody may read it at its registry; else the origin gives what the called node lacks. */
+  /** The image is public at its registry. Otherwise the origin supplies the parts that the called node lacks. */
   readonly isPublic: boolean
-  /** How old the word of the registry on the tag is, ms. */
+  /** The age of the registry's answer about the tag, ms. */
   readonly ageMs: number
-  /** `linux/arm64`; none is the called node's own, `all` is every one. */
+  /** Such as `linux/arm64`. An empty list means the called node's own platform, `all` means every one. */
   readonly platforms: readonly string[]
   /** Tell the origin the progress this often. */
   readonly progressMs: number
-  /** What the called node has said that it lacks. */
+  /** The manifests that the origin has read, for nodes that lack them. */
   readonly manifests: readonly ToldManifest[]
   /** In a secured cluster: the keys of the private blobs that members have lacked, by digest. */
   readonly keys?: Readonly<Record<string, string>>
-  /** In a secured cluster. */
+  /** The order's signature, in a secured cluster. */
   readonly signed?: OrderSignature
 }
 
-/** How a node stands with such an order: the answer to `images.bring`, and told by `images.standing`. */
+/** A node's progress with such an order: the answer to `images.bring`, and the content of `images.standing`. */
 export interface Standing {
   readonly haveBytes: number
   readonly totalBytes: number
-  /** Digests of manifests and blobs that nobody has given it, and that its registry does not give to everybody. */
+  /** The digests of private manifests and blobs that the node could not get from any member. */
   readonly lacks: readonly string[]
-  /** Once it has ended. */
+  /** Set once the node's part has ended. */
   readonly receipt?: Receipt
 }
 
-/** So much is told at a time of what a node lacks; it asks for few things at once. */
+/** The most missing digests in one message. A node asks for only a few at once. */
 export const MAX_LACKS = 64
 
 const id = z.string().min(1).max(128)

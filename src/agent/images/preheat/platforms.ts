@@ -1,14 +1,14 @@
-/** Which manifests of an index are meant, by their platforms. */
+/** Selects the manifests of an index by platform. */
 import { fail } from '../../errors.ts'
 import type { Descriptor, OciManifest } from '../oci-manifest.ts'
 
-/** Every platform, with what else an index lists: attestations, for one. */
+/** Every platform, and all other entries of an index, such as attestations. */
 export const ALL_PLATFORMS = 'all'
 
-/** As images name the architectures for which Node has names of its own. */
+/** The names that images use for architectures that Node calls differently. */
 const ARCHITECTURES: Readonly<Partial<Record<NodeJS.Architecture, string>>> = { x64: 'amd64', ia32: '386', ppc64: 'ppc64le' }
 
-/** That of this machine: `linux/amd64`. */
+/** The platform of this machine, such as `linux/amd64`. */
 export function ownPlatform(): string {
   return `linux/${ARCHITECTURES[process.arch] ?? process.arch}`
 }

@@ -1,4 +1,4 @@
-/** What registries and Harbor send, replayed. */
+/** Replays the requests of registries and of Harbor. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -41,7 +41,7 @@ async function listening(
   const bed = await ImageBed.open(t)
   const nodes = [await bed.start('n1', { 'preheat-bind': '127.0.0.1:0', ...flags })]
   for (const name of more) nodes.push(await bed.start(name))
-  // What one of them has, the others can have.
+  // Each node can get the blobs of the others.
   for (const node of nodes) node.supply.others = nodes.map(({ supply }) => supply)
   const address = /"address":"([^"]+)"/.exec(bed.logged.find((line) => line.includes('registries say')) ?? '')?.[1]
   return {

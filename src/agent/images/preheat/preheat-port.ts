@@ -1,8 +1,8 @@
 /**
- * The port at which registries order what they were just given: by the notifications of docker-registry (which Harbor's driver for Kraken sends, too), and by
- * the calls that Harbor's driver for Dragonfly makes, `GET /healthy` and `/oapi/v1/jobs`.
+ * The port at which registries order the preheating of pushed images. It takes the notifications of docker-registry (which Harbor's driver
+ * for Kraken sends too), and the calls of Harbor's driver for Dragonfly: `GET /healthy` and `/oapi/v1/jobs`.
  *
- * An order is taken at once and carried out afterwards: a registry that waits for an answer holds up its other notifications.
+ * An order is accepted at once and carried out afterwards, because a registry that waits for an answer holds up its other notifications.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -22,9 +22,9 @@ import type { GivenOrder, Preheats } from './preheats.ts'
 export interface PreheatPortOptions {
   readonly host: string
   readonly port: number
-  /** Has to be shown, as a bearer's token or as a password; undefined where only this machine reaches the port. */
+  /** The secret that callers must show, as a bearer token or a password. Undefined if only this machine reaches the port. */
   readonly key: string | undefined
-  /** Who gets what is pushed. */
+  /** Selects the members that get pushed images. */
   readonly selector: string
   /** Names of live seeds. */
   readonly seeds: () => readonly string[]
@@ -43,7 +43,7 @@ interface Job {
   readonly id: number
   readonly url: string
   readonly createdAt: number
-  /** How it stands, once its registry has told what it is. */
+  /** Gives the job's state. Set once the registry has resolved the image. */
   info: (() => DeliveryInfo) | undefined
   error: PolycastError | undefined
 }
@@ -55,7 +55,7 @@ const MAX_JOBS = 1000
 const MAX_EVENTS = 100
 
 const url = z.string().max(4096)
-/** What is used of Harbor's order; an unknown scope is everybody. */
+/** The fields of Harbor's order that are used. An unknown scope means all selected members. */
 const jobOrder = z.object({
   type: z.literal('preheat'),
   args: z.object({
@@ -80,7 +80,7 @@ const notification = z.object({
     .max(MAX_EVENTS),
 })
 
-/** Starts it. Errors: address-in-use, address-unusable. */
+/** Opens the port. Errors: address-in-use, address-unusable. */
 export async function startPreheatPort(options: PreheatPortOptions): Promise<PreheatPort> {
   const orders = new RegistryOrders(options)
   const server = createServer((request, response) => void answer(request, response, orders, options))
@@ -143,11 +143,11 @@ class RegistryOrders {
 
   constructor(options: PreheatPortOptions) {
     this.#options = options
-    // No job of this process has the number of one of the last.
+    // Start at the time, so that job numbers do not repeat those of the previous process.
     this.#next = Math.floor(options.clock.now() / 1000)
   }
 
-  /** Takes what a registry was given; each tag is brought to the members. */
+  /** Handles a registry's notification: each pushed tag is brought to the members. */
   notify(given: unknown): { taken: string[] } {
     const taken: string[] = []
     for (const { action, target, request } of checked(notification, given).events) {
@@ -226,7 +226,7 @@ class RegistryOrders {
     this.#options.log.warn({ image, code, reason: message }, 'an image that a registry ordered cannot be brought to members')
   }
 
-  /** Whom Harbor means by its scopes; without a seed, all. */
+  /** The selector for one of Harbor's scopes. Without a live seed, the seed scopes mean all selected members. */
   #selectorOf(scope: string): string {
     const { selector, seeds } = this.#options
     const names = scope === 'all_seed_peers' ? seeds() : scope === 'single_seed_peer' ? seeds().slice(0, 1) : []

@@ -1,6 +1,7 @@
 /**
- * One order to bring an image to the stores of members, as its origin sees it. Each member is told, and told again now and then, until there is its
- * receipt: a member that was restarted begins again with what it has, and an answer that was lost is heard with the next one.
+ * One order to bring an image to the stores of members, at its origin. The origin calls each member, and repeats the call from time to time
+ * until it has the member's receipt. So a restarted member starts again with the blobs that it has, and a lost answer is replaced by the
+ * next one.
  */
 import { Limiter } from '../../deliveries/limiter.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '../../deliveries/delivery-info.ts'
@@ -28,14 +29,14 @@ export interface PreheatParts {
   readonly calls: Calls
   readonly clock: Clock
   readonly log: ServiceLog
-  /** Answers an order to this node itself. */
+  /** Runs the order on this node. */
   readonly bringHere: (params: BringParams) => Promise<Standing>
-  /** Gives it up here. */
+  /** Cancels the order on this node. */
   readonly leaveHere: (id: string) => void
 }
 
 export interface PreheatOrder extends Omit<BringParams, 'manifests' | 'keys' | 'progressMs'> {
-  /** For people: `docker.io/library/nginx:1.27`. */
+  /** The name for display: `docker.io/library/nginx:1.27`. */
   readonly name: string
   readonly selector: string
   /** 0 is no limit. */
@@ -44,12 +45,12 @@ export interface PreheatOrder extends Omit<BringParams, 'manifests' | 'keys' | '
   readonly members: readonly string[]
 }
 
-/** A member that can't be reached for so long is given up where the order has no time of its own, ms. */
+/** If the order has no timeout, a member is given up after being unreachable for this time, ms. */
 const GRACE_MS = 30_000
 const CALL_TIMEOUT_MS = 20_000
 const RETRY_FIRST_MS = 200
 const RETRY_MOST_MS = 5_000
-/** How often a member is told again while it works, ms; more members are told more rarely, and tell their progress so. */
+/** The interval of repeated calls to a working member, ms. With many members, calls and progress reports are rarer. */
 const AGAIN_MS = 30_000
 const AGAIN_MS_PER_MEMBER = 20
 const PROGRESS_MS = 1_000
@@ -65,7 +66,7 @@ export class Preheat {
   readonly #giver: ImageGiver
   readonly #record: ReceivedOrder
   readonly #receivers: Map<string, Receiver> = new Map()
-  /** How much of what the giver tells each member has been sent. */
+  /** The giver's `toldCount` at the last call to each member. */
   readonly #toldCounts: Map<string, number> = new Map()
   readonly #listeners: Set<(event: DeliveryEvent) => void> = new Set()
   readonly #abort = new AbortController()
@@ -75,7 +76,7 @@ export class Preheat {
   #cancelTime: () => void = () => undefined
   #settle: () => void = () => undefined
 
-  /** `giver` gives members what they can't have from the registry, and ends with this. */
+  /** `giver` supplies the parts that members cannot get from the registry. It is closed when the order ends. */
   constructor(parts: PreheatParts, order: PreheatOrder, giver: ImageGiver) {
     this.#parts = parts
     this.#order = order
@@ -139,13 +140,13 @@ export class Preheat {
     return () => this.#listeners.delete(listener)
   }
 
-  /** Ends it: members keep what has come, and bring no more. */
+  /** Ends the order. Members keep the blobs that have arrived and bring no more. */
   cancel(reason: string): void {
     const error = fail('cancelled', { reason })
     this.#end((receiver) => this.#receiptFor(receiver, 'failed', error), true, error)
   }
 
-  /** The agent stops: who follows it gives the order again, and members go on for a while. */
+  /** Called when the agent stops. A client that follows the order gives it again; the members go on for a while. */
   interrupt(): void {
     if (this.#last !== undefined) return
     const last: DeliveryEvent = { event: 'error', error: serialiseError(fail('shutting-down', {})), delivery: this.info() }
@@ -154,7 +155,7 @@ export class Preheat {
     this.#stop()
   }
 
-  /** A member tells how it stands. */
+  /** Handles a member's progress report. */
   heard(member: string, told: Standing): void {
     const receiver = this.#receivers.get(member)
     if (receiver === undefined || receiver.receipt !== undefined || this.#last !== undefined) return
@@ -162,17 +163,17 @@ export class Preheat {
     receiver.state = 'receiving'
     receiver.haveBytes = told.haveBytes
     if (told.totalBytes > 0) this.#record.totalBytes = Math.max(this.#record.totalBytes ?? 0, told.totalBytes)
-    // Whose receipt it is says the connection, not the message.
+    // The connection, not the message, says which member the receipt is from.
     if (told.receipt !== undefined) return this.#take(receiver, { ...told.receipt, member })
     if (receiver.isChanged) this.#throttle.poke()
     if (told.lacks.length === 0) return
     void this.#giver.give(told.lacks).then(() => {
-      // It asks again by itself for what the cluster has now; manifests and keys come with the next call.
+      // The member retries blobs by itself, but new manifests and keys need another call.
       if (this.#toldCounts.get(member) !== this.#giver.toldCount) receiver.wake.abort()
     })
   }
 
-  /** Until there is its receipt. */
+  /** Calls a member repeatedly until it has a receipt. */
   async #attend(receiver: Receiver): Promise<void> {
     const { calls, clock, log } = this.#parts
     const { size } = this.#receivers
@@ -259,7 +260,7 @@ export class Preheat {
     this.#end(receipt, false)
   }
 
-  /** Ends it with a receipt for each that has none. */
+  /** Ends the order, with a receipt for each member that has none yet. */
   #end(receiptOf: (receiver: Receiver) => Receipt, isCancelled: boolean, error?: PolycastError): void {
     if (this.#last !== undefined) return
     const open = [...this.#receivers.values()].filter(({ receipt }) => receipt === undefined)
@@ -271,7 +272,7 @@ export class Preheat {
   #leave(name: string): void {
     const { calls, leaveHere } = this.#parts
     if (name === calls.selfName) return leaveHere(this.id)
-    // One that does not hear of it gives up by itself when nobody asks for it any more.
+    // A member that misses this call gives up by itself when the origin stops asking.
     calls.call({ name }, LEAVE_CALL, { id: this.id }, nothing, { timeoutMs: CALL_TIMEOUT_MS }).catch(() => undefined)
   }
 

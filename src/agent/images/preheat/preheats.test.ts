@@ -1,4 +1,4 @@
-/** Images that are brought to members before anybody pulls them: who gets what, and what the order says of each. */
+/** Images that are brought to members before any pull: the blobs that each member gets, and its receipt. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
@@ -16,7 +16,7 @@ const NAMES = ['n1', 'n2', 'n3']
 /** Gives an order at a node, and lets time pass until it has ended. */
 async function pull(bed: ImageBed, { service }: ImageNode, order: Partial<GivenOrder> = {}): Promise<DeliveryInfo> {
   const { preheats } = await service.images()
-  // Few questions a second are asked of a registry.
+  // A registry is asked only a few times a second.
   bed.clock.advance(1000)
   const preheat = await preheats.order({ image: 'team/app:v1', selector: 'all', ...order })
   let hasEnded = false
@@ -93,7 +93,7 @@ test('a private image: the node that has the login gives it to the others, and t
   for (const scheme of ['basic', 'bearer'] as const) {
     bed.registry.gates.set('private/app', { scheme, ...ALICE })
     const nodes = await Promise.all(NAMES.map((name) => bed.start(`${scheme}-${name}`)))
-    // As the real supplies do, all of them have what one has.
+    // As with real supplies, each node can get the blobs of the others.
     for (const node of nodes) node.supply.others = nodes.map(({ supply }) => supply)
     const told: string[] = []
     for (const { node } of nodes) {

@@ -1,4 +1,7 @@
-/** Orders to bring images to the stores of members before an engine pulls them: those that are given at this node, and those that others give to it. */
+/**
+ * Orders that bring images to the stores of members before an engine pulls them. This module holds both the orders given at this node and
+ * those that other nodes send to it.
+ */
 import type { OrderGiver } from '../../access/api-access.ts'
 import type { OrderGuard } from '../../access/order-guard.ts'
 import type { OrderWords } from '../../access/signed-order.ts'
@@ -24,20 +27,20 @@ import { Preheat, type PreheatOrder } from './preheat.ts'
 export interface PreheatsParts extends BringingParts {
   readonly calls: Calls
   readonly clock: Clock
-  /** Who may order what, in a secured cluster. */
+  /** Checks and signs orders in a secured cluster. */
   readonly guard?: OrderGuard | undefined
-  /** The registry of images without one. */
+  /** The registry for image names that have none. */
   readonly defaultHost: string
 }
 
-/** An order, with what is shown of a private image in the form that its registry takes. */
+/** An order, with the credential for a private image in the form that its registry takes. */
 export type GivenOrder = Omit<PullOrder, 'login'> & {
   readonly credential?: Credential
-  /** Orders with a token of his own, and so under his own name. */
+  /** The user who orders with a personal token, and so under their own name. */
   readonly giver?: OrderGiver | undefined
 }
 
-/** What was ordered, as its registry has it. */
+/** The ordered image as its registry resolves it. */
 interface Found {
   readonly top: KnownManifest
   readonly credential: Credential
@@ -53,7 +56,7 @@ export class Preheats {
   readonly #parts: PreheatsParts
   readonly #bringings: Bringings
   readonly #orders: Map<string, Preheat> = new Map()
-  /** What was ordered by each id. */
+  /** The image, selector and platforms of each id, to detect an id that is reused for another order. */
   readonly #given: Map<string, string> = new Map()
   readonly #opening: Map<string, Promise<Preheat>> = new Map()
 
@@ -67,8 +70,9 @@ export class Preheats {
   }
 
   /**
-   * Orders an image; resolves once its registry has told what it is. The same id again gives the same order.
-   * Errors: image-name-invalid, image-not-found, image-forbidden, registry-failed, selector-invalid, selector-empty, overloaded, bad-request (the id is another order's).
+   * Orders an image. Resolves once the registry has resolved it. Repeating an id gives the same order.
+   * Errors: image-name-invalid, image-not-found, image-forbidden, registry-failed, selector-invalid, selector-empty, overloaded,
+   * bad-request (the id belongs to another order).
    */
   order(order: GivenOrder): Promise<Preheat> {
     const { id = newId('pull', this.#parts.clock.now()), image, selector, platforms = [] } = order
@@ -88,12 +92,12 @@ export class Preheats {
     return opening
   }
 
-  /** One whose registry is still being asked is waited for: whoever ends it means that one, too. */
+  /** Finds an order. Waits for one whose image is still being resolved, so that it can be cancelled too. */
   async find(id: string): Promise<Preheat | undefined> {
-    return this.#orders.get(id) ?? (await this.#opening.get(id)?.catch(() => undefined)) // who ordered it is told why
+    return this.#orders.get(id) ?? (await this.#opening.get(id)?.catch(() => undefined)) // the caller of `order` gets the error
   }
 
-  /** The first one first. */
+  /** The orders, the oldest first. */
   list(): Preheat[] {
     return [...this.#orders.values()]
   }
@@ -170,7 +174,10 @@ export class Preheats {
     return preheat
   }
 
-  /** What everybody may read is read by everybody; the credential is shown only where that is refused. */
+  /**
+   * Resolves the image without the credential first, so that a public image is known as public. The credential is shown only after a
+   * refusal.
+   */
   async #find(image: ImageName, credential: Credential): Promise<Found> {
     const { access } = this.#parts
     const repository = { host: image.host, name: image.name }
@@ -200,7 +207,7 @@ export class Preheats {
     throw fail('internal', { reason: 'an image was asked for in nobody’s name' })
   }
 
-  /** The names of those whom a selector means, this node among them, and of those whom it names though they are not there. */
+  /** The names of the members that a selector matches, this node included, and the names that it lists although they are absent. */
   #membersOf(text: string): string[] {
     const { calls } = this.#parts
     const selector = parseSelector(text)
@@ -223,7 +230,7 @@ export class Preheats {
   }
 }
 
-/** What is signed of an order: the image, for which platforms, and who gives it. */
+/** The signed fields of an order: the image, its platforms, and the origin. */
 function wordsOf(
   { id, repository, digest, platforms }: Pick<BringParams, 'id' | 'repository' | 'digest' | 'platforms'>,
   origin: string,

@@ -1,14 +1,15 @@
-/** A blob that somebody wants whole in the store, whoever has to be asked for the rest of it. */
+/** Brings a whole blob into the store, and opens it again if its transfer breaks off. */
 import { orCancelled } from '../../contents/acquisitions.ts'
 import type { ArrivingBlob } from '../../contents/blob-supply.ts'
 import { isOfTheSource } from '../blob-stream.ts'
 
-/** Openings of one blob: one may break off because a token has ended, or because whoever gave it has. */
+/** Attempts for one blob. One may break off because a token has expired or the giver is gone. */
 const MAX_TRIES = 4
 
 /**
- * Opens it, and opens it again where it breaks off; resolves once it is whole, and still in use. `begun` is told of each opening.
- * Errors: as `open`, and why it did not come to its end; cancelled.
+ * Opens a blob, and again whenever it breaks off. Resolves once it is whole; the caller must release it. `begun` is called for each
+ * opening.
+ * Errors: those of `open` and of the transfer, cancelled.
  */
 export async function wholeBlob(
   open: () => Promise<ArrivingBlob>,

@@ -8,17 +8,17 @@ const PIECE_BYTES = 1000
 export class FakeSupply implements BlobSupply {
   readonly orders: BlobOrder[] = []
   readonly blobs: Map<string, Buffer> = new Map()
-  /** What the next orders are answered with. */
+  /** The errors with which the next orders fail. */
   readonly failures: PolycastError[] = []
-  /** The error of cuts, where it is not that nobody gives the rest. */
+  /** The error of a cut. Default: transfer-stalled. */
   cause: PolycastError | undefined
-  /** Where the next readings end with an error. */
+  /** The offsets at which the next readings fail. */
   readonly cuts: number[] = []
-  /** Those of the same cluster: what one of them has, this one has. */
+  /** The other supplies of the cluster. Their blobs count as held here. */
   others: readonly FakeSupply[] = []
-  /** Nothing comes, as while a source is asked again and again. */
+  /** Opening never finishes, as if a source were retried again and again. */
   isWaiting = false
-  /** Blobs that somebody still reads. */
+  /** The number of blobs that are open. */
   readers = 0
 
   async open(order: BlobOrder, signal: AbortSignal): Promise<ArrivingBlob> {

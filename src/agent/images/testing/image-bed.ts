@@ -1,4 +1,4 @@
-/** Mirrors of several nodes for tests: real servers and a mock of a registry, on the fake cluster of the deliveries and a clock that is moved by hand. */
+/** The mirrors of several nodes, for tests: real servers and a mock registry, on the fake cluster and a manual clock. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:http'
 import { tmpdir } from 'node:os'
@@ -21,18 +21,18 @@ export interface MirrorAnswer {
   readonly status: number
   readonly headers: IncomingHttpHeaders
   readonly body: Buffer
-  /** The code of the specification, of an answer that is an error. */
+  /** The specification's error code, if the answer is an error. */
   readonly code: string | undefined
 }
 
 export interface Ask {
   readonly method?: string
   readonly headers?: Record<string, string>
-  /** By default one that uses each connection once. */
+  /** The default agent uses each connection once. */
   readonly agent?: Agent
 }
 
-/** What a node's mirror told its metrics. */
+/** The metrics events of a node's mirror. */
 export interface Figures {
   readonly answers: string[]
   readonly bytes: Partial<Record<BlobOrigin, number>>
@@ -57,7 +57,7 @@ export class ImageNode {
     this.figures = figures
   }
 
-  /** Starts the images of a node, with options of the agent by their flags; `keep` takes what is logged. */
+  /** Starts the image service of a node. `flags` are options of the agent; `keep` receives the log lines. */
   static async start(
     node: FakeNode,
     {
@@ -119,7 +119,7 @@ export class ImageBed {
   readonly clock: ManualClock = new ManualClock(1_700_000_000_000)
   readonly registry: MockRegistry
   readonly cluster: FakeCluster
-  /** Lines of all nodes. */
+  /** The log lines of all nodes. */
   readonly logged: string[] = []
   readonly #services: ImageService[] = []
   #trust: TrustFixture | undefined
@@ -145,7 +145,7 @@ export class ImageBed {
     this.#trust = new TrustFixture(this.clock.now())
   }
 
-  /** Starts a node, or starts it again, with options of the agent by their flags; requests that name no registry are for the mock. */
+  /** Starts or restarts a node. `flags` are options of the agent. Requests that name no registry go to the mock. */
   async start(name: string, flags: Flags = {}): Promise<ImageNode> {
     const node = await this.cluster.start(name)
     const keep = (fields: object, message: string): void => void this.logged.push(`${name}: ${message} ${JSON.stringify(fields)}`)

@@ -1,6 +1,6 @@
 /**
- * A registry of the distribution specification on 127.0.0.1, for tests: it gives what was put into it, asks for credentials where it is told to, and
- * misbehaves at single paths.
+ * A registry of the distribution specification on 127.0.0.1, for tests. It serves the images pushed to it, can require credentials, and can
+ * misbehave at single paths.
  */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
@@ -16,7 +16,7 @@ export interface MockManifest {
   readonly bytes: Buffer
 }
 
-/** Who may read a repository: everybody without a token, everybody with one, or a user. */
+/** The access rule of a repository: open without a token, open with an anonymous token, or for one user. */
 export type Gate = 'open' | 'token' | { readonly scheme: 'basic' | 'bearer'; readonly user: string; readonly password: string }
 
 export interface Seen {
@@ -54,7 +54,7 @@ export class MockRegistry {
     return registry
   }
 
-  /** Nobody answers at its address any more. */
+  /** Stops the registry, so that its address refuses connections. */
   async close(): Promise<void> {
     this.#server.closeAllConnections()
     if (this.#server.listening) await new Promise((resolve) => this.#server.close(resolve))
@@ -150,7 +150,7 @@ export class MockRegistry {
     refuse(response, 401, 'UNAUTHORIZED')
   }
 
-  /** Tokens name what they are for, so that tests can read them. */
+  /** A token holds its repository and user in clear text, so that tests can read them. */
   #token({ url = '', headers }: IncomingMessage, response: ServerResponse): void {
     const repository = new URL(url, 'http://registry').searchParams.get('scope')?.split(':')[1] ?? ''
     const gate = this.gates.get(repository)
@@ -175,7 +175,7 @@ export function refuse(response: ServerResponse, status: number, code: string): 
   response.end(JSON.stringify({ errors: [{ code, message: `${code} of the mock`, detail: null }] }))
 }
 
-/** Bytes as a registry gives a blob, one range at most. */
+/** Sends bytes as a registry sends a blob, with one range at most. */
 export function sendBytes(request: IncomingMessage, response: ServerResponse, bytes: Buffer): void {
   const [, from, to] = /^bytes=(\d+)-(\d*)$/.exec(request.headers.range ?? '') ?? []
   const part = from === undefined ? bytes : bytes.subarray(Number(from), to === '' || to === undefined ? undefined : Number(to) + 1)
