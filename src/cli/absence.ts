@@ -1,26 +1,26 @@
-/** An agent that is away for a while, as one that restarts, and a command that waits until it is back. */
+/** Lets a command wait for an agent that is away for a while, for example because it restarts. */
 import type { ErrorBody } from '../agent/errors.ts'
 import { ConnectionLost } from './api-client.ts'
 import type { Context } from './context.ts'
 import { Failure, failure } from './failure.ts'
 
-/** An agent that is away for longer hardly comes back by itself. */
+/** An agent that is away for longer is unlikely to come back by itself. */
 const MAX_AWAY_MS = 10 * 60_000
-/** A service manager has started it again by then. */
+/** A service manager has restarted the agent within this time. */
 const MAX_PARTING_MS = 15_000
 const TRY_EVERY_MS = 300
-/** Whoever takes so many connections one after the other, and has never answered, is no agent that restarts. */
+/** A server that accepts this many connections in a row without ever answering is not a restarting agent. */
 const MAX_DUMB_CONNECTIONS = 4
 
-/** What a command says of it. */
+/** The messages that a command prints about an absence. */
 interface Words {
-  /** What becomes of its order. */
+  /** Says what will happen to the command's order. */
   readonly hope: string
-  /** What to do where the agent does not come back. */
+  /** Says what to do if the agent does not come back. */
   readonly advice: string
 }
 
-/** The times that an agent is away while one command runs. */
+/** Tracks the absences of the agent while one command runs. */
 export class Absence {
   readonly #context: Context
   readonly #words: Words
@@ -44,8 +44,8 @@ export class Absence {
   }
 
   /**
-   * To be called with each failure: waits before the next try where the agent has gone, and rethrows any other error.
-   * Errors: api-unreachable where it was never there, or does not come back.
+   * Call this with each failure. If the agent has gone, it waits before the next try. Any other error is rethrown.
+   * Errors: api-unreachable if the agent was never there, or does not come back.
    */
   async wait(error: unknown): Promise<void> {
     const now = performance.now()
@@ -63,7 +63,10 @@ export class Absence {
     await new Promise((resolve) => setTimeout(resolve, TRY_EVERY_MS))
   }
 
-  /** Asks until the agent answers, for some seconds: somebody waits for this command to end. `advice` is what to do where it does not. */
+  /**
+   * Retries until the agent answers, but only for some seconds, because the user waits for this command to end.
+   * `advice` is shown if the agent does not answer.
+   */
   async outlast<T>(ask: () => Promise<T>, advice: string): Promise<T> {
     for (const endsAt = performance.now() + MAX_PARTING_MS; ;) {
       try {
@@ -82,17 +85,17 @@ interface OrderEvent {
   readonly error?: ErrorBody
 }
 
-/** How an agent is asked for what happens to an order. */
+/** The requests by which a command gets the events of an order. */
 interface Asking<Event extends OrderEvent> {
-  /** Gives the order; a second time only where the agent does not know it. */
+  /** Gives the order. Called a second time only if the agent does not know the order. */
   readonly give?: () => AsyncIterable<Event>
-  /** Asks for an order that was given; without it the order is given again. */
+  /** Follows an order that was given. Without it, the order is given again. */
   readonly watch?: () => AsyncIterable<Event>
 }
 
 /**
- * The events of an order to its end, each once, over restarts of the agent; the last one is `done` or `error`.
- * Errors: what the agent answers, and those of `Absence.wait`.
+ * Yields the events of an order, each once, across restarts of the agent. The last one is `done` or `error`.
+ * Errors: those that the agent answers, and those of `Absence.wait`.
  */
 export async function* eventsToTheEnd<Event extends OrderEvent>(
   { give, watch }: Asking<Event>,
@@ -107,7 +110,7 @@ export async function* eventsToTheEnd<Event extends OrderEvent>(
         if (event.error?.code === 'shutting-down') break
         absence.end()
         ask = watch ?? give
-        // An agent begins with how the order stands, which is news only at first.
+        // Each stream begins with the order's current state, which is news only the first time.
         const key = event.event === 'receipt' ? JSON.stringify(event) : event.event === 'started' ? 'started' : ''
         if (told.has(key)) continue
         if (key !== '') told.add(key)
@@ -117,7 +120,7 @@ export async function* eventsToTheEnd<Event extends OrderEvent>(
       throw await failure('shutting-down', {})
     } catch (error) {
       if (signal.aborted) return
-      // It had gone before it wrote the order down.
+      // The agent stopped before it had saved the order.
       const isUnknown = absence.isOn && error instanceof Failure && error.body.code === 'delivery-not-found'
       if (isUnknown && give !== undefined) ask = give
       else await absence.wait(error)

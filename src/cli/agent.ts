@@ -18,7 +18,7 @@ export async function addAgent(command: Command, exit: Exit): Promise<void> {
         ...(options.config === undefined ? {} : { configFile: options.config }),
       })
       exit(code)
-      // A node that has stopped ends now: connections that are still being closed are the kernel's matter.
+      // A stopped node exits now. The kernel deals with connections that are still closing.
       if (options.printConfig !== true) process.exit(code)
     })
   addOptionFlags(command)

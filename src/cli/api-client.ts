@@ -1,4 +1,4 @@
-/** Requests to an agent's HTTP API. Nothing but node:http, because it has to start fast. */
+/** Requests to an agent's HTTP API. It uses only node:http, because commands have to start fast. */
 import { request as httpRequest } from 'node:http'
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Readable } from 'node:stream'
@@ -9,12 +9,12 @@ import { isOwnHost, tokenNearby } from './token.ts'
 /** Where the local agent listens unless it is told otherwise. */
 export const DEFAULT_API = 'http://127.0.0.1:7948'
 
-/** What to send with a request. */
+/** The body and options of a request. */
 export interface Request {
   readonly body?: unknown
   /** In place of a body in JSON. */
   readonly bytes?: Uint8Array | Readable
-  /** Many of its kind follow: its connection is kept for them. */
+  /** Many similar requests follow, so the connection is kept alive. */
   readonly isFrequent?: boolean
   readonly headers?: Readonly<Record<string, string>>
   readonly signal?: AbortSignal
@@ -26,7 +26,7 @@ export class ConnectionLost extends Failure {}
 /** An agent's API. */
 export class ApiClient {
   readonly url: string
-  /** The one that the user gave; an agent's own token is for that agent alone. */
+  /** The token that the user gave. Only this one goes to other agents, never an agent's own token. */
   readonly #givenToken: string | undefined
   #token: string | undefined
   #end: AbortSignal | undefined
@@ -56,7 +56,7 @@ export class ApiClient {
     return ApiClient.at(url, this.#givenToken)
   }
 
-  /** Requests from now on end with a signal, where they bring none of their own. */
+  /** Sets the signal that aborts later requests which have none of their own. */
   endWith(signal: AbortSignal): void {
     this.#end = signal
   }
@@ -67,10 +67,12 @@ export class ApiClient {
     return JSON.parse(await readText(response)) as T
   }
 
-  /** A request that is answered with JSON lines. Errors: api-unreachable, also when the agent ends before its last line, and what it answers. */
+  /**
+   * A request that is answered with JSON lines. Errors: api-unreachable (also if the answer breaks off), and those that the agent answers.
+   */
   async *lines<T>(method: string, path: string, request: Request = {}): AsyncGenerator<T> {
     const response = await this.#open(method, path, request)
-    // A line may be long and come in thousands of pieces: none of them is looked at twice.
+    // A long line may come in thousands of pieces, so each piece is scanned only once.
     let begun: string[] = []
     response.setEncoding('utf8')
     try {
@@ -98,7 +100,7 @@ export class ApiClient {
     const response = await this.#ask(method, path, request)
     if ((response.statusCode ?? 0) < 400) return response
     const error = await this.#failureOf(response)
-    // The agent of this machine says where its token lies: whoever may read that needs no other word.
+    // The agent of this machine says where its token file is. A user who can read that file needs nothing else.
     const token = this.#token === undefined ? await tokenNearby(this.url, error.body) : undefined
     if (token === undefined) throw error
     this.#token = token
@@ -112,7 +114,7 @@ export class ApiClient {
   ): Promise<IncomingMessage> {
     const text = body === undefined ? undefined : JSON.stringify(body)
     const common = {
-      // Since the process began: commands that were started together are orders that were given together, whichever comes first.
+      // Counted from the start of the process, so that commands started together count as orders given together.
       'polycast-age': String(Math.floor(performance.now())),
       ...(this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` }),
     }
@@ -161,7 +163,7 @@ export class ApiClient {
       const { error } = JSON.parse(text) as ErrorReply
       if (typeof error.code === 'string') return new Failure(error)
     } catch {
-      // It isn't an agent's answer: said below.
+      // Not an agent's answer, which is reported below.
     }
     return failure('api-unreachable', { url: this.url, reason: `what answers there is no agent (HTTP ${response.statusCode ?? 0})` })
   }
@@ -169,7 +171,7 @@ export class ApiClient {
 
 type BeginRequest = (url: string, options: RequestOptions, answer: (response: IncomingMessage) => void) => ClientRequest
 
-/** A request over TLS to an agent whose authority the token names; without one, to whom the machine trusts. */
+/** Makes requests over TLS that trust the authority named in the token. Without a token, the machine's authorities are trusted. */
 async function sealedRequest(token: string | undefined): Promise<BeginRequest> {
   const [{ request }, { authorityOf }] = await Promise.all([import('node:https'), import('../agent/access/access-token.ts')])
   const ca = token === undefined ? undefined : authorityOf(token)

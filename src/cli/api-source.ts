@@ -1,10 +1,10 @@
-/** A content that an agent holds, read through its API: what the command line writes files from. */
+/** A content that an agent holds, read through its API. The command line writes files from it. */
 import type { OutputSource } from '../outputs/output-source.ts'
 import { findTreeBytes, TREE_MEDIA_TYPE } from '../outputs/tree-bytes.ts'
 import type { ApiClient } from './api-client.ts'
 import { Failure, failure } from './failure.ts'
 
-/** What a get says of the content that it brought. */
+/** The content that a get brought. */
 export interface Brought {
   readonly contentId: string
   readonly totalBytes: number
@@ -50,12 +50,12 @@ export class ApiSource implements OutputSource {
     return bytes
   }
 
-  /** Nothing is known of a file of this user but its bytes. */
+  /** The API gives bytes but no chunk hashes, so ranges have no id. */
   rangeId(): undefined {
     return undefined
   }
 
-  /** The agent's files are the agent's. */
+  /** The agent's files cannot be cloned or taken over. */
   cloneTo(): Promise<boolean> {
     return Promise.resolve(false)
   }

@@ -1,6 +1,6 @@
 /**
- * A content on standard output while it arrives at the agent. Its id proves each byte: nothing that is written could turn out wrong later. So this is
- * for contents that are named by their id, and not for URLs.
+ * Writes a content to standard output while it arrives at the agent. The content id proves each byte, so nothing written can turn out wrong
+ * later. That holds only for contents named by their id, not for URLs.
  */
 import type { Context } from './context.ts'
 
@@ -20,16 +20,16 @@ export class ArrivingOutput {
     return this.#writtenBytes > 0
   }
 
-  /** Some of it is at the agent, under an id or the beginning of one: writes it, and what follows as it comes. */
+  /** Starts writing once the agent has some of the content, and goes on as more comes. `id` may be a prefix. */
   follow(id: string): void {
     this.#copying ??= this.#copy(id)
-      .catch(() => undefined) // the end does the rest
+      .catch(() => undefined) // `finish` writes the rest
       .finally(() => {
         if (this.#writtenBytes === 0) this.#copying = undefined
       })
   }
 
-  /** All of it is there: writes what is missing. */
+  /** Writes the remaining bytes, once the agent has all of the content. */
   async finish(id: string, totalBytes: number): Promise<void> {
     await this.#copying
     if (this.#writtenBytes < totalBytes || totalBytes === 0) await this.#copy(id)

@@ -12,7 +12,7 @@ import { Failure, failure } from './failure.ts'
 import { count, printable } from './format.ts'
 
 const ROUTE = '/v1/catalog'
-/** The last line of an export is shorter. */
+/** An upper bound on the last line of an export. */
 const MAX_END_CHARACTERS = 1024
 
 /** `catalog export`. */
@@ -73,10 +73,10 @@ async function openInput(path: string): Promise<Readable> {
 
 /** Writes a file aside with the mode 0600, and renames it. After a failure the path is as it was. */
 async function writePrivate(path: string, pieces: AsyncIterable<Buffer>, mayReplace: boolean): Promise<void> {
-  // Where it cannot be looked at, the write says why.
+  // If stat fails, the write reports why.
   const found = await stat(nativePath(path)).catch(() => undefined)
   if (found?.isFile() === false) throw await failure('usage', { reason: `${path} is no regular file; - is standard output.` })
-  // Else `export` typed for `import` would replace the backup by the catalog of an empty cluster.
+  // Otherwise `export`, typed instead of `import`, would replace the backup by the catalog of an empty cluster.
   if (found !== undefined && !mayReplace) throw await failure('dest-exists', { path })
   const target = found === undefined ? path : await realpath(nativePath(path))
   const aside = nativePath(join(dirname(target), `.polycast-export-${randomBytes(6).toString('hex')}`))

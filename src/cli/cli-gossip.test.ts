@@ -83,7 +83,7 @@ test('event says who misses it', async (t) => {
   const long = await run(api, 'event', 'deploy', 'x'.repeat(600))
   assert.equal(long.code, 2)
   assert.match(long.stderr, /600 bytes, and 512 is the most/)
-  // As much as an event may have goes through; how much that is, the agent says.
+  // The command passes on a payload of any allowed size. The agent decides the limit.
   const large = start(api, ['event', 'deploy', '-'])
   large.child.stdin?.end(Buffer.alloc(2 * 1024 * 1024))
   assert.match((await large.result).stderr, /2097152 bytes, and 512 is the most/)

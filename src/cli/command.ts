@@ -1,10 +1,10 @@
-/** What the rows of the table of commands have in common. */
+/** Helpers that the rows of the table of commands share. */
 import type { Command } from 'commander'
 
 /** Says with which exit code the command ended. */
 export type Exit = (code: number) => void
 
-/** What every command has. */
+/** Adds the flags that every command has. */
 export function common(command: Command): Command {
   return command
     .option('--api <url>', 'the agent to talk to (POLYCAST_API; http://127.0.0.1:7948)')
@@ -12,12 +12,12 @@ export function common(command: Command): Command {
     .option('--json', 'JSON: one document, or one a line for what goes on')
 }
 
-/** For commands that end with words about an order. */
+/** Adds --verbose, for commands that end with a report on an order. */
 export function verbose(command: Command): Command {
   return command.option('--verbose', 'say ids too, and each reason in full')
 }
 
-/** How to write whom something is for. */
+/** The help text on the syntax of selectors. */
 export const SELECTOR_HELP =
   'names (name=n1,name=n2) or tags: different ones must all hold (role=web,zone=eu), of one tag either value (role=web,role=db)'
 

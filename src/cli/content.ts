@@ -1,4 +1,4 @@
-/** `polycast content`: what a node holds. */
+/** `polycast content`: the contents that a node holds. */
 import type { ContentInfo } from '../agent/data-plane/data-plane.ts'
 import type { ContentList, GcResult, VerifyResult } from '../agent/http/api.ts'
 import { withContext } from './context.ts'

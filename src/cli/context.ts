@@ -1,4 +1,4 @@
-/** What every command works with: the API, where its output goes, and how it is interrupted. */
+/** The context of every command: the API, its output streams, and its interruption. */
 import { ApiClient, DEFAULT_API } from './api-client.ts'
 import { failure } from './failure.ts'
 import { LiveLines } from './live-lines.ts'
@@ -16,7 +16,7 @@ export interface CommonOptions {
 export class Context {
   readonly api: ApiClient
   readonly isJson: boolean
-  /** Ids are for scripts, which take JSON, and for those who ask. */
+  /** Ids are printed only with --verbose. Scripts get them from JSON. */
   readonly isVerbose: boolean
   /** Progress and errors; standard output has the result alone. */
   readonly live: LiveLines
@@ -32,7 +32,7 @@ export class Context {
     const abort = new AbortController()
     this.interrupted = abort.signal
     const interrupt = (): void => {
-      // The second time there is no waiting.
+      // A second signal exits at once.
       if (abort.signal.aborted) process.exit(130)
       abort.abort()
     }
@@ -72,7 +72,7 @@ export class Context {
     this.live.print(text)
   }
 
-  /** Copies bytes to standard output, at the speed of who reads it. */
+  /** Copies bytes to standard output, at the speed of its reader. */
   async copyOut(bytes: AsyncIterable<Buffer>): Promise<void> {
     for await (const piece of bytes) {
       if (!process.stdout.write(piece)) await new Promise((resolve) => process.stdout.once('drain', resolve))
@@ -86,7 +86,7 @@ export async function withContext(options: CommonOptions, run: (context: Context
   context.api.endWith(context.interrupted)
   const interrupted = interruption(context)
   try {
-    // Its request ends too, and that is no failure of its own.
+    // An interruption aborts the command's request too, which is not a failure of its own.
     const ended = run(context).catch((error: unknown) => (context.interrupted.aborted ? interrupted : Promise.reject(error)))
     return await Promise.race([ended, interrupted])
   } finally {

@@ -1,4 +1,4 @@
-/** A delivery as the command line shows it: a line per member redrawn on a terminal, a line per receipt elsewhere, a summary at the end. */
+/** Shows a delivery on the command line: a redrawn line per member on a terminal, a line per receipt, and a summary at the end. */
 import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo } from '../agent/deliveries/delivery-info.ts'
 import type { Context } from './context.ts'
 import { explain } from './failure.ts'
@@ -18,7 +18,7 @@ export class DeliveryView {
   readonly #members = new Map<string, DeliveryMember>()
   readonly #paces = new Map<string, TransferPace>()
   #receiptLine: (receipt: Receipt) => string
-  /** The last lines about batches and notices: each is said once. */
+  /** The last lines about batches and notices, so that each is printed once. */
   #rolloutLine = ''
   #noticeLine = ''
   #totalBytes: number | undefined
@@ -78,7 +78,7 @@ export class DeliveryView {
   }
 
   #tellNews({ rollout, notice }: Pick<DeliveryInfo, 'rollout' | 'notice'>): void {
-    // Batches pass faster than they are told; the receipts show them.
+    // Batches pass faster than they could be reported. The receipts show them.
     const paused = rollout?.pausedBy === 'operator' ? `polycast: ${rolloutLine(rollout)}` : ''
     const said = noticeLine(notice)
     this.#context.note((paused === this.#rolloutLine ? '' : paused) + (said === this.#noticeLine ? '' : said))
@@ -102,7 +102,7 @@ export class DeliveryView {
     return `, ${formatBytes(rate)}/s${leftMs === undefined ? '' : `, ${formatDuration(Math.ceil(leftMs / 1000) * 1000)} left`}`
   }
 
-  /** What still goes on: those that are furthest behind come first, for it is them that one waits for. */
+  /** The lines of the members without a receipt. Those furthest behind come first, because the user waits for them. */
   #lines(): string[] {
     const open = [...this.#members.values()].filter((member) => member.receipt === undefined)
     const width = Math.max(...open.map((member) => member.name.length), 0)
@@ -118,7 +118,7 @@ export class DeliveryView {
   }
 }
 
-/** Members that are told in full why it failed there; of the next ones with the same reason the code is enough. */
+/** How many failures with the same code are explained in full. Later ones show only the code. */
 const MAX_EXPLAINED = 3
 
 /** Makes a line of each receipt. */
@@ -173,7 +173,7 @@ function receiptLine(receipt: Receipt, isExplained: boolean): string {
   return `${member}: ${status}${reason}\n`
 }
 
-/** What somebody on the machine may miss: files that were taken away, and changes to files that were replaced. */
+/** Counts the files that a user of the machine may miss: removed ones, and locally changed ones that were replaced. */
 function filesText({ files }: Receipt): string {
   const { removed = 0, changedHere = 0 } = files ?? {}
   const parts = [
@@ -183,7 +183,7 @@ function filesText({ files }: Receipt): string {
   return parts.length === 0 ? '' : `  ${parts.join(', ')}`
 }
 
-/** What of its source was left out, a line each. */
+/** The warnings of a delivery, such as parts of its source that were left out, one per line. */
 export function warningLines({ warnings = [] }: DeliveryInfo): string {
   return warnings.map((warning) => `polycast: ${printable(warning)}\n`).join('')
 }

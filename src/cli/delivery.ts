@@ -12,7 +12,7 @@ import { follow } from './send.ts'
 /** `deliveries ls`. */
 export async function listDeliveries(options: CommonOptions & { readonly here?: boolean }): Promise<number> {
   const context = await Context.open(options)
-  // An agent of an earlier version does not tell what is being transferred.
+  // An agent of an earlier version does not list transfers.
   const { deliveries, transfers = [] } = await listOf(context, options.here === true ? 'node' : 'cluster')
   if (context.isJson) context.printJson({ deliveries, transfers })
   else {
@@ -72,7 +72,7 @@ export async function showDelivery(given: string | undefined, options: CommonOpt
   const driver = delivery.driver === undefined ? '' : `; ${delivery.driver} has taken it over from ${delivery.origin}`
   context.print(`${printable(what)} to ${printable(delivery.selector)}: ${delivery.state}${limit}${printable(driver)}\n`)
   if (delivery.endedAt === undefined) context.print(rolloutLine(delivery.rollout))
-  // What is missing is what one looks for.
+  // Members that lack the content come first, because the user looks for them.
   const isDone = ({ receipt }: DeliveryMember): number => (receipt?.status === 'done' ? 1 : 0)
   const receiptLine = receiptLines(context.isVerbose, delivery)
   for (const { name, state, haveBytes, receipt } of delivery.members.toSorted((a, b) => isDone(a) - isDone(b))) {

@@ -1,4 +1,4 @@
-/** `polycast doctor`: what is wrong with a member or the way to it, on what evidence, and what to do. */
+/** `polycast doctor`: prints the faults of a member or the way to it, with evidence and advice. */
 import type { FullExamination, FullReport } from '../agent/doctor/report.ts'
 import type { DoctorOrder } from '../agent/http/gossip-api.ts'
 import { withContext } from './context.ts'
@@ -30,7 +30,7 @@ function reportText(report: FullReport, target: string | undefined, isVerbose: b
     lines.push(...multicastLines(multicast, isVerbose))
     for (const finding of multicast.findings) lines.push(...findingLines(finding, '  '))
   }
-  // An agent of an earlier version knows of none.
+  // An agent of an earlier version reports no speeds.
   lines.push(...speedLines(report, target))
   const well = examined.filter(({ findings }) => findings.length === 0).length
   lines.push(`${printable(node)} examined ${examined.length}: ${well} well, ${examined.length - well} not`)
@@ -43,7 +43,7 @@ function examinationLines({ name, address, status, findings, deliveries }: FullE
   const head = `${printable(name)}${where}: `
   if (findings.length === 0) {
     const { from } = deliveries ?? {}
-    // All the rest was tried.
+    // Only this direction may have gone untested.
     const untried =
       from?.result === 'unknown' ? `; whether it reaches this node for deliveries is not known: ${printable(from.reason)}` : ''
     return [`${head}well${untried}`]
@@ -51,7 +51,7 @@ function examinationLines({ name, address, status, findings, deliveries }: FullE
   return findings.flatMap((finding, at) => findingLines(finding, at === 0 ? head : '  '))
 }
 
-/** Whom the last transfers waited for; where a member was named, each of its links. */
+/** The slowest receivers of the last transfers. If a member was named, its links are shown instead. */
 function speedLines({ links = [], receivers = [] }: Partial<FullReport>, target: string | undefined): string[] {
   const rows =
     target === undefined

@@ -9,7 +9,7 @@ export async function milliseconds(flag: string, text: string): Promise<number> 
   throw await failure('usage', { reason: `${flag} ${text}: ${ms}.` })
 }
 
-/** Bytes per second from `20mbit`, `5MB/s` and whatever else the option upload-rate takes; 0 is no limit. Errors: usage, with the name of the flag. */
+/** Bytes per second from `20mbit`, `5MB/s` or any other form of the option upload-rate. 0 is no limit. Errors: usage, naming the flag. */
 export async function bytesPerSecond(flag: string, text: string): Promise<number> {
   const { parseRate } = await import('../agent/config/units.ts')
   const rate = parseRate(text)
@@ -17,7 +17,7 @@ export async function bytesPerSecond(flag: string, text: string): Promise<number
   throw await failure('usage', { reason: `${flag} ${text}: ${rate}.` })
 }
 
-/** A time, or how long ago it was, as the API takes it. A time without a zone is one of this machine. Errors: usage, with the name of the flag. */
+/** Converts a time, or a duration before now, to the API's form. A time without a zone is local. Errors: usage, naming the flag. */
 export async function timeOrAgo(flag: string, text: string): Promise<string> {
   const at = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text.length === 10 ? `${text}T00:00` : text) : Number.NaN
   return Number.isNaN(at) ? `${await milliseconds(flag, text)}ms` : new Date(at).toISOString()

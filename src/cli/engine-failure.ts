@@ -1,8 +1,8 @@
-/** Failures of the room for engines, in the words of the table of errors. */
+/** Converts the failures of src/engines to errors of the table. */
 import type { Refusal } from '../engines/failure.ts'
 import { Failure } from './failure.ts'
 
-/** Does `work`; what fails gets the words of the table. */
+/** Runs `work`, and converts its failures. */
 export async function wordedForEngines<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work()

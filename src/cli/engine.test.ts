@@ -16,7 +16,7 @@ test('an agent whose installation lacks the binary of the hash says what to do',
   const { status, stdout, stderr } = spawnSync(process.execPath, [path.join(import.meta.dirname, 'main.js'), 'agent', '--print-config'], {
     encoding: 'utf8',
     timeout: 60_000,
-    // Where the package looks, instead of among its own.
+    // The package loads this path instead of its own binary.
     env: { ...process.env, NAPI_RS_NATIVE_LIBRARY_PATH: path.join(import.meta.dirname, 'missing.node') },
   })
   assert.deepEqual([status, stdout, stderr.split('\n').length], [1, '', 3], stderr)

@@ -1,21 +1,24 @@
 /**
- * What comes before an agent's modules are loaded. V8 is told how to run: later the main thread would have the large heap already that the
- * modules fill for a moment. It holds for the threads that the agent starts, too. And a part of the installation that npm may have left out
- * is looked for, since the modules that need it would only say that they cannot be loaded.
+ * Prepares the process before an agent's modules are loaded.
+ *
+ * It sets V8's flags, which also apply to the agent's threads. Later would be too late: loading the modules would have grown the main
+ * thread's heap already.
+ * It also checks for a part of the installation that npm may have left out, because the modules that need it would give no useful error.
  */
 import { createRequire } from 'node:module'
 import { setFlagsFromString } from 'node:v8'
 
 const FLAGS = [
-  // A young generation of 1 MiB instead of 16, in each thread: what is delivered passes the heaps by. The second flag is the one that the
-  // main thread, whose heap exists, goes by. 61 MB of an idle agent become 54; the CPU of deliveries stays.
+  // A young generation of 1 MiB instead of 16 in each thread, since delivered bytes bypass the heaps. The second flag is for the main
+  // thread, whose heap exists already. An idle agent takes 54 MB instead of 61, and deliveries cost the same CPU.
   '--max-semi-space-size=1',
   '--semi-space-growth-factor=1',
-  // What did not run for minutes stays compiled: a delivery after a quiet hour doesn't begin with the parser (8 % of the CPU of 64 agents).
+  // Code that has not run for minutes stays compiled, so a delivery after a quiet hour needs no parsing (8 % of the CPU of 64 agents).
   '--no-flush-bytecode',
-  // How much of a function has to run until it is optimised: four times as much as the engine would want by itself. In a delivery of seconds
-  // optimising costs more than it brings (a third of the CPU of 17 agents on two cores, 1,000 small files: 5.0 CPU seconds instead of
-  // 5.7); in one that goes on it costs the same, only later (512 MB to 4 without a limit: no difference). Of the engines since then none knows it: V8 11.8, in Node 21, counts calls instead.
+  // A function must run four times as long as by default before it is optimised. In a delivery of seconds, optimising costs more than it
+  // brings: a third of the CPU of 17 agents on two cores with 1,000 small files (5.0 CPU seconds with this flag, 5.7 without).
+  // A long delivery pays the same, only later (512 MB to 4 receivers without a limit: no difference).
+  // Later engines lack the flag: V8 11.8, in Node 21, counts calls instead.
   ...(parseInt(process.versions.node, 10) < 21 ? ['--interrupt-budget=270336'] : []),
 ]
 
@@ -25,7 +28,7 @@ export function tuneEngine(): void {
   requireHash()
 }
 
-/** Each platform's binary of the hash is an optional package of that package, so that `npm install --omit=optional` installs none. */
+/** Checks that the hash loads. Its binaries are optional packages, so `npm install --omit=optional` installs none. */
 function requireHash(): void {
   try {
     createRequire(import.meta.url)('@napi-rs/blake-hash')

@@ -7,7 +7,7 @@ import test from 'node:test'
 
 const MODULE = new URL('./exact-paths.js', import.meta.url).href
 
-/** What a process gives whose arguments a shell makes, for Node can pass none that are not UTF-8. */
+/** Runs a script with arguments from a shell, because Node can only pass arguments that are UTF-8. */
 function run(script: string, shell: string, cwd: string = '/'): unknown {
   const code = `import { absolutePath, exactArguments } from '${MODULE}'; console.log(JSON.stringify(${script}))`
   const program = `cd "$(printf '${cwd}')" && exec "$0" --no-warnings --input-type=module -e "$1" -- ${shell}`

@@ -1,7 +1,7 @@
 /**
- * Paths as they were typed. Node takes arguments and the working directory for UTF-8 and puts U+FFFD in the place of what is none, so that
- * a file whose name is in another encoding is not found. Linux tells the bytes in /proc; they stand in strings as core/lib/path-bytes.ts has
- * it, which is loaded for such names alone.
+ * Recovers paths as they were typed. Node reads arguments and the working directory as UTF-8 and replaces invalid bytes by U+FFFD, so a
+ * file whose name has another encoding is not found.
+ * Linux has the real bytes in /proc. They are kept in strings as core/lib/path-bytes.ts defines, which is loaded only for such names.
  */
 import { readFileSync, readlinkSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
@@ -10,7 +10,7 @@ import { resolve } from 'node:path'
 const LOST = '\ufffd'
 const LONE_SURROGATE = /\p{Surrogate}/u
 
-/** The arguments of this process with their own bytes; as Node has them where those cannot be had. */
+/** The arguments of this process with their real bytes, or as Node has them if those are not available. */
 export async function exactArguments(argv: readonly string[]): Promise<readonly string[]> {
   if (!argv.some((argument) => argument.includes(LOST))) return argv
   const given = bytesOf(() => readFileSync('/proc/self/cmdline'))
@@ -44,6 +44,6 @@ function bytesOf(read: () => Buffer): Buffer | undefined {
   try {
     return read()
   } catch {
-    return undefined // not Linux, or without /proc: the path is then said not to be there
+    return undefined // not Linux, or without /proc: the path is then reported as missing
   }
 }

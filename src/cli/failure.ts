@@ -22,19 +22,19 @@ export async function failure<Code extends ErrorCode>(code: Code, params: ErrorP
   return new Failure(serialiseError(fail(code, params)))
 }
 
-/** What was thrown, as a failure. */
+/** Converts any thrown value to a failure. */
 export async function asFailure(error: unknown): Promise<Failure> {
   if (error instanceof Failure) return error
   const { serialiseError } = await import('../agent/errors.ts')
   return new Failure(serialiseError(error))
 }
 
-/** An error in lines for people: what failed and why, then what to do. */
+/** Formats an error for people: the failure and its cause, then the advice. */
 export function explain({ message, advice }: ErrorBody): string {
   return `polycast: ${printableLines(message)}\n${advice === '' ? '' : `  ${printableLines(advice)}\n`}`
 }
 
-/** Errors name members, and files of theirs, which may be called anything. */
+/** Errors name members and their files, and such names may hold control characters. */
 function printableLines(text: string): string {
   return text.split('\n').map(printable).join('\n')
 }

@@ -36,7 +36,7 @@ export function formatTable(headings: readonly string[], rows: readonly (readonl
     .join('')
 }
 
-/** What came from other nodes, safe on a terminal. */
+/** Makes a text from other nodes safe for a terminal. */
 export function printable(text: string): string {
   return text.replaceAll(/[\p{Cc}\p{Cf}\u2028\u2029]/gu, '?')
 }

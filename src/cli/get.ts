@@ -24,7 +24,7 @@ const CONTENT_ID = /^[0-9a-f]{8,64}$/i
 export async function get(source: string, options: GetOptions): Promise<number> {
   const context = await Context.open(options)
   try {
-    // Once: the get is ordered again after a restart of the agent, and the name may have moved by then.
+    // Resolved once, because the get is ordered again after a restart of the agent, and the name may have moved by then.
     const resolved = source.startsWith('name:') ? await (await import('./names.ts')).resolveName(context, source) : source
     return await run(context, resolved, options)
   } finally {
@@ -33,7 +33,7 @@ export async function get(source: string, options: GetOptions): Promise<number> 
 }
 
 async function run(context: Context, source: string, options: GetOptions): Promise<number> {
-  // Loaded now and only for this: a command has to start fast.
+  // Loaded only when needed, because a command has to start fast.
   const writing = options.output === undefined || options.output === '-' ? undefined : await import('./write.ts')
   const output = writing === undefined ? options.output : await writing.checkOutput(options.output ?? '')
   const isToStdout = output === '-'
@@ -47,7 +47,7 @@ async function run(context: Context, source: string, options: GetOptions): Promi
   const signal = AbortSignal.any([context.interrupted, hangup()])
   const arriving = isToStdout ? new (await import('./arriving-output.ts')).ArrivingOutput(context, signal) : undefined
   const words = { hope: 'What arrived is kept.', advice: 'What arrived is kept: the same command goes on from there' }
-  // Closing the connection is what cancels a get: the agent keeps what arrived.
+  // Closing the connection cancels a get. The agent keeps the chunks that arrived.
   const give = (): AsyncIterable<GetEvent> => context.api.lines('POST', '/v1/gets', { body, signal })
   for await (const event of eventsToTheEnd<GetEvent>({ give }, new Absence(context, words), signal)) {
     const shown = path === undefined || event.event === 'progress' ? event : { ...event, get: { ...event.get, output: path } }
@@ -59,9 +59,9 @@ async function run(context: Context, source: string, options: GetOptions): Promi
       return event.error.exitCode ?? 1
     }
     if (event.event === 'progress') {
-      // A digest is checked when all is here.
+      // A digest can only be checked at the end, so nothing is written early then.
       if (CONTENT_ID.test(source) && options.digest === undefined && event.haveBytes > 0) arriving?.follow(source)
-      // On a terminal, what is written there counts.
+      // Progress would mix with a content that is written to the terminal.
       if (arriving === undefined || !process.stdout.isTTY) showProgress(context, event, performance.now() - startedAt)
     }
     if (event.event !== 'done') {
@@ -114,7 +114,7 @@ async function writeResult(
   }
 }
 
-/** Aborts when the terminal goes away: nothing half-written is left then. */
+/** Aborts when the terminal goes away, so that no half-written file is left. */
 function hangup(): AbortSignal {
   const abort = new AbortController()
   process.once('SIGHUP', () => {

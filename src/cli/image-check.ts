@@ -1,4 +1,4 @@
-/** `polycast image check`: whether each engine asks the agent's mirror, and if not, why and what mends it. */
+/** `polycast image check`: tells whether each engine asks the agent's mirror. If one does not, it gives the cause and the remedy. */
 import type { EngineVerdict, Pull, RegistryVerdict } from '../engines/check.ts'
 import { withContext, type CommonOptions, type Context } from './context.ts'
 import { wordedForEngines } from './engine-failure.ts'
@@ -63,7 +63,7 @@ async function requestsOf({ api }: Context): Promise<number | undefined> {
   try {
     for await (const piece of await api.bytes('/metrics')) pieces.push(piece as Buffer)
   } catch {
-    return undefined // said as "nobody counted them"
+    return undefined // reported as "no agent counted"
   }
   const lines = Buffer.concat(pieces).toString('utf8').split('\n')
   const isCounted = lines.some((line) => line.includes(REQUESTS))
@@ -94,7 +94,7 @@ function textOf(
   return lines.map((line) => `${printable(line)}\n`).join('')
 }
 
-/** Registries about which there is the same to say stand together. */
+/** Groups registries that have the same verdict. */
 function registryLines(registries: readonly RegistryVerdict[]): string[] {
   const groups = new Map<string, { hosts: string[]; lines: string[] }>()
   for (const { registry, asks, file, reason, remedy } of registries) {

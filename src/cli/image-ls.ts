@@ -49,7 +49,7 @@ export async function showImage(reference: string, options: CommonOptions): Prom
   })
 }
 
-/** `image why`: of an image all blobs that were asked for, of a digest that one alone. */
+/** `image why`: explains all blobs of an image, or the one blob that a digest names. */
 export async function explainImage(reference: string, options: CommonOptions): Promise<number> {
   return withContext(options, async (context) => {
     const image = await find(context, reference)
@@ -105,7 +105,7 @@ function timesOf({ given, totalBytes }: ImageBlob): string[] {
   return [formatDuration(given.firstMs), formatDuration(given.totalMs), formatRate(totalBytes, given.totalMs)]
 }
 
-/** What a pull waited for longest. */
+/** Names the blob that a pull waited for longest, and the cause. */
 function limitText(blobs: readonly ImageBlob[]): string {
   const [slowest] = blobs.filter(({ given }) => given !== undefined).toSorted((a, b) => b.given!.totalMs - a.given!.totalMs)
   if (slowest?.given === undefined) return ''

@@ -24,7 +24,7 @@ export async function pullImage(image: string, options: PullOptions): Promise<nu
   try {
     const order = await orderOf(image, options)
     const watching = new AbortController()
-    // The same id again is the same order: an agent that was restarted begins it anew, with what has come.
+    // The same id is the same order. A restarted agent begins it again, and reuses the bytes that have come.
     const give = (): AsyncIterable<DeliveryEvent> => api.lines('POST', '/v1/image-pulls', { body: order, signal: watching.signal })
     const absence = new Absence(context, {
       hope: 'The order is given again then.',
@@ -32,7 +32,7 @@ export async function pullImage(image: string, options: PullOptions): Promise<nu
     })
     const stopped = new Promise<number>((resolve, reject) => {
       const stop = (): void => {
-        // One that the agent does not know yet has reached nobody.
+        // An order that the agent does not know yet has reached nobody.
         const end = api.json<DeliveryInfo>('DELETE', `/v1/image-pulls/${order.id}`).catch(() => undefined)
         end.then(() => resolve(INTERRUPTED), reject)
       }

@@ -1,4 +1,4 @@
-/** `polycast image setup`: container engines ask the agent's mirror first, or, with `--undo`, as before. */
+/** `polycast image setup`: makes container engines ask the agent's mirror first. `--undo` reverts that. */
 import type { SetupReport } from '../engines/setup.ts'
 import { wordedForEngines } from './engine-failure.ts'
 import { printable } from './format.ts'

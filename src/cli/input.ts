@@ -2,12 +2,12 @@
 import type { GivenBytes } from '../agent/http/gossip-api.ts'
 import { failure } from './failure.ts'
 
-/** The most that is read from standard input; what gossip takes is far less, and says so itself. */
+/** The most that is read from standard input. Gossip has far lower limits, and reports them itself. */
 const MAX_INPUT_BYTES = 256 * 1024
-/** The same for the payload of an event: what no option event-payload-limit can be beyond. */
+/** The limit for the payload of an event: the largest value of the option event-payload-limit. */
 export const MAX_EVENT_BYTES: number = 64 * 1024 * 1024
 
-/** What an argument gives: itself as text, nothing where it isn't there, standard input for `-`. Errors: usage. */
+/** The bytes of an argument: its text, standard input for `-`, or none if it is absent. Errors: usage. */
 export async function givenBytes(argument: string | undefined, maxBytes: number = MAX_INPUT_BYTES): Promise<GivenBytes> {
   if (argument === undefined) return {}
   if (argument !== '-') return { text: argument }

@@ -1,8 +1,8 @@
 /**
  * `polycast keys` and `keygen`: the keys that gossip is encrypted with.
  *
- * A key is never taken from the command line, where other users of the machine see it, nor said back: people are shown the beginning of
- * its SHA-256, its fingerprint.
+ * A key is never taken from the command line, where other users of the machine can see it. It is not echoed either: people are shown its
+ * fingerprint, the beginning of its SHA-256.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -65,7 +65,7 @@ const WORDS: Readonly<Record<KeyOrder['operation'], string>> = {
   remove: 'is forgotten by',
 }
 
-/** The key that the members know by this fingerprint, as `keys list` shows it; undefined for what is none, or is the name of a file. */
+/** Looks up a key by its fingerprint from `keys list`. Undefined if the text is not a fingerprint, or names a file. */
 async function namedKey(context: Context, operation: KeyOrder['operation'], text: string = ''): Promise<string | undefined> {
   if (!/^[0-9a-f]{8}$/.test(text) || existsSync(text)) return undefined
   if (operation === 'install') throw await failure('usage', { reason: `${text} is a fingerprint: to install a key takes the key itself.` })
@@ -82,7 +82,7 @@ async function readKey(file: string | undefined): Promise<string> {
   const text = isInput
     ? (await readInput()).toString('utf8')
     : await readFile(file, 'utf8').catch(async () => {
-        // The argument may be a key that was given by mistake: it is not said back either.
+        // The argument may be a key that was given by mistake, so it is not echoed.
         throw await failure('usage', {
           reason: 'The file with the key cannot be read. Give the path of a file, or the key on standard input: never the key itself.',
         })
@@ -103,7 +103,7 @@ function keysOf(text: string): string[] {
       const list: unknown = JSON.parse(text)
       return Array.isArray(list) ? list.filter((item) => typeof item === 'string') : []
     } catch {
-      // Neither form: said by the number of keys.
+      // Invalid JSON is reported as 0 keys.
       return []
     }
   }

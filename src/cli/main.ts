@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The command line: parses, runs, and turns what went wrong into words and an exit code. */
+/** The command line: parses the arguments, runs the command, and turns a failure into a message and an exit code. */
 import module from 'node:module'
 import { CommanderError } from 'commander'
 import { tuneEngine } from './engine.ts'
@@ -11,7 +11,7 @@ const USAGE = 2
 await main(await exactArguments(process.argv))
 
 async function main(argv: readonly string[]): Promise<void> {
-  // Node 22 and newer keep what they compiled.
+  // Node 22 and newer can cache compiled code.
   Reflect.get(module, 'enableCompileCache')?.()
   endQuietlyWithoutReader()
   const isAgent = argv[2] === 'agent'
@@ -27,14 +27,14 @@ async function main(argv: readonly string[]): Promise<void> {
     await program.parseAsync(argv)
   } catch (error) {
     process.exitCode = await report(error, argv.includes('--json'))
-    // A node that could not start ends, whatever of it has not: nobody would know that it still holds its ports and its directory.
+    // A node that could not start must exit, even if parts of it still run. Otherwise it would hold its ports and directory unnoticed.
     if (isAgent) process.exit()
   }
 }
 
 async function report(error: unknown, isJson: boolean): Promise<number> {
   if (error instanceof CommanderError) {
-    // Commander has written what there is to say; help that was asked for is no error.
+    // Commander has printed its message. Help that was asked for is no error.
     return error.exitCode === 0 ? 0 : USAGE
   }
   const { asFailure, explain } = await import('./failure.ts')
@@ -50,7 +50,7 @@ function endQuietlyWithoutReader(): void {
   for (const [name, stream] of Object.entries({ 'standard output': process.stdout, 'standard error': process.stderr })) {
     stream.once('error', (error: NodeJS.ErrnoException) => {
       if (error.code === 'EPIPE') process.exit(0)
-      stream.on('error', () => undefined) // what else is written goes nowhere
+      stream.on('error', () => undefined) // later output is discarded
       void endWith(error, name)
     })
   }

@@ -1,4 +1,4 @@
-/** `polycast members`: who is in the cluster, as one node sees it, and why somebody is not well. */
+/** `polycast members`: the members as one node sees them, and the evidence against those that are not well. */
 import type { MemberList } from '../agent/http/api.ts'
 import type { ListedMember, MemberVerdict } from '../agent/http/gossip-api.ts'
 import { withContext } from './context.ts'

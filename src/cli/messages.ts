@@ -1,4 +1,4 @@
-/** `polycast event`, `query`, `monitor`: what members tell each other. */
+/** `polycast event`, `query`, `monitor`: the messages between members. */
 import type { ClusterEvent, EventOrder, EventSent, QueryEvent, QueryOrder, ShownBytes } from '../agent/http/gossip-api.ts'
 import { Context, withContext } from './context.ts'
 import type { CommonOptions } from './context.ts'
@@ -9,7 +9,7 @@ import { givenBytes, MAX_EVENT_BYTES } from './input.ts'
 import { answersOf, namesText, receiptsOf } from './outcome-view.ts'
 import type { EventView } from './outcome-view.ts'
 
-/** The exit code where some members miss what all should have. */
+/** The exit code if some members have missed an event or a query. */
 const SOME_FAILED = 3
 
 /** The flags of `polycast event`. */
@@ -44,7 +44,7 @@ function sentText({ report }: EventSent, view: EventView): { text: string; isWel
   if (report === undefined) return { text: `${name} is sent\n`, isWell: true }
   const { reached, of, missing, members } = report
   if (members !== undefined) return receiptsOf(members, view)
-  // An agent of an earlier version tells no more than who has not got it.
+  // An agent of an earlier version only lists the members that have not got the event.
   const more = missing.length === 0 ? '' : `; missing: ${namesText(missing)}`
   return { text: `${reached} of ${count(of, 'member')} got the event ${name}${more}\n`, isWell: missing.length === 0 }
 }
@@ -69,7 +69,7 @@ export async function query(name: string, payload: string | undefined, options: 
       ...(options.timeout === undefined ? {} : { timeoutMs: await milliseconds('--timeout', options.timeout) }),
       ...(options.relayFactor === undefined ? {} : { relayFactor: await wholeNumber('--relay-factor', options.relayFactor) }),
     }
-    // Closing the connection is what ends a query before its time.
+    // Closing the connection ends a query early.
     for await (const line of context.api.lines<QueryEvent>('POST', '/v1/queries', { body, signal: context.interrupted })) {
       if (context.isJson) context.printJson(line)
       if (line.event === 'error') {
@@ -85,7 +85,7 @@ export async function query(name: string, payload: string | undefined, options: 
   }
 }
 
-/** An agent of an earlier version tells no more than how many got it. */
+/** An agent of an earlier version only counts the members that got the query. */
 function isAnswered({ acks, of, members }: Extract<QueryEvent, { event: 'done' }>, wantsAck: boolean): boolean {
   return !wantsAck || (members === undefined ? acks >= of : answersOf(members).isWell)
 }
@@ -163,7 +163,7 @@ function eventText(line: ClusterEvent): string {
   return `${time} ${line.event} ${printable(line.name)}${from}${value}\n`
 }
 
-/** Bytes for people: the text without the newline at its end, or base64 where they are none. */
+/** Bytes for people: the text without its last newline, or base64 if they are not text. */
 export function valueText({ payload, text }: ShownBytes): string {
   if (text === undefined) return `base64 ${payload}`
   return text.replace(/\n$/, '').split('\n').map(printable).join('\n')

@@ -1,11 +1,11 @@
-/** Who hears whom by multicast, as a table for a terminal, and what is wrong. */
+/** Shows which nodes hear each other by multicast, as a table for a terminal. */
 import type { MulticastLinkReport, MulticastReport } from '../agent/multicast/reach/doctor-report.ts'
 import { count, formatDuration, printable } from './format.ts'
 
 /** Nodes up to which the table has a column for each. */
 const MAX_COLUMNS = 12
 
-/** The lines of one node's report: one where all is well, the tables else and for those who ask. */
+/** The lines of one node's report: one per link if all is well, else the tables. --verbose always shows the tables. */
 export function multicastLines({ port, links, findings }: MulticastReport, isVerbose: boolean): string[] {
   if (links.length === 0) return ['multicast: no interface that it could be used on']
   if (!isVerbose && findings.length === 0 && links.every(hearsAll)) {
@@ -55,7 +55,7 @@ function cellOf({ multicastBytes, broadcast, lossShare }: MulticastLinkReport['m
   return `${multicastBytes > 0 ? multicastBytes : '-'}${broadcast ? 'b' : ''}${loss}`
 }
 
-/** By size, how many pairs there are. */
+/** Counts the pairs of nodes by the largest datagram that arrives. */
 function summary({ matrix }: MulticastLinkReport): string[] {
   const bySize = new Map<string, number>()
   for (const { multicastBytes, broadcast } of matrix) {

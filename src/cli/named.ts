@@ -1,4 +1,4 @@
-/** Orders and contents by the names that people know them by, where no id is given. */
+/** Finds orders and contents by their names, when no id is given. */
 import type { ContentInfo } from '../agent/data-plane/data-plane.ts'
 import type { DeliveryInfo } from '../agent/deliveries/delivery-info.ts'
 import type { ContentList, DeliveryList } from '../agent/http/api.ts'
@@ -6,7 +6,7 @@ import type { Context } from './context.ts'
 import { Failure, failure } from './failure.ts'
 import { shortId } from './format.ts'
 
-/** An agent of an earlier version does not tell what is being transferred. */
+/** An agent of an earlier version does not list transfers. */
 type Listing = Partial<DeliveryList> & Pick<DeliveryList, 'deliveries'>
 
 /** The deliveries that were ordered at the node, or in its cluster. An agent of version 0.1 gives its own either way. */
@@ -16,14 +16,14 @@ export function listOf({ api }: Context, scope: 'node' | 'cluster'): Promise<Lis
 }
 
 /**
- * A delivery by its id, else the last one of that name; without either the last one of all. Those that were ordered at this node come first:
- * a script that sends and then looks means its own. Errors: delivery-not-found.
+ * Finds a delivery by its id, else the last one of that name, or without `given` the last one of all. Those ordered at this node come
+ * first, because a script that sends and then looks means its own. Errors: delivery-not-found.
  */
 export async function findDelivery(context: Context, given: string | undefined): Promise<DeliveryInfo> {
   const last = async (): Promise<DeliveryInfo | undefined> => {
     const own = (await named(context, given, 'node')).at(-1)
     if (own === undefined) return (await named(context, given, 'cluster')).at(-1)
-    // An heir may be further with it.
+    // An heir may have taken it further.
     return own.endedAt === undefined ? context.api.json('GET', deliveryPath(own.id)) : own
   }
   if (given !== undefined) return orElse(context.api.json('GET', deliveryPath(given)), 'delivery-not-found', last)
@@ -64,7 +64,7 @@ export async function findContent({ api }: Context, given: string): Promise<Cont
   return orElse(api.json('GET', contentPath(given)), 'content-not-found', async () => (await contentsNamed(api, given))[0])
 }
 
-/** The id of the only content that is meant, for what cannot be undone. Errors: content-not-found, usage. */
+/** The id of the only matching content, for actions that cannot be undone. Errors: content-not-found, usage. */
 export async function findOnlyContent({ api }: Context, given: string): Promise<string> {
   const { id } = await orElse(api.json<ContentInfo>('GET', contentPath(given)), 'content-not-found', async () => {
     const same = await contentsNamed(api, given)
@@ -94,7 +94,7 @@ async function named(context: Context, name: string | undefined, scope: 'node' |
   return name === undefined ? deliveries : deliveries.filter((delivery) => delivery.name === name)
 }
 
-/** What is asked for, or something else where the agent answers with this code. */
+/** Resolves with `asked`, or falls back to `find` if the agent answers with this code. */
 async function orElse<T>(asked: Promise<T>, code: string, find: () => Promise<T | undefined>): Promise<T> {
   try {
     return await asked

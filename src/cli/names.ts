@@ -74,7 +74,7 @@ export async function resolveName({ api }: Context, source: string): Promise<str
   return source.startsWith(NAME_SOURCE) ? (await api.json<NameInfo>('GET', await namePath(source))).contentId : source
 }
 
-/** An id need not be on this node; a content's own name must. */
+/** Resolves a name or an id. An id may be of any node, but a content's own name must be known on this one. */
 async function contentOfCluster(context: Context, given: string): Promise<string> {
   const id = await resolveName(context, given)
   return /^[0-9a-f]{8,64}$/i.test(id) ? id : findOnlyContent(context, id)

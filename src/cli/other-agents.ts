@@ -49,7 +49,7 @@ export class OtherAgents {
     }
   }
 
-  /** Gives whether that agent has told the end. */
+  /** Yields the events from another agent. Returns whether they reached the delivery's end. */
   async *#tryAt(other: ApiClient): AsyncGenerator<DeliveryEvent, boolean> {
     const late = new AbortController()
     const timer = setTimeout(() => late.abort(), ANSWER_MS)

@@ -1,4 +1,4 @@
-/** What became of an event or a question at each member, for people: a line for each thing that went wrong, with the members where it did. */
+/** Shows the outcome of an event or a query at each member: one line per kind of problem, with the members that had it. */
 import type { MemberOutcome } from '../agent/gossip/roll-call.ts'
 import { count, printable } from './format.ts'
 
@@ -21,19 +21,19 @@ const TEXTS: Readonly<Record<Exclude<Result, 'answered' | 'received'>, string>> 
   done: 'done, without output',
 }
 
-/** The end of a question as text, and whether it went well: with all that can tell, and at least with one. */
+/** The result of a query as text. It went well if at least one member succeeded, and all others are silent. */
 export function answersOf(members: readonly MemberOutcome[]): { text: string; isWell: boolean } {
   const good = members.filter(({ outcome }) => outcome === 'answered' || outcome === 'done')
   const isWell = good.length > 0 && members.every((member) => member.outcome === 'silent' || good.includes(member))
   return { text: `${outcomeLines(members)}${good.length} of ${count(members.length, 'member')} answered\n`, isWell }
 }
 
-/** How an event is looked at. */
+/** The options for showing an event's report. */
 export interface EventView {
   readonly name: string
-  /** It was for some members, each of which is thought to have a handler. */
+  /** The event was for selected members, so each is expected to have a handler. */
   readonly isAimed: boolean
-  /** Handlers had a time, and those that still run have missed it. */
+  /** Handlers had a timeout, so those that still run have missed it. */
   readonly isTimed: boolean
 }
 
@@ -59,7 +59,7 @@ function outcomeLines(members: readonly MemberOutcome[]): string {
   return [...groups].map(([text, names]) => `${namesText(names)}: ${text}\n`).join('')
 }
 
-/** Names in a line, no more than one can read. */
+/** Joins up to `MAX_NAMES` names, and counts the rest. */
 export function namesText(names: readonly string[]): string {
   const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : ''
   return `${names.slice(0, MAX_NAMES).map(printable).join(', ')}${more}`

@@ -1,4 +1,4 @@
-/** The commands of the cluster and of what its members tell each other: names, flags, help. */
+/** The commands of the cluster and of its messages: names, flags, help. */
 import type { Command } from 'commander'
 import { collect, common, SELECTOR_HELP, verbose } from './command.ts'
 import type { Exit } from './command.ts'

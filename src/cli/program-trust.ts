@@ -1,9 +1,9 @@
-/** The commands of a secured cluster: names, flags, help. `join` is with those of the cluster, since it is for others, too. */
+/** The commands of a secured cluster: names, flags, help. `join` is in program-gossip.ts, since unsecured clusters use it too. */
 import type { Command } from 'commander'
 import { collect, common, SELECTOR_HELP } from './command.ts'
 import type { Exit } from './command.ts'
 
-/** Where a machine's own files are, before its agent runs. */
+/** Adds the flags that locate a machine's own files, for commands that run before its agent. */
 export function ownFiles(command: Command): Command {
   return command
     .option('--data <dir>', 'the data directory of the agent')

@@ -1,6 +1,6 @@
 /**
- * The one table of commands (those of the cluster are in program-gossip.ts): names, flags, help. What a command does is loaded when it runs, so that `polycast get` starts
- * without the agent.
+ * The table of commands: names, flags, help. The program-*.ts files hold further parts of it.
+ * A command's code is loaded when it runs, so that `polycast get` starts without the agent's modules.
  */
 import { readFileSync } from 'node:fs'
 import { Command } from 'commander'

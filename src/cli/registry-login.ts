@@ -1,6 +1,6 @@
 /**
- * The login that docker or podman has saved for a registry (containers-auth.json(5), docker's config.json): in the file itself, or with a credential
- * helper, which is a program of its own.
+ * Finds the login that docker or podman has saved for a registry (containers-auth.json(5), docker's config.json).
+ * It is in the file itself, or with a credential helper, which is a separate program.
  */
 import { spawn } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
@@ -19,14 +19,11 @@ interface AuthFile {
   readonly credsStore?: unknown
 }
 
-/** What docker calls Docker Hub in its file. */
+/** The keys for Docker Hub in docker's file. */
 const HUB_KEYS = ['https://index.docker.io/v1/', 'index.docker.io', 'docker.io']
 const HELPER_MS = 30_000
 
-/**
- * The login for a repository such as `ghcr.io/team/app`; undefined where none is saved. `file` is the one to look into, instead of the usual ones.
- * Errors: usage.
- */
+/** The login for a repository such as `ghcr.io/team/app`, or undefined if none is saved. `file` replaces the usual files. Errors: usage. */
 export async function savedLogin(repository: string, file?: string): Promise<Login | undefined> {
   for (const path of file === undefined ? usualFiles(process.env) : [file]) {
     const found = await readAuthFile(path, file !== undefined)

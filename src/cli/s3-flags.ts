@@ -12,7 +12,7 @@ export interface S3Flags {
   readonly s3Anonymous?: boolean
 }
 
-/** The store as the agent at `api` is told it. The secret key does not leave this machine. Errors: aws-settings-unusable, usage. */
+/** The store's settings for the agent at `api`. The secret key does not leave this machine. Errors: aws-settings-unusable, usage. */
 export async function s3Access(flags: S3Flags, api: string, environment: Environment): Promise<S3Access> {
   const { s3Endpoint: endpoint, s3Region: region, s3PathStyle: pathStyle, s3Profile: profile, s3Anonymous: anonymous } = flags
   const { findAccess } = await import('../agent/sources/s3/find-access.ts')

@@ -45,7 +45,7 @@ export async function joinByToken(addresses: readonly string[], options: SecureO
   const places = given.flatMap((address) => parseAddress(address, DEFAULT_SWARM_PORT) ?? [])
   if (places.length < given.length)
     throw await failure('usage', { reason: 'With a token, join takes the addresses of seeds, each HOST or HOST:PORT.' })
-  // Whoever would keep it out of the list of processes gives it by standard input.
+  // Standard input keeps the token out of the list of processes.
   const token = options.token === '-' ? (await readInput()).toString('utf8').trim() : options.token
   const { config, isNameGiven } = await configOf(options)
   const wish = options.name ?? (isNameGiven ? config.name : undefined)

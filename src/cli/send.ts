@@ -50,7 +50,7 @@ export async function send(source: string, options: SendOptions): Promise<number
     if (options.pause !== undefined) throw await failure('usage', { reason: '--pause goes with --watch.' })
     if (options.detach === true) return await detach(context, body)
     const { newId } = await import('../agent/deliveries/ids.ts')
-    // Of its own, so that the delivery can be cancelled while its source has not answered yet.
+    // The command picks the id itself, so that it can cancel the delivery before the source has answered.
     const id = body.id ?? newId('send', Date.now())
     return await follow(context, id, { ...body, id })
   } finally {
@@ -59,8 +59,8 @@ export async function send(source: string, options: SendOptions): Promise<number
 }
 
 /**
- * Shows a delivery to its end, over restarts of the agent and at another one; gives the exit code. With an `order` it is given first, and the first Ctrl-C
- * cancels it; without one Ctrl-C only ends the watching.
+ * Shows a delivery to its end and returns the exit code. It survives restarts of the agent, and can go on at another agent.
+ * With an `order`, that is given first, and the first Ctrl-C cancels it. Without one, Ctrl-C only ends the watching.
  */
 export async function follow(context: Context, id: string, order?: SendOrder): Promise<number> {
   const { api, interrupted } = context
@@ -90,7 +90,7 @@ export async function follow(context: Context, id: string, order?: SendOrder): P
     const cancel = (): Promise<unknown> => absence.outlast(() => agents.api.json<DeliveryInfo>('DELETE', path), advice)
     await cancel().catch(async (error: unknown) => {
       if (!(error instanceof Failure) || error.body.code !== 'delivery-not-found') throw error
-      // An agent of version 0.1 knows no order that it is still opening.
+      // An agent of version 0.1 does not know an order that it is still opening.
       await begun
       await cancel()
     })
@@ -173,7 +173,7 @@ async function stepFields({ release, keep, then: hook, batch, maxFailed, standin
   }
 }
 
-/** A path that is there comes first: a file may be called like a content id. */
+/** An existing path wins, because a file's name may look like a content id. */
 async function sourceOf(text: string): Promise<string> {
   if (/^[a-z][a-z0-9+.-]*:\/\//i.test(text)) return text
   const path = await absolutePath(text)

@@ -1,6 +1,6 @@
 /**
- * The results of `polycast sim` as a picture: two panels one above the other, times and traffic, over the number of nodes, or over the loss
- * where only that was varied. Plain SVG, readable on light and dark grounds.
+ * Draws the results of `polycast sim` as two stacked panels, times and traffic. The x axis is the number of nodes, or the loss if only that
+ * was varied. Plain SVG, readable on light and dark backgrounds.
  */
 import type { Sizing } from '../sim/gossip/sizing.ts'
 
@@ -41,7 +41,7 @@ const TRAFFIC: readonly Metric[] = [
   { name: 'streams', color: '#8d6a9f', value: (one) => one.streamBytesPerSec },
   { name: 'all layers', color: '#d1495b', value: (one) => one.whole?.wholeBytesPerSec },
 ]
-/** One for each value of what is not on the axis. */
+/** One dash pattern for each value of the parameter that is not on the axis. */
 const DASHES = ['', '7 4', '2 3', '9 3 2 3', '1 5', '12 4', '4 8', '6 2 2 2']
 
 const WIDTH = 840
@@ -51,7 +51,7 @@ const RIGHT = 290
 const TOP = 34
 const BOTTOM = 44
 const LINE_HEIGHT = 17
-/** From where on an axis of nodes is divided by powers. */
+/** From this ratio of the largest to the smallest cluster on, the axis of nodes is logarithmic. */
 const LOG_FROM_RATIO = 6
 
 /** The picture as text. */

@@ -1,4 +1,4 @@
-/** `polycast sim`: what clusters of some sizes will be like, simulated on this machine. */
+/** `polycast sim`: simulates clusters of given sizes on this machine. */
 import { writeFile } from 'node:fs/promises'
 import { MAX_SIZED_NODES, MIN_SIZED_NODES, sizeCluster, type Sizing } from '../sim/gossip/sizing.ts'
 import { milliseconds } from './duration.ts'
@@ -17,7 +17,7 @@ export interface SimOptions {
   readonly json?: boolean
 }
 
-/** Above this share hardly anything comes through, and what is simulated says nothing any more. */
+/** Above this loss hardly anything comes through, and the results mean nothing. */
 const MOST_LOSS = 0.9
 const MOST_IDLE_MS = 60 * 60_000
 /** Clusters of one run: the product of the lists. */
@@ -111,7 +111,7 @@ async function numbers(flag: string, text: string, parse: (item: string) => numb
   return values.sort((a, b) => a - b)
 }
 
-/** A value, or what is wrong with it. */
+/** Parses a number of nodes, or returns the problem as a string. */
 function parseNodes(text: string): number | string {
   const nodes = Number(text)
   if (/^\d+$/.test(text) && nodes >= MIN_SIZED_NODES && nodes <= MAX_SIZED_NODES) return nodes

@@ -1,4 +1,4 @@
-/** `polycast state`: what each node keeps for all to see. */
+/** `polycast state`: the keys that each node keeps for all to see. */
 import type { AgentInfo, Done } from '../agent/http/api.ts'
 import type { NodeState, StateEvent, StateOrder } from '../agent/http/gossip-api.ts'
 import { withContext } from './context.ts'

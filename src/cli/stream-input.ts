@@ -11,7 +11,7 @@ export interface StreamInput {
   readonly isRecorded: boolean
 }
 
-/** A server has so long for the head of its answer, ms. */
+/** The timeout for the head of a server's answer. */
 const ANSWER_MS = 30_000
 
 /** The signal ends the wait for a server. Errors: usage, stream-source-failed. */

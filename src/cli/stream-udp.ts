@@ -19,14 +19,14 @@ interface Target {
 }
 
 const DATAGRAM_BYTES = 7 * PACKET_BYTES
-/** Datagrams beyond so many waiting bytes are dropped, as the network would drop them. */
+/** Datagrams beyond this many waiting bytes are dropped, as the network would drop them. */
 const BUFFER_BYTES = 8 * 1024 * 1024
 /** Output runs a little faster than it plays, so it catches up with a source whose clock is quicker. */
 const SPEED = 1.02
-/** Time that the output was behind is made up for only so far, ms. */
+/** The most lag that the output makes up for in a burst. */
 const MAX_BURST_MS = 20
 
-/** The packets that come to a group or port, out of RTP where they come in it. Errors: usage, and those of the socket. */
+/** Receives the packets that come to a group or port, and strips any RTP header. Errors: usage, and those of the socket. */
 export async function receiveDatagrams(address: string): Promise<Readable> {
   const { socket, host, port, isGroup, local } = await targetOf(address)
   const bytes = new PassThrough({ highWaterMark: BUFFER_BYTES }).on('close', () => socket.close())

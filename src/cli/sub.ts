@@ -14,7 +14,7 @@ interface SubOptions extends CommonOptions, Pick<SubscribeOptions, 'last' | 'fro
   readonly exec?: string
 }
 
-/** Messages of one write. With --as, so many may come again after a kill -9. */
+/** The most messages of one write. With --as, this many may come again after a kill -9. */
 const PRINTED_TOGETHER = 4096
 const LINE_END = Buffer.from('\n')
 

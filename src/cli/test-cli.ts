@@ -18,9 +18,9 @@ export interface Result {
 export interface Running {
   readonly child: ChildProcess
   readonly result: Promise<Result>
-  /** What standard error has so far. */
+  /** Standard error so far. */
   stderr(): string
-  /** What standard output has so far. */
+  /** Standard output so far. */
   stdout(): string
 }
 

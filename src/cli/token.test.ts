@@ -40,13 +40,13 @@ test('the command line finds the token of the agent on its machine, and knows a 
   assert.equal(await readTokenFile(file), eye)
   await assert.rejects(readTokenFile(join(directory, 'none')), /none cannot be read: it does not exist/)
 
-  // Whoever answers in an agent's place, and names another file, gets nothing of it.
+  // An impostor that names another file gets nothing of it.
   const token = await readFile(apiTokenFile(directory), 'utf8')
   await writeFile(apiTokenFile(directory), 'my diary')
   await assert.rejects(ask(plain), /takes requests with a token only/)
   await writeFile(apiTokenFile(directory), token)
 
-  // Whoever connects and says nothing, or begins a handshake and stops, keeps nobody else out.
+  // Clients that connect and stay silent, or stop in the handshake, keep nobody else out.
   const silent = Array.from({ length: 200 }, () => connect(api.port, '127.0.0.1'))
   t.after(() => silent.forEach((socket) => socket.destroy()))
   for (const [index, socket] of silent.entries()) {

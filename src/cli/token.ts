@@ -1,4 +1,4 @@
-/** Finds the token for an agent's API: in a file that is named, or where the agent of this machine says that it lies. */
+/** Finds the token for an agent's API: in a given file, or in the file that the agent of this machine names. */
 import { readFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
@@ -19,7 +19,7 @@ export async function readTokenFile(path: string): Promise<string> {
   return text
 }
 
-/** The token that an agent of this machine asks for, where this user can read it. Whoever answers in its place gets no other file by this. */
+/** The token that an agent of this machine asks for, if this user can read it. An impostor cannot get any other file this way. */
 export async function tokenNearby(url: string, { code, params }: ErrorBody): Promise<string | undefined> {
   const file = params['file']
   if (code !== 'token-needed' || typeof file !== 'string' || basename(file) !== 'api-token' || !isOwnHost(new URL(url).hostname))
@@ -31,7 +31,7 @@ export async function tokenNearby(url: string, { code, params }: ErrorBody): Pro
 /** Whether a host in a URL is this machine. */
 export function isOwnHost(host: string): boolean {
   const address = host.replace(/^\[(.*)\]$/, '$1')
-  // Whoever connects to no address at all reaches his own machine.
+  // A connection to the unspecified address reaches this machine.
   if (['localhost', '::1', '::', '0.0.0.0'].includes(address) || (isIP(address) === 4 && address.startsWith('127.'))) return true
   return Object.values(networkInterfaces()).some((addresses) => addresses?.some((one) => one.address === address))
 }

@@ -31,7 +31,7 @@ function remove(path: string, options: CommonOptions): Promise<number> {
   })
 }
 
-/** A pattern that means no topic is named, for it is often a typing error. */
+/** Patterns that match no topic are listed, because they are often typing errors. */
 function describe({ topics, listeners, subscriptions }: TopicList, asked: string): string {
   const unmatched = [...new Set(listeners.flatMap(({ patterns }) => patterns))]
     .filter((pattern) => covers(asked, pattern) && !topics.some(({ name }) => covers(pattern, name)))

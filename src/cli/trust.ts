@@ -1,4 +1,4 @@
-/** `polycast token`, `revoke` and `ca`: who is let into a secured cluster, who is shut out, and the authority. */
+/** `polycast token`, `revoke` and `ca`: admit machines to a secured cluster, shut them out, and replace the authority. */
 import type { RevokeOrder, RotateOrder, TokenList } from '../agent/http/trust-api.ts'
 import type { NewToken, Revoked, Rotated, TokenOrder } from '../agent/trust/trust-office.ts'
 import { withContext } from './context.ts'

@@ -1,4 +1,4 @@
-/** Why a member is not well, in lines for somebody in the middle of an incident: what is so, who says it, and on what evidence. */
+/** Explains why a member is not well, for a reader in the middle of an incident: its state, its accusers, and the evidence. */
 import type { MemberVerdict } from '../agent/http/gossip-api.ts'
 import { formatDuration, formatRtt, formatTime, printable } from './format.ts'
 

@@ -1,6 +1,6 @@
 /**
- * Keeps a watched source from being delivered onto itself. Such a delivery would cause the next one, and would write an older version
- * over whatever was saved meanwhile.
+ * Keeps a watched source from being delivered onto itself. Such a delivery would cause the next one, and would overwrite newly saved files
+ * with an older version.
  */
 import { basename, dirname, join, resolve } from 'node:path'
 import type { SendOrder } from '../agent/deliveries/orders.ts'

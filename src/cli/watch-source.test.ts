@@ -9,7 +9,7 @@ import { mount, temporaryDirectory } from '../outputs/testing/sample-source.ts'
 import { SourceWatch } from './watch-source.ts'
 import type { SourceWatchOptions } from './watch-source.ts'
 
-/** So long that a test which ends was ended by an event. */
+/** So long that only an event can end the test. */
 const NEVER_MS = 3_600_000
 const PATIENT = { timeout: 120_000 }
 

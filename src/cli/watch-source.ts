@@ -26,13 +26,13 @@ export interface SourceWatchOptions {
   readonly lookEveryMs?: number
 }
 
-/** Between two looks while events are expected to work. */
+/** The interval between looks while events are expected to work. */
 const LOOK_EVERY_MS = 10_000
-/** The same while they are known not to, or while the source is missing. */
+/** The interval while events are known not to work, or while the source is missing. */
 const BLIND_LOOK_EVERY_MS = 1000
-/** The wait between idle looks is at least so many times as long as a look takes, so a large tree costs 5 % of a core. */
+/** The wait between idle looks is at least this many times as long as a look takes, so a large tree costs 5 % of a core. */
 const IDLE_FACTOR = 20
-/** A source that is never still is given out after so many pauses. */
+/** A source that never comes to rest is reported after this many pauses. */
 const MAX_PAUSES = 15
 const MIN_GAP_MS = 25
 const LOOKS_AT_A_TIME = 64
@@ -49,7 +49,7 @@ interface Walk {
 export class SourceWatch {
   readonly #path: string
   readonly #options: SourceWatchOptions
-  /** By the identity of what they watch, so that a directory that was replaced gets a new one. */
+  /** Keyed by the identity of the watched file, so that a replaced directory gets a new watcher. */
   readonly #watchers: Map<string, Pick<fs.FSWatcher, 'close'>> = new Map()
   readonly #told: Set<string> = new Set()
   /** Aborts at the first event since the last look began. */
@@ -65,14 +65,17 @@ export class SourceWatch {
     this.#options = options
   }
 
-  /** The stamp of the source as it is; undefined where it is missing. Whatever changes after this has resolved changes the stamp. */
+  /** The current stamp of the source, or undefined if it is missing. Any change after this has resolved changes the stamp. */
   async now(): Promise<string | undefined> {
     const stamp = await this.#look()
     if (stamp !== undefined) await this.#outlastTick()
     return stamp
   }
 
-  /** Waits until the source has another stamp than `known` and is still, and gives that stamp. After `limitMs` it gives `known`, if that still holds. */
+  /**
+   * Waits until the source has changed from `known` and is still, and returns its stamp. After `limitMs` without a change it returns
+   * `known`.
+   */
   async next(known: string, limitMs: number = Infinity): Promise<string> {
     const dueAt = performance.now() + limitMs
     for (;;) {
@@ -161,7 +164,7 @@ export class SourceWatch {
     walk.hash.update(nativePath(path)).update(`\0${dev} ${ino} ${mode} ${size} ${mtimeNs} ${ctimeNs}\0`)
     if (ctimeNs > walk.newestChangeNs) walk.newestChangeNs = ctimeNs
     if (!stats.isDirectory()) return
-    // Before it is listed, so that no name falls between the list and the first event.
+    // Watch before listing, so that no name falls between the list and the first event.
     this.#watch(walk, path, stats)
     const paths = (await this.#namesIn(path)).toSorted().map((name) => join(path, name))
     for (let start = 0; start < paths.length; start += LOOKS_AT_A_TIME) {
@@ -176,7 +179,7 @@ export class SourceWatch {
     return (await namesIn(nativePath(path)).catch(this.#unseen(path))) ?? []
   }
 
-  /** A name that has just gone is a change like any other. One that this user may not read is said once. */
+  /** Handles a failed look at a name. One that has just gone is a normal change. One that this user may not read is reported once. */
   #unseen(path: string): (error: unknown) => undefined {
     return (error) => {
       const errno = errnoName(error) ?? 'an error'

@@ -17,7 +17,7 @@ export interface WatchFlags {
   readonly detach?: boolean
 }
 
-/** Gives an order and shows it to its end; gives the exit code that `send` would have. */
+/** Gives an order and shows it to its end. Returns the exit code that `send` would have. */
 export type Deliver = (context: Context, id: string, order: SendOrder) => Promise<number>
 
 const DEFAULT_PAUSE = '2s'
@@ -44,7 +44,7 @@ export async function watch(context: Context, order: SendOrder, flags: WatchFlag
       const { code, sent } = await sender.send(stamp)
       if (context.interrupted.aborted) return INTERRUPTED
       if (code === USAGE) return code
-      // The same again would run every member's hook again, and would get around a limit of failures.
+      // A retry would run every member's hook again, and would get around the limit of failures.
       const isFinal = code === MEMBERS_FAILED && (order.hook !== undefined || order.batch !== undefined)
       if (code !== 0) tell(isFinal ? 'waiting for the next change' : `trying again in ${formatDuration(retryMs)}, or at the next change`)
       stamp = await source.next(sent, code === 0 || isFinal ? Infinity : retryMs)
@@ -88,7 +88,7 @@ class Sender {
     this.#deliver = deliver
   }
 
-  /** Delivers the source, which has this stamp. `sent` is the stamp that the delivery was ordered at. Rejects with errors that end the watch. */
+  /** Delivers the source, which has this stamp. `sent` is the stamp from when the delivery was ordered. A rejection ends the watch. */
   async send(stamp: string): Promise<{ code: number; sent: string }> {
     const context = this.#context
     try {

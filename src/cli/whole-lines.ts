@@ -3,12 +3,12 @@ import { PassThrough, type Readable } from 'node:stream'
 import { MAX_PAYLOAD_BYTES } from '../core/live/records.ts'
 import { failure } from './failure.ts'
 
-/** So much is read ahead while the caller is busy. */
+/** Bytes that are read ahead while the caller is busy. */
 const AHEAD_BYTES = 128 * 1024
 const EMPTY_LINE = Buffer.from('\n')
 const UTF_16: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' }
 
-/** Each piece ends with a line, or with the input. Text with the byte-order mark of UTF-16 comes as UTF-8. Errors: message-too-long. */
+/** Yields pieces that end at a line's end or the input's. Text with a UTF-16 byte-order mark becomes UTF-8. Errors: message-too-long. */
 export async function* wholeLines(input: Readable): AsyncGenerator<Buffer> {
   const ahead = input.pipe(new PassThrough({ highWaterMark: AHEAD_BYTES }))
   input.on('error', (error) => ahead.destroy(error))
@@ -20,13 +20,13 @@ export async function* wholeLines(input: Readable): AsyncGenerator<Buffer> {
     const end = piece.lastIndexOf('\n') + 1
     if (end > 0) {
       yield Buffer.concat([...begun, piece.subarray(0, end)])
-      // The agent would take the first bytes of a later piece for a byte-order mark. An empty line is no message.
+      // Later pieces begin with an empty line, which is no message. Otherwise the agent could take their first bytes for a byte-order mark.
       begun = [EMPTY_LINE]
       begunBytes = 0
     }
     begun.push(piece.subarray(end))
     begunBytes += piece.length - end
-    // One byte more may be the CR of its end.
+    // The extra byte may be the CR of the line's end.
     if (begunBytes > MAX_PAYLOAD_BYTES + 1) throw await failure('message-too-long', { limit: MAX_PAYLOAD_BYTES })
   }
   if (begunBytes > 0) yield Buffer.concat(begun)

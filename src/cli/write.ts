@@ -1,6 +1,6 @@
 /**
- * Writes what a get brought to a path, as the user who runs the command: with that user's rights and as that user's property. Shell habits hold: a
- * device or a pipe is written to, a link is followed, a file that is there keeps its mode.
+ * Writes the content of a get to a path, with the rights and ownership of the user who runs the command.
+ * It behaves like a shell: a device or a pipe is written to, a link is followed, and an existing file keeps its mode.
  */
 import * as fs from 'node:fs'
 import { dirname } from 'node:path'
@@ -17,7 +17,7 @@ import { Failure, failure } from './failure.ts'
 const PIECE_BYTES = 4 * 1024 * 1024
 const READER_EVERY_MS = 50
 
-/** A command remembers nothing: what it has begun, it clears away before it ends. */
+/** A command keeps no records. It removes its own asides before it ends. */
 const HOST: OutputHost = {
   begin: () => Promise.resolve(),
   end: () => Promise.resolve(),
@@ -27,8 +27,8 @@ const HOST: OutputHost = {
 }
 
 /**
- * Where `-o` leads: an absolute path, with a `/` at its end for a directory that the file goes into, or `-` for standard output, by
- * whatever name. Fails, before anything is fetched, where that cannot be written.
+ * Resolves the value of `-o`: an absolute path, with a trailing `/` for a directory that the file goes into, or `-` for any name of
+ * standard output. Fails before anything is fetched if the path cannot be written.
  */
 export async function checkOutput(typed: string): Promise<string> {
   if (typed === '') throw await failure('usage', { reason: '-o needs a path, and was given an empty one.' })
@@ -39,7 +39,7 @@ export async function checkOutput(typed: string): Promise<string> {
     const { access, stat } = fs.promises
     const found = await stat(nativePath(path)).catch(() => undefined)
     if (found !== undefined && !found.isDirectory() && !isInto) return access(nativePath(path), fs.constants.W_OK)
-    // With the `/` the system itself says that something is no directory.
+    // With the trailing `/`, the system itself reports a path that is not a directory.
     await access(nativePath(`${isInto ? path : dirname(path)}/`), fs.constants.W_OK | fs.constants.X_OK)
   })
   return isInto ? `${path}/` : path
@@ -50,7 +50,7 @@ export function fileAt(path: string, name: string): string {
   return path.endsWith('/') ? path + plainName(name) : path
 }
 
-/** Writes the content; after a failure, or once `signal` has aborted, the path is as it was. Fails with what is wrong. */
+/** Writes the content. After a failure, or once `signal` has aborted, the path is as it was. Rejects with a `Failure`. */
 export async function writeBrought(
   api: ApiClient,
   content: Brought,
@@ -83,7 +83,7 @@ export async function writeBrought(
   })
 }
 
-/** Writes to something that is no file, or one that the shell has opened: piece by piece, from where that stands. */
+/** Writes to a device, a pipe, or a file that the shell has opened, piece by piece from its current position. */
 async function writeThrough(source: ApiSource, path: string, found: fs.Stats, signal: AbortSignal): Promise<void> {
   const opened = found.isFile() ? descriptorOf(path) : undefined
   const reader = found.isFIFO() ? await waitForReader(path, signal) : undefined
@@ -110,7 +110,10 @@ function descriptorOf(path: string): number | undefined {
   return names[path] ?? (number === undefined ? undefined : Number(number))
 }
 
-/** Opening a pipe that nobody reads would wait in a way that Ctrl-C cannot end. What is returned keeps the reader until the pipe is open for writing. */
+/**
+ * Polls until a pipe has a reader, because Ctrl-C cannot end a blocking open. The returned handle keeps the reader until the pipe is open
+ * for writing.
+ */
 async function waitForReader(path: string, signal: AbortSignal): Promise<fs.promises.FileHandle> {
   for (;;) {
     signal.throwIfAborted()
@@ -123,7 +126,7 @@ async function waitForReader(path: string, signal: AbortSignal): Promise<fs.prom
   }
 }
 
-/** Does `work`; what it fails with gets the words of the table of errors. */
+/** Runs `work`, and converts its failures to errors of the table. */
 async function worded<T>(path: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()

@@ -1,6 +1,6 @@
 /**
- * The messages that have come for a program and that it has not taken yet. The program's choice for being slow is applied here as well as in
- * the agent: thousands of small messages fit into the connection before the agent would notice anything.
+ * The messages that have arrived for a program and that it has not taken yet. The slow policy is applied here as well as in the agent,
+ * because thousands of small messages fit into the connection before the agent notices anything.
  */
 import type { Missed, SlowPolicy } from '../../agent/topics/topic-api.ts'
 import { NewestByKey, SLOW_MS } from '../../core/live/newest-by-key.ts'
@@ -33,7 +33,7 @@ export class Inbox {
     if (item.type === 'records') this.#bytes += item.body.length
   }
 
-  /** The next range that is missed, or up to so many of the next messages. */
+  /** Takes the next missed range, or up to `maxCount` of the next messages. */
   take(maxCount: number, now: number): Run | Missed | undefined {
     if (this.#slow !== 'wait' && now - (this.#waiting[0]?.cameAt ?? now) > SLOW_MS) this.#catchUp(now)
     const [first] = this.#waiting

@@ -1,4 +1,4 @@
-/** A message as a program gets it. It is a place in the bytes that came; key and payload are made when they are asked for. */
+/** A message as a program gets it. It is a view of the received bytes. Key and payload are made on demand. */
 import type { Source } from '../../agent/topics/topic-api.ts'
 import { RecordReader, type Records } from '../../core/live/records.ts'
 
@@ -61,7 +61,7 @@ export function messagesOf(run: Run): Message[] {
   return messages
 }
 
-/** Some records of a source. All runs are made here: spread objects get so many shapes that each read of a field is a search. */
+/** Makes a run. All runs are made here, because spread objects get so many shapes in V8 that each read of a field becomes a search. */
 export function runOf({ topic, publisher, epoch }: Source, { firstSeq, count, at, body }: Records): Run {
   return { type: 'records', topic, publisher, epoch, firstSeq, count, at, body }
 }

@@ -1,4 +1,4 @@
-/** Publishes for a program. One request for each topic is under way at a time, and the next one takes all that has come meanwhile. */
+/** Publishes for a program. One request per topic is under way at a time, and the next one takes all messages that have come meanwhile. */
 import type { Published } from '../../agent/topics/topic-api.ts'
 import { MAX_KEY_BYTES, MAX_PAYLOAD_BYTES, RECORDS_TYPE, RecordWriter } from '../../core/live/records.ts'
 import type { ApiClient } from '../api-client.ts'
@@ -52,7 +52,7 @@ export class Publisher {
     return published
   }
 
-  /** Where the request before fails, so does this one: the log would have a hole otherwise. */
+  /** Queues a request. If the one before it fails, so does this one, because the log would otherwise have a hole. */
   #next(topic: string, options: PublishOptions, before: Request | undefined): Request {
     const published = Promise.resolve(before?.published)
       .then(() => this.#send(topic, request))

@@ -1,4 +1,4 @@
-/** A program's subscription. It goes on where it was when its agent comes back, and never hands out a message twice. */
+/** A program's subscription. It resumes when its agent comes back, and never hands out a message twice. */
 import { EventEmitter, once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Missed, SlowPolicy, Waiting } from '../../agent/topics/topic-api.ts'
@@ -12,25 +12,27 @@ import { messagesOf, runOf, type Message, type Run } from './message.ts'
 import { topicPath } from './topic-path.ts'
 
 export interface SubscribeOptions {
-  /** One of these three says where to begin: with the last messages, at a sequence number, or so long ago (`10m`). By default it begins now. */
+  /**
+   * `last`, `from` or `since` says where to begin: with the last messages, at a sequence number, or some time ago (`10m`). Default: now.
+   */
   readonly last?: number | undefined
   readonly from?: number | undefined
   readonly since?: string | undefined
   readonly slow?: SlowPolicy | undefined
-  /** The agent remembers under this name which messages were done with, and the next subscription goes on behind them. */
+  /** The agent remembers the acknowledged position under this name, and the next subscription resumes there. */
   readonly as?: string | undefined
-  /** Told of each range that is missed, in its place among the messages. By default it is a warning of the process. */
+  /** Called for each missed range, in its place among the messages. Default: a process warning. */
   readonly onMissed?: (missed: Missed) => void
-  /** Told when the agent cannot ask a publisher that is up. By default it is a warning of the process. */
+  /** Called when the agent cannot ask a publisher that is up. Default: a process warning. */
   readonly onWaiting?: (waiting: Waiting) => void
-  /** Told once each time that the agent has gone. */
+  /** Called once each time that the agent has gone. */
   readonly onLost?: (error: Error) => void
 }
 
 const RETRY_MS = 500
-/** An agent says something every 25 s. */
+/** The timeout for a silent connection. An agent sends something every 25 s. */
 const SILENCE_MS = 60_000
-/** So many objects at a time die young. */
+/** This many objects at a time are still collected young. */
 const BATCH_MESSAGES = 1024
 
 export class Subscriber implements AsyncIterable<Message> {
@@ -38,10 +40,10 @@ export class Subscriber implements AsyncIterable<Message> {
   readonly #patterns: readonly string[]
   readonly #options: SubscribeOptions
   readonly #inbox: Inbox
-  /** Of what has come, and of what was handed out and is not acknowledged yet. */
+  /** The position of the received messages. `#taken` is that of the messages handed out and not yet acknowledged. */
   readonly #received = new Position()
   #taken = new Position()
-  /** `change` tells that the inbox has more or less, or the subscription is ready or over. */
+  /** Emits `change` when the inbox changes, or the subscription is ready or over. */
   readonly #events = new EventEmitter()
   readonly #closing = new AbortController()
   #state: 'opening' | 'ready' | 'lost' = 'opening'
@@ -54,7 +56,7 @@ export class Subscriber implements AsyncIterable<Message> {
     this.#inbox = new Inbox(options.slow ?? 'wait')
   }
 
-  /** Errors: api-unreachable, topic-invalid, and what else the agent answers. */
+  /** Errors: api-unreachable, topic-invalid, and any other that the agent answers. */
   static async open(api: ApiClient, patterns: readonly string[], options: SubscribeOptions): Promise<Subscriber> {
     const subscriber = new Subscriber(api, patterns, options)
     void subscriber.#run()
@@ -81,7 +83,7 @@ export class Subscriber implements AsyncIterable<Message> {
     }
   }
 
-  /** Up to so many of the next messages, as they came; undefined once it is closed. */
+  /** Up to `maxCount` of the next messages, still as records. Undefined once the subscription is closed. */
   async next(maxCount: number): Promise<Run | undefined> {
     while (!this.#closing.signal.aborted) {
       if (this.#error !== undefined) throw this.#error
@@ -98,7 +100,7 @@ export class Subscriber implements AsyncIterable<Message> {
     return undefined
   }
 
-  /** With `as`: all that was handed out is done with. While the agent is away, this waits for it. */
+  /** With `as`, acknowledges all messages that were handed out. Waits while the agent is away. */
   async acknowledge(): Promise<void> {
     const { as: name } = this.#options
     if (name === undefined || this.#taken.size === 0) return

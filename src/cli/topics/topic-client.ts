@@ -18,7 +18,7 @@ export interface TopicClient {
    * together, and share one result.
    */
   publish(topic: string, payload: string | Uint8Array, options?: PublishOptions): Promise<Published>
-  /** Resolves once nothing that is published from then on can be missed without a word. */
+  /** Resolves once the subscription is ready. Every later message is either delivered or reported as missed. */
   subscribe(topics: string | readonly string[], options?: SubscribeOptions): Promise<Subscriber>
 }
 
