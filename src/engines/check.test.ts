@@ -1,4 +1,4 @@
-/** What `image check` says of engines that do not ask the mirror, and of a mirror that does not answer. */
+/** The reports of `image check` on engines that do not ask the mirror, and on a mirror that does not answer. */
 import assert from 'node:assert/strict'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -26,7 +26,7 @@ const CONFIG = '/etc/containerd/config.toml'
 const NEW_TABLE = '[plugins."io.containerd.cri.v1.images".registry]\n'
 const OLD_TABLE = '[plugins."io.containerd.grpc.v1.cri".registry]\n'
 
-/** An engine with files that it does not read as their author thought; then what is said of it. */
+/** Engines whose files do not work as their author meant, each with the expected report. */
 const SILENT: readonly (readonly [what: string, program: string, version: string, files: Files, reference: string, expected: RegExp])[] = [
   [
     'config_path is empty',

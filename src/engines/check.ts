@@ -1,4 +1,4 @@
-/** Tells for each engine whether it asks the mirror, by reading its files as it reads them; and tries it out. */
+/** Tells whether each engine asks the mirror. It reads the engine's files as the engine does, and can try a real pull. */
 import { execFile } from 'node:child_process'
 import { get } from 'node:http'
 import { Draft } from './draft.ts'
@@ -10,7 +10,7 @@ import type { Machine } from './machine.ts'
 import { COMMON_REGISTRIES, DEFAULT_MIRROR, parseImage, parseMirror, type Image, type Mirror } from './names.ts'
 import { Store } from './store.ts'
 
-/** What the command line was told. */
+/** The arguments of `polycast image check`. */
 export interface CheckOrder {
   readonly runtime: string
   readonly config: string | undefined
@@ -22,7 +22,7 @@ export interface CheckOrder {
 /** Whether an engine asks the mirror for the images of a registry. */
 export interface RegistryVerdict {
   readonly registry: string
-  /** `first`: as it should be; `later`: other mirrors come before; `never`; `limit`: this engine cannot be told to. */
+  /** `first`: as it should be. `later`: other mirrors come first. `never`: not at all. `limit`: the engine cannot use a mirror here. */
   readonly asks: 'first' | 'later' | 'never' | 'limit'
   readonly file: string
   readonly reason?: string
@@ -35,11 +35,11 @@ export interface EngineVerdict {
   readonly config: string
   readonly mirror: string
   readonly registries: readonly RegistryVerdict[]
-  /** It runs with an older configuration than its files have. */
+  /** Set if the engine runs with an older configuration than its files have. */
   readonly action?: Action
 }
 
-/** An engine with what was found out, to go on with. */
+/** An engine with the result of its check. */
 export interface Checked {
   readonly engine: Engine
   readonly verdict: EngineVerdict
@@ -89,7 +89,7 @@ async function verdictOf(engine: Engine, draft: Draft, image: Image, mirror: Mir
 
 const ANSWER_MS = 5000
 
-/** Why nobody answers as a mirror does; undefined where all is well. */
+/** The reason why no mirror answers at this address; undefined if one does. */
 export function whyNoMirror({ url }: Mirror): Promise<string | undefined> {
   return new Promise((resolve) => {
     const call = get(`${url}/v2/`, { timeout: ANSWER_MS, agent: false }, (response) => {
@@ -104,14 +104,14 @@ export function whyNoMirror({ url }: Mirror): Promise<string | undefined> {
   })
 }
 
-/** How a pull went. */
+/** The result of a test pull. */
 export interface Pull {
   readonly engine: string
   readonly command: string
   readonly isPulled: boolean
-  /** What the engine said of a failure. */
+  /** The engine's error output. */
   readonly error?: string
-  /** Requests that the mirror got meanwhile; undefined where nobody counts them. */
+  /** The requests that the mirror got during the pull; undefined if they could not be counted. */
   readonly requests?: number
   readonly caveat?: string
 }
@@ -120,7 +120,7 @@ const PULL_MS = 15 * 60_000
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024
 const SHOWN_CHARACTERS = 1000
 
-/** Pulls the image; `count` tells how many requests the mirror has had. Undefined where the engine has no program to pull with. */
+/** Pulls the image. `count` returns the mirror's number of requests so far. Undefined if the engine has no program to pull with. */
 export async function tryPull(
   machine: Machine,
   engine: Engine,
@@ -133,7 +133,8 @@ export async function tryPull(
   const before = await count()
   const error = await run(machine.command(order.program, order.args), signal)
   const after = await count()
-  if (order.after !== undefined) await run(machine.command(order.program, order.after), signal) // forgotten or not: it was there for the check alone
+  // a failure to remove the test image does not affect the check
+  if (order.after !== undefined) await run(machine.command(order.program, order.after), signal)
   return {
     engine: engine.name,
     command: [order.program, ...order.args].join(' '),
@@ -144,7 +145,7 @@ export async function tryPull(
   }
 }
 
-/** Runs a program to its end; gives what it said where it failed. */
+/** Runs a program to its end. Returns its error output if it failed. */
 function run([program, ...args]: readonly [string, ...string[]], signal: AbortSignal): Promise<string | undefined> {
   return new Promise((resolve) => {
     execFile(program, args, { timeout: PULL_MS, maxBuffer: MAX_OUTPUT_BYTES, signal }, (error, _out, said) => {

@@ -1,12 +1,12 @@
-/** Changes of files as people read them: the lines that change and no others, since there may be secrets next to them. */
+/** Shows the changes of a file to the user. Only changed lines are shown, because the lines around them may hold secrets. */
 import { structuredPatch } from 'diff'
 import type { Change } from './draft.ts'
 
-/** What follows one of these names in a changed line is not shown. */
+/** The value after one of these names is hidden in a changed line. */
 const SECRET = /((?:password|passwd|secret|token|auth|authorization|username)["']?\s*[:=]\s*)(\[[^\]]*\]?|"[^"]*"?|'[^']*'?|[^\s,}]+)/gi
 const LOGIN_IN_URL = /(:\/\/)[^/@\s"']+@/g
 
-/** A patch without context; empty where nothing changes. */
+/** A patch without context lines. */
 export function diffOf({ path, from, to }: Pick<Change, 'path' | 'from' | 'to'>): string {
   const [before, after] = [from, to].map((bytes) => (bytes ?? Buffer.alloc(0)).toString('utf8').replaceAll('\r\n', '\n'))
   const { hunks } = structuredPatch(path, path, before ?? '', after ?? '', undefined, undefined, { context: 0 })

@@ -1,6 +1,7 @@
 /**
- * Configuration files as they would be: read from the machine without what an earlier setup put there, changed in memory, and written by nobody before all of
- * them are right. An engine reads its configuration from here, too, so that the same code finds out what it does now and what it would do.
+ * The configuration files in memory. They are read from the machine without the entries of an earlier setup, and then changed. Nothing is
+ * written until all of them are right. Engines read their configuration from a draft too, so the same code finds out how they behave now
+ * and how they would behave after the change.
  */
 import type { Machine } from './machine.ts'
 import { unreadable } from './failure.ts'
@@ -9,7 +10,7 @@ import { digestOf, formerOf, inLineEndsOf, toBytes, toText, type FileRecord, typ
 
 /** One file. */
 interface Page {
-  /** What the disk has. */
+  /** The bytes on the disk. */
   readonly bytes: Buffer | undefined
   readonly former: Former
   readonly mark: string
@@ -18,7 +19,7 @@ interface Page {
   readonly engines: Set<string>
 }
 
-/** A file that is to become another one. */
+/** A planned change of one file. */
 export interface Change {
   readonly path: string
   readonly from: Buffer | undefined
@@ -28,10 +29,10 @@ export interface Change {
 
 export class Draft {
   readonly machine: Machine
-  /** Records of earlier changes that this draft takes back before it begins. */
+  /** The records of earlier changes, which this draft reverts before it begins. */
   readonly #records: readonly FileRecord[]
   readonly #pages: Map<string, Page> = new Map()
-  /** For whom files are changed. */
+  /** The engine for which files are being changed. */
   #engine = ''
 
   constructor(machine: Machine, records: readonly FileRecord[] = []) {
@@ -39,17 +40,17 @@ export class Draft {
     this.#records = records
   }
 
-  /** What is changed from now on is changed for this engine. */
+  /** Attributes the following changes to this engine. */
   workFor(engine: string): void {
     this.#engine = engine
   }
 
-  /** The text of a file, without a byte-order mark; undefined where there is none. */
+  /** The text of a file, without a byte-order mark; undefined if the file does not exist. */
   async text(path: string): Promise<string | undefined> {
     return (await this.#page(path)).text
   }
 
-  /** Changes a file, or makes it. The places are those of the text as it is now. */
+  /** Changes or creates a file. The offsets refer to the text as it is now. */
   async change(path: string, edits: readonly Edit[]): Promise<void> {
     const page = await this.#page(path)
     page.engines.add(this.#engine)
@@ -59,13 +60,13 @@ export class Draft {
     page.edits.push(...wanted)
   }
 
-  /** A file that is as it should be already, thanks to another engine, is needed by this one as well. */
+  /** Notes that this engine also needs a file that was already changed for another engine. */
   async share(path: string): Promise<void> {
     const page = await this.#page(path)
     if (page.edits.length > 0) page.engines.add(this.#engine)
   }
 
-  /** The names in a directory, those of files and directories that are to be made among them. */
+  /** The names in a directory, including the files and directories that the draft will create. */
   async list(directory: string): Promise<string[]> {
     const names = new Set(await this.machine.list(directory))
     for (const record of this.#records) await this.#page(record.path)
@@ -85,7 +86,7 @@ export class Draft {
     return this.machine.isDirectory(path) && !(await this.#isLeftEmpty(path))
   }
 
-  /** All files that are to become other ones. */
+  /** All files that differ from the disk. */
   async changes(): Promise<Change[]> {
     for (const record of this.#records) await this.#page(record.path)
     return [...this.#pages].flatMap(([path, { bytes, former, mark, text }]) => {
@@ -94,7 +95,7 @@ export class Draft {
     })
   }
 
-  /** What is to be remembered of the files, but for directories. */
+  /** The records of the changed files, without their directories. */
   records(): Omit<FileRecord, 'directories'>[] {
     return [...this.#pages].flatMap(([path, { former, mark, text, edits, engines }]) => {
       if (edits.length === 0) return []
@@ -103,12 +104,12 @@ export class Draft {
     })
   }
 
-  /** Files in which nothing of an earlier setup was found any more as it had been. */
+  /** Files in which the entries of an earlier setup could no longer be found. */
   lost(): string[] {
     return [...this.#pages].flatMap(([path, { former }]) => (former.how === 'lost' ? [path] : []))
   }
 
-  /** Whether a directory was made by setup, and has nothing in it but what goes. */
+  /** Whether setup created a directory, and it holds only files that will be removed. */
   async #isLeftEmpty(path: string): Promise<boolean> {
     if (!this.#records.some(({ directories }) => directories.includes(path))) return false
     const names = await this.machine.list(path)

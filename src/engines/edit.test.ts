@@ -1,4 +1,4 @@
-/** Changes of texts can be taken back, whatever the texts are. */
+/** Edits of any text can be reverted. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
@@ -7,7 +7,7 @@ import { apply, revert, takeOut, type Edit } from './edit.ts'
 const line = fc.string({ minLength: 1, maxLength: 12 }).map((text) => text.replaceAll(/[\r\n]/g, '.'))
 const text = fc.array(line, { maxLength: 8 }).map((lines) => lines.map((one) => `${one}\n`).join(''))
 
-/** Changes one after the other, each within the text as the others have left it. */
+/** A sequence of edits, each within the text that the ones before it have left. */
 const changes = fc.tuple(text, fc.array(fc.tuple(fc.nat(), fc.nat(6), text), { maxLength: 4 })).map(([before, places]) => {
   let now = before
   const edits: Edit[] = places.map(([place, length, added]) => {

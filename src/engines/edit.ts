@@ -1,23 +1,23 @@
 /**
- * Changes of a text, so exact that they can be taken back: each says what stood at a place and what stands there now. Configuration files are
- * changed in no other way, since writing a parsed document anew would lose comments, order and line ends.
+ * Reversible edits of a text: each has an offset, the removed text and the added text. Configuration files are changed only this way,
+ * because writing a parsed document anew would lose comments, order and line ends.
  *
- * Texts here have one character for each byte (latin1), so that whatever a file holds comes out of it again.
+ * Texts here have one character for each byte (latin1), so every byte of a file is preserved.
  */
 
-/** One change, of the text as the changes before it have left it. */
+/** One edit. Its offset refers to the text after the edits before it. */
 export interface Edit {
   readonly at: number
   readonly removed: string
   readonly added: string
 }
 
-/** The text after some changes, one after the other. */
+/** Applies edits in order. */
 export function apply(text: string, edits: readonly Edit[]): string {
   return edits.reduce((now, { at, removed, added }) => now.slice(0, at) + added + now.slice(at + removed.length), text)
 }
 
-/** The text before them. */
+/** Reverts edits that `apply` has made. */
 export function revert(text: string, edits: readonly Edit[]): string {
   return apply(
     text,
@@ -25,14 +25,14 @@ export function revert(text: string, edits: readonly Edit[]): string {
   )
 }
 
-/** Places of one text in an order in which each can be changed without moving the next. */
+/** Sorts edits of one text from the end, so that applying one does not move the offset of the next. */
 export function fromTheEnd(edits: readonly Edit[]): Edit[] {
   return edits.toSorted((a, b) => b.at - a.at)
 }
 
 /**
- * Takes changes back out of a text that somebody has changed since: what was added is looked for near its place, whatever line ends and
- * indentation it has now. Undefined where something of it is not there any more as it was.
+ * Reverts edits in a text that has been changed since. Each added text is searched for near its offset, with any line ends and indentation.
+ * Undefined if one of them is no longer there.
  */
 export function takeOut(text: string, edits: readonly Edit[]): string | undefined {
   let now = text
@@ -42,7 +42,7 @@ export function takeOut(text: string, edits: readonly Edit[]): string | undefine
     if (found === undefined) return undefined
     const former = removed.replace(/\r?\n/g, lineEnd(now))
     const [before, after] = [now.slice(0, found.index), now.slice(found.index + found[0].length)]
-    // The last line had no end and got one; whatever has been written below needs it.
+    // The edit added a line end to the last line. Lines that were written below it since need that line end.
     const end = former === '' && /^\r?\n/.test(added) && /[^\n]$/.test(before) && /^[^\r\n]/.test(after) ? lineEnd(now) : ''
     now = before + former + end + after
   }
@@ -57,7 +57,8 @@ export function lineEnd(text: string): '\n' | '\r\n' {
 function looseMatch(added: string): RegExp {
   const lines = added.split(/\r?\n/).map((line) => line.trim().replaceAll(/[\\^$.*+?()[\]{}|/-]/g, String.raw`\$&`))
   const blanks = String.raw`[ \t]*`
-  // Whole lines go with their indentation. A text that begins in the middle of a line leaves the blanks before it, and one that ends with a line those of the next.
+  // Whole lines are matched with their indentation. A text that begins in mid-line leaves the blanks before it, and a text that ends with a
+  // line end leaves the blanks of the next line.
   const [start, end] = [/^[ \t]|^[^\n]*[^\s][^]*\n$/.test(added) ? blanks : '', /[ \t]$/.test(added) ? blanks : '']
   const pattern = lines.map((line, at) => (at === 0 || line === '' ? line : blanks + line)).join(String.raw`[ \t]*\r?\n`)
   return new RegExp(start + pattern + end, 'g')

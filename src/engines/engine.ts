@@ -1,4 +1,4 @@
-/** What an engine is to the commands that set it up and check it. */
+/** The interface of a container engine, for the commands that set it up and check it. */
 import type { Draft } from './draft.ts'
 import type { Machine } from './machine.ts'
 import type { Image, Mirror } from './names.ts'
@@ -6,10 +6,10 @@ import type { Image, Mirror } from './names.ts'
 export const ENGINE_NAMES = ['containerd', 'docker', 'podman', 'crio', 'k3s'] as const
 export type EngineName = (typeof ENGINE_NAMES)[number]
 
-/** What setup is to reach. */
+/** The goal of a setup. */
 export interface Wish {
   readonly mirror: Mirror
-  /** The registries whose images are to come by the mirror; `*`: all that the engine can be told of. */
+  /** The registries whose images should come through the mirror. `*` means all that the engine can be configured for. */
   readonly registries: readonly string[]
 }
 
@@ -19,67 +19,67 @@ export interface Action {
   readonly reason: string
 }
 
-/** Where an engine asks for an image. */
+/** The hosts that an engine asks for an image. */
 export interface Way {
   /** The addresses that it asks before the registry itself, in this order: `http://127.0.0.1:5001`. */
   readonly mirrors: readonly string[]
-  /** The file that says so, or would have to. */
+  /** The file that has this setting, or should have it. */
   readonly file: string
-  /** Where no mirror of that file is asked: why. */
+  /** The reason, if no mirror of that file is asked. */
   readonly reason?: string
-  /** A command that mends that, where setup does not. */
+  /** A command that fixes this, if setup does not. */
   readonly remedy?: string
-  /** The engine cannot be told of a mirror for this registry at all. */
+  /** The engine cannot use a mirror for this registry at all. */
   readonly isLimit?: boolean
 }
 
-/** A command that pulls an image, and one that forgets it again where it was pulled for the check alone. */
+/** A command that pulls an image. `after` removes the image again if it was pulled only for the check. */
 export interface PullCommand {
   readonly program: string
   readonly args: readonly string[]
   readonly after?: readonly string[]
-  /** What this pull doesn't prove. */
+  /** A note on the limits of this pull as a test. */
   readonly caveat?: string
 }
 
 /** An engine that was found on a machine. */
 export interface Engine {
   readonly name: EngineName
-  /** With its version, where that is known: `containerd 2.2.1`. */
+  /** The name with the version, if that is known: `containerd 2.2.1`. */
   readonly title: string
   /** The file that it reads first. */
   readonly config: string
   /**
-   * Changes files of the draft so that the mirror is asked first and the registry itself next. Gives what somebody has to know who runs the engine: what he had set and
-   * what becomes of it, what was not done and why.
+   * Changes the files of the draft so that the engine asks the mirror first and the registry next. Returns notes for the operator: the
+   * effect on existing settings, and anything that was not done, with the reason.
    */
   plan(draft: Draft, wish: Wish): Promise<readonly string[]>
-  /** What it does for an image with the files as the draft has them. */
+  /** The hosts that the engine would ask for an image, with the files of the draft. */
   way(draft: Draft, image: Image): Promise<Way>
-  /** What makes it take changes of these files; undefined where it reads them at each pull. */
+  /** The action that makes the engine load changes of these files; undefined if it reads them at each pull. */
   afterChange(files: readonly string[]): Promise<Action | undefined>
-  /** What it has to be told because it runs with an older configuration than the disk has; undefined where it has taken that. */
+  /** The action that is due if the engine runs with an older configuration than the disk has; otherwise undefined. */
   stale(draft: Draft): Promise<Action | undefined>
   pull(draft: Draft, image: Image): Promise<PullCommand | undefined>
 }
 
-/** What is told of an engine by flags. */
+/** Flags that help to find an engine. */
 export interface Hints {
-  /** The file that it reads, where that is not the one it would be found to read. */
+  /** The engine's configuration file, if it differs from the one that would be found. */
   readonly config?: string
 }
 
-/** Finds an engine; undefined where the machine has none. With a configuration file it is taken to be there. */
+/** Finds an engine; undefined if the machine has none. A hinted configuration file counts as proof that it is there. */
 export type FindEngine = (machine: Machine, hints: Hints) => Promise<Engine | undefined>
 
-/** How a service of the machine is told something, whoever runs it. */
+/** The command that restarts or reloads a service, with or without systemd. */
 export async function serviceCommand(machine: Machine, verb: 'restart' | 'reload', service: string, pid?: number): Promise<string> {
   if (machine.hasSystemd()) return `systemctl ${verb} ${service}`
   if (verb === 'reload' && pid !== undefined) return `kill -HUP ${pid}`
   return `service ${service} ${verb}`
 }
 
-/** An action where a process began before one of its files was changed. */
+/** Returns the action if one of the files was changed after the process started. */
 export async function staleSince(
   draft: Draft,
   files: readonly string[],

@@ -15,7 +15,7 @@ const FINDERS: Readonly<Record<EngineName, FindEngine>> = {
   k3s: findK3s,
 }
 
-/** The engines that are meant by `auto` or a name. Fails with usage. */
+/** The engines that `auto` or a name stands for. Fails with usage. */
 export function engineNames(runtime: string, config?: string): readonly EngineName[] {
   if (runtime === 'auto' && config !== undefined) throw usage('--config needs --runtime, to say whose configuration it is.')
   const names = ENGINE_NAMES.filter((name) => runtime === 'auto' || runtime === name)
@@ -23,7 +23,7 @@ export function engineNames(runtime: string, config?: string): readonly EngineNa
   return names
 }
 
-/** One engine; undefined where the machine does not have it. */
+/** Finds one engine; undefined if the machine does not have it. */
 export function findEngine(machine: Machine, name: EngineName, hints: Hints = {}): Promise<Engine | undefined> {
   return FINDERS[name](machine, hints)
 }

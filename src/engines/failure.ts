@@ -1,4 +1,6 @@
-/** How setting up engines fails. The command line has the table of errors and words it: this room names the row and what belongs into it. */
+/**
+ * The failures of setting up engines. This room only names a row of the table of errors and its params; the command line words the error.
+ */
 
 /** Rows of the table of errors that this room names, with their params. */
 export type Refusal =
@@ -8,7 +10,7 @@ export type Refusal =
   | { readonly code: 'engine-setup-busy'; readonly params: { readonly path: string } }
   | { readonly code: 'engine-record-unreadable'; readonly params: { readonly path: string; readonly reason: string } }
 
-/** Something about an engine that cannot be. */
+/** A failure that stands for one of these rows. */
 export class EngineFailure extends Error {
   readonly refusal: Refusal
 

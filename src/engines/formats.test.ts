@@ -1,4 +1,4 @@
-/** Entries go into JSON, YAML and TOML of any form: everything else says the same afterwards, and stands where it stood. */
+/** Entries go into JSON, YAML and TOML of any form. All other content keeps its meaning and its place. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
@@ -8,13 +8,13 @@ import { Json } from './json.ts'
 import { addEndpoints } from './k3s/registries-yaml.ts'
 
 const MIRROR = 'http://127.0.0.1:5001'
-/** As files are read: without objects that have no prototype. */
+/** Like a value read from a file: every object has a prototype. */
 const plain = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value)) as Value
 
 const url = fc.webUrl({ withFragments: false })
 const host = fc.domain().map((name) => name.toLowerCase())
 
-/** Whether all of `text` is still there, in its order, with `after` having more between. */
+/** Whether `after` has all characters of `text` in their order, with insertions only. */
 function isKept(text: string, after: string): boolean {
   let at = 0
   for (const character of after) if (character === text[at]) at++

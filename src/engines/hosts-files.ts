@@ -1,9 +1,9 @@
 /**
- * The files that tell containerd, and docker with containerd's image store, where to ask for images: `DIRECTORY/HOST/hosts.toml`.
+ * Hosts files, `DIRECTORY/HOST/hosts.toml`. They tell containerd, and docker with containerd's image store, where to ask for images.
  *
- * Of a registry the first directory counts that exists: `HOST_PORT_`, `HOST:PORT`, then `_default`, in one of containerd's directories after the other
- * (its core/remotes/docker/config, docs/hosts.md). So a registry with a directory of its own is not reached by an entry in `_default`, and gets one itself.
- * The files are read at each pull. The registry itself is asked after all hosts of its file.
+ * For a registry, the first existing directory counts: `HOST_PORT_`, `HOST:PORT`, then `_default`, in each of containerd's directories in
+ * turn (its core/remotes/docker/config, docs/hosts.md). So an entry in `_default` does not reach a registry with its own directory, which
+ * needs its own entry. The files are read at each pull. The registry itself is asked after all hosts of its file.
  */
 import type { Draft } from './draft.ts'
 import { isLocalHost, type Mirror } from './names.ts'
@@ -11,13 +11,13 @@ import { quoted, Toml, type Table } from './toml.ts'
 
 export const DEFAULT_NAME = '_default'
 
-/** Stands above each entry, for whoever reads the file. */
+/** The comment above each entry, for people who read the file. */
 export const MARK = '# Put here by "polycast image setup"; "polycast image setup --undo" takes it out.'
 
-/** The words for all registries in a wish. */
+/** Stands for all registries in a wish. */
 export const ALL = '*'
 
-/** What a new file has to say beside the mirror, so that nothing is lost that another file says of the registry. */
+/** Settings of a registry from another file. A new hosts file repeats them, because it would hide them. */
 export interface Further {
   /** Lines for the registry itself, such as `server = "…"`. */
   readonly top: readonly string[]
@@ -25,7 +25,7 @@ export interface Further {
   readonly mirrors: readonly string[]
 }
 
-/** The directory that counts for a registry; undefined where none does. */
+/** The directory that counts for a registry; undefined if there is none. */
 export async function directoryOf(draft: Draft, roots: readonly string[], host: string): Promise<string | undefined> {
   const underscored = host.replace(/:(\d+)$/, '_$1_')
   for (const root of roots) {
@@ -36,7 +36,7 @@ export async function directoryOf(draft: Draft, roots: readonly string[], host: 
   return undefined
 }
 
-/** Who is asked for images of a registry before itself, and by which file. */
+/** The mirrors that are asked before a registry, and the file that names them. */
 export async function mirrorsFor(draft: Draft, roots: readonly string[], host: string): Promise<{ mirrors: string[]; file: string }> {
   const directory = await directoryOf(draft, roots, host)
   const file = `${directory ?? `${roots[0] ?? ''}/${host}`}/hosts.toml`
@@ -44,7 +44,7 @@ export async function mirrorsFor(draft: Draft, roots: readonly string[], host: s
   return { mirrors: text === undefined ? [] : mirrorsIn(new Toml(file, text)), file }
 }
 
-/** Puts the mirror first for some registries, or all; `further` tells what a registry has elsewhere. Gives what is to be said of it. */
+/** Puts the mirror first for some registries, or for all. `further` has their settings from other files. Returns notes for the operator. */
 export async function planHosts(
   draft: Draft,
   roots: readonly string[],
@@ -72,7 +72,7 @@ export async function planHosts(
   }
   if (registries.includes(ALL)) {
     const found = await directoryOf(draft, roots, DEFAULT_NAME)
-    // In the last of several directories it hides none of the others.
+    // In the last of several directories, `_default` hides none of the others.
     notes.push(...(await addEntry(draft, found ?? `${roots.at(-1) ?? ''}/${DEFAULT_NAME}`, mirror)))
   }
   return notes
@@ -119,12 +119,12 @@ async function addEntry(draft: Draft, directory: string, mirror: Mirror, further
 }
 
 function hostEntry(url: string, isNear: boolean): string {
-  // Somebody who swallows packets would cost 30 s a request; an agent on this machine refuses at once when it is away.
+  // A remote host that drops packets would cost 30 s a request. A stopped agent on this machine refuses at once.
   const limit = isNear ? '' : '  dial_timeout = "500ms"\n'
   return `[host.${quoted(url)}]\n  capabilities = ["pull", "resolve"]\n${limit}`
 }
 
-/** Certificates that lie in a directory count only as long as it has no hosts.toml. */
+/** Certificates in a directory count only while it has no hosts.toml, so a new file has to name them. */
 async function certificateLines(draft: Draft, directory: string): Promise<string[]> {
   const names = await draft.list(directory)
   const authorities = names.filter((name) => name.endsWith('.crt'))

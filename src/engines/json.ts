@@ -1,4 +1,6 @@
-/** JSON with the places of its parts: the parser is that of YAML, of which JSON is a part, and what it would let pass beyond JSON is refused before. */
+/**
+ * JSON with the offsets of its parts. It uses the YAML parser, since JSON is a subset of YAML, after checking that the text is strict JSON.
+ */
 import { isMap, isPair, isScalar, isSeq, parseDocument, type Pair, type YAMLSeq } from 'yaml'
 import type { Edit } from './edit.ts'
 import { unreadable } from './failure.ts'
@@ -9,7 +11,7 @@ export class Json {
   readonly value: Readonly<Record<string, unknown>>
   readonly #pairs: readonly Pair[]
 
-  /** An empty text counts as an empty object. Fails where it is no object in JSON. */
+  /** An empty text counts as an empty object. Fails if the text is not a JSON object. */
   constructor(path: string, text: string) {
     this.text = text
     const value = text.trim() === '' ? {} : parse(path, text)
@@ -19,17 +21,17 @@ export class Json {
     this.#pairs = isMap(contents) ? contents.items.filter((item) => isPair(item)) : []
   }
 
-  /** Puts a text first into a list of texts, which is made where there is none. */
+  /** Puts a string first into a list of strings. Creates the list if it is missing. */
   addFirst(key: string, item: string): Edit {
     const { text } = this
-    // Of a key that is there twice, the last one counts.
+    // If a key occurs twice, the last one counts.
     const list = this.#pairs.findLast((pair) => isScalar(pair.key) && pair.key.value === key)?.value
     if (isSeq(list)) {
       const start = rangeOf(list)
       const [first] = list.items
       if (first === undefined) return { at: start + 1, removed: '', added: quoted(item) }
       const at = rangeOf(first)
-      // Items that stand below each other stay so.
+      // Keep one item per line if the list is written that way.
       const gap = /^\s*\n\s*$/.test(text.slice(start + 1, at)) ? text.slice(start + 1, at) : ' '
       return { at, removed: '', added: `${quoted(item)},${gap}` }
     }
@@ -41,7 +43,7 @@ export class Json {
     return { at: open, removed: '', added: `${indent}${line},` }
   }
 
-  /** Takes a text out of a list, and with `isWhole` the list too if nothing else is in it; undefined where it is not there. */
+  /** Removes a string from a list, and with `isWhole` also a list that has no other item. Undefined if the string is not there. */
   without(key: string, item: string, isWhole: boolean): Edit | undefined {
     const pair = this.#pairs.findLast((one) => isScalar(one.key) && one.key.value === key)
     const list = pair?.value
@@ -53,7 +55,7 @@ export class Json {
     return this.#cut(list.items, at, (one) => [rangeOf(one), endOf(one)])
   }
 
-  /** One of several parts with the comma that goes with it. */
+  /** Removes one of several parts, together with its comma. */
   #cut<Part>(parts: readonly Part[], at: number, placeOf: (part: Part) => readonly [start: number, end: number]): Edit {
     const places = parts.map(placeOf)
     const [start = 0, end = 0] = places[at] ?? []

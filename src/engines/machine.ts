@@ -1,6 +1,6 @@
 /**
- * The machine whose engines are meant: this one, or one whose file system is mounted below a directory, as that of a Kubernetes node is in a
- * container. Paths are written as the machine itself has them; links lead where they lead there.
+ * The machine whose engines are set up. It is either this one, or one whose file system is mounted below a directory, like that of a
+ * Kubernetes node in a container. Paths are written as that machine sees them, and symbolic links are resolved within it.
  */
 import { execFile } from 'node:child_process'
 import { readlinkSync, statSync, type Stats } from 'node:fs'
@@ -12,7 +12,7 @@ import { errnoOf, unreadable } from './failure.ts'
 const MAX_CONFIG_BYTES = 4 * 1024 * 1024
 const MAX_LINKS = 40
 const PROGRAM_MS = 10_000
-/** Programs that are looked for are in one of these, whatever the PATH of a service says. */
+/** The folders that are searched for programs, regardless of a service's PATH. */
 const PROGRAM_FOLDERS = [
   '/usr/local/sbin',
   '/usr/local/bin',
@@ -28,14 +28,14 @@ const PROGRAM_FOLDERS = [
 export interface Process {
   readonly pid: number
   readonly args: readonly string[]
-  /** When it was started, in milliseconds since 1970. */
+  /** The start time, in milliseconds since 1970. */
   readonly startedAt: number
 }
 
 export class Machine {
   /** `/`, or the directory that the machine's file system is mounted at. */
   readonly root: string
-  /** Where its user keeps configuration: engines that run without root read that. Undefined for root. */
+  /** The user's configuration directory, which rootless engines read. Undefined for root. */
   readonly userConfig: string | undefined
   #processes: Promise<readonly Process[]> | undefined
 
@@ -51,7 +51,7 @@ export class Machine {
     return new Machine(root, isRoot ? undefined : (process.env['XDG_CONFIG_HOME'] ?? `${home}/.config`))
   }
 
-  /** A path of the machine as this process has to open it. */
+  /** Translates a path of the machine into the path that this process has to open. */
   at(path: string): string {
     if (this.root === '/') return path
     let reached = ''
@@ -75,7 +75,7 @@ export class Machine {
     return this.root + reached
   }
 
-  /** The bytes of a file; undefined where there is none. Fails where it cannot be read. */
+  /** The bytes of a file; undefined if it does not exist. Fails if it cannot be read. */
   async read(path: string): Promise<Buffer | undefined> {
     try {
       const real = this.at(path)
@@ -90,7 +90,7 @@ export class Machine {
     }
   }
 
-  /** The names in a directory, sorted; none where there is no such directory. */
+  /** The names in a directory, sorted; empty if it does not exist. */
   async list(path: string): Promise<string[]> {
     try {
       return (await readdir(this.at(path))).toSorted()
@@ -105,12 +105,12 @@ export class Machine {
     return this.#look(path)?.isDirectory() ?? false
   }
 
-  /** When a file was changed last, in milliseconds since 1970; undefined where there is none. */
+  /** The modification time of a file, in milliseconds since 1970; undefined if it does not exist. */
   changedAt(path: string): number | undefined {
     return this.#look(path)?.mtimeMs
   }
 
-  /** Where a program is, as a path of the machine. */
+  /** The path of a program on the machine. */
   program(name: string): string | undefined {
     for (const folder of PROGRAM_FOLDERS) {
       const path = `${folder}/${name}`
@@ -123,17 +123,17 @@ export class Machine {
     try {
       return statSync(this.at(path), { throwIfNoEntry: false })
     } catch {
-      return undefined // something on the way is no directory, or closed to us
+      return undefined // a part of the path is no directory, or may not be entered
     }
   }
 
-  /** What runs a program of the machine from here, whatever PATH says. */
+  /** The command line that runs a program of the machine from here, regardless of PATH. */
   command(program: string, args: readonly string[]): [string, ...string[]] {
     const path = this.program(program) ?? program
     return this.root === '/' ? [path, ...args] : ['chroot', this.root, path, ...args]
   }
 
-  /** What a program of the machine prints; undefined where it cannot be run, or fails. */
+  /** The output of a program of the machine; undefined if it cannot be run or fails. */
   async run(program: string, args: readonly string[]): Promise<string | undefined> {
     const [command, ...rest] = this.command(program, args)
     return await new Promise((resolve) => {
@@ -141,7 +141,7 @@ export class Machine {
     })
   }
 
-  /** The numbers of a program's version, `[29, 1, 3]`; undefined where it doesn't tell. */
+  /** The numbers of a program's version, `[29, 1, 3]`; undefined if it prints none. */
   async version(program: string): Promise<readonly number[] | undefined> {
     const found = this.program(program)
     if (found === undefined) return undefined
@@ -155,13 +155,13 @@ export class Machine {
     return (await this.#processes).filter(({ args: [program = ''] }) => isMeant(program))
   }
 
-  /** Whether systemd starts its services. */
+  /** Whether the machine runs systemd. */
   hasSystemd(): boolean {
     return this.isDirectory('/run/systemd/system')
   }
 }
 
-/** Where a link leads; undefined where there is none. */
+/** The target of a symbolic link; undefined if the path is no link. */
 function linkTarget(path: string): string | undefined {
   try {
     return readlinkSync(path)
@@ -185,7 +185,7 @@ export function isAtLeast(version: readonly number[], ...wanted: readonly number
   return true
 }
 
-/** What follows a flag: `--config FILE`, `--config=FILE`; the last one counts. */
+/** The values of a flag, in order. It may be written `--config FILE` or `--config=FILE`. */
 export function flagValues(args: readonly string[], ...names: string[]): string[] {
   return args.flatMap((arg, at) => {
     const equals = arg.indexOf('=')
@@ -198,18 +198,18 @@ export function flagValues(args: readonly string[], ...names: string[]): string[
 const TICKS_PER_SEC = 100
 
 async function readProcesses(folder: string): Promise<readonly Process[]> {
-  // The time of boot in /proc/stat has whole seconds alone.
+  // Use the uptime, because the boot time in /proc/stat has only whole seconds.
   const uptime = Number((await readFile(`${folder}/uptime`, 'utf8').catch(() => '0')).split(' ')[0])
   const bootedAt = Date.now() - uptime * 1000
   const names = (await readdir(folder).catch(() => [])).filter((name) => /^\d+$/.test(name))
   const found: Process[] = []
   for (const name of names) {
-    // One that has ended meanwhile has no files any more.
+    // A process that has ended meanwhile has no files any more.
     const [commandLine, state] = await Promise.all(
       ['cmdline', 'stat'].map((file) => readFile(`${folder}/${name}/${file}`, 'utf8').catch(() => '')),
     )
     if (commandLine === undefined || commandLine === '') continue
-    // The name of the program, in parentheses, may have blanks in it: fields are counted from behind it. The start is the 22nd.
+    // The program's name, in parentheses, may contain blanks, so fields are counted from its end. The start time is field 22.
     const ticks = Number(state?.slice(state.lastIndexOf(')') + 2).split(' ')[19] ?? 0)
     const words = commandLine.replace(/\0+$/, '').split('\0')
     // k3s and RKE2 write "PROGRAM server" over their arguments, to hide secrets among them.

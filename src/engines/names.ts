@@ -22,13 +22,13 @@ export interface Image {
 export const DEFAULT_MIRROR = '127.0.0.1:5001'
 export const DOCKER_HUB = 'docker.io'
 
-/** Registries that an engine is set up for which wants each of them named. */
+/** The default registries for an engine that needs each registry to be named. */
 export const COMMON_REGISTRIES: readonly string[] = [DOCKER_HUB, 'ghcr.io', 'quay.io', 'registry.k8s.io']
 
 const HOST = /^(?:[a-z0-9](?:[a-z0-9-]*[a-z0-9])?(?:\.[a-z0-9](?:[a-z0-9-]*[a-z0-9])?)*|\[[0-9a-f:.]+\])(?::\d{1,5})?$/
 const HUB_NAMES = ['index.docker.io', 'registry-1.docker.io', 'registry.hub.docker.com']
 
-/** The mirror at `ADDRESS:PORT`; a scheme before it is let pass. Fails with usage. */
+/** Parses the mirror's `ADDRESS:PORT`, with or without `http://`. Fails with usage. */
 export function parseMirror(typed: string): Mirror {
   const address = typed
     .trim()
@@ -42,7 +42,7 @@ export function parseMirror(typed: string): Mirror {
   return { address, url: `http://${address}`, isLocal: isLocalHost(address) }
 }
 
-/** The host of a registry, as it begins the names of its images. Fails with usage. */
+/** Parses the host of a registry, in the form that begins the names of its images. Fails with usage. */
 export function parseRegistry(typed: string): string {
   const host = typed
     .trim()
@@ -58,7 +58,7 @@ export function parseRegistry(typed: string): string {
   return host
 }
 
-/** An image as the engines understand its name: without a host it is Docker Hub's. Fails with usage. */
+/** Parses an image name as the engines do: a name without a host belongs to Docker Hub. Fails with usage. */
 export function parseImage(typed: string): Image {
   const name = typed.trim().replace(/^docker:\/\//, '')
   const match =
@@ -78,7 +78,7 @@ export function parseImage(typed: string): Image {
   return { host, repository, reference: `${host}/${repository}${version === '' ? ':latest' : version}` }
 }
 
-/** Whether a registry means another one on each machine, so that what it has must not be shared. */
+/** Whether a registry is on loopback. It is then a different one on each machine, and its images must not be shared. */
 export function isLocalHost(host: string): boolean {
   const name = host.replace(/:\d+$/, '')
   return name === 'localhost' || name.startsWith('127.') || name === '[::1]'

@@ -1,23 +1,23 @@
 /**
- * The record of what setup has changed on a machine, so that it can be taken back to the byte. It is written before the files are: whatever a crash
- * leaves, each file is either as it was or as the record says, and both can be told from its digest.
+ * The record of setup's changes on a machine, by which they can be undone to the byte. It is written before the files. So after any crash
+ * each file is either unchanged or as the record says, and its digest tells which.
  *
- * It holds the places that were changed and no more of a file, for there may be secrets in the rest; and it belongs to root alone, since whoever
- * could write it would have root write files of his choice.
+ * The record holds only the changed parts of a file, because the rest may hold secrets. Only root may write it: a user who could write it
+ * could make root write any file.
  */
 import { createHash } from 'node:crypto'
 import { apply, lineEnd, revert, takeOut, type Edit } from './edit.ts'
 import { Json } from './json.ts'
 
-/** Where the record of a machine is; that of a user without root is below $XDG_STATE_HOME. */
+/** The directory of a machine's record. The record of a user without root is below $XDG_STATE_HOME. */
 export const RECORD_DIRECTORY = '/var/lib/polycast-engines'
 
-/** What setup made of one file. */
+/** Setup's changes to one file. */
 export interface FileRecord {
   readonly path: string
   /** The engines that it was changed for. */
   readonly engines: readonly string[]
-  /** SHA-256 of the file before; empty where setup made it. */
+  /** SHA-256 of the file before the change; empty if setup created it. */
   readonly before: string
   readonly after: string
   readonly edits: readonly Edit[]
@@ -25,16 +25,16 @@ export interface FileRecord {
   readonly directories: readonly string[]
 }
 
-/** What an engine was set up with: the next setup goes on from there. */
+/** The settings with which an engine was set up. The next setup starts from them. */
 export interface EngineRecord {
   readonly name: string
   readonly mirror: string
   readonly registries: readonly string[]
-  /** Its configuration file, where that was named. */
+  /** Its configuration file, if the user named one. */
   readonly config?: string
 }
 
-/** All that is remembered. Of files that are just being changed there are two records, the newer one first. */
+/** The whole record. A file that is just being changed has two entries, the newer one first. */
 export interface SetupRecord {
   readonly version: 1
   readonly engines: readonly EngineRecord[]
@@ -50,7 +50,7 @@ export function digestOf(bytes: Uint8Array | undefined): string {
 
 const BOM = '\u00ef\u00bb\u00bf'
 
-/** A file's bytes as a text of one character each, without the mark that some editors put before it. */
+/** A file's bytes as a text with one character per byte, and its byte-order mark apart. */
 export function toText(bytes: Uint8Array): { mark: string; text: string } {
   const all = Buffer.from(bytes).toString('latin1')
   return all.startsWith(BOM) ? { mark: BOM, text: all.slice(BOM.length) } : { mark: '', text: all }
@@ -60,22 +60,22 @@ export function toBytes(mark: string, text: string): Buffer {
   return Buffer.from(mark + text, 'latin1')
 }
 
-/** A file without what setup put there. */
+/** A file without setup's entries. */
 export interface Former {
-  /** Undefined: there was none. */
+  /** Undefined if there was no file. */
   readonly bytes: Buffer | undefined
   /**
-   * `same`: these are the bytes of before setup; `kept`: somebody has changed the file since, and that stays; `lost`: what setup had put there is not
-   * there any more in a form that it knows, so nothing was taken out.
+   * `same`: these are the bytes from before setup. `kept`: the file was edited since, and those edits stay. `lost`: setup's entries can no
+   * longer be recognised, so nothing was taken out.
    */
   readonly how: 'same' | 'kept' | 'lost'
 }
 
-/** What a file would be without setup, by the records of it, the newest first. */
+/** Computes a file without setup's entries from its records, the newest first. */
 export function formerOf(bytes: Buffer | undefined, records: readonly FileRecord[]): Former {
   const now = digestOf(bytes)
   for (const { before, after, edits } of records) {
-    // It was not changed yet, or somebody has put it back, or removed it.
+    // The file was not changed yet, or has been restored or removed.
     if (now === before || bytes === undefined) return { bytes, how: 'same' }
     if (now !== after) continue
     if (before === '') return { bytes: undefined, how: 'same' }
@@ -93,7 +93,7 @@ export function formerOf(bytes: Buffer | undefined, records: readonly FileRecord
   return { bytes, how: 'lost' }
 }
 
-/** Programs that write JSON anew change its form, but not its lists: what was added is found there. */
+/** A program that rewrites JSON changes its layout but not its lists, so the added item is searched for in the list. */
 function withoutItems(text: string, path: string, edits: readonly Edit[]): string | undefined {
   if (!path.endsWith('.json')) return undefined
   const [, key, item] = /(?:"([^"]+)": \[)?"(https?:[^"]+)"/.exec(edits[0]?.added ?? '') ?? []
@@ -102,7 +102,7 @@ function withoutItems(text: string, path: string, edits: readonly Edit[]): strin
   return edit === undefined ? undefined : apply(text, [edit])
 }
 
-/** The edits in the line ends of a text. */
+/** Converts edits to the line ends of a text. */
 export function inLineEndsOf(text: string, edits: readonly Edit[]): Edit[] {
   const end = lineEnd(text)
   return edits.map((edit) => ({ ...edit, added: edit.added.replace(/\r?\n/g, end) }))

@@ -1,7 +1,7 @@
 /**
- * Sets engines up, and back. Both are one thing: all that setup ever wrote is taken out in memory, the engines that are to be set up put in what they need, and the
- * difference to the disk is written. So a second setup changes nothing, another address of the mirror takes the place of the first, and what a killed one has left
- * half done is mended by the next.
+ * Sets engines up, and undoes that. Both work the same way: all earlier entries of setup are removed in memory, the engines that should be
+ * set up add theirs, and the difference to the disk is written. So a second setup changes nothing, a new mirror address replaces the old
+ * one, and the next run repairs the work of one that was killed.
  */
 import { diffOf } from './diff.ts'
 import { Draft, type Change } from './draft.ts'
@@ -14,51 +14,54 @@ import { DEFAULT_MIRROR, parseMirror, parseRegistry } from './names.ts'
 import type { EngineRecord, SetupRecord } from './record.ts'
 import { Store } from './store.ts'
 
-/** What the command line was told. */
+/** The arguments of `polycast image setup`. */
 export interface SetupOrder {
   /** The name of an engine, or `auto`. */
   readonly runtime: string
   /** The configuration file of that engine. */
   readonly config: string | undefined
-  /** Undefined: that of before, or the usual one. */
+  /** Undefined means the address of the last setup, or the default. */
   readonly mirror: string | undefined
-  /** They come on top of those of before; none: all. */
+  /** These are added to the registries of the last setup. Empty means all. */
   readonly registries: readonly string[]
   readonly isDryRun: boolean
   readonly isUndo: boolean
 }
 
-/** What became of one engine. */
+/** The result for one engine. */
 export interface EngineReport {
   readonly name: string
   readonly title: string
   readonly config: string
   readonly mirror: string
   readonly notes: readonly string[]
-  /** What makes it take what has changed. */
+  /** The action that makes the engine load the changes. */
   readonly action?: Action
 }
 
-/** What setup did, or would do. */
+/** The changes that setup made, or would make. */
 export interface SetupReport {
   readonly isDryRun: boolean
   readonly engines: readonly EngineReport[]
   readonly files: readonly { readonly path: string; readonly what: 'made' | 'changed' | 'removed'; readonly diff: string }[]
-  /** Files that somebody has changed so much that an entry of before was not found any more: it is left as it is. */
+  /** Files that were edited so much that an earlier entry could not be found. That entry is left as it is. */
   readonly left: readonly string[]
-  /** Where the record is by which all of it is taken back. */
+  /** The path of the record by which all changes can be undone. */
   readonly record: string
 }
 
-/** An engine with what it is to be set up for; undefined: it is to be set back. */
+/** An engine with its wanted settings. An undefined wish means undo. */
 interface Intent {
   readonly engine: Engine
   readonly wish: EngineRecord | undefined
-  /** Whether the order is about it: the others are there because files may be shared. */
+  /** Whether the order names this engine. The others take part because they may share files with it. */
   readonly isMeant: boolean
 }
 
-/** Does what an order says. Errors: usage, engine-not-found, engine-config-unreadable, and those of outputs; then nothing has changed. */
+/**
+ * Carries out an order. Errors: usage, engine-not-found, engine-config-unreadable, and those of outputs. After an error nothing has
+ * changed.
+ */
 export async function setUp(machine: Machine, order: SetupOrder): Promise<SetupReport> {
   const store = new Store(machine)
   if (order.isDryRun) return await run(machine, store, order)
@@ -73,7 +76,7 @@ export async function setUp(machine: Machine, order: SetupOrder): Promise<SetupR
 async function run(machine: Machine, store: Store, order: SetupOrder): Promise<SetupReport> {
   const before = await store.read()
   const intents = await intentsOf(machine, before, order)
-  // One that was set up and has gone from the machine is set back as well.
+  // An engine that was set up and has been removed from the machine is undone as well.
   const undone = order.isUndo ? engineNames(order.runtime, order.config) : []
   const names = new Set<string>([...intents.map(({ engine }) => engine.name), ...undone])
   const isOurs = ({ engines }: { readonly engines: readonly string[] }): boolean => engines.some((name) => names.has(name))
@@ -104,7 +107,7 @@ async function run(machine: Machine, store: Store, order: SetupOrder): Promise<S
   return { isDryRun: order.isDryRun, engines, files: changes.map(reportOf), left: draft.lost(), record: store.recordPath }
 }
 
-/** The engines that the order is about, and those that were set up before. Fails where there is none to set up. */
+/** The engines that the order names, and those that were set up before. Fails if there is none to set up. */
 async function intentsOf(machine: Machine, before: SetupRecord, order: SetupOrder): Promise<Intent[]> {
   const meant = engineNames(order.runtime, order.config)
   const registries = order.registries.length === 0 ? [ALL] : order.registries.map(parseRegistry)
@@ -116,7 +119,7 @@ async function intentsOf(machine: Machine, before: SetupRecord, order: SetupOrde
     if (!isMeant && known === undefined) continue
     const config = (isMeant ? order.config : undefined) ?? known?.config
     const engine = await findEngine(machine, name, config === undefined ? {} : { config })
-    if (engine === undefined) continue // what was set up for one that has gone is taken back with --undo
+    if (engine === undefined) continue // the entries of a removed engine stay until --undo
     const wish = {
       name,
       mirror: mirror ?? known?.mirror ?? DEFAULT_MIRROR,

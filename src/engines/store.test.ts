@@ -1,4 +1,4 @@
-/** Files of engines are written whole or not at all, whatever goes wrong; and what is needed to take changes back is there before they are made. */
+/** Files of engines are written whole or not at all, whatever goes wrong. The record for undoing a change is written before the change. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { chmodSync, chownSync, existsSync, lstatSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs'
@@ -58,7 +58,7 @@ test('where one file cannot be written, all stay as they were, and it says which
 test('where the disk is full, all stay as they were', async (context) => {
   const machine = sample(context)
   const folder = join(machine.root, 'etc/docker')
-  // One page, which the file that is there takes.
+  // The disk has one page, which the existing file fills.
   if (!mount(context, folder, '-t', 'tmpfs', '-o', 'size=4k', 'tmpfs')) return
   machine.put(DAEMON, FILES[DAEMON])
   const before = machine.tree()
@@ -115,7 +115,7 @@ test('killed at any moment, each file is whole, old or new, and undo restores al
   const script = `
     const { SampleMachine } = await import('${new URL('testing/sample-machine.js', import.meta.url).href}')
     await new SampleMachine(process.argv[1], ${JSON.stringify(PROGRAMS)}).setUp()`
-  // The moments: when the record is there, and when each of the files that change is not any more as it was.
+  // The moments of the kill: when the record exists, and when each of the files has changed.
   const moments: readonly ((machine: SampleMachine) => boolean)[] = [
     (machine) => existsSync(join(machine.root, 'var/lib/polycast-engines')),
     (machine) => existsSync(join(machine.root, RECORD)),

@@ -1,4 +1,4 @@
-/** Writes configuration files and the record of it, each whole or not at all. One process does so at a time. */
+/** Writes the configuration files and their record, each atomically. Only one process may do so at a time. */
 import { appendFileSync } from 'node:fs'
 import { mkdir, readFile, rm, rmdir, stat } from 'node:fs/promises'
 import { createServer, type Server } from 'node:net'
@@ -13,7 +13,7 @@ import { NO_RECORD, RECORD_DIRECTORY, type FileRecord, type SetupRecord } from '
 import { isRecord } from './toml.ts'
 
 const RECORD_FILE = 'record.json'
-/** Names what a killed process may have left beside the files that it was writing. */
+/** This file lists the temporary files that a killed process may have left beside its targets. */
 const LEFTOVERS = 'leftovers'
 const LEFTOVER = /^\.polycast-(?:old-)?[0-9a-f]{8}$/
 const OTHERS_MAY_WRITE = 0o022
@@ -34,7 +34,7 @@ export class Store {
     return `${this.directory}/${RECORD_FILE}`
   }
 
-  /** What is remembered; nothing where setup never ran. Refuses a record that somebody else could have written. */
+  /** Reads the record; it is empty if setup never ran. Refuses a record that another user could have written. */
   async read(): Promise<SetupRecord> {
     const found = await stat(this.#machine.at(this.directory)).catch(() => undefined)
     if (found === undefined) return NO_RECORD
@@ -52,16 +52,16 @@ export class Store {
     return record
   }
 
-  /** Keeps other processes from changing files meanwhile, and clears away what a killed one has left. */
+  /** Takes the lock against other processes, and removes the temporary files of a killed one. */
   async begin(): Promise<void> {
     const real = this.#machine.at(this.directory)
     await mkdir(real, { recursive: true, mode: 0o700 })
     const { dev, ino } = await stat(real)
-    // The system frees such a name when its process ends, however that ends.
+    // The lock is an abstract socket: the system frees it when its process ends, however that happens.
     await new Promise<void>((resolve, reject) => {
       const server = createServer()
       server.once('error', (error) => {
-        if (errnoOf(error) !== 'EADDRINUSE') resolve() // a system without such names
+        if (errnoOf(error) !== 'EADDRINUSE') resolve() // this system has no abstract sockets
         else reject(new EngineFailure({ code: 'engine-setup-busy', params: { path: this.directory } }, error))
       })
       server.listen({ path: `\0polycast-engines-${dev}-${ino}` }, () => {
@@ -80,8 +80,8 @@ export class Store {
   }
 
   /**
-   * Writes all changes. The record knows of them before the first file changes, and forgets what was before when all have. `next` has no directories yet: those that
-   * are made are noted here.
+   * Writes all changes. The record lists both the old and the new state before the first file changes, and drops the old state after the
+   * last. `next` has no directories yet; those that are created are added here.
    */
   async carryOut(changes: readonly Change[], before: SetupRecord, next: SetupRecord): Promise<void> {
     const known = new Set(before.files.flatMap(({ directories }) => directories))
@@ -99,7 +99,10 @@ export class Store {
     await rm(this.#machine.at(this.recordPath), { force: true })
   }
 
-  /** Where one file cannot be written, those before it get back what they had. Only then the record is forgotten: --undo needs it where that fails, too. */
+  /**
+   * If one file cannot be written, the files before it are restored. The record is reset only after that, because --undo needs it if the
+   * restoring fails too.
+   */
   async #changeAll(changes: readonly Change[], forget: () => Promise<void>): Promise<void> {
     const put = async (path: string, bytes: Buffer | undefined): Promise<void> => {
       if (bytes === undefined) await rm(this.#machine.at(path), { force: true })
@@ -118,7 +121,7 @@ export class Store {
     }
   }
 
-  /** Puts the record back to that of before, with all files as they were. */
+  /** Restores the previous record, after all files were restored. */
   async #forget(files: readonly FileRecord[], before: SetupRecord): Promise<void> {
     const known = new Set(before.files.flatMap(({ directories }) => directories))
     const made = files.flatMap(({ directories }) => directories).filter((directory) => !known.has(directory))
@@ -135,7 +138,7 @@ export class Store {
     await writeOutput(sourceOf(path, bytes), real, options, await this.#host())
   }
 
-  /** Directories on the way to a file that are not there yet, or were made by an earlier setup; the outermost first. */
+  /** The directories on the way to a file that do not exist yet or were created by an earlier setup; the outermost first. */
   async #ownDirectories(directory: string, known: ReadonlySet<string>): Promise<string[]> {
     if (directory === '/' || (!known.has(directory) && this.#machine.isDirectory(directory))) return []
     return [...(await this.#ownDirectories(dirname(directory), known)), directory]
@@ -143,7 +146,7 @@ export class Store {
 
   async #removeEmpty(directory: string): Promise<void> {
     await rmdir(this.#machine.at(directory)).catch((error: unknown) => {
-      // Somebody has put something of his own into it, or removed it.
+      // The user has put other files into it, or removed it.
       if (!['ENOTEMPTY', 'EEXIST', 'ENOENT', 'ENOTDIR', 'EBUSY'].includes(errnoOf(error) ?? '')) throw error
     })
   }
@@ -161,7 +164,7 @@ export class Store {
 
   async #clearLeftovers(): Promise<void> {
     const list = this.#machine.at(`${this.directory}/${LEFTOVERS}`)
-    const paths = (await readFile(list, 'utf8').catch(() => '')).split('\n') // none: nobody was killed
+    const paths = (await readFile(list, 'utf8').catch(() => '')).split('\n') // no list means that no run was killed
     for (const path of paths)
       if (LEFTOVER.test(basename(path))) await rm(join(dirname(path), basename(path)), { recursive: true, force: true })
     await rm(list, { force: true })

@@ -1,4 +1,4 @@
-/** TOML with the places of its parts, so that entries can be put into a file that stays as it is. */
+/** TOML with the offsets of its parts, so that entries can be inserted without changing the rest of a file. */
 import type { AST } from 'toml-eslint-parser'
 import { getStaticTOMLValue, ParseError, parseTOML } from 'toml-eslint-parser'
 import { unreadable } from './failure.ts'
@@ -15,11 +15,11 @@ export interface Entry {
 
 /** `[table]` or `[[table]]` with its entries; the entries at the top of the file have the key []. */
 export interface Table {
-  /** Numbers count the tables of an array. */
+  /** A number is the index of a table in an array of tables. */
   readonly key: readonly (string | number)[]
-  /** Where the line with its name begins. */
+  /** The offset of the line with its name. */
   readonly start: number
-  /** Where the line after that begins. */
+  /** The offset of the line after that. */
   readonly bodyStart: number
   readonly entries: readonly Entry[]
 }
@@ -29,10 +29,10 @@ export class Toml {
   readonly top: Table
   /** In the order of the file. */
   readonly tables: readonly Table[]
-  /** The whole, as plain objects. */
+  /** The whole document, as plain objects. */
   readonly value: Readonly<Record<string, unknown>>
 
-  /** Fails where the text is no TOML, with the line. */
+  /** Fails, naming the line, if the text is not TOML. */
   constructor(path: string, text: string) {
     this.text = text
     const program = parse(path, text)
@@ -54,7 +54,7 @@ export class Toml {
     return this.tables.find((table) => isSame(table.key, key))
   }
 
-  /** What stands at a path of keys, however it is written. */
+  /** The value at a path of keys, however it is written. */
   at(...key: readonly string[]): unknown {
     let value: unknown = this.value
     for (const name of key) value = isRecord(value) && Object.hasOwn(value, name) ? value[name] : undefined
@@ -115,7 +115,7 @@ function parse(path: string, text: string): AST.TOMLProgram {
   }
 }
 
-/** The parser notices behind a line end that something is missing before it. */
+/** The parser notices a missing token only at the start of the next line, so both lines are named. */
 function lineOf({ lineNumber, column }: ParseError): string {
   return column === 0 && lineNumber > 1 ? `line ${lineNumber - 1} or ${lineNumber}` : `line ${lineNumber}`
 }

@@ -1,4 +1,4 @@
-/** Setting back files that somebody has changed since: his changes stay, and what setup had put there goes. */
+/** Undoing setup in files that were edited since: the user's edits stay, and setup's entries go. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SAMPLES } from './testing/sample-configs.ts'
@@ -11,7 +11,7 @@ const isYaml = (path: string): boolean => path.endsWith('.yaml')
 
 const end = (text: string): string => (text === '' || text.endsWith('\n') ? '' : '\n')
 
-/** What people and their editors do to a file. */
+/** Changes that people and their editors make to a file. */
 const CHANGES: Readonly<Record<string, (path: string) => Change>> = {
   'lines were added around it': (path) =>
     isJson(path)
@@ -41,7 +41,7 @@ for (const [name, { programs, files }] of Object.entries(SAMPLES)) {
         const change = changeFor(path)
         if (text === former || former?.trim() === '{}') continue
         machine.put(path, Buffer.from(change(text), 'latin1'))
-        // Of a file that setup has made, what somebody has added stays, and nothing where that is nothing.
+        // In a file that setup created, the user's additions stay. Without any, the file goes.
         const rest = change(former ?? (isJson(path) ? '{}' : ''))
         if (former !== undefined || !/^(?:\s|\{\})*$/.test(rest)) wanted[path] = rest
       }
@@ -52,7 +52,7 @@ for (const [name, { programs, files }] of Object.entries(SAMPLES)) {
   }
 }
 
-/** JSON by what it says: where a program has written it anew, nobody minds its form. */
+/** JSON is compared by value, because a program that rewrites it may change its layout. */
 function read(texts: Readonly<Record<string, string>>): Record<string, unknown> {
   return Object.fromEntries(Object.entries(texts).map(([path, text]) => [path, isJson(path) ? JSON.parse(text) : text]))
 }

@@ -10,7 +10,7 @@ import { readSettings, type Settings } from './settings.ts'
 const CONFIG = '/etc/containerd/config.toml'
 const HOSTS = '/etc/containerd/certs.d'
 const SOCKET = '/run/containerd/containerd.sock'
-/** A containerd that another program starts for itself and writes the configuration of. */
+/** Matches the configuration path of a containerd that another program starts and configures for itself. */
 const OWNED = /\/(?:rancher|docker|k0s|microk8s)\//
 
 export async function findContainerd(machine: Machine, hints: Hints): Promise<Engine | undefined> {
@@ -42,7 +42,7 @@ class Containerd implements Engine {
   async plan(draft: Draft, wish: Wish): Promise<readonly string[]> {
     const settings = await this.#settings(draft)
     if (settings.isCriOff) {
-      // Nobody but nerdctl and ctr pulls with it, and they look into this directory by themselves, or are told to.
+      // Only nerdctl and ctr pull with it. nerdctl reads this directory by default, and ctr can be told to.
       const notes = await planHosts(draft, [HOSTS], wish)
       return [`its CRI plugin is off, so the entry is for nerdctl, and for ctr with --hosts-dir ${HOSTS}`, ...notes]
     }

@@ -1,4 +1,4 @@
-/** Changes of the table for registries in containerd's own configuration. */
+/** Edits the table for registries in containerd's own configuration. */
 import { MARK, ALL } from '../hosts-files.ts'
 import type { Draft } from '../draft.ts'
 import { unreadable } from '../failure.ts'
@@ -7,7 +7,7 @@ import type { Mirror } from '../names.ts'
 import { quoted, Toml, type Entry } from '../toml.ts'
 import { newFile, tableName, type Layer, type Settings } from './settings.ts'
 
-/** Where hosts files are looked for from now on, in the file that decides that; a file is made where there is none. */
+/** Sets `config_path`, the directory of the hosts files, in the file that decides it. Creates the file if there is none. */
 export async function setConfigPath(
   draft: Draft,
   main: string,
@@ -39,7 +39,7 @@ function configPathEdit({ toml, table }: Layer, directory: string): Edit {
   return { at: written.bodyStart, removed: '', added: `${isLast ? '\n' : ''}${indent}${MARK}\n${indent}${line}\n` }
 }
 
-/** Gives an entry another value, and says beside it which it had. */
+/** Replaces the value of an entry, and notes the old value in a comment beside it. */
 function replaceValue(toml: Toml, entry: Entry, value: string): Edit {
   const former = toml.text.slice(...entry.node.range)
   const isAlone = toml.lines(entry).text.trim() === toml.text.slice(entry.start, entry.end)
@@ -48,7 +48,7 @@ function replaceValue(toml: Toml, entry: Entry, value: string): Edit {
   return { at: entry.start, removed: before + former, added: `${before}${value} # by "polycast image setup", in place of ${former}` }
 }
 
-/** Puts the mirror first among the addresses that containerd 1.4 knows a registry by: where those are used, hosts files are not. */
+/** Puts the mirror first among a registry's endpoints, the setting of containerd 1.4. While endpoints are set, hosts files are ignored. */
 export async function addEndpoints(
   draft: Draft,
   { place, endpoints }: Settings,
@@ -72,7 +72,7 @@ export async function addEndpoints(
       )
       continue
     }
-    // A host of its own does not have the addresses that are for all.
+    // A host with its own table does not inherit the endpoints of `*`, so they are repeated.
     const all = [mirror.url, ...(endpoints[ALL] ?? [])]
     tables.push(`${MARK}\n[${tableName([...table, 'mirrors', host])}]\n  endpoint = ${JSON.stringify(all)}\n`)
   }

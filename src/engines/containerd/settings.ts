@@ -1,13 +1,13 @@
 /**
- * What containerd's configuration says of registries, found as containerd finds it.
+ * Reads the registry settings from containerd's configuration, by the same rules as containerd.
  *
- * - The table has another name in each version of the file; a newer containerd moves the settings of older files to the new one (its configMigration).
- *   From 2.3 on it does so with a file of version 3 as well, and then what stands in the old table wins.
- * - Files of `imports` come after the main one. containerd 1 takes the whole table of a plugin from the last file that has it; containerd 2 takes
- *   each key from the last file that has it (its mergeConfig).
- * - `config_path` may be a list of directories, joined by a colon. The CRI plugin splits it when it pulls itself. Since 2.1 it leaves pulls to the transfer service,
- *   unless a setting stands against that (CheckLocalImagePullConfigs), and that takes the list for the name of one directory: then no file is found.
- *   2.2 has such a list as its default.
+ *  - The table has another name in each version of the file. A newer containerd moves the settings of older files to the new table (its
+ *    configMigration). From 2.3 on it also does so for a file of version 3, and then the old table wins.
+ *  - Files of `imports` come after the main one. containerd 1 takes the whole table of a plugin from the last file that has it.
+ *    containerd 2 takes each key from the last file that has it (its mergeConfig).
+ *  - `config_path` may be a list of directories, joined by colons. The CRI plugin splits the list when it pulls itself. Since 2.1 it
+ *    leaves pulls to the transfer service, unless a setting prevents that (CheckLocalImagePullConfigs). The transfer service takes the
+ *    list for the name of one directory, and so finds no file. In 2.2 such a list is the default.
  */
 import { dirname, isAbsolute, join } from 'node:path'
 import type { Draft } from '../draft.ts'
@@ -28,29 +28,29 @@ export interface Layer {
 }
 
 export interface Settings {
-  /** The main file, then what it imports; none where there is no file. */
+  /** The main file, then its imports. Empty if there is no file. */
   readonly layers: readonly Layer[]
-  /** Where `config_path` is, or is to be; undefined where there is no file. */
+  /** The file that has `config_path`, or should get it. Undefined if there is no file. */
   readonly place: Layer | undefined
-  /** As it is written; empty where nothing is. */
+  /** The value as it is written; empty if it is not set. */
   readonly configPath: string
-  /** The directories in which containerd looks for hosts files; none where it looks in none. */
+  /** The directories in which containerd really looks for hosts files. May be empty. */
   readonly roots: readonly string[]
-  /** Addresses by host, in the way of containerd 1.4: they count where `config_path` is empty. */
+  /** The endpoints by host, in the style of containerd 1.4. They count only if `config_path` is empty. */
   readonly endpoints: Readonly<Record<string, readonly string[]>>
-  /** Something else in the old way that may not stand beside a `config_path`. */
+  /** Whether there are old-style TLS settings, which are not allowed beside a `config_path`. */
   readonly hasOldTls: boolean
   readonly isCriOff: boolean
   /** A `config_path` in a table that this containerd does not read. */
   readonly misplaced: { readonly path: string; readonly table: string } | undefined
 }
 
-/** Reads the configuration; `program` is the version of containerd, where it is known. */
+/** Reads the configuration. `program` is the version of containerd, if it is known. */
 export async function readSettings(draft: Draft, main: string, program: readonly number[] | undefined): Promise<Settings> {
   const layers = await readLayers(draft, main, program)
   const isNew = isSecond(program, layers)
   const registries = layers.map((layer) => ({ layer, value: layer.toml.at(...layer.table) }))
-  // Version 1 has no merging of its own: the last file with the plugin's table has all of it.
+  // containerd 1 does not merge keys: the last file with the plugin's table replaces all of it.
   const last = layers.findLast(({ toml, table }) => toml.at(...table.slice(0, -1)) !== undefined)
   const counting = isNew ? registries : registries.filter(({ layer }) => layer === last)
   const withPath = counting.findLast(({ value }) => isRecord(value) && value['config_path'] !== undefined)
@@ -76,9 +76,9 @@ export async function readSettings(draft: Draft, main: string, program: readonly
   }
 }
 
-/** The table for registries that a new file of this containerd is to have, and the version of that file. */
+/** The version of a new configuration file for this containerd, and the name of its table for registries. */
 export function newFile(program: readonly number[] | undefined): { version: number; table: readonly string[] } {
-  // Version 2 is understood by both.
+  // containerd 1 and 2 both understand version 2.
   const version = program !== undefined && isAtLeast(program, 2) ? 3 : 2
   return { version, table: ['plugins', version === 3 ? NEW_PLUGIN : OLD_PLUGIN, 'registry'] }
 }
@@ -120,7 +120,7 @@ async function expand(draft: Draft, folder: string, typed: string): Promise<stri
 function tableOf(toml: Toml, version: number, program: readonly number[] | undefined): string[] {
   const table = (plugin: string): string[] => ['plugins', plugin, 'registry']
   if (program !== undefined && !isAtLeast(program, 2)) return table(version < 2 ? 'cri' : OLD_PLUGIN)
-  // containerd 2 loses the old tables of such a file when it moves their settings.
+  // containerd 2 drops the old tables of a version 1 file when it migrates the file.
   if (version < 2) return table(program === undefined ? 'cri' : NEW_PLUGIN)
   const [hasOld, hasNew] = [OLD_PLUGIN, NEW_PLUGIN].map((plugin) => toml.at(...table(plugin)) !== undefined)
   if (version === 2) return table(hasOld !== true && hasNew === true && isAtLeast(program ?? [1], 2) ? NEW_PLUGIN : OLD_PLUGIN)
@@ -142,7 +142,7 @@ function findMisplaced(layers: readonly Layer[]): Settings['misplaced'] {
   return undefined
 }
 
-/** Whether a containerd that leaves pulls to its transfer service does not, for one of these settings. */
+/** Whether a setting makes the CRI plugin pull by itself instead of through the transfer service. */
 function pullsItself(layers: readonly Layer[], registry: Readonly<Record<string, unknown>>): boolean {
   const isSet = (value: unknown): boolean => isRecord(value) && Object.keys(value).length > 0
   if (['mirrors', 'configs', 'auths'].some((key) => isSet(registry[key]))) return true

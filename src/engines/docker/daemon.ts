@@ -1,11 +1,11 @@
-/** A running docker daemon, asked over its socket what it works with. */
+/** Asks a running docker daemon, over its socket, which settings it uses. */
 import { request } from 'node:http'
 import { isRecord } from '../toml.ts'
 
 const ANSWER_MS = 5000
 const MAX_ANSWER_BYTES = 4 * 1024 * 1024
 
-/** What `docker info` tells that matters here. */
+/** The fields of `docker info` that matter here. */
 export interface DaemonInfo {
   readonly version: string
   /** Images are in containerd's store, so that hosts files count. */
@@ -14,7 +14,7 @@ export interface DaemonInfo {
   readonly mirrors: readonly string[]
 }
 
-/** Undefined where nobody answers, or may be asked. */
+/** Undefined if the daemon does not answer, or this user may not ask it. */
 export async function askDaemon(socket: string): Promise<DaemonInfo | undefined> {
   const text = await get(socket, '/info')
   if (text === undefined) return undefined
@@ -22,7 +22,7 @@ export async function askDaemon(socket: string): Promise<DaemonInfo | undefined>
   try {
     info = JSON.parse(text)
   } catch {
-    return undefined // it is no docker that answers
+    return undefined // the server at this socket is no docker
   }
   if (!isRecord(info) || typeof info['ServerVersion'] !== 'string') return undefined
   const status = Array.isArray(info['DriverStatus']) ? info['DriverStatus'] : []

@@ -1,10 +1,10 @@
 /**
- * Docker. Where it keeps images decides what it can be told:
+ * Docker. Its image store decides how it can be told of a mirror:
  *
- * - Its own store asks the mirrors of `registry-mirrors` in daemon.json, for Docker Hub alone, and takes a change of them on SIGHUP.
- * - containerd's image store, the default of new installations since 29, reads hosts files for any registry at each pull (moby's daemon/hosts.go,
- *   since 28). What daemon.json says of a registry, mirrors and that it is insecure, counts only while its hosts file names no other host;
- *   so a hosts file that is made here repeats it.
+ *  - Its own store asks the mirrors of `registry-mirrors` in daemon.json, for Docker Hub only. It reloads them on SIGHUP.
+ *  - containerd's image store, the default of new installations since 29, reads hosts files for any registry at each pull (moby's
+ *    daemon/hosts.go, since 28). A registry's settings in daemon.json (mirrors, insecure) count only while its hosts file names no other
+ *    host. So a hosts file that is created here repeats them.
  */
 import { Draft } from '../draft.ts'
 import { serviceCommand, staleSince, type Action, type Engine, type Hints, type PullCommand, type Way, type Wish } from '../engine.ts'
@@ -17,9 +17,9 @@ import { isRecord } from '../toml.ts'
 import { askDaemon, type DaemonInfo } from './daemon.ts'
 
 const SOCKET = '/run/docker.sock'
-/** Directories of the stores that docker had before containerd's: one that is not empty keeps docker 29 with it. */
+/** The directories of docker's own stores. If one is not empty, docker 29 keeps using it. */
 const OLD_STORES = ['overlay2', 'fuse-overlayfs', 'btrfs', 'zfs', 'vfs']
-/** Where a service may have flags for dockerd. */
+/** The files in which a service may give flags to dockerd. */
 const SERVICE_FILES = [
   '/etc/default/docker',
   '/etc/sysconfig/docker',
@@ -31,7 +31,7 @@ const DROP_INS = '/etc/systemd/system/docker.service.d'
 
 export async function findDocker(machine: Machine, hints: Hints): Promise<Engine | undefined> {
   const ownSocket = `${process.env['XDG_RUNTIME_DIR'] ?? ''}/docker.sock`
-  // Without root the machine's docker is meant, too, unless the user runs one.
+  // A user without root also means the machine's docker, unless a rootless one is running.
   const isOwn = machine.userConfig !== undefined && machine.changedAt(ownSocket) !== undefined
   const folder = isOwn ? `${machine.userConfig}/docker` : '/etc/docker'
   const running = (await machine.processes('dockerd')).at(0)
@@ -139,7 +139,7 @@ class Docker implements Engine {
     const networks = insecure.filter((host) => host.includes('/'))
     const further = new Map<string, Further>()
     for (const host of insecure) {
-      // Asked by HTTPS without checking, then by HTTP, as docker does it for them.
+      // Docker asks an insecure registry by HTTPS without verification, then by HTTP. These lines do the same.
       if (!host.includes('/'))
         further.set(host, { top: [`server = ${JSON.stringify(`http://${host}`)}`, 'skip_verify = true'], mirrors: [] })
     }
@@ -161,7 +161,7 @@ class Docker implements Engine {
     return [...notes, ...(await planHosts(draft, [this.#found.certificates], { ...wish, registries: named }, meant))]
   }
 
-  /** Whether hosts files count; where nobody answers, by the rules that docker decides by when it starts. */
+  /** Whether docker reads hosts files. If the daemon does not answer, this applies the rules by which docker decides at its start. */
   async #readsHostsFiles(): Promise<boolean> {
     const { info, version, settings, machine } = this.#found
     if (version !== undefined && !isAtLeast(version, 28)) return false
@@ -176,14 +176,14 @@ class Docker implements Engine {
     return left.every((names) => names.length === 0)
   }
 
-  /** What a user can do for other registries than Docker Hub. */
+  /** Advice for a user who wants the mirror for registries other than Docker Hub. */
   #wayToHostsFiles(): string {
     const { version } = this.#found
     const update = version === undefined || isAtLeast(version, 28) ? '' : 'update docker to 28 or newer, '
     return `${update}set "features": {"containerd-snapshotter": true} in ${this.config} and restart docker (its images have to be pulled anew), then: polycast image setup`
   }
 
-  /** Docker refuses to start where a setting is both a flag and in its file. */
+  /** Finds the flag `--registry-mirror`. Docker refuses to start if a setting is both a flag and in its file. */
   async #placeOfFlag(): Promise<string | undefined> {
     const { machine, running } = this.#found
     if (running !== undefined) return flagValues(running.args, '--registry-mirror').length > 0 ? `process ${running.pid}` : undefined

@@ -24,7 +24,7 @@ export async function findK3s(machine: Machine, hints: Hints): Promise<Engine | 
   return undefined
 }
 
-/** The file that is named in the configuration of the service, or the usual one. */
+/** The registries file that the service's configuration names, or the default one. */
 async function configuredFile(machine: Machine, folder: string): Promise<string> {
   const text = (await machine.read(`${folder}/config.yaml`))?.toString('utf8') ?? ''
   let settings: unknown
@@ -56,7 +56,7 @@ class K3s implements Engine {
   async plan(draft: Draft, { mirror, registries: wished }: Wish): Promise<readonly string[]> {
     const text = (await draft.text(this.config)) ?? ''
     const { endpoints, configured, rewritten } = readRegistries(this.config, text)
-    // A registry with an entry of its own, or a login, does not come under the one for all.
+    // The entry `*` does not cover a registry that has its own entry or a login.
     const known = wished.includes(ALL) ? [...Object.keys(endpoints), ...configured].filter((host) => !isLocalHost(host)) : []
     const hosts = [...new Set([...wished, ...known])].filter((host) => endpoints[host]?.includes(mirror.url) !== true)
     const notes = rewritten

@@ -1,15 +1,15 @@
-/** `registries.yaml` of k3s and RKE2: mirrors by registry, each a list of addresses. Changed in its text, like every file. */
+/** `registries.yaml` of k3s and RKE2: mirrors by registry, each a list of addresses. Like every file, it is changed by text edits. */
 import { isDeepStrictEqual } from 'node:util'
 import { isMap, isPair, isScalar, isSeq, parseDocument, type Node, type Pair, type YAMLMap } from 'yaml'
 import { apply, fromTheEnd, type Edit } from '../edit.ts'
 import { unreadable } from '../failure.ts'
 import { isRecord, quoted } from '../toml.ts'
 
-/** What the file says, as far as it matters. */
+/** The parts of the file that matter here. */
 export interface Registries {
-  /** Addresses by registry; `*` stands for those that have no entry. */
+  /** Addresses by registry. `*` stands for the registries without an entry. */
   readonly endpoints: Readonly<Record<string, readonly string[]>>
-  /** Registries whose names are changed on the way to their mirrors. */
+  /** Registries whose image names are rewritten for their mirrors. */
   readonly rewritten: readonly string[]
   /** Registries with a login or certificates. */
   readonly configured: readonly string[]
@@ -30,7 +30,7 @@ export function readRegistries(path: string, text: string): Registries {
   }
 }
 
-/** Puts an address first for some registries. Fails, with what to write, where the file has a form that cannot be added to. */
+/** Puts an address first for some registries. If the file's form allows no edit, the error says what to write by hand. */
 export function addEndpoints(path: string, text: string, hosts: readonly string[], url: string): Edit[] {
   const { contents, value } = parse(path, text)
   const edits = fromTheEnd(editsFor(text, contents, hosts, url))
@@ -45,7 +45,7 @@ export function addEndpoints(path: string, text: string, hosts: readonly string[
     try {
       return isDeepStrictEqual(parse(path, after).value, wanted)
     } catch {
-      return false // said below, with what to do
+      return false // the error below says what to do
     }
   })()
   if (isRight) return edits
@@ -105,7 +105,7 @@ function endpointEdit(text: string, pair: Pair, url: string): Edit {
   return { at, removed: '', added: `- ${item}\n${' '.repeat(columnAt(text, at))}` }
 }
 
-/** A map that is written as `{ key: value }`; undefined for another. */
+/** The map, if it is written as `{ key: value }`. */
 function braced(text: string, map: YAMLMap | undefined): YAMLMap | undefined {
   return map !== undefined && text[startOf(map)] === '{' ? map : undefined
 }
@@ -114,7 +114,7 @@ function intoBraces(map: YAMLMap, entry: string): Edit {
   return { at: startOf(map) + 1, removed: '', added: map.items.length === 0 ? entry : `${entry}, ` }
 }
 
-/** Gives a key that has no value, or `null`, one. */
+/** Sets the value of a key that has none, or `null`. */
 function inPlaceOf(text: string, { key, value }: Pair, added: string): Edit {
   const colon = text.indexOf(':', endOf(key)) + 1
   return { at: colon, removed: text.slice(colon, Math.max(colon, isScalar(value) ? endOf(value) : colon)), added }

@@ -1,6 +1,6 @@
 /**
- * Podman and CRI-O, which read the same files. Both want each registry named: there is no entry for all. They ask a mirror by its address and a path, so
- * that the path begins with the registry: `127.0.0.1:5001/ghcr.io/…`.
+ * Podman and CRI-O, which read the same files. Both need each registry to be named: there is no entry for all. A mirror is an address with
+ * a path, so the path carries the registry: `127.0.0.1:5001/ghcr.io/…`.
  */
 import type { Draft } from '../draft.ts'
 import {
@@ -23,7 +23,7 @@ import { quoted, Toml } from '../toml.ts'
 import { configFiles, readRegistries, registryFor, type ConfigPlaces, type Registry } from './registries.ts'
 
 const SYSTEM_FOLDER = '/etc/containers'
-/** What packages put there is theirs. */
+/** Files in this folder belong to packages and are never changed. */
 const PACKAGE_FOLDER = '/usr/share/containers'
 const OWN_FILE = 'polycast.conf'
 
@@ -53,7 +53,7 @@ interface Places extends ConfigPlaces {
 }
 
 async function placesOf(machine: Machine, config: string | undefined, isMerged: boolean): Promise<Places> {
-  // Whether there is a directory beside a file that was named depends on the version.
+  // Whether a drop-in directory is read beside an explicit file depends on the version, so none is relied on.
   if (config !== undefined) return { main: config, folders: [], isMerged, own: config }
   const system = `${SYSTEM_FOLDER}/registries.conf`
   const user = `${machine.userConfig ?? '/root/.config'}/containers/registries.conf`
@@ -65,7 +65,7 @@ async function placesOf(machine: Machine, config: string | undefined, isMerged: 
     const shared = [SYSTEM_FOLDER, PACKAGE_FOLDER].flatMap((folder) => [...special, 'conf.d'].map((name) => `${folder}/registries.${name}`))
     return { main, folders: [`${user}.d`, ...shared], isMerged, own }
   }
-  // A user's own file stands in place of the machine's, and of its directory.
+  // A user's own file replaces the machine's file and its drop-in directory.
   if (hasUserFile) return { main: user, folders: [`${user}.d`], isMerged, own: `${user}.d/${OWN_FILE}` }
   return { main: system, folders: [`${system}.d`, `${user}.d`], isMerged, own }
 }
@@ -169,7 +169,7 @@ class LibraryEngine implements Engine {
         remedy: `remove that line from ${path}`,
       }
     }
-    // The path behind the address says whose images are meant.
+    // The path after the address names the registry; strip it.
     const tail = `/${encoded(registry.location)}`
     return { mirrors: mirrors.map((mirror) => `http://${mirror.endsWith(tail) ? mirror.slice(0, -tail.length) : mirror}`), file: path }
   }
@@ -207,7 +207,7 @@ class LibraryEngine implements Engine {
   }
 }
 
-/** Puts the mirror before those that a table has. */
+/** Puts the mirror before the existing mirrors of a table. */
 function mirrorEdit({ path, toml, table, at, location, prefix }: Registry, mirror: Mirror): Edit {
   if (location === '')
     throw unreadable(path, `the table for ${prefix} has no location, so that a mirror cannot be told whose images are meant`)
@@ -231,7 +231,7 @@ function addressOf({ address }: Mirror, location: string): string {
   return `${address}/${encoded(location)}`
 }
 
-/** A colon may not be in the path of an image's name: `registry.example.com:5000` is `registry.example.com_5000` there. */
+/** The path of an image name may not have a colon, so `registry.example.com:5000` becomes `registry.example.com_5000`. */
 function encoded(location: string): string {
   return location.replace(/^([^/:]+):(\d+)/, '$1_$2')
 }

@@ -1,17 +1,17 @@
 /**
  * The registries that podman and CRI-O know, from `registries.conf` and `registries.conf.d/*.conf` (containers-registries.conf(5)).
  *
- * Of one prefix the last file counts, and in it the first table, with all that it says: a table for a prefix hides that of an earlier file. So
- * a registry that has a table gets its mirror in there. Of several prefixes that fit an image the longest counts.
+ * For each prefix the last file counts, and within it the first table. That table hides the whole table of an earlier file, so a registry
+ * that has a table gets its mirror in there. If several prefixes fit an image, the longest counts.
  */
 import type { Draft } from '../draft.ts'
 import { isRecord, Toml, type Table } from '../toml.ts'
 
 /** `[[registry]]` with its mirrors. */
 export interface Registry {
-  /** Images whose names begin so: `docker.io`, `docker.io/library`, `*.example.com`. */
+  /** The beginning of the image names: `docker.io`, `docker.io/library`, `*.example.com`. */
   readonly prefix: string
-  /** Where they are; empty for a prefix with `*`. */
+  /** The registry that has these images; empty for a prefix with `*`. */
   readonly location: string
   readonly isBlocked: boolean
   readonly isByDigestOnly: boolean
@@ -23,12 +23,12 @@ export interface Registry {
   readonly at: number
 }
 
-/** Where files with registries are. */
+/** The places of the registry files. */
 export interface ConfigPlaces {
   readonly main: string
   /** Directories with further files. */
   readonly folders: readonly string[]
-  /** The files of all directories go by their names, and of two with one name that of the first directory counts: so podman reads them since 6. */
+  /** Since podman 6 the files of all directories are sorted by name together. Of two files with one name, the first directory's counts. */
   readonly isMerged: boolean
 }
 
@@ -44,7 +44,7 @@ export async function configFiles(draft: Draft, { main, folders, isMerged }: Con
   return [main, ...files.map(({ path }) => path)]
 }
 
-/** The tables that count, and the registries that short names are looked for at. */
+/** The tables that count, and the registries that are searched for short names. */
 export async function readRegistries(draft: Draft, files: readonly string[]): Promise<{ registries: Registry[]; searched: string[] }> {
   const byPrefix = new Map<string, Registry>()
   let searched: string[] = []

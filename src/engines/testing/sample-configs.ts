@@ -5,7 +5,7 @@ import type { Files } from './sample-machine.ts'
 export interface Sample {
   readonly programs: Readonly<Record<string, string>>
   readonly files: Files
-  /** Registries that have to come by the mirror after a plain setup. */
+  /** Registries that must come through the mirror after a plain setup. */
   readonly registries: readonly string[]
 }
 
@@ -15,7 +15,7 @@ const containerd = (version: string): Record<string, string> => ({
   containerd: `containerd github.com/containerd/containerd ${version} 0123456789abcdef`,
 })
 
-/** As `containerd config default` of 1.6 and 1.7 begins and ends, with the tables that matter here. */
+/** The beginning and the end of `containerd config default` of 1.6 and 1.7, with the tables that matter here. */
 const VERSION_2 = `disabled_plugins = []
 imports = []
 version = 2

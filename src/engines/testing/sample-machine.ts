@@ -17,7 +17,7 @@ export class SampleMachine extends Machine {
     this.#versions = versions
   }
 
-  /** Programs that the machine has, by what they print for `--version`. */
+  /** Creates a machine. `versions` maps each of its programs to the output of `--version`. */
   static with(context: TestContext, versions: Readonly<Record<string, string>>, files: Files): SampleMachine {
     const root = temporaryDirectory(context)
     fs.mkdirSync(join(root, 'var/lib'), { recursive: true })
@@ -30,7 +30,7 @@ export class SampleMachine extends Machine {
     return Promise.resolve(this.#versions[program.slice(program.lastIndexOf('/') + 1)])
   }
 
-  /** All files and directories, with the rights of files. */
+  /** All files and directories, with the modes of files. */
   tree(directory: string = this.root): Record<string, string> {
     const found: Record<string, string> = {}
     for (const name of fs.readdirSync(directory)) {
@@ -52,7 +52,7 @@ export class SampleMachine extends Machine {
     put(this.root, path, text)
   }
 
-  /** Runs setup with what a plain command says, but for `order`. */
+  /** Runs setup with the defaults of the command, overridden by `order`. */
   setUp(order: Partial<SetupOrder> = {}): Promise<SetupReport> {
     return setUp(this, { runtime: 'auto', config: undefined, mirror: undefined, registries: [], isDryRun: false, isUndo: false, ...order })
   }
