@@ -1,11 +1,11 @@
 /**
- * The form of a difference (docs/specs/13-layers.md §5), as far as making and reading it agree on: its groups, their parts, and the limits
- * that keep a reader's memory and time in bounds whoever wrote it.
+ * The format of a difference (docs/specs/13-layers.md §5), shared by maker and reader: its groups, their parts, and the limits. The limits
+ * bound a reader's memory and time, even for a hostile difference.
  *
  *   difference  'P' 'C' 'D' 1, group*
  *   group       (u32 plainBytes, u32 packedBytes) for each part, then the parts
  *
- * Parts are packed by whoever has a compressor: core has none. A part with as many packed bytes as plain ones is not packed.
+ * The caller compresses ("packs") the parts, because core has no compressor. A part whose two sizes are equal is not packed.
  */
 import { Reader } from '../wire/reader.ts'
 import { Writer } from '../wire/writer.ts'
@@ -14,8 +14,9 @@ import { OLD_BYTES, STREAMS } from './kernel/layout.ts'
 export const MAGIC: Uint8Array = Uint8Array.of(0x50, 0x43, 0x44, 1)
 
 /**
- * Parts of a group: the heads of its sections; for all copies the numbers of new bytes before them, their lengths, and where they are from,
- * since numbers of a kind pack better among themselves; from here on the new bytes of each stream.
+ * The parts of a group. `HEADS` has the heads of its sections. The next three parts describe all copies: the number of new bytes before
+ * each, its length, and its origin. They are separate because numbers of one kind compress better together. From `NEW_BYTES` on there is
+ * one part per stream, with its new bytes.
  */
 export const HEADS = 0
 export const FRESH = 1
@@ -24,23 +25,23 @@ export const ORIGINS = 3
 export const NEW_BYTES = 4
 export const PARTS: number = NEW_BYTES + STREAMS
 
-/** The most bytes that all parts of a group have, plain. */
+/** Limit for all parts of a group together, unpacked. */
 export const MAX_GROUP_BYTES = 0x800000
 export const GROUP_HEADER_BYTES: number = PARTS * 2 * 4
 
-/** The most bytes that all streams of a section have. */
+/** Limit for all streams of a section together. */
 export const MAX_STREAM_BYTES = 0x200000
-/** A section that puts together to less of the blob than this is the last one. */
+/** Only the last section may cover fewer bytes of the blob than this. */
 export const MIN_SECTION_BYTES = 0x8000
-/** The most parts of one older stream that a section is made of. */
+/** Limit for the ranges of one older stream that a section refers to. */
 export const MAX_RANGES = 256
 
-/** How many bytes of an older stream `length` bytes may be made of: so many are read for them. */
+/** Limit for the bytes of an older stream that may be read to build `length` new bytes. */
 export function maxOldBytes(length: number): number {
   return Math.min(OLD_BYTES - 64, 4 * length + 0x40000)
 }
 
-/** How long a part is when it is unpacked, and in the difference. */
+/** The size of a part, unpacked and packed. */
 export interface PartSize {
   readonly plainBytes: number
   readonly packedBytes: number
@@ -55,7 +56,7 @@ export function encodeGroupHeader(parts: readonly PartSize[]): Uint8Array {
   return writer.finish()
 }
 
-/** The sizes that the header of a group says; undefined where they are past a limit, or cannot be. */
+/** The sizes in a group's header; undefined if they exceed a limit or are impossible. */
 export function decodeGroupHeader(bytes: Uint8Array): PartSize[] | undefined {
   const reader = new Reader(bytes)
   const parts = Array.from({ length: PARTS }, () => ({ plainBytes: reader.u32(), packedBytes: reader.u32() }))
@@ -64,7 +65,7 @@ export function decodeGroupHeader(bytes: Uint8Array): PartSize[] | undefined {
   return reader.done() && isPossible && plainBytes <= MAX_GROUP_BYTES ? parts : undefined
 }
 
-/** Numbers around 0 as small ones that are not negative: 0, −1, 1, −2, … */
+/** Maps signed numbers near 0 to small unsigned ones, in the order 0, −1, 1, −2, … */
 export function zigzag(value: number): number {
   return value < 0 ? -2 * value - 1 : 2 * value
 }

@@ -1,10 +1,10 @@
 /**
- * Makes the difference between two layers (docs/specs/13-layers.md §6): what of the newer one's streams is in the older one's, and where, and
- * all that is not.
+ * Makes the difference between two layers (docs/specs/13-layers.md §6). A difference describes the newer layer's streams as copies from the
+ * older layer's streams, plus the bytes that are new.
  *
- * Sections of the newer layer come in one after the other, as they are taken apart. For each stream of each, the parts of the older layer
- * that belong to it are found by marks and by what came before, read into memory, and compared byte by byte. So memory is
- * bounded, and the time grows with the layers' lengths alone.
+ * The sections of the newer layer arrive in order, as they are taken apart. For each stream of a section, the maker finds the matching
+ * ranges of the older layer, using marks and the end of the previous section's copies. It reads these ranges into memory and compares them
+ * byte by byte. So memory is bounded, and time is linear in the layers' lengths.
  */
 import { Writer } from '../wire/writer.ts'
 import { FRESH, HEADS, LENGTHS, MAX_RANGES, maxOldBytes, NEW_BYTES, ORIGINS, PARTS, zigzag } from './difference-format.ts'
@@ -14,15 +14,15 @@ import { MarkIndex } from './mark-index.ts'
 import type { Section } from './section.ts'
 import { eachStream, type SplitLayer } from './split-layer.ts'
 
-/** A part of an older stream: from its first byte to behind its last. */
+/** A range of an older stream; `to` is exclusive. */
 interface Range {
   from: number
   to: number
 }
 
-/** Marks that lie as far apart in both layers, or nearly: between two of them something was put in or taken out. */
+/** A series of marks with nearly the same spacing in both layers. The spacing differs where bytes were inserted or removed. */
 interface Way {
-  /** How much further the last mark lies in the older stream than in the section; and the first one. */
+  /** Offset in the older stream minus offset in the section, for the last mark. `first` is the same for the first mark. */
   shift: number
   readonly first: number
   /** The first and the last place in the older stream. */
@@ -31,18 +31,18 @@ interface Way {
   marks: number
 }
 
-/** How far a way may get from where it began. */
+/** How far the shift of a way may drift from its first value. */
 const MAX_DRIFT_BYTES = 262_144
 
-/** Bytes of the older stream that are looked at before the first mark of a way, and behind its last one. */
+/** Bytes of the older stream that are also compared before a way's first mark and after its last. */
 const NEAR_BYTES = 16_384
-/** Parts that are closer are read as one. */
+/** Ranges closer than this are read as one. */
 const GAP_BYTES = 4096
 
 /**
- * Ways that lead further into the older layer than sections before, and further than this one is into the newer layer, are taken if they save so many
- * bytes, and this part of a section's stream: whoever puts the layer together has to take the older one apart up to there first, while a client
- * waits.
+ * The gain that a far way must bring: this many bytes, and this share of the section's stream. A way is far if it reaches further into the
+ * older layer than the earlier sections did, and than this section's own position suggests. The receiver must first take the older layer
+ * apart up to that point, while a client waits.
  */
 const MIN_GAIN_BYTES = 1024
 const MIN_GAIN_SHARE = 0.125
@@ -55,9 +55,9 @@ export class DifferenceMaker {
   readonly #reached: number[] = eachStream().map(() => 0)
   /** The last section of the older layer that is needed so far. */
   #lastNeeded = 0
-  /** How many bytes of each older stream can be used without taking it apart any further than need be. */
+  /** For each older stream, the bytes that can be used without taking more of the older layer apart. */
   #near: readonly number[] = []
-  /** Where the last range of each stream ended that this group tells of. */
+  /** For each stream, the end of the last range written in this group. */
   #told: number[] = eachStream().map(() => 0)
   #parts: Writer[] = emptyParts()
 
@@ -74,7 +74,7 @@ export class DifferenceMaker {
   }
 
   add({ start, streams, blob }: Section): void {
-    // The last one of a gzip that is cut off before its checksum can be empty.
+    // The last section can be empty if the gzip is cut off before its checksum.
     if (blob.length === 0) return
     const heads = this.#parts[HEADS] as Writer
     heads.varint(blob.length)
@@ -87,7 +87,7 @@ export class DifferenceMaker {
     }
   }
 
-  /** Ends the group: gives its parts, which tell of the sections since the last one. */
+  /** Ends the group and returns its parts. They describe the sections added since the last call. */
   take(): readonly Uint8Array[] {
     const parts = this.#parts.map((writer) => writer.finish())
     this.#parts = emptyParts()
@@ -95,7 +95,7 @@ export class DifferenceMaker {
     return parts
   }
 
-  /** Up to the section of the older layer where the longest stream of these would end if it went on as before. */
+  /** The lengths of the older streams up to the section in which the longest of `streams` would end if it continued the last copy. */
   #nearBytes(streams: readonly Uint8Array[]): readonly number[] {
     const lengths = streams.map(({ length }) => length)
     const longest = lengths.indexOf(Math.max(...lengths))
@@ -103,7 +103,7 @@ export class DifferenceMaker {
     return this.#old.ends[this.#lastNeeded] ?? this.#old.lengths
   }
 
-  /** The older layer is needed up to this place of a stream. */
+  /** Notes that the older layer is needed up to this offset of a stream. */
   #need(stream: number, place: number): void {
     const { ends } = this.#old
     while (this.#lastNeeded + 1 < ends.length && (ends[this.#lastNeeded]?.[stream] as number) < place) this.#lastNeeded++
@@ -130,7 +130,7 @@ export class DifferenceMaker {
     if (ranges.length > 0) this.#reached[stream] = placeIn(ranges, end)
   }
 
-  /** What the bytes at `STREAM_AREAS` have in common with parts of the older stream: see `findCopies` of the kernel. */
+  /** Finds copies for the bytes at `STREAM_AREAS` in ranges of the older stream. See the kernel's `findCopies`. */
   #copiesFrom(ranges: readonly Range[], stream: number, length: number): Uint32Array {
     let at = OLD
     for (const { from, to } of ranges) {
@@ -140,7 +140,7 @@ export class DifferenceMaker {
     return this.#kernel.found(3 * this.#kernel.run.findCopies(STREAM_AREAS, length, at - OLD))
   }
 
-  /** Ways through the older stream that the bytes at `STREAM_AREAS` may take; the first goes on where the last section ended. */
+  /** Candidate ways through the older stream for the bytes at `STREAM_AREAS`. The first continues where the last section ended. */
   #waysOf(stream: number, length: number): Way[] {
     const expected = this.#reached[stream] as number
     const ways: Way[] = [{ shift: expected, first: expected, from: expected, to: expected + length, marks: Infinity }]
@@ -176,7 +176,7 @@ export class DifferenceMaker {
     }
   }
 
-  /** Gives where the last copy ends, in the ranges one after the other. */
+  /** Returns the end of the last copy, as an offset in the concatenated ranges. */
   #writeCopies(stream: number, bytes: Uint8Array, copies: Uint32Array, trims: readonly Range[]): number {
     const [fresh, lengths, origins] = [FRESH, LENGTHS, ORIGINS].map((part) => this.#parts[part]) as [Writer, Writer, Writer]
     const newBytes = this.#parts[NEW_BYTES + stream] as Writer
@@ -187,7 +187,7 @@ export class DifferenceMaker {
       const before = copies[i] as number
       const length = copies[i + 1] as number
       const source = copies[i + 2] as number
-      // What was trimmed off before this place. Copies lie in any order.
+      // Find how much was trimmed before this offset. Search in both directions, because copies come in any order.
       while (trim > 0 && (trims[trim - 1] as Range).from > source) trim--
       while (trim < trims.length && (trims[trim] as Range).from <= source) trim++
       const from = source - (trim === 0 ? 0 : (trims[trim - 1] as Range).to)
@@ -216,7 +216,7 @@ function missingBytes(copies: Uint32Array, length: number): number {
   return missing
 }
 
-/** The parts that the ways go through, in order and without what they share; those with the most marks where not all have room. */
+/** The sorted, merged ranges that the ways cover. If not all ways fit in `maxBytes`, those with the most marks win. */
 function united(ways: readonly Way[], length: number, maxBytes: number): Range[] {
   const ranges: Range[] = []
   let room = maxBytes
@@ -240,8 +240,8 @@ function united(ways: readonly Way[], length: number, maxBytes: number): Range[]
 }
 
 /**
- * Cuts off what no copy uses at both ends of each range, and leaves out ranges that none uses at all. Gives, by place in the bytes as they were
- * read, how many of them are gone before it: `to` bytes from `from` on.
+ * Trims the unused bytes at both ends of each range, in place, and drops unused ranges. Returns a table to correct the copies' offsets:
+ * from offset `from` of the untrimmed bytes on, subtract `to`.
  */
 function trimmed(ranges: Range[], copies: Uint32Array): Range[] {
   const starts: number[] = []
@@ -282,7 +282,7 @@ function trimmed(ranges: Range[], copies: Uint32Array): Range[] {
   return trims
 }
 
-/** The place in the older stream that belongs to a place in the ranges one after the other. */
+/** Converts an offset in the concatenated ranges to an offset in the older stream. */
 function placeIn(ranges: readonly Range[], place: number): number {
   let rest = place
   for (const { from, to } of ranges) {

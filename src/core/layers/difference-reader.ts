@@ -1,9 +1,9 @@
 /**
- * Puts a newer layer together from an older one and their difference (docs/specs/13-layers.md §5), section by section, in order.
+ * Rebuilds a newer layer from an older one and their difference (docs/specs/13-layers.md §5), section by section, in order.
  *
- * The difference may say anything: what is read, kept and written for each section is bounded before it is done. Where the older layer is not the one
- * that the difference was made for, or its bytes were damaged, a section may be wrong or missing; the next one does not suffer from it. So
- * whoever takes the bytes compares them with the hashes that he has.
+ * The difference is untrusted. For each section, the amounts to read, keep and write are checked against limits first. A section may come
+ * out wrong or missing if the older layer is damaged or is not the one that the difference was made for. That does not affect the next
+ * section. The caller must therefore verify the bytes against its hashes.
  */
 import { Reader } from '../wire/reader.ts'
 import {
@@ -24,7 +24,7 @@ import type { LayerKernel } from './layer-kernel.ts'
 import type { SectionStart } from './section.ts'
 import { eachStream, type SplitLayer } from './split-layer.ts'
 
-/** A part of an older stream: from its first byte to behind its last. */
+/** A range of an older stream; `to` is exclusive. */
 interface Range {
   readonly from: number
   readonly to: number
@@ -36,12 +36,12 @@ interface SectionHead {
   readonly streams: readonly { readonly length: number; readonly ranges: readonly Range[] }[]
 }
 
-/** What a section came to. */
+/** The result of rebuilding one section. */
 export interface JoinedSection {
   /** Its place in the blob. */
   readonly offset: number
   readonly blobBytes: number
-  /** Its bytes, good until the next call; undefined where the older layer's streams did not fit. */
+  /** Its bytes, valid until the next call; undefined if the older layer's streams did not fit. */
   readonly bytes: Uint8Array | undefined
 }
 
@@ -56,7 +56,7 @@ export class DifferenceReader {
   #section: SectionHead | undefined
   #offset = 0
 
-  /** @param blobBytes how long the newer layer's blob is: a difference that says otherwise is damaged */
+  /** @param blobBytes length of the newer layer's blob. A difference that disagrees with it is damaged. */
   constructor(old: SplitLayer, blobBytes: number, kernel: LayerKernel) {
     this.#old = old
     this.#blobBytes = blobBytes
@@ -64,7 +64,7 @@ export class DifferenceReader {
     this.#joiner = new LayerJoiner(kernel)
   }
 
-  /** Whether all sections of the blob were looked at. */
+  /** Whether all sections of the blob were processed. */
   get isOver(): boolean {
     return this.#offset === this.#blobBytes
   }
@@ -76,8 +76,8 @@ export class DifferenceReader {
   }
 
   /**
-   * Looks at the next section: gives how far each older stream must be known before `join`. `over`: the group has no more of them; `damaged`: this
-   * cannot be a difference, and nothing more comes of it.
+   * Reads the head of the next section. Returns how many bytes of each older stream must be available before `join`. `over` means that the
+   * group has no more sections. `damaged` means that the difference is invalid and must be abandoned.
    */
   next(): readonly number[] | 'over' | 'damaged' {
     const heads = this.#parts[HEADS] as Reader
@@ -87,7 +87,7 @@ export class DifferenceReader {
     return section?.streams.map(({ ranges }) => ranges.reduce((most, { to }) => Math.max(most, to), 0)) ?? 'damaged'
   }
 
-  /** Puts together the section that `next` has looked at. */
+  /** Rebuilds the section whose head `next` has read. */
   join(): JoinedSection | 'damaged' {
     const { start, blobBytes, streams } = this.#section as SectionHead
     const offset = this.#offset
@@ -128,7 +128,7 @@ export class DifferenceReader {
     return ranges
   }
 
-  /** Writes the section's bytes of a stream where they are put together. False where the difference says what cannot be. */
+  /** Writes one stream of the section into the joiner's memory. Returns false if the difference is invalid. */
   #fill(stream: number, length: number, ranges: readonly Range[]): boolean {
     const memory = this.#memory
     let oldBytes = 0

@@ -1,4 +1,4 @@
-/** Making and reading differences, held against each other (docs/specs/13-layers.md). */
+/** Checks making and reading differences against each other (docs/specs/13-layers.md). */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
@@ -94,7 +94,7 @@ test('sections without bytes are refused: they would be work for nothing', () =>
 })
 
 test('streams and starts that say anything give bytes or nothing', () => {
-  // Bytes that mean something in most streams are more likely than others.
+  // Favour small values, which are meaningful in most streams.
   const bytes = fc.uint8Array({ maxLength: 60 }).map((all) => all.map((byte, i) => (i % 3 === 0 ? byte : byte & 7)))
   const joiner = new LayerJoiner()
   fc.assert(
@@ -126,7 +126,7 @@ test('more codes than deflate has end the section', () => {
 
 test('sizes that no tar has end the section', () => {
   const joiner = new LayerJoiner()
-  // A block with fixed codes and 1000 tokens, or a stored one, behind a header with one byte left.
+  // A block with fixed codes and 1000 tokens, or a stored block, after a header with one byte left.
   for (const block of [
     [2, 0xd0, 0x0f],
     [0, 0xe8, 7],

@@ -7,8 +7,8 @@ const HAS_NAME = 8
 const HAS_COMMENT = 16
 
 /**
- * How many bytes the header has that `bytes` begin with. `short`: it may be one, but it is not all there. `none`: no header, or one with
- * flags that nobody has defined.
+ * The length of the header at the start of `bytes`. `short` means that it may be a header but is incomplete. `none` means that it is no
+ * header, or has undefined flags.
  */
 export function gzipHeaderBytes(bytes: Uint8Array): number | 'short' | 'none' {
   for (const [at, value] of [0x1f, 0x8b, 8].entries()) if (at < bytes.length && bytes[at] !== value) return 'none'

@@ -3,26 +3,26 @@ import { OUTPUT, STREAM_AREA_BYTES, STREAM_AREAS } from './kernel/layout.ts'
 import { LayerKernel } from './layer-kernel.ts'
 import type { SectionStart } from './section.ts'
 
-/** Starts have no more bits. */
+/** The `place` of a section's start has 15 bits. */
 const MAX_PLACE = 0x7fff
 
 export class LayerJoiner {
   readonly #kernel: LayerKernel
-  /** Whether the section before was put together: one that begins within a block needs its codes. */
+  /** Whether the previous section was put together. A section that begins within a block needs the previous one's codes. */
   #isInOrder = false
 
   constructor(kernel: LayerKernel = new LayerKernel()) {
     this.#kernel = kernel
   }
 
-  /** Where `bytes` of a stream are to be written for the next section. */
+  /** The memory into which the caller writes `bytes` bytes of a stream for the next section. */
   streamRoom(stream: number, bytes: number): Uint8Array {
     this.#kernel.setStreamBytes(stream, bytes)
     const area = STREAM_AREAS + stream * STREAM_AREA_BYTES
     return this.#kernel.memory.subarray(area, area + bytes)
   }
 
-  /** The section's bytes of the blob, good until the next call; undefined where its streams do not fit each other, or its start. */
+  /** The section's bytes of the blob, valid until the next call; undefined if its streams do not fit each other or its start. */
   join({ place, bytesLeft }: SectionStart): Uint8Array | undefined {
     const { run, memory } = this.#kernel
     const isBeginning = place <= MAX_PLACE && run.goOnAt(place, bytesLeft) !== 0 && (this.#isInOrder || run.isWithinBlock() === 0)

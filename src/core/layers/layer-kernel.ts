@@ -1,6 +1,6 @@
 /**
- * The kernel of layers: `kernel/*.as.ts` in WebAssembly, with memory of its own. Each layer that is taken apart or put together has one,
- * for the kernel keeps the place where it stopped.
+ * An instance of the layer kernel (`kernel/*.as.ts`, compiled to WebAssembly) with its own memory. Each layer that is being taken apart or
+ * put together needs its own instance, because the kernel remembers where it stopped.
  */
 import { assert } from '../lib/assert.ts'
 import { fromHex } from '../lib/bytes.ts'
@@ -8,7 +8,7 @@ import { instantiateHere, type Instantiate } from '../lib/web-assembly.ts'
 import { KERNEL_HEX } from './kernel/kernel-bytes.ts'
 import { COPIES, SLICES, STATIC_END, STREAM_AREA_BYTES, STREAM_AREAS, STREAMS } from './kernel/layout.ts'
 
-/** What the compiled kernel gives; each function is explained where it is written. */
+/** The exports of the compiled kernel. Each function is documented in its source file. */
 interface KernelExports {
   readonly memory: { readonly buffer: ArrayBuffer }
   readonly staticEnd: { readonly value: number }
@@ -37,7 +37,7 @@ export class LayerKernel {
   readonly memory: Uint8Array
   readonly #words: DataView
 
-  /** Throws where the engine has no WebAssembly with SIMD: then layers travel as they are. */
+  /** Throws if the engine has no WebAssembly with SIMD. Layers then travel unchanged. */
   constructor(instantiate: Instantiate = instantiateHere) {
     kernelBytes ??= fromHex(KERNEL_HEX) as Uint8Array
     this.run = instantiate(kernelBytes) as KernelExports
@@ -46,7 +46,7 @@ export class LayerKernel {
     assert(this.run.staticEnd.value <= STATIC_END, "room for the kernel's own tables")
   }
 
-  /** What the section has of each stream: views, good until the next section. */
+  /** The section's bytes of each stream, as views that are valid until the next section. */
   streams(): readonly Uint8Array[] {
     return Array.from({ length: STREAMS }, (_, stream) =>
       this.memory.subarray(STREAM_AREAS + stream * STREAM_AREA_BYTES, this.#words.getUint32(SLICES + stream * 8 + 4, true)),
@@ -58,12 +58,12 @@ export class LayerKernel {
     return this.#words.getUint32(SLICES + stream * 8 + 4, true) - (STREAM_AREAS + stream * STREAM_AREA_BYTES)
   }
 
-  /** `count` numbers of 32 bits that the kernel has found: a view, good until it looks again. */
+  /** A view of `count` 32-bit results of the kernel's last search, valid until the next search. */
   found(count: number): Uint32Array {
     return new Uint32Array(this.run.memory.buffer, COPIES, count)
   }
 
-  /** Says how many bytes a stream has in its area, from its beginning on. */
+  /** Tells the kernel how many bytes a stream has, counted from the start of its area. */
   setStreamBytes(stream: number, bytes: number): void {
     assert(bytes <= STREAM_AREA_BYTES, 'a stream that fits its area')
     const area = STREAM_AREAS + stream * STREAM_AREA_BYTES

@@ -30,7 +30,7 @@ function joinedAgain(sections: readonly Section[]): Uint8Array {
   return concatBytes(parts)
 }
 
-/** A gzip of one block with fixed codes (RFC 1951 §3.2.6): literals, then matches of 3 bytes. No compressor makes so long ones. */
+/** A gzip of one block with fixed codes (RFC 1951 §3.2.6): literals, then matches of 3 bytes. No compressor makes blocks this long. */
 function longBlock(literals: number, matches: number): Uint8Array {
   const bytes = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3]
   let bits = 0

@@ -1,9 +1,9 @@
 /**
- * Takes a layer's blob apart: gzip in, sections out. Bytes are put in as they come; each section is put together again and compared, so that
- * nothing leaves here that would not give the blob back bit for bit.
+ * Takes a layer's blob apart: gzip in, sections out. The caller puts bytes in as they arrive. Each section is put together again and
+ * compared, so every section returned reproduces the blob bit for bit.
  *
- * Any gzip fits, of any compressor, with any number of members and with anything behind them. What is no gzip, or is damaged, ends in a
- * value that says so. Memory is the kernel's, however large the layer is; time is linear in it.
+ * Any gzip works: from any compressor, with any number of members and any trailing data. Input that is not gzip, or is damaged, gives an
+ * `Unfit` value. Memory is limited to the kernel's, however large the layer is. Time is linear in the layer's size.
  */
 import { assert } from '../lib/assert.ts'
 import { Writer } from '../wire/writer.ts'
@@ -12,21 +12,21 @@ import { DEFLATE_IS_OVER, INPUT, INPUT_BYTES, NEEDS_INPUT, OUTPUT, SECTION_BYTES
 import { LayerKernel } from './layer-kernel.ts'
 import type { Section, Unfit, UnfitReason } from './section.ts'
 
-/** Behind a deflate stream: CRC and length of what it unpacks to. */
+/** After a deflate stream come the CRC and the length of the decompressed data. */
 const TRAILER_BYTES = 8
-/** The longest header of a member that is taken for one. */
+/** A longer member header is not accepted as a header. */
 const MAX_HEADER_BYTES = 0x40000
-/** A record of what is behind the last member has so many bytes; the last one has the rest. */
+/** Data after the last member is stored in records of this size. The last record has the remainder. */
 const REST_BYTES = 0x10000
 
-/** What follows a record of bytes around deflate streams (docs/specs/13-layers.md §3). */
+/** Says which item follows a record of bytes around deflate streams (docs/specs/13-layers.md §3). */
 const THEN_END = 0
 const THEN_DEFLATE = 1
 const THEN_MORE = 2
 
-/** What comes next in the blob. `rest`: behind the last member, up to the end. */
+/** The next item in the blob. `rest` is the data after the last member. */
 type Place = 'header' | 'deflate' | 'trailer' | 'rest' | 'end'
-/** What a step came to: `go` on, more `input` is needed, or the `section` is over. */
+/** The result of a step: `go` on, more `input` is needed, or the `section` is over. */
 type Step = 'go' | 'input' | 'section' | UnfitReason
 
 export class LayerSplitter {
@@ -39,8 +39,8 @@ export class LayerSplitter {
   #isInSection = false
 
   /**
-   * @param isCompared false for an older layer, whose streams others are made of: nobody puts it together, so it costs half, and the starts of its
-   *   sections are of no use
+   * @param isCompared false for an older layer that only serves as a source of copies. It is not put together again, which halves the
+   *   cost. The starts of its sections are then meaningless.
    */
   constructor(kernel: LayerKernel = new LayerKernel(), isCompared: boolean = true) {
     this.#kernel = kernel
@@ -60,13 +60,13 @@ export class LayerSplitter {
     this.#kernel.run.addInput(this.#end, 0)
   }
 
-  /** The blob is all there. */
+  /** Signals the end of the blob. */
   finish(): void {
     this.#isInputOver = true
     this.#kernel.run.addInput(this.#end, 1)
   }
 
-  /** The next section, good until the next call. Undefined where more bytes are needed, or the blob is over. */
+  /** The next section, valid until the next call. Undefined if more bytes are needed or the blob is over. */
   next(): Section | Unfit | undefined {
     if (this.#place === 'end') return undefined
     if (!this.#isInSection) {
@@ -114,7 +114,7 @@ export class LayerSplitter {
     return 'go'
   }
 
-  /** CRC and length, with the next member's header if there is one: many members are nearly as small as one. */
+  /** Stores CRC and length in one record with the next member's header, if any. So many members cost little more than one. */
   #takeTrailer(): Step {
     const at = this.#kernel.run.nextByteAt()
     const left = this.#end - at
@@ -146,7 +146,7 @@ export class LayerSplitter {
     return bytes === 'short' && this.#end - at >= MAX_HEADER_BYTES ? 'none' : bytes
   }
 
-  /** Takes the next bytes as they are; where a deflate stream has just ended, first the bits that fill its last byte. */
+  /** Stores the next bytes unchanged. If a deflate stream has just ended, its padding bits come first. */
   #putWrap(bytes: number, then: number): void {
     const { run, memory } = this.#kernel
     const record = new Writer()

@@ -1,6 +1,7 @@
 /**
- * Where a layer's marks lie: places that their own bytes choose, so that equal parts of two layers are found however far apart they are.
- * The larger a layer, the rarer its marks: the index has a limit, and a part must be some times as long as marks are apart to be found.
+ * An index of a layer's marks. Marks are content-defined positions, so they find equal parts of two layers however far apart these lie. The
+ * index has a size limit, so a larger layer gets rarer marks. To be found, a part must be several times as long as the distance between
+ * marks.
  */
 import { COPIES_BYTES, OUTPUT, OUTPUT_BYTES } from './kernel/layout.ts'
 import type { LayerKernel } from './layer-kernel.ts'
@@ -10,7 +11,7 @@ import { eachStream, type SplitLayer } from './split-layer.ts'
 const MAX_MARKS = 2 ** 19
 /** Marks of the smallest layers: one in 2^6 bytes. */
 const MIN_RARENESS = 6
-/** Equal marks of one stream beyond these are of no use, and would make looking them up slow. */
+/** More equal marks in one stream than this are useless, and would slow lookups down. */
 const MAX_EQUAL = 4
 const NOTHING = -1
 
@@ -19,7 +20,7 @@ export class MarkIndex {
   readonly rareness: number
   readonly #hashes: Uint32Array
   readonly #positions: Float64Array
-  /** How many more marks are taken: a table that is full would be searched without end. */
+  /** How many more marks fit. The table must never be full, or a search would not end. */
   #room: number
 
   /** Reads all of the layer's streams once. */
@@ -36,7 +37,7 @@ export class MarkIndex {
     for (const stream of eachStream()) this.#add(layer, stream, kernel)
   }
 
-  /** Where a mark of this hash lies in a stream: of several that nearest to `near`. −1 where there is none. */
+  /** The position of a mark with this hash in a stream, or −1. Of several, the one nearest to `near`. */
   find(stream: number, hash: number, near: number): number {
     const own = saltedHash(stream, hash)
     let best = NOTHING
@@ -49,7 +50,7 @@ export class MarkIndex {
 
   #add(layer: SplitLayer, stream: number, kernel: LayerKernel): void {
     const length = layer.lengths[stream] as number
-    // As much at a time as there is room for if every fourth byte had a mark.
+    // Read only as much at a time as would fit if every fourth byte had a mark.
     const most = Math.min(OUTPUT_BYTES, COPIES_BYTES / 2) - 64
     for (let at = 0; at < length; at += most) {
       const bytes = Math.min(most, length - at)
@@ -79,7 +80,7 @@ export class MarkIndex {
   }
 }
 
-/** Equal bytes of different streams have nothing to do with each other. */
+/** Salts a hash, so that equal bytes in different streams do not match. */
 function saltedHash(stream: number, hash: number): number {
   return (hash ^ Math.imul(stream, 0x9e3779b1)) >>> 0
 }

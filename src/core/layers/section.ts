@@ -1,8 +1,8 @@
-/** Where a section begins, beside the bytes before it: by this it can be put together without the section before. */
+/** The state at the start of a section. With it, the section can be put together without the previous one. */
 export interface SectionStart {
-  /** Bits that wait for their byte to be full, what comes next, and in which part of the tar: see `placeBits` of the kernel. */
+  /** The pending bits, the next item, and the kind of tar part. See the kernel's `placeBits`. */
   readonly place: number
-  /** What is left of the tar's part. */
+  /** The remaining bytes of the current part of the tar. */
   readonly bytesLeft: number
 }
 
@@ -11,19 +11,19 @@ export interface Section {
   readonly start: SectionStart
   /** Its bytes of each stream, in the order of `kernel/layout.ts`. */
   readonly streams: readonly Uint8Array[]
-  /** The blob's bytes that it puts together to, as a view like the streams. */
+  /** The section's bytes of the blob. A view, like the streams. */
   readonly blob: Uint8Array
   /** Whether the blob ends with it. */
   readonly isLast: boolean
 }
 
 /**
- * Why a blob is not taken apart: it is no gzip (but zstd, or a plain tar), its gzip is damaged or cut off, or its streams gave other bytes
- * than it has, which would be a bug.
+ * Why a blob cannot be taken apart. `not-gzip`: it is, for example, zstd or a plain tar. `damaged`: its gzip is corrupt or cut off.
+ * `inexact`: its streams did not reproduce its bytes, which would be a bug.
  */
 export type UnfitReason = 'not-gzip' | 'damaged' | 'inexact'
 
-/** A blob that doesn't fit the form, as a value: it travels as it is. */
+/** The result for a blob that cannot be taken apart. Such a blob travels unchanged. */
 export interface Unfit {
   readonly kind: 'unfit'
   readonly reason: UnfitReason

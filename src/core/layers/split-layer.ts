@@ -1,12 +1,12 @@
-/** A layer's streams, wherever they are kept: the whole of each, from the first section to the last. */
+/** Access to the whole streams of a layer, from the first section to the last, wherever they are stored. */
 import { STREAMS } from './kernel/layout.ts'
 
 export interface SplitLayer {
   /** How many bytes each stream had at the end of each section, from the first one on. */
   readonly ends: readonly (readonly number[])[]
-  /** How many bytes each stream has; as far as they are known yet, where the layer is still being taken apart. */
+  /** The length of each stream. While the layer is being taken apart, the length so far. */
   readonly lengths: readonly number[]
-  /** Fills `target` with a stream's bytes from `at` on, which are all there. */
+  /** Fills `target` with a stream's bytes from `at` on. All of them must be available. */
   read(stream: number, at: number, target: Uint8Array): void
 }
 

@@ -1,4 +1,4 @@
-/** Whether `length` bytes at `a` and at `b` are the same. Up to 15 bytes behind them are read. */
+/** Whether `length` bytes at `a` and at `b` are the same. It may read up to 15 bytes past them. */
 export function isSame(a: usize, b: usize, length: usize): bool {
   let at: usize = 0
   for (; at + 16 <= length; at += 16) {

@@ -1,9 +1,9 @@
 /**
- * What taking apart and putting together both know of deflate (RFC 1951): the values behind length and distance codes, canonical
- * Huffman codes, and the lengths of codes that begin a block with codes of its own.
+ * The parts of deflate (RFC 1951) that taking apart and putting together share: the values of length and distance codes, canonical Huffman
+ * codes, and the code lengths at the start of a dynamic block.
  */
 
-/** The least length, or distance, that a code stands for, and how many bits follow it. */
+/** For each code: the smallest length or distance that it stands for, and the number of extra bits. */
 export const LENGTH_BASE: usize = memory.data<u16>([
   3, 4, 5, 6, 7, 8, 9, 10, 11, 13, 15, 17, 19, 23, 27, 31, 35, 43, 51, 59, 67, 83, 99, 115, 131, 163, 195, 227, 258, 0, 0,
 ])
@@ -19,12 +19,12 @@ export const DISTANCE_EXTRA: usize = memory.data<u8>([
 ])
 export const LENGTH_CODES: u32 = 29
 export const DISTANCE_CODES: u32 = 30
-/** The end of a block, among the codes of literals and lengths; lengths come after it. */
+/** The end-of-block symbol of the literal/length alphabet. The length symbols follow it. */
 export const END_OF_BLOCK: u32 = 256
 
 /** The longest code, bits. */
 export const MAX_CODE_BITS: u32 = 15
-/** The most bits that the codes of a block take at its beginning, in whole bytes and a word to read beyond. */
+/** Upper bound for the code lengths at the start of a block, in bytes, plus a word of over-read. */
 export const MAX_CODES_BYTES: usize = 600
 
 /** How codes of code lengths are ordered (§3.2.7). */
@@ -40,12 +40,12 @@ export let distanceCodes: u32 = 0
 
 const shortLengths: usize = memory.data(32, 16)
 const shortCodes: usize = memory.data(32 * 4, 16)
-/** For each 7 bits the code length that they begin with, and how many bits of them it takes: symbol << 4 | bits. */
+/** Lookup table indexed by the next 7 bits. An entry is the code-length symbol and its width: symbol << 4 | bits. */
 const shortTable: usize = memory.data(128 * 2, 16)
 const counts: usize = memory.data(16 * 4, 16)
 const next: usize = memory.data(16 * 4, 16)
 
-/** Takes the codes that RFC 1951 §3.2.6 fixes. */
+/** Loads the fixed codes of RFC 1951 §3.2.6. */
 export function takeFixedLengths(): void {
   for (let i: u32 = 0; i < 288; i++) store<u8>(CODE_LENGTHS + i, i < 144 ? 8 : i < 256 ? 9 : i < 280 ? 7 : 8)
   memory.fill(CODE_LENGTHS + 288, 5, 32)
@@ -54,8 +54,8 @@ export function takeFixedLengths(): void {
 }
 
 /**
- * Reads the lengths of a block's own codes (§3.2.7), from a bit of the byte at `from` on, and writes to `to` how they are said, a byte for each
- * thing (docs/specs/13-layers.md §3). Gives the number of bits that they take; 0 where they cannot be.
+ * Reads the code lengths of a dynamic block (§3.2.7), starting at bit `firstBit` of the byte at `from`. Writes their exact encoding to
+ * `to`, one byte per item (docs/specs/13-layers.md §3). Returns the number of bits read, or 0 if the lengths are invalid.
  */
 export function readLengths(from: usize, firstBit: u32, to: usize): u32 {
   let at = firstBit
@@ -98,10 +98,10 @@ export function readLengths(from: usize, firstBit: u32, to: usize): u32 {
   return count == all ? at - firstBit : 0
 }
 
-/** Behind what `readLengths` or `takeItems` came to last. */
+/** The address after the last item that `readLengths` wrote or `takeItems` read. */
 export let itemsEnd: usize = 0
 
-/** Takes lengths from what `readLengths` wrote, up to `end` at most. False where they cannot be. */
+/** Loads code lengths from the output of `readLengths`, reading no further than `end`. Returns false if they are invalid. */
 export function takeItems(from: usize, end: usize): bool {
   if (from + 3 > end) return false
   literalCodes = <u32>load<u8>(from) + 257
@@ -126,7 +126,7 @@ export function takeItems(from: usize, end: usize): bool {
   return count == all
 }
 
-/** The code that says an item, with what follows it: bits | count << 16. */
+/** The code of an item, with its extra bits: bits | count << 16. */
 export function codeOfItem(item: u32): u32 {
   const symbol: u32 = item < 16 ? item : item < 20 ? 16 : item < 28 ? 17 : 18
   const code = load<u32>(shortCodes + symbol * 4)
@@ -134,7 +134,7 @@ export function codeOfItem(item: u32): u32 {
   return (code & 0xffff) | ((item - firstItemOf(symbol)) << bits) | ((bits + extraBitsOf(symbol)) << 16)
 }
 
-/** Code lengths are items below 16; behind them are the ways to repeat one: the last length, and zeros a few and many times. */
+/** Items below 16 are code lengths. The higher ones are repeats: of the last length, of a few zeros, and of many zeros. */
 function firstItemOf(symbol: u32): u32 {
   return symbol < 17 ? symbol : symbol == 17 ? 20 : 28
 }
@@ -143,7 +143,7 @@ function extraBitsOf(symbol: u32): u32 {
   return symbol < 16 ? 0 : symbol == 16 ? 2 : symbol == 17 ? 3 : 7
 }
 
-/** Adds the lengths that an item stands for behind the first `count`; gives how many there are then, or too many for any block. */
+/** Appends the lengths of an item after the first `count`. Returns the new count, or `TOO_MANY` for an invalid item. */
 function addLengths(item: u32, count: u32): u32 {
   if (item < 16) {
     store<u8>(CODE_LENGTHS + count, <u8>item)
@@ -159,8 +159,8 @@ const MAX_ITEM: u32 = 155
 const TOO_MANY: u32 = 1000
 
 /**
- * Makes canonical codes from their lengths (§3.2.2), as they lie in the stream, lowest bit first: code | bits << 16 for each. False
- * where there are more codes than bits can tell apart.
+ * Makes canonical codes from their lengths (§3.2.2). Each is stored as code | bits << 16, in stream order, lowest bit first. Returns false
+ * if the lengths are over-subscribed.
  */
 export function makeCodes(lengths: usize, count: u32, codes: usize): bool {
   memory.fill(counts, 0, 64)

@@ -1,18 +1,18 @@
 /**
- * Finds what of new bytes is in old ones too: the heart of a difference (docs/specs/13-layers.md §6).
+ * Finds the parts of new bytes that also occur in old bytes. This is the core of a difference (docs/specs/13-layers.md §6).
  *
- * Two ways, for two sizes. Marks are places that their own bytes choose, so that equal bytes have equal marks wherever they lie: by them the
- * caller finds which parts of a large stream belong together. Copies are found between parts that lie in memory, byte by byte.
+ * It works at two scales. Marks are content-defined positions, so equal bytes have equal marks wherever they lie. The caller uses them to
+ * find which ranges of two large streams match. Copies are then found byte by byte, between ranges that are in memory.
  */
 import { COPIES, COPIES_BYTES, OLD, POSITIONS, POSITIONS_BYTES } from './memory.as'
 
-/** Random numbers for the bytes of a mark, made once. */
+/** The gear table: a random number for each byte value, made once. */
 const GEAR: usize = memory.data(256 * 8, 16)
 let isReady = false
-/** A mark is chosen by the 32 bytes before it: each shifts the others by two bits. */
+/** Each byte shifts the hash by two bits, so a mark depends on the 32 bytes before it. */
 const SHIFT: u64 = 2
 
-/** The fewest equal bytes for which a copy is looked up; on the way of the copy before, fewer are enough. */
+/** A table lookup hashes 8 bytes, and its copy must have 12. A copy that continues the way of the previous one needs only 6. */
 const LOOKED_UP_BYTES: u32 = 8
 const WORTH_BYTES: u32 = 12
 const WORTH_ON_WAY_BYTES: u32 = 6
@@ -20,8 +20,8 @@ const MIN_TABLE_BITS: u32 = 10
 const COPY_BYTES: usize = 12
 
 /**
- * Writes the marks of `length` bytes to `COPIES`: the place behind each, and 32 bits of its hash. One byte in 2^`rareness` has one, on
- * average. Gives how many there are, at most as many as have room.
+ * Writes the marks of `length` bytes to `COPIES`: for each, the offset after it and 32 bits of its hash. On average one byte in
+ * 2^`rareness` has a mark. Returns the number of marks. It stops when the area is full.
  */
 export function findMarks(from: usize, length: u32, rareness: u32): u32 {
   if (!isReady) prepare()
@@ -41,8 +41,9 @@ export function findMarks(from: usize, length: u32, rareness: u32): u32 {
 }
 
 /**
- * Writes to `COPIES` what the bytes at `from` are made of, from the `oldLength` bytes at `OLD`: for each copy the new bytes before it, its
- * length, and where it begins in the old bytes; 32 bits each. What is behind the last copy is new. Gives the number of copies.
+ * Finds copies for the bytes at `from` in the `oldLength` bytes at `OLD`. For each copy it writes three 32-bit numbers to `COPIES`: the
+ * count of new bytes before it, its length, and its offset in the old bytes. The bytes after the last copy are new. Returns the number of
+ * copies.
  */
 export function findCopies(from: usize, length: u32, oldLength: u32): u32 {
   const end = from + length
@@ -51,7 +52,7 @@ export function findCopies(from: usize, length: u32, oldLength: u32): u32 {
   let to = COPIES
   let isTableReady = false
   let shift: u64 = 64
-  // New bytes since the last copy, and what they would be if it went on.
+  // The end of the last copy, in the new bytes and in the old ones.
   let start = from
   let way = OLD
   let at = from
@@ -112,7 +113,7 @@ function sameBytes(a: usize, b: usize, aEnd: usize, bEnd: usize): u32 {
   return <u32>(a - from)
 }
 
-/** Notes where in the old bytes each 8 of them lie; of several equal ones the last. Gives how many bits of a hash choose a place. */
+/** Indexes every 8-byte sequence of the old bytes by its hash. Among equal ones the last wins. Returns the table's size in hash bits. */
 function fillTable(oldLength: u32): u32 {
   let bits = MIN_TABLE_BITS
   while ((<usize>4) << bits < POSITIONS_BYTES && (<u32>1) << bits < oldLength) bits++
@@ -122,7 +123,7 @@ function fillTable(oldLength: u32): u32 {
   return bits
 }
 
-/** The place of a table that 8 bytes belong to. */
+/** The table slot for the 8 bytes at `at`. */
 function slotOf(at: usize, shift: u64): usize {
   return POSITIONS + ((<usize>((load<u64>(at) * 0x9e3779b97f4a7c15) >> shift)) << 2)
 }

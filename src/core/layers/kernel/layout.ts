@@ -1,8 +1,8 @@
 /**
- * Where things lie in the memory of the kernel, how much of them fits, and the codes that it answers with: read by TypeScript and by
- * AssemblyScript, which know the same literals and nothing more of each other's language. Addresses and sizes are bytes.
+ * The kernel's memory layout, its capacities and its result codes. Both TypeScript and AssemblyScript read this file, so it contains only
+ * literals. Addresses and sizes are in bytes.
  *
- * Memory that nobody touches takes no room in the machine: areas are as large as the worst case needs.
+ * Untouched memory costs nothing, so each area is as large as the worst case needs.
  */
 
 /** Streams that a layer is taken apart into, in the order in which a section lists them (docs/specs/13-layers.md §2). */
@@ -15,19 +15,19 @@ export const SIZES = 5
 export const WRAP = 6
 export const STREAMS = 7
 
-/** A section ends with the first block after so many bytes, of the blob or of all its streams. */
+/** A section ends at the first block boundary after this many bytes, of the blob or of all its streams. */
 export const SECTION_BYTES = 0x100000
-/** The most bytes that all streams of a section have together, and that a section has of the blob. */
+/** Limit for all streams of a section together, and for a section's bytes of the blob. */
 export const MAX_SECTION_BYTES = 0x180000
 
-/** Tables of the kernel's own end here, or before. */
+/** The kernel's static tables end at or before this address. */
 export const STATIC_END = 0x20000
-/** Where the slices of the streams begin and end: two addresses of 32 bits for each. */
+/** The start and end of each stream's slice: two 32-bit addresses per stream. */
 export const SLICES = 0x20000
-/** The blob's bytes that are being taken apart, with room behind them that may be read, and never counts. */
+/** The blob's bytes that are being taken apart. The room after them may be read but is never used. */
 export const INPUT = 0x21000
 export const INPUT_BYTES = 0x180000
-/** What the blob says when it is unpacked: the last 32 KiB, and room for what one batch of tokens adds. */
+/** The decompressed bytes: the last 32 KiB, and room for the output of one batch of tokens. */
 export const PLAIN = 0x1b0000
 export const PLAIN_BYTES = 0xb0000
 /** The blob's bytes that were put together. */
@@ -36,22 +36,22 @@ export const OUTPUT_BYTES = 0x190000
 /** An area for each stream, each with room for a whole section. */
 export const STREAM_AREAS = 0x400000
 export const STREAM_AREA_BYTES = 0x190000
-/** What of the older layer's streams a difference refers to. */
+/** The ranges of the older layer's streams that a difference refers to. */
 export const OLD = 0xf00000
 export const OLD_BYTES = 0x400000
 /** Copies, or marks, that were found: numbers of 32 bits. */
 export const COPIES = 0x1300000
 export const COPIES_BYTES = 0x300000
-/** Positions in the older layer's bytes by the hash of what is there. */
+/** A hash table of positions in the older layer's bytes. */
 export const POSITIONS = 0x1600000
 export const POSITIONS_BYTES = 0x400000
 /** The kernel's memory in pages of 64 KiB. */
 export const KERNEL_PAGES = 0x1a0
 
-/** Contents for ever: what follows is no tar. In tar blocks; no part of one has more. */
+/** A size in tar blocks that means "contents without end", used once the data turns out not to be a tar. No part of a tar is larger. */
 export const NO_END = 0x10000000000
 
-/** What ended a step of taking apart. */
+/** Reasons why a step of taking apart stopped. */
 export const NEEDS_INPUT = 1
 export const SECTION_IS_FULL = 2
 export const DEFLATE_IS_OVER = 3

@@ -1,4 +1,4 @@
-/** The numbers of `layout.ts` as addresses and counts: there they have no type that AssemblyScript could take for one without a sign. */
+/** The numbers of `layout.ts`, typed as addresses and counts. In `layout.ts` they cannot have AssemblyScript's unsigned types. */
 import * as layout from './layout'
 
 export const STREAMS: u32 = layout.STREAMS

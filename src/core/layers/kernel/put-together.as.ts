@@ -1,9 +1,9 @@
 /**
- * Puts the streams of a section together again: the blob's bytes as they were (docs/specs/13-layers.md §4). It chooses nothing and compresses
- * nothing, for the streams say each token and each code.
+ * Puts the streams of a section together into the blob's original bytes (docs/specs/13-layers.md §4). It makes no choices and does not
+ * compress, because the streams specify every token and every code.
  *
- * Streams may come from another node, and be wrong in any way. Each step takes something from a stream or gives up, so the work is bounded
- * by the size of the streams; what is written is bounded by the area. A section is good if it uses up all of its streams.
+ * The streams may come from another node and may be wrong in any way. Each step consumes input or gives up, so the size of the streams
+ * bounds the work. The output area bounds the writes. A section is valid if it uses up all of its streams.
  */
 import {
   codeOfItem,
@@ -28,20 +28,20 @@ import { BLOCKS, NO_END, OUTPUT, OUTPUT_BYTES, SIZES, SLICES, STREAMS, WRAP } fr
 /** Codes of literals, lengths and distances: code | bits << 16. */
 const LITERALS: usize = memory.data(320 * 4, 64)
 const DISTANCES: usize = memory.data(32 * 4, 64)
-/** For each length − 3, and once more for 258 by its longer code: code and what follows it, with their bits << 32. */
+/** The code and extra bits of each length − 3, with their bit count << 32. The last entry is length 258 in its longer encoding. */
 const LENGTHS: usize = memory.data(257 * 8, 64)
-/** The code of a length − 3; of a distance − 1 below 256, and of the others by their higher bits. */
+/** The symbol for each length − 3, for each distance − 1 below 256, and for larger distances by their higher bits. */
 const lengthCodes: usize = memory.data(256, 16)
 const nearCodes: usize = memory.data(256, 16)
 const farCodes: usize = memory.data(256, 16)
 let isReady = false
 
-/** The most bytes that a token gives. */
+/** The most bytes that a token produces. */
 const TOKEN_BYTES: u32 = 6
 const TAR_BLOCK: i64 = 512
 const NO_MATCH: u32 = 0xffffffff
 
-/** What comes next in the streams. */
+/** The states: which item comes next in the streams. */
 const AT_WRAP = 0
 const AT_PADDING = 1
 const AT_BLOCK = 2
@@ -53,14 +53,14 @@ let place = AT_WRAP
 let bits: u64 = 0
 let bitCount: u32 = 0
 let isLastBlock = false
-/** The part of the tar that tokens belong to now, with what is left of it, as in taking apart. */
+/** Whether the current part of the tar is a header or contents, and its remaining bytes. Taking apart keeps the same two. */
 let isContent: u32 = 0
 let left: i64 = TAR_BLOCK
 
 let to: usize = OUTPUT
 let isBad = false
 
-/** Puts a section together at `OUTPUT`. Gives the number of whole bytes, or −1 for streams that do not fit each other. */
+/** Puts a section together at `OUTPUT`. Returns the number of whole bytes, or −1 if the streams are inconsistent. */
 export function putTogether(): i32 {
   if (!isReady) prepare()
   to = OUTPUT
@@ -86,19 +86,19 @@ export function isWithinBlock(): bool {
 }
 
 /**
- * Where the next section goes on: with `bytesLeft`, and with the codes of a block that goes on, all that the sections before leave behind
- * (docs/specs/13-layers.md §2).
+ * The state in which the next section starts, as bits. Apart from `bytesLeft` and the codes of an unfinished block, a section needs nothing
+ * else from earlier ones (docs/specs/13-layers.md §2).
  */
 export function placeBits(): u32 {
   return (<u32>bits & 127) | (bitCount << 7) | ((<u32>place) << 10) | ((<u32>isLastBlock) << 13) | (isContent << 14)
 }
 
-/** What is left of the tar's part. */
+/** The remaining bytes of the current part of the tar. */
 export function bytesLeft(): f64 {
   return <f64>left
 }
 
-/** Goes on at any place that `placeBits` and `bytesLeft` told; false for one that cannot be. */
+/** Restores a state that `placeBits` and `bytesLeft` returned. Returns false if it is invalid. */
 export function goOnAt(newPlace: u32, newLeft: f64): bool {
   bitCount = (newPlace >> 7) & 7
   bits = newPlace & 127
@@ -113,7 +113,7 @@ function isUsedUp(stream: u32): bool {
   return load<u32>(SLICES + stream * 8) >= load<u32>(SLICES + stream * 8, 4)
 }
 
-/** Bytes around deflate streams; before them the bits that fill a stream's last byte. */
+/** Writes the bytes around deflate streams. If a stream has just ended, its padding bits come first. */
 function putWrap(): void {
   if (place == AT_PADDING) {
     const padding = take(WRAP)
@@ -150,7 +150,7 @@ function putBlockHeader(): void {
   if (kind == 0) return putStored((head & 8) != 0 ? take(BLOCKS) : 0)
   if (kind == 1) takeFixedLengths()
   else putLengths()
-  // Without good lengths there are no codes to make.
+  // Codes can only be made from valid lengths.
   if (isBad || !makeBlockCodes()) {
     isBad = true
     return
@@ -158,7 +158,7 @@ function putBlockHeader(): void {
   place = IN_BLOCK
 }
 
-/** How a block says the lengths of its codes. */
+/** Writes the code lengths of a dynamic block. */
 function putLengths(): void {
   const slot = SLICES + BLOCKS * 8
   const from = <usize>load<u32>(slot)
@@ -209,7 +209,7 @@ function putStored(padding: u32): void {
   place = isLastBlock ? AT_PADDING : AT_BLOCK
 }
 
-/** The tokens of a block that are in this section. */
+/** Writes those tokens of a block that are in this section. */
 function putPiece(): void {
   const record = takeVarint(BLOCKS)
   putTokens(record >> 1)
@@ -219,7 +219,7 @@ function putPiece(): void {
   place = isLastBlock ? AT_PADDING : AT_BLOCK
 }
 
-/** Literals before the next match of each set; `NO_MATCH` where there is none in this section. */
+/** For each set of streams, the number of literals before its next match; `NO_MATCH` if this section has no more. */
 const runs: usize = memory.data(8, 8)
 
 function startRuns(): void {
@@ -252,7 +252,7 @@ function putTokens(count: u64): void {
     const matchEnd = <usize>load<u32>(slot, 20)
     let run = load<u32>(runs + isContent * 4)
     let bytes = left
-    // One set of streams, until the tar's next part.
+    // Stay in one set of streams until the next part of the tar.
     while (rest > 0 && bytes > 0) {
       if (run > 0) {
         let some = min<u64>(min<u64>(run, rest), min<u64>(<u64>bytes, literalEnd - literal))
@@ -262,7 +262,7 @@ function putTokens(count: u64): void {
           return
         }
         const end = literal + <usize>some
-        // Three codes of at most 15 bits fit beside 7 bits that wait.
+        // Three codes of at most 15 bits fit beside 7 pending bits.
         while (literal + 3 <= end) {
           const a = load<u32>(LITERALS + ((<usize>load<u8>(literal)) << 2))
           const b = load<u32>(LITERALS + ((<usize>load<u8>(literal, 1)) << 2))
@@ -310,7 +310,7 @@ function putTokens(count: u64): void {
         }
       }
       const distance = far & 0x7fff
-      // Bit 15 is set for 258 by its longer code, which lies behind those of all lengths.
+      // Bit 15 marks length 258 in its longer encoding, whose entry follows those of all lengths.
       const ofLength = load<u64>(LENGTHS + ((length + (far >> 15)) << 3))
       pending |= (ofLength & 0xffffffff) << pendingCount
       pendingCount += <u32>(ofLength >> 32)
@@ -338,18 +338,18 @@ function putTokens(count: u64): void {
   bitCount = pendingCount
 }
 
-/** The rest of a number whose first byte says that there is more. */
+/** Reads the rest of a varint whose first byte has the continuation bit. */
 function restOfRun(first: u32): u32 {
   return (first & 127) | ((<u32>takeVarint(isContent + 2)) << 7)
 }
 
-/** Goes into the next part of the tar, as the sizes say. */
+/** Moves to the next part of the tar, using the stream of sizes. */
 function turn(): void {
   while (left <= 0) {
     let blocks: i64 = 1
     if (isContent == 0) {
       const size = takeVarint(SIZES)
-      // One that no tar has must not make the sum run over.
+      // An impossible size must not overflow the sum.
       if (size > <u64>NO_END) isBad = true
       else blocks = <i64>size
       if (blocks == 0) blocks = 1
@@ -361,7 +361,7 @@ function turn(): void {
 
 function makeBlockCodes(): bool {
   if (!makeCodes(CODE_LENGTHS, literalCodes, LITERALS)) return false
-  // Codes that the block does not have give no bits, as it is without them in streams that are right.
+  // Symbols that the block does not define produce no bits. Valid streams never use them.
   memory.fill(LITERALS + literalCodes * 4, 0, (288 - literalCodes) * 4)
   if (!makeCodes(CODE_LENGTHS + literalCodes, distanceCodes, DISTANCES)) return false
   memory.fill(DISTANCES + distanceCodes * 4, 0, (32 - distanceCodes) * 4)
@@ -407,7 +407,7 @@ function putBits(value: u32, count: u32): void {
   bitCount &= 7
 }
 
-/** The next byte of a stream; 0 behind its end. */
+/** The next byte of a stream. Past its end, it returns 0 and marks the section as bad. */
 function take(stream: u32): u32 {
   const slot = SLICES + stream * 8
   const from = load<u32>(slot)

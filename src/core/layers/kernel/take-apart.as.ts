@@ -1,11 +1,11 @@
 /**
- * Takes deflate streams apart into the streams of a section (docs/specs/13-layers.md §2, §3): which literals and matches a compressor
- * chose, and the codes and lengths of its blocks. It knows no compressor, so it never guesses.
+ * Takes deflate streams apart into the streams of a section (docs/specs/13-layers.md §2, §3). These record the literals and matches that
+ * the compressor chose, and the codes and lengths of its blocks. Nothing is assumed about the compressor, so nothing is guessed.
  *
- * What a layer says when it is unpacked is needed for one thing: tokens of tar headers go to other streams than those of files' contents,
- * and where a header is, the sizes in the headers before tell. The last 32 KiB of it are kept, which is as far as matches reach.
+ * Tokens of tar headers go to other streams than tokens of file contents. The sizes in the earlier headers tell where the next header is,
+ * so the data must also be decompressed. Only the last 32 KiB are kept, which is as far as matches reach.
  *
- * It goes on where it stopped, however the input is cut, and looks at limits once for many tokens.
+ * The work resumes where it stopped, however the input is cut. Limits are checked once per batch of tokens.
  */
 import {
   bitsAt,
@@ -42,9 +42,12 @@ import {
 } from './memory.as'
 
 /**
- * Tables that a token is looked up in by its next bits. An entry: bits 0 to 5 how many bits the token takes with those that follow its code,
- * 8 to 11 how many the code takes, from 16 on the literal, or the least length or distance. Longer codes are in tables behind, which an
- * entry with `IS_LINK` leads to: bits 8 to 23 are its index.
+ * Lookup tables for tokens, indexed by the next bits. An entry holds:
+ * - bits 0 to 5: the width of the token, including its extra bits;
+ * - bits 8 to 11: the width of its code;
+ * - bits 16 and up: the literal, or the base length or distance.
+ *
+ * Longer codes are in subtables after the main table. An entry with `IS_LINK` has the index of a subtable in bits 8 to 23.
  */
 const LITERAL_BITS: u32 = 11
 const LITERAL_REST_BITS: u32 = 4
@@ -53,19 +56,19 @@ const DISTANCE_BITS: u32 = 9
 const DISTANCE_REST_BITS: u32 = 6
 const DISTANCE_TABLE: usize = memory.data((512 + 32 * 64) * 4, 64)
 const IS_LITERAL: u32 = 1 << 31
-/** No literal and no length: a link, the end of the block, or a code that nothing has. */
+/** Neither a literal nor a length: a link, the end of the block, or an unused code. */
 const IS_SPECIAL: u32 = 1 << 30
 const IS_END: u32 = 1 << 29
 const IS_LINK: u32 = 1 << 28
 const codes: usize = memory.data(288 * 4, 16)
 
-/** The most bytes that a token takes: of the blob, of the streams, and when it is unpacked. */
+/** The most bytes that a token takes in the blob, in the streams, and decompressed. */
 const TOKEN_BYTES: u32 = 6
 const TOKEN_STREAM_BYTES: u32 = 16
 const TOKEN_PLAIN_BYTES: usize = 258
-/** Tokens between two looks at the limits. */
+/** Tokens between two checks of the limits. */
 const BATCH: u32 = 1024
-/** What may be read behind the last bit that counts. */
+/** Bytes that may be read past the last significant bit. */
 const WORD_BYTES: usize = 16
 const WINDOW_BYTES: usize = 32768
 
@@ -82,32 +85,32 @@ let isLastBlock = false
 /** Tokens of the block in this section. */
 let tokens: u32 = 0
 
-/** Where the next byte goes that is unpacked; the part of the tar it is in, with the bytes that are left of it. */
+/** The address of the next decompressed byte, the kind of the tar part that it belongs to, and that part's remaining bytes. */
 let plain: usize = PLAIN
 let isContent: u32 = 0
 let left: i64 = TAR_BLOCK
-/** Blocks that a header announced and that count as headers too: long names, and what pax says of a file. */
+/** Blocks that a header announced and that count as headers too: long names and pax attributes. */
 let moreHeaders: i64 = 0
-/** Literals up to here belong to a match of their stream, or to none: for both sets. */
+/** For each set of streams, the position in its literals at the last match. The next run of literals counts from there. */
 const marks: usize = memory.data(8, 8)
 
-/** There is more input, up to `newEnd`; `isLast`: no more will come. */
+/** Extends the input up to `newEnd`. `isLast` means that no more will come. */
 export function addInput(newEnd: usize, isLast: bool): void {
   end = newEnd
   isInputOver = isLast
 }
 
-/** Where the byte with the next bit lies. */
+/** The address of the byte that holds the next bit. */
 export function inputAt(): usize {
   return at
 }
 
-/** Where the next byte lies that no bit was taken of. */
+/** The address of the next wholly unread byte. */
 export function nextByteAt(): usize {
   return at + (bit > 0 ? 1 : 0)
 }
 
-/** Goes on behind bytes that are no deflate, at the first bit of a byte. */
+/** Skips bytes that are not deflate, and continues at the first bit of the byte at `to`. */
 export function skipInput(to: usize): void {
   at = to
   bit = 0
@@ -122,7 +125,7 @@ export function takePadding(): u32 {
   return padding
 }
 
-/** Begins a section: input that is not used up moves to the front. Gives its new end. */
+/** Begins a section. Moves the unread input to the front and returns its new end. */
 export function beginSection(): usize {
   memory.copy(INPUT, at, end - at)
   end -= at - INPUT
@@ -142,7 +145,7 @@ export function endSection(): void {
   if (isInBlock) endPiece(0)
 }
 
-/** Takes apart what there is; says what it stopped for. */
+/** Takes the available input apart and returns the reason for stopping. */
 export function takeApart(): i32 {
   while (true) {
     if (!isInBlock) {
@@ -160,7 +163,7 @@ export function takeApart(): i32 {
   }
 }
 
-/** The block's record up to the number of its tokens; all of it where the block is stored. */
+/** Writes a block's record, except for the number of its tokens. A stored block is handled whole. */
 function takeBlockHeader(): i32 {
   if (!isInputOver && end - at < MAX_CODES_BYTES) return NEEDS_INPUT
   const head = bitsAt(at, bit, 3)
@@ -215,15 +218,15 @@ function takeStored(head: u32): i32 {
   return 0
 }
 
-/** Takes tokens until their block ends, and its record with it, or something else stops it. */
+/** Takes tokens until the block ends, which completes its record, or until something else stops the work. */
 function takeTokens(): i32 {
   while (true) {
-    // Only after every so many tokens, so that the section ends at the same one however the input is cut.
+    // Check only at multiples of `BATCH`, so that the section ends at the same token however the input is cut.
     const sinceLook = tokens % BATCH
     if (sinceLook == 0 && MAX_SECTION_BYTES - produced() < BATCH * TOKEN_STREAM_BYTES) return SECTION_IS_FULL
     const ready = <u32>(end - at)
     let batch = ready > WORD_BYTES ? min<u32>(BATCH - sinceLook, (ready - <u32>WORD_BYTES) / TOKEN_BYTES) : 0
-    // The last bytes there are: each token is looked at by itself.
+    // Near the end of the input, check each token on its own.
     if (batch == 0) {
       if (!isInputOver) return NEEDS_INPUT
       batch = 1
@@ -239,7 +242,7 @@ function takeTokens(): i32 {
   }
 }
 
-/** Takes up to `count` tokens. Gives 0, `DEFLATE_IS_OVER` for the end of the block, or `IS_DAMAGED`. */
+/** Takes up to `count` tokens. Returns 0, `DEFLATE_IS_OVER` for the end of the block, or `IS_DAMAGED`. */
 function takeBatch(count: u32): i32 {
   let from = at + 7
   let bits = load<u64>(at) >> bit
@@ -291,7 +294,7 @@ function takeBatch(count: u32): i32 {
         result = IS_DAMAGED
         break
       }
-      // The one length that has two codes: the longer one is told by a bit that no distance needs.
+      // Length 258 alone has two encodings. A bit that no distance needs marks the longer one.
       const other: u32 = length == 258 && lengthExtra != 0 ? 0x8000 : 0
       const run = <u32>(literal - mark)
       mark = literal
@@ -332,7 +335,7 @@ function takeBatch(count: u32): i32 {
   return result
 }
 
-/** Copies up to 15 bytes more than the match has; they are written over. */
+/** May copy up to 15 bytes past the end of the match. Later output overwrites them. */
 function copyMatch(to: usize, source: usize, distance: u32, length: u32): void {
   const stop = to + length
   if (distance >= 16) {
@@ -359,7 +362,7 @@ function turnPlace(): usize {
   return plain + <usize>min<i64>(left, 0x1000000)
 }
 
-/** Goes into the next part of the tar: contents follow a header that announces some, a header all else. */
+/** Moves to the next part of the tar. Contents follow a header that announces them; otherwise a header follows. */
 function turn(): void {
   while (left <= 0) {
     let blocks: i64 = 1
@@ -385,7 +388,7 @@ function contentBlocks(header: usize): i64 {
   if (sum == 256) return 0
   if (<u64>sum != octal(header + 148, 8)) return NO_END
   const kind = load<u8>(header + 156)
-  // Links, devices, directories and pipes (1 to 6) have no contents, whatever size their header says.
+  // Links, devices, directories and pipes (1 to 6) have no contents, even if their header gives a size.
   if (kind >= 0x31 && kind <= 0x36) return 0
   const isBinary = (load<u8>(header + 124) & 0x80) != 0
   const size = isBinary ? bswap<u64>(load<u64>(header + 128)) : octal(header + 124, 12)
@@ -408,7 +411,7 @@ function octal(from: usize, length: usize): u64 {
   return value
 }
 
-/** Keeps what matches can reach. */
+/** Slides the window: keeps only the bytes that matches can reach. */
 function slide(): void {
   if (plain < PLAIN + WINDOW_BYTES) return
   memory.copy(PLAIN, plain - WINDOW_BYTES, WINDOW_BYTES)
@@ -445,7 +448,7 @@ function makeTables(): bool {
   return true
 }
 
-/** Enters a code wherever its bits come first. Gives the first free place behind the tables. */
+/** Enters a code in every slot whose index begins with its bits. Returns the first free slot after the tables. */
 function enter(table: usize, mainBits: u32, rest: u32, free: u32, code: u32, bits: u32, entry: u32, link: u32): u32 {
   if (bits <= mainBits) {
     const whole = entry + (bits | (bits << 8))

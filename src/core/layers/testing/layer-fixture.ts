@@ -40,7 +40,7 @@ export function splitInMemory(blob: Uint8Array): SplitLayer {
   }
 }
 
-/** The groups of the difference between two blobs, of `sections` each. */
+/** The groups of the difference between two blobs, each of `sectionsPerGroup` sections. */
 export function differenceOf(older: Uint8Array, newer: Uint8Array, sectionsPerGroup: number = 2): (readonly Uint8Array[])[] {
   const maker = new DifferenceMaker(splitInMemory(older), new LayerKernel())
   const sections = sectionsOf(newer)
@@ -53,7 +53,7 @@ export function differenceOf(older: Uint8Array, newer: Uint8Array, sectionsPerGr
   return groups
 }
 
-/** The sections that an older layer and a difference give, up to the first thing in it that cannot be. */
+/** The sections that an older layer and a difference give, up to the first invalid one. */
 export function joined(old: SplitLayer, groups: readonly (readonly Uint8Array[])[], blobBytes: number): (JoinedSection | 'damaged')[] {
   const reader = new DifferenceReader(old, blobBytes, new LayerKernel())
   const sections: (JoinedSection | 'damaged')[] = []
@@ -71,7 +71,7 @@ export function joined(old: SplitLayer, groups: readonly (readonly Uint8Array[])
   return sections
 }
 
-/** The whole blob; undefined where a section of it is missing or wrong in itself. */
+/** The whole blob; undefined if a section is missing or damaged. */
 export function whole(sections: readonly (JoinedSection | 'damaged')[]): Uint8Array | undefined {
   const parts = sections.map((section) => (section === 'damaged' ? undefined : section.bytes))
   return parts.includes(undefined) ? undefined : concatBytes(parts as Uint8Array[])

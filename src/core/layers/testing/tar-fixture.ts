@@ -1,4 +1,4 @@
-/** For tests: tars as layers have them, and what a rebuild makes of them. */
+/** For tests: tars like those in layers, and the changes that a rebuild makes to them. */
 import { concatBytes, utf8Encode } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
 
@@ -14,7 +14,7 @@ const WORDS = 'the of and to in is that for it as was with be by on not he his b
   ' ',
 )
 
-/** Files that compress as those of programs do, or not at all. */
+/** Random files. Most compress like the files of a program, and some not at all. */
 export function someFiles(random: Random, count: number, meanBytes: number): TarFile[] {
   return Array.from({ length: count }, (_, i) => {
     const length = random.below(2 * meanBytes + 1)
