@@ -1,8 +1,8 @@
 /**
- * What a peer says of itself: to neighbours, which chunks are here; to the tracker, how far it is and who is too slow.
+ * A peer's reports about itself. Neighbours hear which chunks it has. The tracker hears its progress and which peers are too slow.
  *
- * Neighbours are told in batches. In one batch nearly all of them are told the same, what came since the last one, so it is put
- * together once. What a neighbour has already is not left out: ranges without gaps are shorter than ranges without what is known.
+ * Neighbours are told in batches. Nearly all of them get the same batch, the chunks gained since the last one, so it is built once. Chunks
+ * that a neighbour already has are not removed from it, because the gaps would make the list of ranges longer.
  */
 import { MAX_STRIPES } from './frames.ts'
 import type { Neighbour } from './neighbour.ts'
@@ -11,30 +11,30 @@ import { mergeRanges, splitRanges, type Ranges } from './ranges.ts'
 
 /** A neighbour counts as asking for this long after its last request, ms. */
 const ASKING_MS = 1000
-/** A child that has this many more fresh runs waiting than the child with the fewest, for this long, is slower than its stripe. */
+/** A child is slow if, for this long, it has this many more fresh runs waiting than the child with the fewest. */
 const SLOW_CHILD_RUNS = 6
 const SLOW_CHILD_MS = 150
-/** Over how long a peer looks whether it sends as much as its children should get, ms. */
+/** The period over which a peer checks whether it keeps up with sending to its children, ms. */
 const LOAD_PERIOD_MS = 500
-/** The share of what came for children and was not sent on in a period, from which on the peer has too many of them. */
+/** A peer is overloaded when more than this share of the runs queued for its children in a period stays unsent. */
 const OVERLOAD_SHARE = 0.5
 /**
- * Where runs are few, neighbours and tracker are told more rarely, but after this time, ms. What hundreds of peers tell the tracker passes the
- * links of one node, the origin: from 300 peers every two seconds it was half of what 200 kbit/s carry.
+ * When runs are rare, neighbours and tracker are told less often, but at least this often, ms. All announcements to the tracker cross the
+ * origin's link: 300 peers that announced every two seconds filled half of a 200 kbit/s link.
  */
 const MAX_HAVE_PAUSE_MS = 10_000
 const MAX_ANNOUNCE_PAUSE_MS = 15_000
 /** Two announcements to the tracker are at least this long apart, ms. */
 const ANNOUNCE_PAUSE_MS = 50
-/** While multicast brings everything, neighbours are told this much more rarely: they get the same chunks at the same moment. */
+/** While multicast brings everything, neighbours are told this many times less often, since they get the same chunks anyway. */
 const HELD_TIMES = 8
 const MAX_REPORTED = 32
 
 export class Announcements {
   readonly #state: PeerState
-  /** Ranges that came to be here since the last batch for all, in order. */
+  /** The ranges gained since the last batch for all neighbours, in order of arrival. */
   #log: number[] = []
-  /** How many numbers the log has had before. */
+  /** The position of the log's first element: how many numbers were logged before it. */
   #base = 0
   #lastAskedAt = -Infinity
   readonly #startedAt: number
@@ -62,13 +62,13 @@ export class Announcements {
     if (now - this.#lastAskedAt < ASKING_MS) timers.setSooner('fastHave', now + limits.fastHaveIntervalMs)
   }
 
-  /** A neighbour asked for something: it is told quickly from now on. */
+  /** A neighbour made a request. It gets fast announcements from now on. */
   wasAsked(neighbour: Neighbour, now: number): void {
     neighbour.askedAt = now
     this.#lastAskedAt = now
   }
 
-  /** Everything that is here, to a neighbour that has just come. */
+  /** Tells a new neighbour all chunks that are here. */
   tellAll(neighbour: Neighbour): void {
     neighbour.logPosition = this.#base + this.#log.length
     const ranges: number[] = []
@@ -76,13 +76,13 @@ export class Announcements {
     this.#sendHave(neighbour, ranges)
   }
 
-  /** What has come since it was told last. */
+  /** Tells a neighbour the chunks gained since it was last told. */
   tell(neighbour: Neighbour): void {
     if (neighbour.logPosition < this.#base + this.#log.length) this.#sendHave(neighbour, this.#since(neighbour.logPosition))
     neighbour.logPosition = this.#base + this.#log.length
   }
 
-  /** The batch for all; quickly at first, for a small content is over before the slow pace has begun. */
+  /** Sends the batch to all neighbours. The first batches come quickly, because a small content is over before one normal interval. */
   tellEveryone(now: number): void {
     const { timers, limits, pace } = this.#state
     const youngMs = Math.max(limits.fastHaveIntervalMs, (now - this.#startedAt) / 4)
@@ -94,7 +94,7 @@ export class Announcements {
     this.#log = []
   }
 
-  /** The batch for those that are asking. */
+  /** Sends the batch to the neighbours that made a request recently. */
   tellAsking(now: number): void {
     this.#tellThose((neighbour) => now - neighbour.askedAt < ASKING_MS)
   }
@@ -110,7 +110,7 @@ export class Announcements {
         ranges = this.#since(position)
       }
       neighbour.logPosition = end
-      // Who has everything needs to know nothing.
+      // A neighbour that has everything needs no announcements.
       if (!this.#isFull(neighbour)) this.#sendHave(neighbour, ranges)
     }
   }
@@ -131,7 +131,7 @@ export class Announcements {
 
   // ---- to the tracker ----
 
-  /** The tracker is another one or knows nothing: it is told all, at once. */
+  /** The tracker is new or has lost its state, so announce everything at once. */
   startAgain(now: number): void {
     this.#lastKey = ''
     this.announceSoon(now)
@@ -147,7 +147,7 @@ export class Announcements {
     this.announceSoon(now)
   }
 
-  /** A run waits for a child beside others: when they pile up, the tracker should hear of it at once. */
+  /** Called when a run is queued for a child that has a backlog. If the backlog is long, the tracker should hear of it at once. */
   checkChild(child: Neighbour, now: number): void {
     if (child.freshCount() < SLOW_CHILD_RUNS || now - child.freshSince < SLOW_CHILD_MS * this.#state.pace.slowness) return
     if (now - (this.#reportedAt.get(child.id) ?? -Infinity) < LOAD_PERIOD_MS * this.#state.pace.slowness) return
@@ -183,8 +183,8 @@ export class Announcements {
   }
 
   /**
-   * Children that take less than others do of what comes for them; this peer itself, when it does not send what comes. Runs that
-   * pile up at all children alike came in a burst, or are too much for this peer: for that it looks at a longer time.
+   * The peers to report as slow: children with a much longer backlog than the others, and this peer itself if it cannot keep up. An equal
+   * backlog at all children means either a burst or an overload of this peer. Watching a whole period tells the two apart.
    */
   #slowPeers(now: number): string[] {
     let least = Infinity
@@ -193,7 +193,7 @@ export class Announcements {
     const children: Neighbour[] = []
     for (const neighbour of this.#state.neighbours.values()) {
       if (neighbour.subscription === undefined || neighbour.subscription.mask === 0) continue
-      // Who wants nothing sent of what waits is not slow.
+      // A child that has not cleared the waiting runs is not slow.
       if (neighbour.hasFresh() && neighbour.fresh[neighbour.freshHead]! >= neighbour.clearTo) continue
       children.push(neighbour)
       least = Math.min(least, neighbour.freshCount())

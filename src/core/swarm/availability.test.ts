@@ -1,11 +1,11 @@
-/** What is counted of the runs that neighbours have announced. */
+/** The counts of runs that neighbours have announced. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { Bitfield } from '../lib/bitfield.ts'
 import { Availability } from './availability.ts'
 
-/** What it must be: neighbours that have every chunk of the run. */
+/** The expected count: the neighbours that have every chunk of the run. */
 function holdersOf(neighbours: readonly Bitfield[], run: number, runChunks: number, chunks: number): number {
   const first = run * runChunks
   return neighbours.filter((announced) => announced.hasRange(first, Math.min(runChunks, chunks - first))).length

@@ -1,7 +1,8 @@
 /**
- * How many neighbours have announced each run, and since when: what rarest-first and lateness are decided by.
+ * Counts how many neighbours have announced each run, and remembers when it was first announced. Rarest-first picking and the detection of
+ * late runs use these figures.
  *
- * Counts only whole runs, and not the origin's: it has everything, and what only it has is not there to be relayed yet.
+ * Only whole runs count. The origin does not count: it has everything, and a run that only the origin has cannot be relayed yet.
  */
 import type { Bitfield } from '../lib/bitfield.ts'
 
@@ -9,7 +10,7 @@ export class Availability {
   readonly runChunks: number
   #holders: Uint16Array
   #seenAt: Float64Array
-  /** Runs that were ever known to be somewhere else. */
+  /** The number of runs ever known to be at another peer. */
   seenRuns = 0
 
   constructor(runChunks: number) {
@@ -35,25 +36,25 @@ export class Availability {
     return this.#holders[run] ?? 0
   }
 
-  /** When the run was first known to be somewhere, ms; 0 while it is not. */
+  /** When the run was first known to be at another peer, ms; 0 until then. */
   seenAt(run: number): number {
     return this.#seenAt[run] ?? 0
   }
 
-  /** The run is said to be with a peer that is not a neighbour yet. */
+  /** Notes that a peer that is not a neighbour yet is said to have the run. */
   markSeen(run: number, now: number): void {
     if (run < this.#seenAt.length) this.#see(run, now)
   }
 
   /**
-   * Sets a range in what a neighbour has announced, and counts the runs that this makes whole; `chunks` is where the last run ends,
-   * Infinity while that isn't known.
+   * Adds a range to a neighbour's announced chunks, and counts the runs that it completes. `chunks` is the end of the last run, or Infinity
+   * while that is unknown.
    */
   announce(announced: Bitfield, first: number, count: number, chunks: number, now: number): void {
     const size = this.runChunks
     const end = first + count
     const isNew = announced.nextSet(first) >= end
-    // In order and without gaps is how announcements mostly come: then all runs inside of the range are new as wholes.
+    // Fast path: announcements mostly come in order, without overlap. Then every run inside the range is wholly new.
     const wholeFrom = isNew ? Math.ceil(first / size) : Infinity
     const wholeTo = isNew ? (end === chunks ? Math.ceil(end / size) : Math.floor(end / size)) : 0
     const lastRun = Math.floor((end - 1) / size)
@@ -72,7 +73,7 @@ export class Availability {
     if (isNew) announced.setRange(first, count)
   }
 
-  /** Counts every whole run of a neighbour's record, as when runs are cut anew. */
+  /** Counts every whole run that a neighbour has announced. Used when the run size changes. */
   add(announced: Bitfield, chunks: number, now: number): void {
     this.#eachWhole(announced, chunks, (run) => this.addRun(run, now))
   }

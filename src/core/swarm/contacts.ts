@@ -1,16 +1,16 @@
 /**
- * Whom a peer may connect to and whom it should: addresses it was told, who is the origin, who was dropped and for how long.
+ * Decides which peers this one may and should connect to. It remembers the addresses it was told, the origin, and the bans.
  *
- * The tracker's plan says whom to connect to while there is a tracker. Without one, neighbours name each other's neighbours
- * (`peers`), and a peer follows that up until it has enough. An address that did not answer is left alone for a while, so that
- * made-up addresses cost a bounded number of attempts (docs/specs/02-swarm.md §7).
+ * While there is a tracker, its plan names the peers to connect to. Without one, neighbours name their own neighbours (`peers`), and a peer
+ * connects to these until it has enough. An address that did not answer is left alone for a while, so made-up addresses cost a bounded
+ * number of attempts (docs/specs/02-swarm.md §7).
  */
 import type { NamedPeer, PeerAddress } from './frames.ts'
 import type { PeerLimits } from './peer-types.ts'
 
-/** Attempts to connect that may be under way because a neighbour named the peer. */
+/** Limit for concurrent attempts to connect to peers that neighbours named. */
 const MAX_PENDING = 8
-/** Addresses remembered because they did not answer. */
+/** Limit for remembered addresses that did not answer. */
 const MAX_UNREACHABLE = 256
 const UNREACHABLE_MS = 30_000
 const MAX_ORIGIN_PAUSE_MS = 16_000
@@ -21,11 +21,11 @@ export class Contacts {
   /** Addresses by id, from the plan. */
   #planned: Map<string, string> = new Map()
   readonly #origins: Map<string, string> = new Map()
-  /** Until when a peer is not wanted as a neighbour, ms. */
+  /** The end of each peer's ban, ms. */
   readonly #banned: Map<string, number> = new Map()
-  /** Until when a peer that could not be reached is not tried again, ms. */
+  /** When each unreachable peer may be tried again, ms. */
   readonly #unreachable: Map<string, number> = new Map()
-  /** Attempts under way because a neighbour named the peer. */
+  /** Peers that a neighbour named and that are being dialled. */
   readonly #pending: Set<string> = new Set()
   #originTriedAt = -Infinity
   #originPauseMs: number
@@ -53,7 +53,7 @@ export class Contacts {
     return this.#planned.has(id)
   }
 
-  /** Its address, as the plan has it. */
+  /** The peer's address according to the plan. */
   addressOf(id: string): string | undefined {
     return this.#planned.get(id)
   }
@@ -83,7 +83,7 @@ export class Contacts {
     if (this.#unreachable.size < MAX_UNREACHABLE) this.#unreachable.set(id, now + UNREACHABLE_MS)
   }
 
-  /** The origin to connect to for what only it may have; undefined if there is none or it was tried lately. */
+  /** The origin to connect to for chunks that no other peer has; undefined if there is none or it was tried recently. */
   originToTry(isNeighbour: (id: string) => boolean, now: number): NamedPeer | undefined {
     if (now - this.#originTriedAt < this.#originPauseMs) return undefined
     for (const [id, address] of this.#origins) {
@@ -95,7 +95,7 @@ export class Contacts {
     return undefined
   }
 
-  /** Which of the peers that a neighbour named to connect to, as long as there are fewer neighbours than wanted. */
+  /** Chooses which of the peers that a neighbour named to connect to, up to the wanted number of neighbours. */
   follow(named: readonly NamedPeer[], neighbours: ReadonlyMap<string, unknown>, now: number): NamedPeer[] {
     const chosen: NamedPeer[] = []
     for (const peer of named) {

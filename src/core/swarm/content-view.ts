@@ -1,7 +1,7 @@
 /**
- * What the swarm's machines need of a content: how many chunks are known, how long they are, and whether bytes are right.
+ * The swarm machines' view of a content: how many chunks are known, how long they are, and whether given bytes are right.
  *
- * The agent's view is a manifest with its store; the simulator's is a list of lengths without any bytes.
+ * In the agent the view is a manifest with its store. In the simulator it is a list of lengths without any bytes.
  */
 import type { WireError } from '../wire/wire-error.ts'
 import type { ManifestPart } from './frames.ts'
@@ -11,17 +11,17 @@ export interface ContentView {
   readonly knownChunks: number
   /** No entry will be added any more. */
   readonly isComplete: boolean
-  /** Chunks in a run, as far as this node can tell by itself. */
+  /** Chunks per run, as this node computes it without a plan. */
   readonly runChunks: number
-  /** Bytes of `count` chunks from `first` on; all of them known. */
+  /** Total length of `count` known chunks from `first` on. */
   rangeBytes(first: number, count: number): number
-  /** The first chunk of the range whose bytes are not what the manifest says, or -1. */
+  /** The first chunk of the range whose bytes do not match the manifest, or -1. */
   verify(first: number, count: number, payload: Uint8Array): number
   /** Takes a part of the manifest from another node. */
   acceptManifest(part: ManifestPart): WireError | undefined
   /**
-   * What to send next to a node that knows `fromChunk` entries: at most one segment or page, before it header or root unless
-   * `hasHead`, after it the seal, if there is one, unless `hasSeal`. No parts: nothing to send now.
+   * The next parts for a node that knows `fromChunk` entries: the header or root (unless `hasHead`), at most one segment or page, and the
+   * seal if there is one (unless `hasSeal`). An empty list means that there is nothing to send now.
    */
   manifestParts(fromChunk: number, hasHead: boolean, hasSeal: boolean): ManifestParts
 }

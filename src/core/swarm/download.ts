@@ -1,13 +1,14 @@
 /**
- * What a peer asks its neighbours for: the runs that no subscription brings, or that one brings too late.
+ * Decides which runs a peer requests from its neighbours: those that no subscription brings, and those that one brings too late.
  *
- * A run is covered while the parent of its stripe is there and has not said that it leaves the run to others. Runs that are not
- * covered are asked for at once, the rarest first, ties by chance, each from the neighbour that should bring it soonest. Covered
- * ones are left to the parent unless they are late (`lateness.ts`). Few late ones are asked for at a time while the stream flows,
- * for what is asked for takes the place of what would be sent unasked. Towards the end nothing flows any more, and what is missing
- * is asked of whoever has it; the very last of it twice.
+ * A run is covered while the parent of its stripe is connected and has not withheld it. Uncovered runs are requested at once, rarest first,
+ * with ties broken at random. Each goes to the neighbour that should deliver it soonest.
  *
- * What is under way altogether follows the rate at which this peer receives, so that a slow one does not wait for its own queue.
+ * Covered runs are left to the parent unless they are late (`lateness.ts`). While the stream flows, only a few late runs are requested at a
+ * time, because requested runs compete with pushed ones. Near the end nothing flows any more, so every late run is requested from any
+ * neighbour that has it. The very last runs are requested twice.
+ *
+ * The total of outstanding requests follows this peer's receive rate, so that a slow peer does not wait behind its own queue.
  */
 import type { Ranges } from './ranges.ts'
 import { Lateness } from './lateness.ts'
@@ -15,12 +16,12 @@ import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
 import { Requests } from './requests.ts'
 
-/** What the peer machine does for its downloads. */
+/** The services that downloads need from the peer machine. */
 export interface DownloadHost {
-  /** Something is missing that only the origin may have. */
+  /** Connects to the origin, because a run is missing that no neighbour has. */
   reachOrigin(now: number): void
   drop(id: string, reason: string, untilMs: number): void
-  /** Says to a neighbour what is here and it was not told yet. */
+  /** Sends a neighbour its pending announcements. */
   tell(neighbour: Neighbour): void
 }
 
@@ -29,7 +30,7 @@ const ORIGIN_HANDICAP_MS = 1e6
 const MAX_LATE_RUNS = 8
 /** How long the tracker has to name another parent before the runs of a lost one are asked for, ms. */
 const PLAN_GRACE_MS = 300
-/** Bytes under way at the least, and what arrives in this time at the most, ms. */
+/** Limit for outstanding bytes: as many as arrive in `OUTSTANDING_MS`, but at least the minimum. */
 const MIN_OUTSTANDING_BYTES = 1024 * 1024
 const OUTSTANDING_MS = 500
 /** The least time between two picks, ms. */
@@ -42,14 +43,14 @@ export class Downloads {
   readonly #host: DownloadHost
   readonly #requests: Requests
   readonly #lateness: Lateness
-  /** Runs that their parent won't send: it said so, or was told that they come from elsewhere. */
+  /** Runs that their parent will not send: it withheld them, or this peer cancelled them there. */
   readonly #withheld: Set<number> = new Set()
-  /** Chunks that somebody on this node needs next. */
+  /** Chunks that a reader on this node needs next. */
   #wanted: Ranges = []
-  /** By neighbour: runs that it was asked for, and told while held that they are not needed. */
+  /** For each neighbour, the requested runs that were cancelled because a hold began. */
   readonly #takenBack: Map<string, number[]> = new Map()
   #pickedAt = -Infinity
-  /** What arrives, bytes per ms, smoothed; and what has arrived since `#ratedAt`. */
+  /** The smoothed receive rate, bytes per ms, and the bytes received since `#ratedAt`. */
   #rate = 0
   #ratedAt: number
   #arrivedBytes = 0
@@ -71,9 +72,9 @@ export class Downloads {
     return this.#requests.count
   }
 
-  // ---- what happened ----
+  // ---- events ----
 
-  /** Runs are about to be cut in another way. */
+  /** Forgets all state about runs, for example because the run size is about to change. */
   reset(): void {
     this.#requests.reset()
     this.#lateness.reset()
@@ -81,7 +82,7 @@ export class Downloads {
     this.#takenBack.clear()
   }
 
-  /** There is a plan; `last` are the parents of the one before. */
+  /** A new plan has arrived. `last` are the parents of the previous one. */
   planned(last: readonly (string | undefined)[], now: number): void {
     const changed = this.#state.parents.map((parent, stripe) => parent !== last[stripe])
     this.#lateness.planned(changed, now)
@@ -100,7 +101,7 @@ export class Downloads {
     }
   }
 
-  /** A neighbour said that it does not have what it was asked for. */
+  /** A neighbour said that it lacks a run that was requested from it. */
   refused(neighbour: Neighbour, run: number, now: number): void {
     this.#requests.refused(neighbour, run, now)
   }
@@ -128,7 +129,7 @@ export class Downloads {
     if (this.#requests.arrived(neighbour, run, now) && !state.isDone) this.pickSoon(now)
   }
 
-  /** Chunks came by another way than from a neighbour. */
+  /** Chunks arrived by another route than from a neighbour. */
   brought(firstChunk: number, count: number, now: number): void {
     const state = this.#state
     if (this.#requests.size === 0 && this.#withheld.size === 0) return
@@ -139,13 +140,13 @@ export class Downloads {
     }
   }
 
-  /** Somebody on this node needs these chunks next. */
+  /** A reader on this node needs these chunks next. */
   want(ranges: Ranges, now: number): void {
     this.#wanted = ranges
     if (ranges.length > 0) this.pickSoon(now)
   }
 
-  /** Another way is about to bring all that is missing: what was asked for is taken back. */
+  /** Another route is about to bring the missing chunks, so all requests are cancelled. */
   held(): void {
     for (const neighbour of this.#state.neighbours.values()) {
       if (neighbour.outstanding.size === 0) continue
@@ -154,10 +155,10 @@ export class Downloads {
     this.#requests.reset()
   }
 
-  /** The other way brings nothing more: what parents did not send meanwhile is nobody's fault. */
+  /** The hold has ended. Parents are not to blame for the runs that they did not send during it. */
   released(now: number): void {
     this.#lateness.released(now)
-    // Whoever was told that a run is not needed counts it as served, and leaves it out later, too, even as a parent.
+    // A neighbour counts a cancelled run as served and would never send it, even as a parent. `lost` undoes that.
     for (const [id, runs] of this.#takenBack) {
       const missing = runs.filter((run) => !this.#state.hasRun(run))
       if (missing.length > 0 && this.#state.neighbours.has(id)) {
@@ -168,7 +169,7 @@ export class Downloads {
     this.pickSoon(now)
   }
 
-  /** More of the content was looked for on this node's own disk: the rest of that may be asked for. */
+  /** The search on this node's own disk has advanced, so more runs may be requested. */
   cleared(now: number): void {
     if (this.#state.neighbours.size > 0 && this.#hasUncovered()) this.pickSoon(now)
   }
@@ -190,7 +191,7 @@ export class Downloads {
       this.#arrivedBytes = 0
     }
     const { pace, limits, content } = this.#state
-    // Where the content still grows, few runs can be the source's doing: then the links are slow only if runs take long to come.
+    // In a growing content, rare runs may be due to the source. The links then count as slow only if runs take long to arrive.
     const isPacedByLinks = content.isComplete && this.#state.options.isLive !== true
     pace.limit(isPacedByLinks ? Infinity : this.#lateness.usualMs / limits.minLateMs)
     if (this.#state.heldFrom === 0) return
@@ -206,7 +207,7 @@ export class Downloads {
 
   // ---- picking ----
 
-  /** Asks for what should be asked for now. */
+  /** Sends the requests that are due now. */
   pick(now: number): void {
     const state = this.#state
     this.#pickedAt = now
@@ -248,7 +249,7 @@ export class Downloads {
     for (const [neighbour, runs] of orders) this.#send(neighbour, runs)
   }
 
-  /** What is needed here next, and the plan brings much later. */
+  /** Runs that a reader needs next and that the plan would bring much later. */
   #wantedRuns(): number[] {
     const { runChunks, content } = this.#state
     const runs: number[] = []
@@ -261,7 +262,7 @@ export class Downloads {
     return runs
   }
 
-  /** Whether anybody may be asked for one more run, whatever it is; a slow peer's neighbours mostly may not. */
+  /** Whether any neighbour can take one more request. At a slow peer, usually none can. */
   #canAnyTake(now: number): boolean {
     for (const { snubbedUntil, outstandingBytes, windowBytes } of this.#state.neighbours.values()) {
       if (snubbedUntil <= now && outstandingBytes < windowBytes) return true
@@ -280,11 +281,11 @@ export class Downloads {
     if (state.parents.length === 0 || this.#withheld.has(run)) return false
     const stripe = state.stripeOf(run)
     if (state.parentOf(stripe) !== undefined) return true
-    // A parent that is being connected to, or was lost: there will be one in a moment.
+    // The parent is being dialled or was just lost. There will be one in a moment.
     return state.isTrackerUp && state.parents[stripe] !== undefined && now - this.#lateness.changedAt(stripe) < PLAN_GRACE_MS
   }
 
-  /** Runs to ask for that no parent brings, in the order to ask. */
+  /** The runs that no parent brings, in the order in which to request them. */
   #uncovered(now: number): number[] {
     const { availability, limits, random } = this.#state
     const runs: { run: number; key: number }[] = []
@@ -296,7 +297,7 @@ export class Downloads {
     return runs.sort((a, b) => a.key - b.key).map(({ run }) => run)
   }
 
-  /** The origin is asked only for what nobody else turns out to have. */
+  /** The origin is asked for a run only after other peers have had time to announce it. */
   #mayAskOrigin(run: number, now: number): boolean {
     const { availability, limits, parents } = this.#state
     if (parents.length === 0) return true
@@ -326,7 +327,7 @@ export class Downloads {
     return best?.isOrigin && hasOthers && !isOld ? undefined : best
   }
 
-  /** The end of a content: what has waited longest is asked of a second neighbour. */
+  /** Endgame: requests that have waited long are repeated at a second neighbour. */
   #pickDoubles(now: number): void {
     const state = this.#state
     if (this.#requests.size === 0 || !state.content.isComplete) return
@@ -344,7 +345,7 @@ export class Downloads {
 
   // ---- asking ----
 
-  /** Runs of these stripes that others were asked for: the new parent need not send them. */
+  /** Tells a new parent not to send those runs of its stripes that are already requested. */
   cancelAsked(parent: Neighbour, mask: number): void {
     const state = this.#state
     const runs = [...this.#requests.runs()].filter((run) => (mask >>> state.stripeOf(run)) & 1)
@@ -353,7 +354,7 @@ export class Downloads {
     state.send(parent.id, { type: 'cancel', ranges: state.rangesOf(runs) })
   }
 
-  /** Asks a neighbour for runs, and tells the parents that would send them that they need not. */
+  /** Requests runs from a neighbour, and cancels them at the parents that would push them. */
   #send(neighbour: Neighbour, runs: number[]): void {
     const state = this.#state
     const ranges: number[] = []

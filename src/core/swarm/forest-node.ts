@@ -1,6 +1,4 @@
-/**
- * The nodes, zones and edges of a `StripeForest`, and the sums that are kept with them. What goes where is decided there.
- */
+/** The nodes, zones and edges of a `StripeForest`, with the counters that depend on them. The forest decides where nodes go. */
 import { assert } from '../lib/assert.ts'
 
 export interface ForestNode {
@@ -12,15 +10,15 @@ export interface ForestNode {
   /** By stripe. */
   readonly parents: (ForestNode | undefined)[]
   readonly children: Set<ForestNode>[]
-  /** Edges from the origin, or from a peer that has everything: that one is 0 deep. */
+  /** Distance in edges from the origin, or from a peer that has everything. Such a peer has depth 0. */
   readonly depths: number[]
-  /** Children in all stripes, slow ones left out: they take next to nothing. */
+  /** Children in all stripes. Slow children do not count, because they take almost nothing. */
   used: number
   /** Slow children in all stripes. */
   usedBySlow: number
-  /** It takes little of what is sent to it; then it passes on little, too. */
+  /** It receives slowly, and so it also relays little. */
   isSlow: boolean
-  /** It may have children; not so one that turned out to send little. */
+  /** It may have children. False for a node that turned out to send too little. */
   canPassOn: boolean
   isComplete: boolean
   haveBytes: number
@@ -30,22 +28,22 @@ export interface ForestNode {
 
 export interface ForestZone {
   readonly name: string
-  /** The stripe that it passes on to other zones. */
+  /** The stripe that this zone relays to other zones. */
   readonly innerStripe: number
   readonly members: Set<ForestNode>
-  /** By stripe: the members that get it from outside of the zone; one, where that is possible. */
+  /** For each stripe, the members that get it from outside the zone. There is only one where possible. */
   readonly gateways: Set<ForestNode>[]
   /** Edges to other zones, by stripe. */
   readonly outgoing: number[]
   /** Members that can pass on, by the stripe in which they are inner nodes. */
   readonly inner: number[]
-  /** Children in a stripe in which their parent is no inner node, by stripe. */
+  /** For each stripe, the children whose parent is not an inner node of that stripe. */
   readonly lent: number[]
   /** Members with more children than slots. */
   readonly overloaded: Set<ForestNode>
 }
 
-/** The depth of what hangs on nothing. */
+/** The depth of a node that is not connected to a root. */
 export const UNATTACHED = 1e9
 
 export function forestZone(name: string, stripes: number, innerStripe: number): ForestZone {
@@ -74,7 +72,7 @@ export function forestNode(id: string, zone: ForestZone, isOrigin: boolean, inne
   }
 }
 
-/** Whether the node has slots for children in this stripe by right, not by lending. */
+/** Whether the node's slots belong to this stripe. In other stripes it can only lend them. */
 export function isHost(node: ForestNode, stripe: number): boolean {
   return node.canPassOn && !node.isOrigin && (node.isComplete || node.innerStripe === stripe)
 }
@@ -112,7 +110,7 @@ export function link(parent: ForestNode, child: ForestNode, stripe: number): voi
   setDepth(child, stripe, parent.depths[stripe]! + 1)
 }
 
-/** Takes the edge to the node's parent away, if there is one; what hangs on the node stays with it. */
+/** Removes the edge to the node's parent, if there is one. The node keeps its subtree. */
 export function unlink(child: ForestNode, stripe: number): void {
   const parent = child.parents[stripe]
   if (parent === undefined) return
@@ -122,7 +120,7 @@ export function unlink(child: ForestNode, stripe: number): void {
   setDepth(child, stripe, UNATTACHED)
 }
 
-/** Changes what the sums are made of: they are taken away before and added after. */
+/** Changes properties of a node that the counters depend on. The node's share is subtracted before and added back after. */
 export function changing(node: ForestNode, change: () => void): void {
   recount(node, -1)
   change()
@@ -153,7 +151,7 @@ function count(parent: ForestNode, child: ForestNode, stripe: number, by: number
   if (!parent.isOrigin && !isHost(parent, stripe)) parent.zone.lent[stripe]! += by
 }
 
-/** Sets a node's depth and that of all below it; who has everything depends on nobody. */
+/** Sets the depth of a node and its subtree. A complete peer depends on no parent and stays at depth 0. */
 export function setDepth(node: ForestNode, stripe: number, depth: number): void {
   node.depths[stripe] = node.isComplete ? 0 : depth
   if (node.isComplete && depth > 0) return

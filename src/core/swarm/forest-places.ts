@@ -1,13 +1,14 @@
 /**
- * Where a node of a `StripeForest` should hang, and who could make room for it: looks at the trees and changes nothing.
+ * Finds the best place for a node in a `StripeForest`, and the nodes that could make room for it. It never changes the trees.
  *
- * Candidates are compared by a score, the lowest wins: depth first of all, with large constants added for what weighs more than any depth.
+ * Candidates are compared by a score, and the lowest wins. The score is the depth, plus large constants for faults that matter more than
+ * any depth.
  */
 import { crossingChildren, freeSlots, isHost, outgoingOf, UNATTACHED, type ForestNode, type ForestZone } from './forest-node.ts'
 
-/** Children of a node in other zones, in one stripe: more are given only where there is no choice. */
+/** Limit for a node's children in other zones, per stripe. It is exceeded only if there is no choice. */
 export const MAX_CROSSING_CHILDREN = 2
-/** Of the nodes with free slots so many are looked at for a swap. */
+/** A search for a swap tries this many nodes with free slots. */
 const MAX_SWAP_TRIES = 4
 /** How much deeper a place may be before a lent slot is preferred. */
 const LENDING_DEPTH = 3
@@ -50,17 +51,17 @@ export class ForestPlaces {
     return best
   }
 
-  /** Whether a peer has so much less than another one that it should not stand above it. */
+  /** Whether `parent` has so much less of the content than `node` that it should not be above it. */
   isBehind(parent: ForestNode, node: ForestNode): boolean {
     return !parent.isComplete && parent.haveBytes + this.#slackBytes < node.haveBytes
   }
 
-  /** How bad a candidate is as a parent, by what is the same for all kinds of edges. */
+  /** The penalties of a candidate parent that apply to all kinds of edges. */
   #faults(candidate: ForestNode, node: ForestNode, stripe: number): number {
     return (candidate.lateStripes.includes(stripe) ? FAR : 0) + (this.isBehind(candidate, node) ? BEHIND : 0)
   }
 
-  /** The best parent with a slot for the node, in its zone, or outside where the zone has no gateway yet. */
+  /** The best parent with a free slot in the node's zone. If there is none and the zone has no gateway yet, the best one outside. */
   bestParent(node: ForestNode, stripe: number, avoid: ForestNode | undefined): ForestNode | undefined {
     const inside = this.bestInside(node, stripe, avoid)
     if (inside !== undefined) return inside
@@ -122,7 +123,7 @@ export class ForestPlaces {
     return (zone.innerStripe === stripe ? 0 : 20) + (spare > 0 ? 0 : 100 * (1 - spare))
   }
 
-  /** No slot is free: the node that the fewest others hang on, among those of the zone, else the origin. */
+  /** The fallback when no slot is free: the least loaded node of the zone, else a node of another zone, else the origin. */
   leastLoaded(node: ForestNode, stripe: number): ForestNode {
     let best: ForestNode | undefined
     let bestScore = Infinity
@@ -130,7 +131,7 @@ export class ForestPlaces {
       if (candidate === node || candidate.depths[stripe]! >= UNATTACHED) continue
       const depth = candidate.depths[stripe]!
       const load = candidate.used + candidate.usedBySlow
-      // Among those that pass on little, a tree of them.
+      // If only weak nodes are left, arrange them as a tree.
       const score = !candidate.canPassOn ? BEHIND + FAR * Math.max(0, load - this.#stripes + 1) + depth : FAR * load - depth
       if (score >= bestScore) continue
       best = candidate
@@ -140,8 +141,8 @@ export class ForestPlaces {
   }
 
   /**
-   * Whose place the node should take: a gateway's that passes on little, or the highest leaf's of a stripe in which it is an inner node, where
-   * that is higher than below `parent`.
+   * The node that `node` should displace, if any. That is a weak gateway. Or, in a stripe where `node` is an inner node, it is the highest
+   * leaf, provided that this place is higher than the one below `parent`.
    */
   placeToTake(node: ForestNode, stripe: number, parent: ForestNode | undefined): ForestNode | undefined {
     if (!node.canPassOn) return undefined
@@ -162,8 +163,8 @@ export class ForestPlaces {
   }
 
   /**
-   * A way to relieve a node of a child where no free slot is fit for any of its children: the child goes to a host whose own child
-   * goes to the free slot. The one that leaves the trees lowest.
+   * Finds a way to take a child from a node when no free slot suits any of its children. The child moves to a host, and one of the host's
+   * children moves to the free slot. Returns the swap that keeps the trees lowest.
    */
   findSwap(node: ForestNode): Swap | undefined {
     const { members } = node.zone
@@ -190,7 +191,7 @@ export class ForestPlaces {
     return best
   }
 
-  /** A leaf of the node's zone that `node` can stand above, not one of `avoid`'s. */
+  /** The highest leaf of the node's zone that `node` may stand above. Children of `avoid` are skipped. */
   highestLeaf(node: ForestNode, stripe: number, avoid: ForestNode): ForestNode | undefined {
     let best: ForestNode | undefined
     for (const candidate of node.zone.members) {
@@ -203,7 +204,7 @@ export class ForestPlaces {
     return best
   }
 
-  /** The gateway of a zone whose place the first node of a zone should take that passes this stripe on to others. */
+  /** For the first node of a zone that relays this stripe to other zones: the gateway of another zone whose place it should take. */
   #zoneToDisplace(node: ForestNode, stripe: number, depth: number): ForestNode | undefined {
     const isRoot = (zone: ForestZone): boolean => zone === this.#originZone
     if (!isRoot(node.zone) && node.zone.innerStripe !== stripe) return undefined
@@ -234,12 +235,12 @@ function childrenOf(node: ForestNode): { child: ForestNode; stripe: number }[] {
   return node.children.flatMap((children, stripe) => [...children].filter((child) => !child.isSlow).map((child) => ({ child, stripe })))
 }
 
-/** How high a tree gets by an edge, and how much it is in the way of others. */
+/** The cost of an edge: the height that it gives the tree, plus a penalty if it needs a lent slot. */
 function heightOf(parent: ForestNode, child: ForestNode, stripe: number): number {
   return parent.depths[stripe]! + child.children[stripe]!.size + (isHost(parent, stripe) ? 0 : LENDING_DEPTH)
 }
 
-/** A child in the node's own zone that nothing hangs on, rather one in a stripe for which it has lent the slot. */
+/** A child in the node's own zone that is a leaf. A child in a lent slot is preferred. */
 export function movableChild(node: ForestNode): { child: ForestNode; stripe: number } | undefined {
   let found: { child: ForestNode; stripe: number } | undefined
   node.children.forEach((children, stripe) => {
@@ -251,7 +252,7 @@ export function movableChild(node: ForestNode): { child: ForestNode; stripe: num
   return found
 }
 
-/** Whether a node hangs on another one, directly or not, or is it. */
+/** Whether `node` is `ancestor` or one of its descendants. */
 export function isBelow(node: ForestNode, ancestor: ForestNode, stripe: number): boolean {
   for (let at: ForestNode | undefined = node; at !== undefined; at = at.parents[stripe]) if (at === ancestor) return true
   return false

@@ -1,6 +1,6 @@
 /**
- * Every frame about a content: what is said arrives, and bytes that nobody honest sends (cut off, longer, changed, made up) give an error
- * or another frame that could have been sent. Nothing throws, and nothing is allocated by a length that was not checked (§2, §7).
+ * Tests every frame about a content. Valid messages survive a round trip. Hostile bytes (truncated, extended, changed, made up) give an
+ * error or another valid frame. Nothing throws, and nothing is allocated by an unchecked length (§2, §7).
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -30,7 +30,7 @@ import { splitRanges, type Ranges } from './ranges.ts'
 
 type Control = Exclude<SwarmMessage, { type: 'data' }>
 
-// ---- what may be said ----
+// ---- valid messages ----
 
 /** Plain objects, as decoders make them. */
 function record<T>(fields: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
@@ -113,7 +113,7 @@ function frameOf(message: SwarmMessage): Frame {
   return { frameType: frameTypeOf(message), body: encodeFrame(0, message).subarray(FRAME_HEADER_BYTES) }
 }
 
-/** Bytes are refused for good, or are what their message is encoded as. */
+/** Bytes must either be refused, or be the exact encoding of their message. */
 function check({ frameType, body }: Frame): void {
   const message = decodeBody(frameType, body)
   if (isWireError(message)) {
@@ -122,7 +122,7 @@ function check({ frameType, body }: Frame): void {
   } else assert.equal(toHex(frameOf(message).body), toHex(body))
 }
 
-// ---- what an honest node says ----
+// ---- honest input ----
 
 for (const [type, arbitrary] of Object.entries(CONTROL)) {
   test(`a ${type} arrives as it was said`, () => {
@@ -202,9 +202,9 @@ test('each type has its greatest length, and types that do not exist have none',
   }
 })
 
-// ---- what others send ----
+// ---- hostile input ----
 
-/** One of each type, as a peer in order sends them. */
+/** One message of each type, as a correct peer sends them. */
 const RECORDED: readonly SwarmMessage[] = [
   { type: 'open', swarmId: new Uint8Array(32).fill(7) },
   { type: 'subscribe', runChunks: 16, stripes: 4, mask: 0b101, manifestFrom: 300 },
@@ -241,7 +241,7 @@ const RECORDED: readonly SwarmMessage[] = [
   { type: 'close', reason: 'the agent stops' },
 ]
 
-/** Their bodies may end anywhere: the rest is a payload, or bytes that somebody else decodes. */
+/** These bodies may end anywhere, because their last field is a payload or opaque bytes. */
 const OPEN_ENDED = new Set(['data', 'manifest', 'invite'])
 
 for (const message of RECORDED) {
@@ -270,7 +270,7 @@ for (const message of RECORDED) {
   })
 }
 
-/** One fault: bytes put over others, cut out, put in between, or the greatest numbers there are. */
+/** One fault: bytes are overwritten, cut out or inserted, or the largest possible numbers are put in. */
 const fault = record({
   kind: fc.constantFrom('set', 'cut', 'insert', 'huge'),
   at: fc.nat(),

@@ -1,11 +1,11 @@
 /**
- * The swarm protocol's frames: what two nodes say to each other about the contents they exchange.
+ * The frames of the swarm protocol: the messages between two nodes about the contents that they exchange.
  *
- * A connection carries frames of `u32 body length | u8 type | u8 zero | u16 channel | body` (docs/specs/02-swarm.md §2).
- * A channel stands for one content on one connection; each side names its own channels by `open`. This file turns bodies
- * into messages and back. It knows no socket; cutting a byte stream into frames is the link's work.
+ * A connection carries frames of `u32 body length | u8 type | u8 zero | u16 channel | body` (docs/specs/02-swarm.md §2). A channel stands
+ * for one content on one connection, and each side names its own channels with `open`. This file converts between bodies and messages. The
+ * link cuts the byte stream into frames.
  *
- * `data` is the one frame whose body is not copied: its 8-byte preamble is encoded here, the payload follows it on the wire.
+ * `data` is the only frame whose body is not copied. Its 8-byte preamble is encoded here, and the payload follows it on the wire.
  */
 import { copyBytes } from '../lib/bytes.ts'
 import { Reader } from '../wire/reader.ts'
@@ -24,11 +24,11 @@ export const MAX_CONTROL_BODY_BYTES: number = 128 * 1024
 export const MAX_CALL_BODY_BYTES: number = 1024 * 1024
 export const MAX_STRIPES = 32
 export const MAX_ID_BYTES = 255
-/** In a secured cluster `open` proves that its sender has a ticket, by so many proofs of this length at the most. */
+/** In a secured cluster `open` proves that its sender has a ticket. These are the limit for its proofs, and the length of one. */
 export const MAX_PROOFS = 8
 export const PROOF_BYTES = 16
 const MAX_PEERS = 256
-/** Peers that one `peers` message names at the most. */
+/** Limit for the peers in one `peers` message. */
 export const MAX_NAMED_PEERS = 64
 /** The longest invitation to a multicast session. */
 export const MAX_INVITATION_BYTES = 512
@@ -65,7 +65,7 @@ export interface PeerAddress {
   readonly id: string
   /** `host:port` of its swarm port. */
   readonly address: string
-  /** It had the content first, and is to send each chunk about once: asked last. */
+  /** It had the content first and should send each chunk only about once, so it is asked last. */
   readonly isOrigin: boolean
 }
 
@@ -91,7 +91,7 @@ export interface PlanMessage {
   readonly stripes: number
   /** Per stripe, the index into `peers` of the parent, or -1 for none. */
   readonly parents: readonly number[]
-  /** Everyone this peer should have a connection with. */
+  /** All peers that this peer should be connected to. */
   readonly peers: readonly PeerAddress[]
 }
 
@@ -101,27 +101,27 @@ export interface AnnounceMessage {
   readonly zone: string
   readonly haveBytes: number
   readonly isComplete: boolean
-  /** Stripes whose parent does not deliver what others already have. */
+  /** Stripes whose parent fails to deliver runs that other peers already have. */
   readonly lateStripes: readonly number[]
-  /** Peers that take what is sent to them far slower than the others do. */
+  /** Peers that receive far more slowly than the others. */
   readonly slowPeers: readonly string[]
   /** Peers that can't be reached or were dropped. */
   readonly lostPeers: readonly string[]
 }
 
-/** What is said about one content. */
+/** A message about one content. */
 export type SwarmMessage =
   /** Names the channel: all further frames on it are about this content. */
   | { readonly type: 'open'; readonly swarmId: Uint8Array; readonly proofs?: Uint8Array }
-  /** The sender leaves the swarm of this content; `reason` is a sentence, or the JSON of an error where the origin gives up. */
+  /** The sender leaves this content's swarm. `reason` is a sentence, or the JSON of an error if the origin gives up. */
   | { readonly type: 'close'; readonly reason: string }
-  /** Chunks that the sender has got and does not send by itself. */
+  /** Chunks that the sender has. It does not send them because of this message. */
   | { readonly type: 'have'; readonly ranges: Ranges }
   /** Chunks that the sender announced and no longer has. */
   | { readonly type: 'lost'; readonly ranges: Ranges }
   | { readonly type: 'request'; readonly ranges: Ranges }
   | { readonly type: 'cancel'; readonly ranges: Ranges }
-  /** From now on send, unasked, every chunk of these stripes that I lack, as soon as you have it. Replaces the last one. */
+  /** Asks the receiver to push every chunk of these stripes that the sender lacks, as soon as it can. Replaces the last subscription. */
   | {
       readonly type: 'subscribe'
       readonly runChunks: number
@@ -131,18 +131,19 @@ export type SwarmMessage =
       /** Send the manifest's entries from this chunk on and keep sending; -1: don't. */
       readonly manifestFrom: number
     }
-  /** Chunks below `to` may be sent unasked: I know their manifest entries, and have looked on my own disk for them. */
+  /** Chunks below `to` may be pushed: the sender knows their manifest entries and has searched its own disk for them. */
   | { readonly type: 'clear'; readonly to: number }
-  /** Chunks of a subscription that the sender has handed to another peer and leaves to it. */
+  /** Chunks of a subscription that the sender will not push, because it has already handed them to another peer. */
   | { readonly type: 'withheld'; readonly ranges: Ranges }
   | { readonly type: 'manifest'; readonly part: ManifestPart }
   | AnnounceMessage
   | PlanMessage
-  /** Live neighbours of the sender, which lacks a tracker. */
+  /** The live neighbours of a sender that has no tracker. */
   | { readonly type: 'peers'; readonly peers: readonly NamedPeer[] }
   /**
-   * The origin will send what is missing by multicast; what is in it is the matter of core/multicast. An empty one goes back: the receiver
-   * does not follow it, or hears nothing of it any more. One of a single byte says whether the receiver is to be invited at all.
+   * The origin will send the missing chunks by multicast. core/multicast defines the invitation's bytes. A receiver sends back an empty
+   * invitation if it does not follow the session, or no longer hears it. An invitation of a single byte says whether the receiver should be
+   * invited at all.
    */
   | { readonly type: 'invite'; readonly invitation: Uint8Array }
   | { readonly type: 'data'; readonly firstChunk: number; readonly count: number; readonly payload: Uint8Array }
@@ -271,8 +272,8 @@ function encodeBody(message: Exclude<SwarmMessage, { type: 'data' }>): Uint8Arra
 /**
  * Decodes a frame's body.
  *
- * The payload of `data` and the bytes of `manifest` are views into `body`. Never throws; what breaks the grammar or a limit is
- * a WireError with disposition `disconnect`.
+ * The payload of `data` and the bytes of `manifest` are views into `body`. Never throws: a body that breaks the grammar or a limit gives a
+ * WireError with disposition `disconnect`.
  */
 export function decodeBody(frameType: number, body: Uint8Array): SwarmMessage | WireError {
   const input = new Reader(body)

@@ -7,15 +7,16 @@
  */
 const MIN_RUN_BYTES = 16 * 1024
 const SMALL_RUN_BYTES = 64 * 1024
-/** Longer ones would save little, and each connection needs room for one while it comes. */
+/** Longer runs would save little, and each connection needs a buffer for one while it arrives. */
 const MAX_RUN_BYTES = 1024 * 1024
-/** To so many peers the way is short: runs may be longer, which saves all of them CPU. */
+/** With this few peers the trees are shallow, so runs may be longer. That saves CPU at every peer. */
 const FEW_PEERS = 16
 const LONGER_FOR_FEW = 2
 
 /**
- * Chunks in one run of a content, one at the least: about F/1024 bytes up to 64 KiB, F/2048 beyond 128 MiB, twice as much where few peers are to have it,
- * from 16 KiB to 1 MiB. A content of unknown size counts as 64 MiB, an unknown number of peers as many. Others were tried: docs/decisions/0006-speed.md.
+ * Chunks per run, at least one. For a content of F bytes, a run has about F/1024 bytes up to 64 KiB, and F/2048 bytes beyond 128 MiB. It is
+ * twice as long for few peers, and always between 16 KiB and 1 MiB. An unknown size counts as 64 MiB, and an unknown number of peers as
+ * many. Alternatives that were tried: docs/decisions/0006-speed.md.
  */
 export function runChunksFor(totalBytes: number | undefined, averageChunkBytes: number, peers: number = Infinity): number {
   const total = totalBytes ?? 64 * 1024 * 1024

@@ -57,7 +57,7 @@ class Origin {
     return range.firstChunk / RUN_CHUNKS
   }
 
-  /** What the children were told to get elsewhere, by child. */
+  /** The ranges that each child was told to get elsewhere. */
   withheld(): Map<string, readonly number[]> {
     const told = new Map<string, readonly number[]>()
     for (const output of this.state.drain()) {

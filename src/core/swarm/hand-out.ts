@@ -1,9 +1,10 @@
 /**
- * The order in which an origin hands out its chunks: each once, and the stripes abreast.
+ * The order in which an origin hands out its chunks: each chunk once, and all stripes at the same pace.
  *
- * A stripe that ends before the others leaves the rest of its bytes to trees that are planned for a share of them; therefore
- * nothing is sent unasked that is far ahead of what was handed out in all. One stripe that stays behind for good (its first peer is
- * slow) does not hold the others. What was handed out before a peer subscribed it is told, and left to others.
+ * If one stripe finished early, the remaining bytes would flow through trees that are planned for only a share of the load. So the origin
+ * pushes no chunk that is far ahead of the first one not yet handed out. A stripe that stays behind for good, because its first peer is
+ * slow, does not hold up the others. A peer that subscribes late is told which chunks were handed out before, and gets them from other
+ * peers.
  */
 import { Bitfield } from '../lib/bitfield.ts'
 import type { Neighbour } from './neighbour.ts'
@@ -11,17 +12,17 @@ import type { PeerState } from './peer-state.ts'
 import { splitRanges } from './ranges.ts'
 import type { ChunkRange } from './upload.ts'
 
-/** Runs that it may be ahead in one stripe of what it has handed out in all. */
+/** How many runs a stripe may be ahead of the first chunk not yet handed out. */
 const LEAD_RUNS = 48
-/** How long it holds back the stripes that are ahead for the sake of one that isn't, and then doesn't, ms. */
+/** Leading stripes wait at most `HOLD_MS` for a lagging one. After that, no stripe is held for `FREE_MS`. */
 const HOLD_MS = 150
 const FREE_MS = 2000
 /**
- * As long as there is more to hand out, one range of so many may be one that was handed out before and is asked for again: what the
- * origin sends twice, everyone waits for, since its link is the one that all chunks pass.
+ * While new chunks remain, the origin answers one request for an already sent range per this many new ranges. All chunks cross the origin's
+ * link, so every peer waits for a range that it sends twice.
  */
 const NEW_PER_ASKED = 32
-/** When nobody has taken anything new for this long, what is asked for is sent, ms. */
+/** If no peer has taken a new range for this long, requests are answered anyway, ms. */
 const UNTAKEN_MS = 250
 
 export class HandOut {
@@ -29,11 +30,11 @@ export class HandOut {
   /** Chunks that were handed out. */
   readonly #released: Bitfield
   #releasedBelow = 0
-  /** Since when a stripe has been as far ahead as it may be, ms. */
+  /** Since when a stripe has been near its limit of lead, ms. */
   #leadSince: number = Infinity
   /** Until when no stripe is held back, ms. */
   #freeUntil = 0
-  /** Ranges sent for the first time, and again, and when the last was sent for the first time, ms. */
+  /** Counts of ranges sent for the first time and sent again, and the time of the last new one, ms. */
   #newRanges = 0
   #repeatedRanges = 0
   #newAt = -Infinity
@@ -47,11 +48,11 @@ export class HandOut {
     if (chunks > this.#released.length) this.#released.grow(chunks)
   }
 
-  /** From which chunk on nothing is sent unasked. */
+  /** The first chunk that must not be pushed yet. */
   holdFrom(now: number): number {
-    // A live source keeps the stripes abreast by itself, and its first chunks may never be wanted.
+    // A live source keeps the stripes level by itself, and its first chunks may never be wanted.
     if (this.#state.options.isLive === true) return Infinity
-    // Also asked when nothing may be sent: a stripe that nobody takes yet holds the others no longer than one that is slow.
+    // This also runs when nothing can be sent, so a stripe without a subscriber holds the others no longer than a slow one.
     if (now - this.#leadSince > HOLD_MS) {
       this.#freeUntil = now + FREE_MS
       this.#leadSince = Infinity
@@ -61,7 +62,7 @@ export class HandOut {
     return (Math.floor(this.#releasedBelow / runChunks) + LEAD_RUNS) * runChunks
   }
 
-  /** Whether a neighbour may be sent what it asked for. */
+  /** Whether a neighbour's next request may be answered now. */
   maySendAsked(neighbour: Neighbour, now: number): boolean {
     if (this.#state.options.isLive === true) return true
     const first = neighbour.asked[0]
@@ -89,7 +90,7 @@ export class HandOut {
     else if (lead >= LEAD_RUNS * 0.75 && this.#leadSince === Infinity) this.#leadSince = now
   }
 
-  /** A peer has these chunks already: from its own disk, or from others. They need not be handed out any more. */
+  /** A peer already has these chunks, from its own disk or from others. They no longer need to be handed out. */
   elsewhere(firstChunk: number, count: number): void {
     this.#released.setRange(firstChunk, Math.min(count, this.#released.length - firstChunk))
     if (this.#releasedBelow >= this.#released.length || !this.#released.has(this.#releasedBelow)) return
@@ -97,7 +98,7 @@ export class HandOut {
     for (const neighbour of this.#state.neighbours.values()) if (neighbour.subscription !== undefined) this.#state.offer(neighbour)
   }
 
-  /** Leaves to others what was handed out before this neighbour came, as far as they are still there to pass it on. */
+  /** Withholds from a new neighbour the chunks that were handed out before it came, if their receivers are still there to relay them. */
   withholdFrom(neighbour: Neighbour): void {
     const others = [...this.#state.neighbours.values()].filter((other) => other !== neighbour)
     const ranges: number[] = []

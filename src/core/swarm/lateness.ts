@@ -1,29 +1,31 @@
 /**
- * Which of the runs that a parent is to bring come late, and which stripes have a parent that lets them.
+ * Detects runs that a parent should push but that are late, and the stripes whose parents are to blame.
  *
- * A run is late when others have announced it for longer than such runs take to come by plan (smoothed, plus four deviations, as
- * RFC 6298 §2), and the parent lacks it, or has gone still, or the stream is over. A run that nobody announces can be forgotten all
- * the same: the parent takes it to be here, or to come from elsewhere, and whoever else had it is gone. What the parent could have
- * sent for seconds counts as late too when it brought later runs of the stripe seconds ago, or none for longer than it usually takes.
+ * A run is late when other peers announced it longer ago than a run normally takes by plan (the smoothed lag plus four deviations, as in
+ * RFC 6298 §2). In addition the parent must lack the run, or have stalled, or the stream must be over.
  *
- * Not here: runs that no parent is to bring, and what is done about any of them (`download.ts`).
+ * A run that no neighbour announces can also be forgotten: the parent believes that it is here or comes from elsewhere, and its other
+ * holders are gone. So a run that the parent could have sent for seconds counts as late in two more cases. Either the parent sent later
+ * runs of the stripe seconds ago, or it has sent none for longer than usual.
+ *
+ * `download.ts` acts on late runs, and handles the runs that have no parent.
  */
 import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
 
 const MAX_LATE_MS = 5000
-/** The stream is over for a peer that has got one of this many last runs. */
+/** The stream counts as over once one of this many last runs has arrived. */
 const TAIL_RUNS = 32
-/** A parent that has what is missing and sends nothing of the stripe for this long has gone still, ms. */
+/** A parent has stalled if it has a missing run but sends nothing of the stripe for this long, ms. */
 const STALL_MS = 1500
-/** A parent has forgotten what it could send when it sends nothing of the stripe for this many times as long as it usually takes, but in less than the greatest time. */
+/** A parent has forgotten its runs when its stripe is quiet for this many usual gaps, or for `maxQuietMs` if that is less. */
 const QUIET_GAPS = 8
-/** So many runs of a stripe come sooner by plan than one could ask for them. */
+/** The plan brings this many runs of a stripe sooner than a request could. */
 const COMING_RUNS = 8
-/** The least time between two looks, ms. */
+/** The shortest time between two searches for late runs, ms. */
 const LOOK_PAUSE_MS = 200
 
-/** How things stood at a time. */
+/** A snapshot of progress. */
 interface Mark {
   readonly at: number
   /** By stripe: the highest run that had come by plan. */
@@ -34,22 +36,22 @@ interface Mark {
 
 export class Lateness {
   readonly #state: PeerState
-  /** Covered runs that were late at the last look, in random order, and how many of each stripe. */
+  /** The covered runs that were late at the last search, in random order, and their count per stripe. */
   #runs: number[] = []
   #counts: number[] = []
   #lookedAt = -Infinity
-  /** How long a run takes to come by plan after others are known to have it, smoothed, ms, and its mean deviation. */
+  /** The smoothed lag from the first announcement of a run to its arrival by plan, ms, and its mean deviation. */
   #lagMs = 100
   #lagDeviationMs = 75
-  /** By stripe: when a run last came by plan, and since when the parent is another one or gone. */
+  /** For each stripe: when a run last came by plan, and when its parent last changed or left. */
   #arrivedAt: number[] = []
   #changedAt: number[] = []
-  /** How long a stripe's next run takes to come, smoothed, ms. */
+  /** The smoothed time between two runs of a stripe, ms. */
   #gapMs = 600
   /** The highest run that has come by plan, and the highest of each stripe. */
   #front = -1
   #fronts: number[] = []
-  /** How far the stripes were, and up to where parents were free to send: at the last mark, and at the one before. */
+  /** The latest snapshot and the one before it. */
   #mark: Mark
   #lastMark: Mark
 
@@ -59,24 +61,24 @@ export class Lateness {
     this.#lastMark = this.#mark
   }
 
-  /** The late runs, as of the last look. */
+  /** The late runs, as of the last search. */
   get runs(): readonly number[] {
     return this.#runs
   }
 
-  /** Since when a stripe's parent is another one or gone, ms; 0 for never. */
+  /** When a stripe's parent last changed or left, ms; 0 for never. */
   changedAt(stripe: number): number {
     return this.#changedAt[stripe] ?? 0
   }
 
-  /** Runs are about to be cut in another way. */
+  /** Forgets all state about runs, for example because the run size is about to change. */
   reset(): void {
     this.#runs = []
     this.#front = -1
     this.#forgetFronts()
   }
 
-  /** There is a plan, in which these stripes have another parent than before. */
+  /** A new plan has arrived. `changed` says which stripes have a new parent. */
   planned(changed: readonly boolean[], now: number): void {
     if (this.#arrivedAt.length !== changed.length) {
       this.#arrivedAt = new Array<number>(changed.length).fill(now)
@@ -96,7 +98,7 @@ export class Lateness {
     })
   }
 
-  /** Parents were told to send nothing until now: they begin anew. */
+  /** A hold has ended. The parents were told to send nothing during it, so they start with a clean record. */
   released(now: number): void {
     this.#runs = []
     this.#counts = []
@@ -119,17 +121,17 @@ export class Lateness {
     this.#lagMs += (lag - this.#lagMs) / 8
   }
 
-  /** How long a run takes to come by plan after others are known to have it, at the most as a rule, ms. */
+  /** The usual upper bound for the lag from the first announcement of a run to its arrival by plan, ms. */
   get usualMs(): number {
     return this.#lagMs + 4 * this.#lagDeviationMs
   }
 
-  /** Whether the plan will bring many others of its stripe before that run. */
+  /** Whether the plan will bring many other runs of the stripe before this one. */
   isFarAhead(run: number): boolean {
     return run > (this.#fronts[this.#state.stripeOf(run)] ?? -1) + COMING_RUNS * this.#state.stripes
   }
 
-  /** Towards the end nothing flows any more. */
+  /** Whether the stream is near its end, where nothing flows any more. */
   isTail(): boolean {
     const { content, runChunks } = this.#state
     return content.isComplete && (this.#front + TAIL_RUNS) * runChunks >= content.knownChunks
@@ -144,7 +146,7 @@ export class Lateness {
     return late
   }
 
-  /** Looks for late runs again, unless it did so just now. */
+  /** Searches for late runs, unless the last search was a moment ago. */
   look(isCovered: (run: number) => boolean, now: number): void {
     const state = this.#state
     if (now - this.#lookedAt < LOOK_PAUSE_MS) return
@@ -162,7 +164,7 @@ export class Lateness {
     state.eachMissing(state.limits.pickWindowRuns, (run) => {
       const seenAt = state.availability.seenAt(run)
       if (seenAt === 0) {
-        // Nobody is known to have it, so the plan's trees are not to blame: the tracker need not hear of it.
+        // No peer is known to have the run, so the trees are not to blame and the tracker need not hear of it.
         if (this.#isForgotten(run, now) && isCovered(run)) this.#runs.push(run)
         return
       }
@@ -171,7 +173,7 @@ export class Lateness {
       const parent = state.parentOf(stripe)
       const isPending = parent !== undefined && state.hasAnnounced(parent, run)
       const isStill = now - Math.max(seenAt, this.#arrivedAt[stripe] ?? 0) > STALL_MS * slowness
-      // What a parent has and does not send while the stream flows comes later, or at the end; some contents have no end.
+      // While the stream flows, a run that the parent has will come later, or at the end. But some contents have no end.
       if (isPending && !isStill && !isTail && (state.content.isComplete || !this.#isForgotten(run, now))) return
       this.#runs.push(run)
       if (!isPending || isStill) this.#counts[stripe]!++
@@ -179,7 +181,7 @@ export class Lateness {
     state.random.shuffle(this.#runs)
   }
 
-  /** Whether the stripe's parent could have sent a run for seconds and won't, as far as can be told without anybody announcing it. */
+  /** Whether the parent could have sent a run for seconds and apparently never will. This works without any announcement of the run. */
   #isForgotten(run: number, now: number): boolean {
     const state = this.#state
     const stripe = state.stripeOf(run)

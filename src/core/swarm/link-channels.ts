@@ -1,4 +1,4 @@
-/** Which content each channel of a connection stands for: each side names its own by `open` (docs/specs/02-swarm.md §2). */
+/** Maps the channels of a connection to contents. Each side names its own channels with `open` (docs/specs/02-swarm.md §2). */
 import { toHex } from '../lib/bytes.ts'
 
 const MAX_CHANNELS = 4096
@@ -11,7 +11,7 @@ export class LinkChannels {
   readonly ours: Map<string, number> = new Map()
   #next = 1
 
-  /** Names one more channel, which the other side is to be told by `open`. */
+  /** Allocates a channel. The caller tells the other side with `open`. */
   open(swarmId: string): number {
     const taken = new Set(this.ours.values())
     while (taken.has(this.#next)) this.#next = (this.#next % LAST_CHANNEL) + 1
@@ -21,7 +21,7 @@ export class LinkChannels {
     return channel
   }
 
-  /** The other side has named a channel; false where those are too many. */
+  /** Records a channel that the other side named. Returns false if it has too many. */
   opened(channel: number, swarmId: Uint8Array): boolean {
     if (this.theirs.size >= MAX_CHANNELS && !this.theirs.has(channel)) return false
     this.theirs.set(channel, toHex(swarmId))

@@ -1,42 +1,42 @@
 /**
- * How long to wait for an answer to a dial, and when a tracker that cannot be reached is dialled again. Hundreds of nodes that try again and
- * again fill a slow link with what begins connections, so that none comes about. docs/specs/02-swarm.md §3, §6.
+ * The timeout of a dial, and the backoff for redialling an unreachable tracker. Hundreds of nodes that retry quickly can fill a slow link
+ * with handshakes, so that no connection succeeds. docs/specs/02-swarm.md §3, §6.
  */
 
-/** After each dial that nobody answered in time the next may take so many times longer, up to so many times the limit: it may be the link that is full. */
+/** After a dial times out, the next timeout grows by this factor, because the link may be full. The second factor caps the growth. */
 const PATIENCE = 1.5
 const MOST_PATIENCE = 3
-/** Who was reached after some time is reached again in this many times that, ms. */
+/** After a successful dial, the next timeout is this many times its duration. */
 const DIAL_TRIPS = 4
 
 const REDIAL_FIRST_MS = 250
-/** Hundreds of peers that dial every 5 s fill a link of 200 kbit/s with what begins connections, so that none comes about. */
+/** Hundreds of peers that dial every 5 s fill a 200 kbit/s link with handshakes, so that no connection succeeds. */
 const REDIAL_MOST_MS = 15_000
-/** Beyond them those that were named first are forgotten. */
+/** Beyond this limit the oldest addresses are forgotten. */
 const MAX_ADDRESSES = 16
 
-/** What a dial may take. */
+/** The adaptive timeout of dials. */
 export class DialPatience {
   readonly #leastMs: number
   #limitMs: number
 
-  /** `leastMs`: where the way is free. */
+  /** `leastMs` is the timeout on an uncongested path. */
   constructor(leastMs: number) {
     this.#leastMs = leastMs
     this.#limitMs = leastMs
   }
 
-  /** For the next dial, ms. */
+  /** The timeout for the next dial, ms. */
   get limitMs(): number {
     return this.#limitMs
   }
 
-  /** Nobody answered a dial within so long, ms. */
+  /** A dial timed out after `withinMs`. */
   failed(withinMs: number): void {
     this.#set(withinMs * PATIENCE)
   }
 
-  /** A dial was answered after so long, ms. */
+  /** A dial was answered after `afterMs`. */
   answered(afterMs: number): void {
     this.#set(afterMs * DIAL_TRIPS)
   }
@@ -46,7 +46,7 @@ export class DialPatience {
   }
 }
 
-/** The trackers of a swarm, dialled one after the other until one answers, and again when it is lost. */
+/** The trackers of a swarm. They are dialled in turn until one answers, and again when that one is lost. */
 export class TrackerDials {
   readonly #random: () => number
   #addresses: readonly string[]
@@ -54,7 +54,7 @@ export class TrackerDials {
   #state: 'waits' | 'dials' | 'is-reached' | 'is-over' = 'waits'
   #dialAt: number
 
-  /** `random`: from 0 to 1, so that peers that lost their tracker together don't come back together. */
+  /** `random` returns 0 to 1. It adds jitter, so that peers that lost their tracker together do not all come back together. */
   constructor(addresses: readonly string[], random: () => number, now: number) {
     this.#addresses = addresses
     this.#random = random
@@ -69,12 +69,12 @@ export class TrackerDials {
     return this.#state === 'is-over'
   }
 
-  /** When the next one is to be dialled, ms; Infinity while that is not known. */
+  /** When the next dial is due, ms; Infinity if none is scheduled. */
   nextDeadline(): number {
     return this.#state === 'waits' && this.#addresses.length > 0 ? this.#dialAt : Infinity
   }
 
-  /** The one to dial now; undefined where it is not time. `reached` or `lost` follows. */
+  /** The address to dial now; undefined if no dial is due. The caller then calls `reached` or `lost`. */
   take(now: number): string | undefined {
     if (now < this.nextDeadline()) return undefined
     this.#state = 'dials'
@@ -87,7 +87,7 @@ export class TrackerDials {
     this.#tries = 0
   }
 
-  /** The one that was dialled does not answer, or the one that was reached is gone, or doesn't want this node. */
+  /** The dial failed, or the connected tracker is gone or refused this node. */
   lost(now: number): void {
     if (this.#state === 'is-over') return
     this.#state = 'waits'
@@ -95,7 +95,7 @@ export class TrackerDials {
     this.#dialAt = now + pauseMs * (1 + this.#random() / 2)
   }
 
-  /** Somebody else has ordered the same swarm: where no tracker hears this node, those that the newest order names are tried first, and now. */
+  /** Adds the trackers of another order for the same swarm. If no tracker is connected, the new ones are tried first, and at once. */
   add(addresses: readonly string[], now: number): void {
     const added = addresses.filter((address) => !this.#addresses.includes(address))
     if (added.length === 0) return

@@ -1,7 +1,7 @@
 /**
- * What a link says for itself: who is there, signs of life, what has come, and why it ends (docs/specs/02-swarm.md §2).
+ * A link's own frames: hello, pings, acknowledgements and bye (docs/specs/02-swarm.md §2).
  *
- * What is said about contents is in `frames.ts`; calls between nodes are the agent's.
+ * Frames about contents are in `frames.ts`. The agent handles calls between nodes.
  */
 import { copyBytes } from '../lib/bytes.ts'
 import { Reader } from '../wire/reader.ts'
@@ -14,17 +14,20 @@ const INSTANCE_BYTES = 16
 const TOKEN_BYTES = 8
 const MAX_REASON_BYTES = 1024
 
-/** Who is at one end, as it says itself. */
+/** The identity that one end claims. */
 export interface Hello {
   readonly name: string
   /** `host:port` of its swarm port. */
   readonly address: string
-  /** Differs from start to start. */
+  /** Random for each start of the node. */
   readonly instance: Uint8Array
 }
 
 export type LinkMessage =
-  /** `meant` is the member that is to be at the other end, empty for anybody; undefined from versions that mean nobody and read no addressee. */
+  /**
+   * `meant` names the member expected at the other end; empty accepts any. It is undefined from older versions, which name no member and
+   * read no addressee in calls.
+   */
   | { readonly type: 'hello'; readonly version: number; readonly self: Hello; readonly meant: string | undefined }
   | { readonly type: 'bye'; readonly reason: string }
   /** The other side sends the token back. */
@@ -84,7 +87,7 @@ export function decodeLinkBody(frameType: number, body: Uint8Array): LinkMessage
   }
 }
 
-/** A frame of a type whose body is bytes to this file. */
+/** Wraps an opaque body in a frame. */
 export function frameOf(frameType: number, body: Uint8Array): Uint8Array {
   const frame = new Uint8Array(FRAME_HEADER_BYTES + body.length)
   writeFrameHeader(frame, 0, body.length, frameType, 0)
@@ -92,7 +95,7 @@ export function frameOf(frameType: number, body: Uint8Array): Uint8Array {
   return frame
 }
 
-/** Later versions may say more behind what is read here. */
+/** Later versions may append more fields. */
 function readHello(input: Reader): LinkMessage | WireError {
   const version = input.varint()
   const name = input.text(MAX_ID_BYTES)

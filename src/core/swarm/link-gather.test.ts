@@ -1,4 +1,4 @@
-/** What a reader of a slow link waits for, against a wire that brings so many bytes a millisecond. */
+/** Tests the waits of a reader against a simulated wire with a fixed rate. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { LinkGather } from './link-gather.ts'
@@ -8,7 +8,7 @@ const SPACE_BYTES = 64 * 1024
 /** The wire brings packets. */
 const PACKET_BYTES = 1448
 
-/** Reads frames from a wire, `awayMs` late each time; how often it read, and when it had read each frame whole. */
+/** Reads frames from a wire, `awayMs` late each time. Returns the number of reads, and the time at which each frame was complete. */
 function readFrames(frames: number, rate: number, gather: LinkGather, awayMs = 0): { reads: number; wholeAt: number[] } {
   const wholeAt: number[] = []
   let read = 0

@@ -1,34 +1,41 @@
 /**
- * When a socket over a slow link is read next.
+ * Decides when to read next from the socket of a slow link.
  *
- * Packet by packet each frame would wake the process a dozen times, and what is not whole is of no use: once all that has come is
- * read and a frame is not whole, the rest is left to gather in the kernel for as long as it should take to come. How fast a link is,
- * is measured from one moment when all was read to the next, in the middle of a frame, where the sender had no reason to wait: so
- * waiting itself does not make a link look slower, whose next wait would then be longer.
+ * Reading packet by packet would wake the process a dozen times per frame, and a partial frame is of no use. So when the socket is empty in
+ * the middle of a frame, the rest is left to gather in the kernel for as long as it should take to arrive.
+ *
+ * The link's rate is measured between two moments when the socket was empty, starting within a frame, where the sender had no reason to
+ * pause. So the waiting itself does not make the link look slower, which would lengthen the next wait.
  */
 
-/** Where the rest comes sooner there is no waiting, and never longer than the most, ms: two frames that come abreast, or a sender that waits for the CPU, deceive the measurement. */
+/**
+ * Bounds of a wait, ms. A shorter wait is skipped. The upper bound is needed because two frames that arrive side by side, or a sender that
+ * waits for the CPU, distort the measurement.
+ */
 const LEAST_MS = 40
 const MOST_MS = 400
 const LEAST_MISSING_BYTES = 2048
-/** Over links that are faster the socket is not left alone, bytes per ms: there it is enough to be woken late. */
+/** Links faster than this get no waits, bytes per ms. For them, `wakeBytes` is enough. */
 const SLOW_LINK_RATE = 150
-/** Nobody is woken for less than what comes in this time, ms, nor for less than the least: so it is still noticed in time that the other side lives. */
+/**
+ * The process is woken once the bytes of this many ms have gathered, or for every byte if these are fewer than the minimum. So it still
+ * notices in time that the other side is alive.
+ */
 const WOKEN_AFTER_MS = 100
 const LEAST_WOKEN_BYTES = 2048
-/** What a slower measurement takes off the rate that is believed: what comes slowly may have been sent slowly. */
+/** The weight of a measurement below the current estimate. It is small because slow data may just have been sent slowly. */
 const FALL = 1 / 4
 
 export class LinkGather {
   /** Bytes per ms; 0 until it was measured. */
   #rate = 0
-  /** When all was read last, ms, and what has been read since; undefined where no frame had begun then. */
+  /** When the socket was last empty, ms (undefined if that was between frames), and the bytes read since. */
   #emptyAt: number | undefined
   #bytesSince = 0
 
   /**
-   * How long to leave the socket alone, ms, after `count` bytes of `offered` were read at `now` and `missingBytes` of a frame that has
-   * begun are still to come; 0 for not at all.
+   * How long to wait before the next read, ms; 0 for no wait. The last read returned `count` bytes into a buffer of `offered` bytes, and
+   * the current frame still lacks `missingBytes`.
    */
   waitMs(count: number, offered: number, missingBytes: number, now: number): number {
     this.#bytesSince += count
@@ -41,7 +48,7 @@ export class LinkGather {
     return waitMs < LEAST_MS ? 0 : waitMs
   }
 
-  /** For how many bytes it is worth while to be woken, when so many of a frame that has begun are missing; 1 for each. */
+  /** How many bytes should gather before the process is woken, when the current frame lacks `missingBytes`. 1 means any byte. */
   wakeBytes(missingBytes: number): number {
     const bytes = Math.min(missingBytes, Math.floor(this.#rate * WOKEN_AFTER_MS))
     return bytes < LEAST_WOKEN_BYTES ? 1 : bytes

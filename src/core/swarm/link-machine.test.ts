@@ -8,7 +8,7 @@ import { LinksMachine } from './links-machine.ts'
 const WINDOW_BYTES = 256 * 1024
 const FRAME_BYTES = 32 * 1024
 
-/** One node with one link; what it says is kept. */
+/** One node with one link. It records the messages that it sends. */
 class End implements LinkOutlet {
   readonly links: LinksMachine = new LinksMachine({ minWindowBytes: 64 * 1024, maxWindowBytes: WINDOW_BYTES })
   readonly link: LinkMachine
@@ -51,7 +51,7 @@ class End implements LinkOutlet {
     for (const message of messages) this.link.handle(message, now)
   }
 
-  /** The types of what it has said since it was asked last. */
+  /** The types of the messages sent since the last call. */
   types(): string[] {
     return this.said.splice(0).map(({ type }) => type)
   }
@@ -61,7 +61,7 @@ function helloOf(name: string, meant?: string, version = 1): LinkMessage {
   return { type: 'hello', version, self: { name, address: `${name}:1`, instance: new Uint8Array(16) }, meant }
 }
 
-/** An end that knows the other one, which said hello after so long. */
+/** An end that received the other side's hello after `afterMs`. */
 function greeted(now: number, afterMs = 0): End {
   const end = new End('a', now - afterMs)
   end.hears(now, helloOf('b', ''))

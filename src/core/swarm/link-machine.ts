@@ -1,11 +1,13 @@
 /**
- * One end of a connection between two nodes: hello, acknowledgements, signs of life, and how much data may be under way
- * (docs/specs/02-swarm.md §2, §3).
+ * One end of a connection between two nodes (docs/specs/02-swarm.md §2, §3).
  *
- * It knows nothing of chunks, and neither socket nor clock. What it wants is said by calls to its outlet, not drained: in a delivery a link runs
- * its functions a few thousand times, too rarely for the engine to optimise them and often enough to matter (docs/decisions/0006-speed.md),
- * so that each object and call for a frame counts. The links of a node share an uplink and a timer
- * (`links-machine.ts`).
+ * Both sides begin with a hello. The receiver of chunk data acknowledges it, and the sender limits its unacknowledged data to a window
+ * (`link-window.ts`). A silent link is pinged, and ended if the silence lasts (`link-silence.ts`). All links of a node share an uplink and
+ * a timer (`links-machine.ts`). A link knows nothing about chunks, and has neither socket nor clock.
+ *
+ * Unlike other machines, it calls its outlet directly instead of queueing outputs for `drain`. In a delivery its functions run a few
+ * thousand times: too rarely for the engine to optimise them, but often enough that each object and call per frame matters
+ * (docs/decisions/0006-speed.md).
  */
 import { PROTOCOL_VERSION, type Hello, type LinkMessage } from './link-frames.ts'
 import { LinkSilence, LOOK_EVERY_MS } from './link-silence.ts'
@@ -13,48 +15,48 @@ import { LinkWindow, type WindowLimits } from './link-window.ts'
 import type { Uplink } from './uplink.ts'
 
 /**
- * The receiver acknowledges after so many bytes: an eighth of all that came over the link, from the least to the most. At first the
- * other side's window is small; later each acknowledgement costs both sides as much as 64 KiB of data.
+ * The receiver acknowledges after an eighth of all bytes received so far, within these bounds. Early acknowledgements must be frequent
+ * because the sender's window is still small. Later they should be rare, because each costs both sides as much as 64 KiB of data.
  */
 const ACK_SHARE = 1 / 8
 const ACK_LEAST_BYTES = 64 * 1024
 const ACK_MOST_BYTES = 1024 * 1024
 const TOKEN = new Uint8Array(8)
 
-/** What carries out what a link wants. */
+/** The driver's side of a link: it sends the link's messages and receives its events. */
 export interface LinkOutlet {
-  /** Tells the other side, after all that was handed over before. */
+  /** Sends a message to the other side, after everything handed over before. */
   say(message: LinkMessage): void
-  /** The other side is known; all calls but `say` and `onEnd` come after this one. */
+  /** The other side has identified itself. Only `say` and `onEnd` can be called before this. */
   onHello(remote: Hello): void
   /** There is room for data after there was none. */
   onRoom(): void
-  /** The other side has so many bytes more, of data that was under way for so long since the last of them or since it was sent. */
+  /** The other side acknowledged `bytes` more. `busyMs` is the time since the last acknowledgement, or since sending resumed. */
   onAcknowledged(bytes: number, busyMs: number, now: number): void
-  /** Nothing has come since links were last looked after. */
+  /** Nothing has arrived since the last periodic check. */
   onSilence(): void
-  /** Nothing more is to be read or said; `bye` was. */
+  /** The link has ended and `bye` was sent. Nothing more may be read or sent. */
   onEnd(reason: string, now: number): void
 }
 
-/** What the links of a node share. */
+/** The state that all links of a node share. */
 export interface LinkShared extends WindowLimits {
   readonly uplink: Uplink<LinkWindow>
-  /** Links that have data to acknowledge, the first to be due first. */
+  /** Queues a link that has data to acknowledge. Links are due in the order of these calls. */
   awaitsAcknowledgement(link: LinkMachine, now: number): void
   ended(link: LinkMachine): void
 }
 
 export interface LinkIdentity {
   readonly self: Hello
-  /** The name of the member that is to be at the other end, for whoever dials: any other one refuses. */
+  /** On the dialling side, the name of the member expected at the other end. Any other member refuses the link. */
   readonly meant?: string | undefined
 }
 
 export class LinkMachine {
   readonly window: LinkWindow
   remote: Hello | undefined
-  /** Whether the other side reads in a call whom it is for; versions before that take it for a fault. */
+  /** Whether the other side reads the addressee in a call. Older versions treat an addressee as a fault. */
   readsAddressee = false
   isEnded = false
   readonly #identity: LinkIdentity
@@ -64,7 +66,7 @@ export class LinkMachine {
   #receivedDataBytes = 0
   #unackedBytes = 0
 
-  /** A connection is there; `start` says hello. */
+  /** Creates the link for an established connection. `start` sends the hello. */
   constructor(identity: LinkIdentity, shared: LinkShared, outlet: LinkOutlet, now: number) {
     this.#identity = identity
     this.#shared = shared
@@ -85,15 +87,15 @@ export class LinkMachine {
 
   // ---- in ----
 
-  /** Bytes came, whatever they say. */
+  /** Any bytes arrived. */
   heard(now: number): void {
     this.#silence.heardAt = now
   }
 
-  /** The other side says something about the link. */
+  /** Handles one of the link's own messages from the other side. */
   handle(message: LinkMessage, now: number): void {
     if (message.type === 'hello') return this.#greeted(message, now)
-    // Whoever is refused is told why, and not by whom.
+    // A refusing side may send `bye` without a hello: it gives its reason but not its name.
     if (message.type === 'bye') return this.end(`the other side ended it: ${message.reason}`, now)
     if (!this.isGreeted(now)) return
     switch (message.type) {
@@ -106,13 +108,13 @@ export class LinkMachine {
     }
   }
 
-  /** Whether the other side has said who it is. Whoever says anything else before is cut off. */
+  /** Whether the other side has sent its hello. If not, the link is ended, because hello must come first. */
   isGreeted(now: number): boolean {
     if (this.remote === undefined) this.end('it said something before hello', now)
     return !this.isEnded
   }
 
-  /** Chunks came, so many bytes of them. */
+  /** `bytes` bytes of chunks arrived. */
   received(bytes: number, now: number): void {
     this.#silence.used(now)
     if (this.#unackedBytes === 0) this.#shared.awaitsAcknowledgement(this, now)
@@ -122,7 +124,7 @@ export class LinkMachine {
     if (isMuch) this.acknowledge()
   }
 
-  /** Says what has come, if that was not said yet. */
+  /** Acknowledges the received data, if any is unacknowledged. */
   acknowledge(): void {
     if (this.isEnded || this.#unackedBytes === 0) return
     this.#unackedBytes = 0
@@ -148,7 +150,7 @@ export class LinkMachine {
     this.#outlet.say({ type: 'ping', token: TOKEN })
   }
 
-  /** Keeps silence from lasting: asks whether the other side is there, and ends the link where that was in vain. */
+  /** The periodic check: pings a silent other side, and ends the link if the silence lasts. */
   look(now: number): void {
     if (now - this.heardAt >= LOOK_EVERY_MS) this.#outlet.onSilence()
     const found = this.remote === undefined ? this.#silence.lookForHello(now) : this.#silence.look(this.window.isEmpty, now)

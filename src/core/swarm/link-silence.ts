@@ -1,24 +1,27 @@
 /**
- * Whether the other end of a link is still there: it is asked after some silence, and the link is over where that is in vain, so that a host
- * that lost power is noticed without TCP's patience. docs/specs/02-swarm.md §3.
+ * Detects that the other end of a link is gone. A silent link is pinged, and ended if no answer comes. So a host that lost power is noticed
+ * long before TCP would give up. docs/specs/02-swarm.md §3.
  */
 
-/** How often links are looked after, ms. */
+/** How often links are checked, ms. */
 export const LOOK_EVERY_MS = 1000
-/** Silence after which the other side is asked whether it is there, ms; and where neither chunks nor calls had gone for `IDLE_MS` when it was last heard. */
+/**
+ * Silence after which the other side is pinged, ms. An idle link waits longer. A link is idle if it had carried no chunks or calls for
+ * `IDLE_MS` when the other side was last heard.
+ */
 const PING_AFTER_MS = 2000
 const IDLE_MS = 8000
 const IDLE_PING_AFTER_MS = 30_000
-/** A ping without an answer is not repeated sooner, ms: over a full link pings would be most of what fills it. */
+/** An unanswered ping is not repeated sooner than this, ms. Otherwise pings would be most of the traffic on a full link. */
 const PING_AGAIN_MS = 5000
-/** Over a slow link that has just filled, a hello waits for what is before it. */
+/** Generous, because on a slow link that has just filled, a hello waits behind other data. */
 const HELLO_WITHIN_MS = 15_000
-/** Silence that ends a link: this long, ms, or so many times as long as the last answer to a ping took, but no longer than the most. */
+/** The silence that ends a link: `SILENT_TRIPS` times the last round trip of a ping, within these bounds, ms. */
 const LEAST_SILENCE_MS = 8000
 const SILENT_TRIPS = 4
 const MOST_SILENCE_MS = 30_000
 
-/** What is to be done about a link. */
+/** The result of a check: do nothing, ping, or end the link for a reason. */
 export type Finding = 'nothing' | 'ask' | { readonly reason: string }
 
 export class LinkSilence {
@@ -28,9 +31,9 @@ export class LinkSilence {
   #usedAt: number
   /** When an idle link was last taken into use, ms. The other side owed no sign of life before. */
   #wokenAt = -Infinity
-  /** How long an answer took: to a ping, or at first the hello, ms. */
+  /** The round trip of the last ping, or at first the time until the hello, ms. */
   #tripMs = 0
-  /** When the ping that waits for its answer was sent; at first, when there was a connection, ms. */
+  /** When the unanswered ping was sent, or at first when the connection was made, ms. */
   #askedAt: number | undefined
   #pingedAt = -Infinity
 
@@ -46,7 +49,7 @@ export class LinkSilence {
     this.#usedAt = now
   }
 
-  /** The other side is asked now. */
+  /** A ping is being sent. */
   asked(now: number): void {
     this.#pingedAt = now
     this.#askedAt ??= now
@@ -59,7 +62,7 @@ export class LinkSilence {
     this.#pingedAt = -Infinity
   }
 
-  /** Of a link on which there was no hello yet. */
+  /** The check for a link that has had no hello yet. */
   lookForHello(now: number): Finding {
     return now - this.#askedAt! > HELLO_WITHIN_MS ? { reason: 'no hello came' } : 'nothing'
   }
@@ -67,7 +70,7 @@ export class LinkSilence {
   /** `isEmpty`: no data waits for its acknowledgement. */
   look(isEmpty: boolean, now: number): Finding {
     const silentMs = now - Math.max(this.heardAt, this.#wokenAt)
-    // Who falls silent in the middle of things is not idle.
+    // A peer that falls silent in the middle of a transfer is not idle.
     const isIdle = this.heardAt - this.#usedAt > IDLE_MS && isEmpty
     const moreMs = isIdle ? IDLE_PING_AFTER_MS - PING_AFTER_MS : 0
     const patienceMs = Math.min(MOST_SILENCE_MS, Math.max(LEAST_SILENCE_MS, SILENT_TRIPS * this.#tripMs)) + moreMs

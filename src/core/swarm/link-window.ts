@@ -1,34 +1,33 @@
 /**
- * How much of a content's data a link may have under way: handed to the kernel, or on its way from the disk, and not acknowledged by
- * the other side.
+ * Limits the chunk data that a link has under way: data handed to the kernel or being read from disk, and not yet acknowledged.
  *
- * What lies in the kernel's buffers can neither be withdrawn nor counted against a slow receiver, so it is held to a window that grows
- * while acknowledgements are quick and shrinks when they are late; and with that of all other links to what the uplink carries
+ * Data in the kernel's buffers can neither be withdrawn nor counted against a slow receiver. So it is limited by a window, which grows
+ * while acknowledgements are quick and shrinks when they are late. The sum over all links is also limited, to the capacity of the uplink
  * (`uplink.ts`). docs/specs/02-swarm.md §3.
  */
 import type { Uplink, UplinkUser } from './uplink.ts'
 
 const START_WINDOW_BYTES = 128 * 1024
 /**
- * How much longer than the quickest acknowledgement one may take, ms: until then it lets the window grow, from then on it makes it shrink.
- * What waits in one link's queue delays all peers below it, and a queue that runs empty while a process waits for its turn on the CPU costs
- * all of them more.
+ * The allowed queueing delay: how much longer than the quickest round trip an acknowledgement may take, ms. Below it the window grows, and
+ * above it the window shrinks. A queue on one link delays all peers below it. But a queue that runs empty while a process waits for the CPU
+ * costs them more.
  */
 const MOST_WAIT_MS = 250
 /**
- * No way is so long that an acknowledgement takes this by itself, ms: of a queue that never empties the quickest has waited, too. So a window
- * neither grows beyond what is acknowledged in this time nor shrinks below it: small windows are acknowledged slowly, too, where processes
- * wait for the CPU, and would become ever smaller.
+ * No path has a round trip this long without queueing, ms. The cap is needed because in a queue that never empties, even the quickest
+ * acknowledgement has waited. A window neither grows beyond the bytes acknowledged in this time nor shrinks below them. When processes wait
+ * for the CPU, small windows are acknowledged slowly too, and would otherwise keep shrinking.
  */
 const MOST_TRIP_MS = 1000
 const LEAST_WINDOW_BYTES = 32 * 1024
-/** Over how long it is measured how fast data is acknowledged, ms. */
+/** The period over which the acknowledgement rate is measured, ms. */
 const RATE_PERIOD_MS = 500
-/** After so long the quickest acknowledgement is measured anew, ms. */
+/** After this long the quickest round trip is measured afresh, ms. */
 const TRIP_MEMORY_MS = 10_000
 
 export interface WindowLimits {
-  /** What the window never shrinks below where the link is quick, and its upper end, bytes. */
+  /** The window's lower bound on a fast link, and its upper bound, bytes. */
   readonly minWindowBytes: number
   readonly maxWindowBytes: number
 }
@@ -45,13 +44,13 @@ export class LinkWindow implements UplinkUser {
   #ackedBytes = 0
   /** Data bytes on their way from the disk to this link. */
   #reservedBytes = 0
-  /** What was sent and when: pairs of handed bytes and time, for the round trip of an acknowledgement. */
+  /** Pairs of total handed bytes and send time, for measuring the round trip of acknowledgements. */
   readonly #sendTimes: number[] = []
   #wasFull = false
-  /** The quickest acknowledgement of late: the way there and back without any queue, ms. */
+  /** The quickest recent round trip, taken as the path's delay without queueing, ms. */
   #quickestMs = Infinity
   #quickestAt = 0
-  /** What was acknowledged of late, bytes per ms, and where and when the measurement under way began. */
+  /** The recent acknowledgement rate, bytes per ms, and the byte count and time at which the current measurement began. */
   #ackRate = Infinity
   #ratedBytes = 0
   #ratedAt = 0
@@ -83,7 +82,7 @@ export class LinkWindow implements UplinkUser {
     this.#onRoom()
   }
 
-  /** Counts data that comes later, from the disk; a negative number ends that. */
+  /** Reserves room for data that is being read from disk. A negative number releases it. */
   reserve(bytes: number, now: number): void {
     if (this.underWayBytes === 0) this.movedAt = now
     this.#reservedBytes += bytes
@@ -98,7 +97,7 @@ export class LinkWindow implements UplinkUser {
     this.#uplink.add(this, bytes, now)
   }
 
-  /** The other side has so many bytes since the beginning, modulo 2³². Returns how many of them are new; -1 if it was never sent so many. */
+  /** Handles an acknowledgement of `total` bytes since the start, modulo 2³². Returns the new bytes, or -1 if that many were never sent. */
   acknowledged(total: number, now: number): number {
     const bytes = (total - (this.#ackedBytes % 2 ** 32) + 2 ** 32) % 2 ** 32
     if (this.#ackedBytes + bytes > this.#handedBytes) return -1
@@ -110,7 +109,7 @@ export class LinkWindow implements UplinkUser {
     return bytes
   }
 
-  /** The link has ended: nothing more will be acknowledged. Others may have their turn when `leave` is called. */
+  /** The link has ended, so nothing more will be acknowledged. Other links get their turn when `leave` is called. */
   end(now: number): void {
     const lostBytes = this.#handedBytes - this.#ackedBytes
     this.#ackedBytes = this.#handedBytes
@@ -135,7 +134,7 @@ export class LinkWindow implements UplinkUser {
       this.#windowBytes = Math.min(this.#limits.maxWindowBytes, this.#windowBytes + ackedBytes)
   }
 
-  /** How long ago the last frame was sent that is acknowledged now, ms; undefined where none is. */
+  /** The time since the newest acknowledged frame was sent, ms; undefined if no further frame is fully acknowledged. */
   #tripMs(now: number): number | undefined {
     let acked = 0
     while (acked < this.#sendTimes.length && this.#sendTimes[acked]! <= this.#ackedBytes) acked += 2
@@ -145,12 +144,12 @@ export class LinkWindow implements UplinkUser {
     return now - sentAt
   }
 
-  /** Enough for the time that a process may wait for the CPU; over a slow link that is little, and more of it would have those below wait for seconds. */
+  /** Enough to bridge a wait for the CPU. On a slow link that is little, and a larger window would delay the peers below by seconds. */
   #leastWindowBytes(): number {
     return Math.min(this.#limits.minWindowBytes, this.#windowBytes, Math.max(LEAST_WINDOW_BYTES, this.#ackRate * MOST_TRIP_MS))
   }
 
-  /** Only while data is under way: what is not sent is not acknowledged. */
+  /** Measures only while data is under way. An idle link would look slow. */
   #measureRate(now: number): void {
     if (this.#ratedAt === 0 || this.isEmpty) {
       this.#ratedAt = now

@@ -1,13 +1,12 @@
 /**
- * All links of a node, as far as they share something: the uplink, one timer for all that is due, and the patience of dials.
- * docs/specs/02-swarm.md §3.
+ * The state that all links of a node share: the uplink, and one timer for acknowledgements and liveness checks. docs/specs/02-swarm.md §3.
  */
 import { LinkMachine, type LinkIdentity, type LinkOutlet, type LinkShared } from './link-machine.ts'
 import { LOOK_EVERY_MS } from './link-silence.ts'
 import type { LinkWindow, WindowLimits } from './link-window.ts'
 import { Uplink } from './uplink.ts'
 
-/** Data that has come is acknowledged after so long, ms, where that was not worth while before. */
+/** Received data is acknowledged after this long at the latest, ms. */
 const ACK_WITHIN_MS = 40
 
 export class LinksMachine implements LinkShared {
@@ -17,7 +16,7 @@ export class LinksMachine implements LinkShared {
   readonly #all: Set<LinkMachine> = new Set()
   /** Links with data to acknowledge, and since when: the first is due first. */
   readonly #unacknowledged: Map<LinkMachine, number> = new Map()
-  /** When the first of them is due, or was before it acknowledged sooner; Infinity where there was none. */
+  /** When the first of these links is due; Infinity for none. It is not moved if that link acknowledges early. */
   #acknowledgeAt = Infinity
   #lookAt = Infinity
 
@@ -26,7 +25,7 @@ export class LinksMachine implements LinkShared {
     this.maxWindowBytes = maxWindowBytes
   }
 
-  /** A connection is there: both sides say hello. */
+  /** Opens a link on an established connection. */
   open(identity: LinkIdentity, outlet: LinkOutlet, now: number): LinkMachine {
     const link = new LinkMachine(identity, this, outlet, now)
     if (this.#all.size === 0) this.#lookAt = now + LOOK_EVERY_MS
@@ -44,7 +43,7 @@ export class LinksMachine implements LinkShared {
   }
 
   awaitsAcknowledgement(link: LinkMachine, now: number): void {
-    // Taken out first, so that the order is that of time.
+    // Delete first, so that the map stays in order of time.
     this.#unacknowledged.delete(link)
     this.#unacknowledged.set(link, now)
     if (this.#acknowledgeAt === Infinity) this.#acknowledgeAt = now + ACK_WITHIN_MS
@@ -56,7 +55,7 @@ export class LinksMachine implements LinkShared {
     if (this.#all.size === 0) this.#lookAt = Infinity
   }
 
-  /** Those that have acknowledged by now because much had come are in the table, too, and say nothing. */
+  /** Links that already acknowledged because of volume are still in the table. They send nothing. */
   #acknowledge(now: number): void {
     this.#acknowledgeAt = Infinity
     for (const [link, since] of this.#unacknowledged) {
@@ -73,7 +72,7 @@ export class LinksMachine implements LinkShared {
     const lateMs = now - this.#lookAt
     this.#lookAt = now + LOOK_EVERY_MS
     this.uplink.release(now)
-    // What came while this process had no time is read after this: the silence was its own.
+    // This process was stalled, and the data that arrived meanwhile is still unread. The peers are not to blame for the silence.
     if (lateMs > LOOK_EVERY_MS) return
     for (const link of this.#all) link.look(now)
   }

@@ -1,8 +1,8 @@
 /**
- * How a peer gets the manifest and gives it on: from one neighbour at a time, to all that ask.
+ * How a peer gets the manifest and passes it on. It gets it from one neighbour at a time, and sends it to all that ask.
  *
- * The parent of the first stripe sends it, another neighbour when that one is gone or says nothing. No chunk comes before its entry:
- * parents are told up to where entries are known, and send nothing beyond (`clear`).
+ * The parent of the first stripe sends it. Another neighbour takes over if that parent is gone or silent. No chunk arrives before its
+ * entry: `clear` tells parents how many entries are known, and they send nothing beyond.
  */
 import { isWireError, type WireError } from '../wire/wire-error.ts'
 import type { ManifestPart } from './frames.ts'
@@ -10,13 +10,14 @@ import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
 
 /**
- * After this long without a word of the manifest another neighbour is asked for it, ms; or after so many times what it took until anybody
- * had a chunk: over slow links a page takes its time on each step down the tree, and who asks elsewhere lets those wait who are next there.
+ * If the manifest does not grow for `STALL_MS`, another neighbour is asked. On slow links the timeout is longer: `STALL_TIMES` the time
+ * until any neighbour had a chunk. There a page takes long on each step down the tree, and asking another neighbour delays that one's own
+ * children.
  */
 const STALL_MS = 500
 const STALL_TIMES = 3
 const MAX_STALL_MS = 30_000
-/** The same where nobody is known to be ahead, ms: of a content that has begun, a source that reads slowly is no reason to change. */
+/** The timeouts when no neighbour is known to be ahead, ms. A source that reads slowly is no reason to change the neighbour. */
 const QUIET_STALL_MS = 3000
 const BEGINNING_STALL_MS = 5000
 
@@ -24,11 +25,11 @@ export class ManifestExchange {
   readonly #state: PeerState
   readonly #subscribe: (neighbour: Neighbour, now: number) => void
   #parent: string | undefined
-  /** The planned one said nothing: the plan does not decide until entries come again. */
+  /** The planned parent was silent. The plan is ignored until entries arrive again. */
   #isStalled = false
   #grewAt: number
 
-  /** @param subscribe tells a neighbour what is wanted from it, when that has changed */
+  /** @param subscribe sends a neighbour a new subscription, if it has changed */
   constructor(state: PeerState, subscribe: (neighbour: Neighbour, now: number) => void, now: number) {
     this.#state = state
     this.#subscribe = subscribe
@@ -39,11 +40,11 @@ export class ManifestExchange {
 
   isWantedFrom(neighbour: Neighbour): boolean {
     const { content, options, parents } = this.#state
-    // Each parent of a live content sends it, so that a silent one does not hold up the other's stripe.
+    // Every parent of a live content sends the manifest, so that a silent parent does not hold up the other's stripe.
     return !content.isComplete && (this.#parent === neighbour.id || (options.isLive === true && parents.includes(neighbour.id)))
   }
 
-  /** The plan or the neighbours changed: the parent of the first stripe sends the manifest; where none is planned, whoever came first. */
+  /** Called when plan or neighbours change. Chooses the parent of the first stripe, or the first neighbour if that stripe has none. */
   prefer(neighbour: Neighbour, now: number): void {
     const { parents, neighbours } = this.#state
     if (parents.length === 0 || this.#isStalled) return
@@ -77,7 +78,7 @@ export class ManifestExchange {
     return content.knownChunks === 0 ? BEGINNING_STALL_MS : QUIET_STALL_MS
   }
 
-  /** Neighbours that must know more of the manifest, without the origin, which always does. */
+  /** Neighbours that must know more of the manifest, judging by their chunks. The origin always does, and is left out. */
   #ahead(): Neighbour[] {
     const known = this.#state.content.knownChunks
     return [...this.#state.neighbours.values()].filter(
@@ -109,7 +110,7 @@ export class ManifestExchange {
     this.#subscribe(chosen, now)
   }
 
-  // ---- giving it on ----
+  // ---- passing it on ----
 
   sendTo(neighbour: Neighbour): void {
     const { content } = this.#state

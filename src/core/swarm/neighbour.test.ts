@@ -9,7 +9,7 @@ const ALL = 1000
 const IN_ORDER = Array.from({ length: ALL }, (_, chunk) => chunk)
 const ALL_OF_IT = { runChunks: 1, stripes: 1, mask: 1 }
 
-/** `leftTo` as of `subscribe`. */
+/** A subscribed neighbour. See `subscribe` for `leftTo`. */
 function subscribed(leftTo?: number): Neighbour {
   const neighbour = new Neighbour('c', 'c:1', ALL)
   neighbour.subscribe(ALL_OF_IT, leftTo, 0)
@@ -42,7 +42,7 @@ test('what waits for a slow neighbour is bounded, and what is let go is found ag
   )
 })
 
-/** What is sent in all to a neighbour that takes one chunk while three come; after each has come, `then`. */
+/** All chunks sent to a neighbour that takes one for every three that arrive. `then` is called after each arrival. */
 function sentWhileComing(neighbour: Neighbour, then: (chunk: number) => void = () => undefined): number[] {
   const have = new Bitfield(ALL)
   const sent: number[] = []

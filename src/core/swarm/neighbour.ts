@@ -1,7 +1,7 @@
 /**
- * What a peer knows of one neighbour: what it has, what it asked for, what was asked of it.
+ * A peer's record of one neighbour: its chunks, its requests, and the requests sent to it.
  *
- * Only a record with the small sums that go with it; what follows from it is decided in the parts of the peer machine.
+ * The record only keeps data and small sums. The parts of the peer machine make the decisions.
  */
 import { Bitfield } from '../lib/bitfield.ts'
 
@@ -15,21 +15,21 @@ export interface Subscription {
 const START_WINDOW_BYTES = 256 * 1024
 const MIN_WINDOW_BYTES = 64 * 1024
 const MAX_WINDOW_BYTES = 16 * 1024 * 1024
-/** Fresh ranges that wait for one neighbour; beyond it some are left to the scan. */
+/** Limit for the fresh ranges queued for one neighbour. Beyond it, some are left to the scan. */
 const MAX_FRESH = 256
 
 export class Neighbour {
   readonly id: string
   /** `host:port` of its swarm port, where known. */
   readonly address: string | undefined
-  /** It is the content's origin: asked only for what no other neighbour has. */
+  /** It is the content's origin, and is asked only for runs that no other neighbour has. */
   isOrigin = false
   /** Chunks it has announced. */
   readonly announced: Bitfield
-  /** Chunks it has announced, was sent, or gets from others, and has not asked for since: these are not sent. */
+  /** Chunks not to send to it: it announced them, was sent them or gets them from others, and has not requested them since. */
   readonly served: Bitfield
 
-  /** What it wants sent unasked. */
+  /** The stripes that it wants pushed. */
   subscription: Subscription | undefined
   /** Chunks below this may be sent unasked. */
   clearTo = 0
@@ -37,30 +37,30 @@ export class Neighbour {
   manifestFrom = -1
   hasManifestHead = false
   hasManifestSeal = false
-  /** Our next chunk that the scan for its subscription looks at. */
+  /** The next chunk that the scan for its subscription looks at. */
   cursor = 0
-  /** Sent in order: until the scan is here, what comes is left to it as well. Undefined: what is new is sent first. */
+  /** Set if chunks are sent in order: until the scan gets here, new chunks are left to it too. If undefined, new chunks go first. */
   #leftTo: number | undefined
-  /** Chunk ranges that came here since it subscribed, `[first, count, …]`, oldest first from `freshHead` on. */
+  /** Chunk ranges gained since it subscribed, `[first, count, …]`, oldest first from `freshHead` on. */
   fresh: number[] = []
   freshHead = 0
   /** When `fresh` was last empty, ms. */
   freshSince = 0
-  /** Fresh ranges that came in this period, and that waited when it began. */
+  /** The fresh ranges queued in this period, and those that were waiting when it began. */
   freshPushed = 0
   freshWaitingBefore = 0
-  /** Fresh ranges sent since the last one that was asked for. */
+  /** Fresh ranges sent since the last requested range. */
   freshInTurn = 0
   /** Chunk ranges it asked for, `[first, count, …]`. */
   asked: number[] = []
-  /** The shell was told that there is something to send. */
+  /** The driver was told that there is something to send. */
   isOffered = false
 
   /** The mask that we last subscribed with. */
   mask = 0
-  /** When it was first seen to have something that it was to send unasked, and might, ms. */
+  /** When it was first seen to have a run that it should and may push, ms. */
   owesSince: number = Infinity
-  /** It was asked for something, and others brought it after long. */
+  /** It left a request unanswered for long, until another peer brought the run. */
   isWaitedFor = false
   /** We get the manifest from it. */
   isManifestParent = false
@@ -70,11 +70,11 @@ export class Neighbour {
   windowBytes: number = START_WINDOW_BYTES
   /** Smoothed time from request to arrival, ms. */
   latencyMs = 100
-  /** Times in a row that it said nothing when it was asked. */
+  /** Its consecutive request timeouts without any data. */
   strikes = 0
-  /** The run that it is tried with, after a strike mostly; -1 for none. */
+  /** The run requested as a probe, usually after a strike; -1 for none. */
   triedWith = -1
-  /** Times in a row that it took back what it was asked for. */
+  /** How many times in a row it withdrew an announced run when that was requested. */
   takenBack = 0
   /** Until when nothing more is asked of it, ms. */
   snubbedUntil = 0
@@ -85,9 +85,9 @@ export class Neighbour {
   /** When it last named other peers, ms. */
   namedPeersAt: number = -Infinity
 
-  /** How much of the log of our own chunks it was told. */
+  /** Its position in the log of our own chunks: it was told everything before it. */
   logPosition = 0
-  /** When it last asked for something: while that is recent it is told quickly what we have. */
+  /** When it last made a request. While that is recent, it gets fast announcements. */
   askedAt: number = -Infinity
 
   constructor(id: string, address: string | undefined, chunks: number) {
@@ -102,7 +102,10 @@ export class Neighbour {
     if (chunks > this.served.length) this.served.grow(chunks)
   }
 
-  /** Begins anew with what is sent unasked: in order, with what comes left to the scan until that has passed chunk `leftTo`; or, without that, what is new first. */
+  /**
+   * Restarts pushing. With `leftTo`, chunks go in order, and new ones are left to the scan until it has passed chunk `leftTo`. Without it,
+   * new chunks go first.
+   */
   subscribe(subscription: Subscription, leftTo: number | undefined, now: number): void {
     this.subscription = subscription
     this.cursor = 0
@@ -115,9 +118,12 @@ export class Neighbour {
   }
 
   /**
-   * Appends a range to send, of one run. Where too many wait, those that have waited are left to the scan, for what is new keeps the trees
-   * below a slow neighbour flowing. In order it is the other way round: what is new is left to the scan, and what follows too until that has
-   * caught up. So for an origin, which reads faster than it sends: it would send the end of its content before the middle, and be asked for that.
+   * Queues a range within one run. If the queue is full, the waiting ranges are left to the scan, because new runs keep the trees below a
+   * slow neighbour flowing.
+   *
+   * When sending in order it is the other way round: the new range is left to the scan, and so are later ones until the scan has caught up.
+   * An origin needs this because it reads faster than it sends. It would otherwise send the end of its content before the middle, and then
+   * get requests for the middle.
    */
   pushFresh(first: number, count: number, now: number): void {
     this.freshPushed++
@@ -128,7 +134,7 @@ export class Neighbour {
     this.fresh.push(first, count)
   }
 
-  /** A range to send that the scan is to find, in order. */
+  /** Leaves a range to the scan, which sends it in order. */
   leaveToScan(first: number, count: number): void {
     this.cursor = Math.min(this.cursor, first)
     if (this.#leftTo !== undefined) this.#leftTo = Math.max(this.#leftTo, first + count)
@@ -172,14 +178,14 @@ export class Neighbour {
     else if (latencyMs > 400) this.windowBytes = Math.max(MIN_WINDOW_BYTES, this.windowBytes - bytes / 2)
   }
 
-  /** It left requests unanswered and was silent: asked for little when it is asked again, after ever longer pauses. */
+  /** It left requests unanswered and sent nothing. It gets a small window, and a pause that doubles with each strike. */
   snub(now: number, pauseMs: number): void {
     this.strikes++
     this.windowBytes = MIN_WINDOW_BYTES
     this.snubbedUntil = now + pauseMs * 2 ** Math.min(this.strikes - 1, 4)
   }
 
-  /** It took back what it had announced when it was asked for it: not asked for ever longer times. */
+  /** It withdrew an announced run when that was requested. It gets a pause that doubles each time. */
   tookBack(now: number, pauseMs: number): void {
     this.snubbedUntil = now + pauseMs * 2 ** Math.min(this.takenBack, 6)
     this.takenBack++

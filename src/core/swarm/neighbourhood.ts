@@ -1,7 +1,7 @@
 /**
- * Who a peer's neighbours are: taken, refused, dropped, dismissed, and connected to.
+ * Manages a peer's set of neighbours: accepts, refuses, drops and dismisses them, and connects to new ones.
  *
- * `contacts.ts` remembers what is known of others, neighbour or not. What is exchanged with a neighbour is no matter of this file.
+ * `contacts.ts` remembers other peers, neighbours or not. The exchange with a neighbour is handled elsewhere.
  */
 import type { Announcements } from './announcements.ts'
 import { Contacts } from './contacts.ts'
@@ -15,7 +15,7 @@ export class Neighbourhood {
   readonly #announcements: Announcements
   readonly #left: (neighbour: Neighbour, now: number) => void
 
-  /** @param left a neighbour is one no more */
+  /** @param left called when a neighbour has been removed */
   constructor(state: PeerState, announcements: Announcements, left: (neighbour: Neighbour, now: number) => void) {
     this.#state = state
     this.#contacts = new Contacts(state.options.id, state.limits)
@@ -23,9 +23,9 @@ export class Neighbourhood {
     this.#left = left
   }
 
-  // ---- who comes and goes ----
+  // ---- arriving and leaving ----
 
-  /** There is a connection: the neighbour, or undefined when it is refused. */
+  /** Handles a new connection. Returns the neighbour, or undefined if it is refused. */
   up(id: string, address: string | undefined, now: number): Neighbour | undefined {
     const { neighbours, limits, content } = this.#state
     this.#contacts.connected(id)
@@ -72,7 +72,7 @@ export class Neighbourhood {
     this.#left(neighbour, now)
   }
 
-  // ---- whom to connect to ----
+  // ---- connecting ----
 
   /** Connects to those that the plan names. */
   follow(plan: PlanMessage, now: number): void {
@@ -82,7 +82,7 @@ export class Neighbourhood {
       if (peer.id === state.options.id || this.#contacts.isBanned(peer.id, now)) continue
       const neighbour = state.neighbours.get(peer.id)
       if (neighbour === undefined) {
-        // A thousand peers would be a thousand connections at the origin: only its children need one, the others when they must ask it.
+        // A thousand peers would mean a thousand connections at the origin. Only its children connect now; others do when they must.
         const isNeeded = !peer.isOrigin || state.parents.includes(peer.id)
         if (isNeeded) state.emit({ type: 'connect', id: peer.id, address: peer.address })
       } else if (peer.isOrigin && !neighbour.isOrigin) {
@@ -92,7 +92,7 @@ export class Neighbourhood {
     }
   }
 
-  /** Something is missing that only the origin may have: connects to it, now and then. */
+  /** Connects to the origin for a run that no neighbour has. Attempts are rate-limited. */
   reachOrigin(now: number): void {
     const origin = this.#contacts.originToTry((id) => this.#state.neighbours.has(id), now)
     if (origin !== undefined) this.#state.emit({ type: 'connect', ...origin })
@@ -101,7 +101,7 @@ export class Neighbourhood {
   /** A neighbour named others: connects to some, as long as more are wanted. */
   named(by: Neighbour, peers: readonly NamedPeer[], now: number): void {
     const { limits, neighbours } = this.#state
-    // More often than they are due, they are not looked at: each may cost connections.
+    // Ignore lists that come too often, because each may cost connections.
     if (now - by.namedPeersAt < limits.peersIntervalMs / 2) return
     by.namedPeersAt = now
     for (const peer of this.#contacts.follow(peers, neighbours, now)) this.#state.emit({ type: 'connect', ...peer })
@@ -118,9 +118,9 @@ export class Neighbourhood {
     }
   }
 
-  // ---- who makes room ----
+  // ---- making room ----
 
-  /** When there are many neighbours, those that nothing passes to or from make room for others. */
+  /** When more than half of the places are taken, dismisses neighbours that have been idle for long. */
   dismissIdle(now: number): void {
     const { neighbours, limits } = this.#state
     for (const neighbour of neighbours.values()) {
@@ -129,7 +129,7 @@ export class Neighbourhood {
     }
   }
 
-  /** Leaves the neighbour that nothing has passed to or from for longest; false when all are in use. */
+  /** Dismisses the neighbour that has been idle longest. Returns false if all are in use. */
   #makeRoom(now: number): boolean {
     let idlest: Neighbour | undefined
     for (const neighbour of this.#state.neighbours.values()) {

@@ -1,25 +1,27 @@
 /**
- * How slowly a content spreads, against what the limits of time are meant for: where links carry a few runs a second, a tree of peers is
- * seconds deep, and what is on its way must not be taken for lost.
+ * Measures how slowly a content spreads, as a factor for the peer's timeouts. If links carry only a few runs per second, a tree is seconds
+ * deep, and runs on their way must not be taken for lost.
  *
- * It is measured by how far apart runs come here, and how far apart neighbours announce runs that nobody was known to have; the quicker
- * of both counts, so that a peer behind bad parents is not patient with them. What a neighbour has when it comes tells nothing; until runs
- * come after each other, it is the time until the first was heard of that does. While nothing happens nothing is learnt: a swarm that
- * stands still is not slow. And a content that still grows may be slow at its source: there the times that runs take by plan are the limit.
+ * Two gaps are measured: between runs that arrive here, and between neighbours' announcements of runs that no peer was known to have. The
+ * shorter gap counts, so that a peer is not patient with bad parents. A neighbour's first announcement is not measured. Until runs follow
+ * each other, the estimate comes from the time until the first run was heard of.
  *
- * Not here: what is late (`lateness.ts`).
+ * Nothing is learnt while nothing happens: a swarm that stands still is not slow. A growing content may be slow at its source, so there the
+ * lag of planned runs caps the factor.
+ *
+ * `lateness.ts` decides which runs are late.
  */
 
-/** Runs that come no further apart than this are what the limits are meant for, ms. */
+/** The timeouts are designed for runs that arrive at most this far apart, ms. */
 const BRISK_GAP_MS = 12
 const MAX_SLOWNESS = 128
-/** Runs are taken to be so much closer together than the time until any was heard of. */
+/** The first estimate of the gap is the time until the first run was heard of, divided by this. */
 const RUNS_BEFORE_FIRST = 20
-/** As long as no neighbour has had anything, connections may still be made and the trees above be filling: so many times the limits. */
+/** The factor until a neighbour has had any run. Connections may still be opening and the trees above still filling. */
 const START_PATIENCE = 8
-/** A run counts for so much of the average. */
+/** The weight of one run in the moving average. */
 const WEIGHT = 1 / 8
-/** No gap counts for more than so many times the average. */
+/** A single gap counts as at most this many times the average. */
 const MOST_GAPS = 8
 
 export class Pace {
@@ -29,18 +31,18 @@ export class Pace {
   #firstMs: number | undefined
   #limit = Infinity
 
-  /** What limits of time are multiplied by, from 1 on. */
+  /** The factor for timeouts, at least 1. */
   get slowness(): number {
     const gapMs = Math.min(this.#arrivals.ms, this.#announcements.ms)
     return Math.max(1, Math.min(MAX_SLOWNESS, this.#limit, gapMs / BRISK_GAP_MS))
   }
 
-  /** The same for limits after which the origin is asked for what nobody is known to have: at first nobody has anything, however well all goes. */
+  /** The factor for the timeouts before asking the origin. It starts high, because at first no peer has anything even if all goes well. */
   get patience(): number {
     return this.#firstMs === undefined ? START_PATIENCE : this.slowness
   }
 
-  /** How long it took from the first neighbour until any had something; 0 as long as none has. */
+  /** The time from the first neighbour until any neighbour had a run; 0 until then. */
   get firstMs(): number {
     return this.#firstMs ?? 0
   }
@@ -56,7 +58,7 @@ export class Pace {
     this.#arrivals.note(1, now)
   }
 
-  /** A neighbour announced so many runs that nobody was known to have. */
+  /** A neighbour announced this many runs that no peer was known to have. */
   announced(runs: number, now: number): void {
     if (runs > 0) this.#announcements.note(runs, now)
   }
@@ -69,7 +71,7 @@ export class Pace {
     this.#announcements.ms = this.#arrivals.ms
   }
 
-  /** The content is at most so slow; Infinity where that is not known. */
+  /** Caps the factor; Infinity for no cap. */
   limit(slowness: number): void {
     this.#limit = slowness
   }

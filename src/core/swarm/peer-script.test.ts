@@ -1,10 +1,11 @@
 /**
- * Plays the scripts of testdata/ against a peer machine: what goes in, and below it what has to come out.
+ * Plays the scripts of testdata/ against a peer machine. A script lists inputs, each with its expected outputs.
  *
- * A file holds scenarios. Each has a title (`== …`), a line that says what the peer is (`peer chunks=8 run=1 …`), and then events,
- * `<ms> <event>`, with the machine's outputs indented below, each with the time at which it came. `p: …` is what neighbour p says,
- * `p < …` what it is told; chunks are written `0-3 7`. The timers that are due before an event go off at their own times.
- * With UPDATE_TESTDATA=1 in the environment the files are written anew from what the machine does; read the difference.
+ * A file holds scenarios. Each has a title (`== …`), a line that describes the peer (`peer chunks=8 run=1 …`), and then events of the form
+ * `<ms> <event>`. The machine's outputs are indented below each event, with their times. `p: …` is a message from neighbour p, and `p < …`
+ * a message to it. Chunks are written `0-3 7`. Timers that are due before an event fire at their own times.
+ *
+ * With UPDATE_TESTDATA=1 in the environment, the files are rewritten from the machine's behaviour. Review the difference.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -63,7 +64,7 @@ function partOf(kind: 'segment' | 'seal', index: number, isRight: boolean = true
   return { kind, index, bytes: new Uint8Array([isRight ? 0 : 1]) }
 }
 
-/** Shorter times than in use, so that scripts are short; a script may set its own. */
+/** Shorter times than in production, so that scripts are short. A script may set its own. */
 const SCRIPT_LIMITS = { minLateMs: 400, originGraceMs: 500, originHelpMs: 3000, markMs: 2000, forgottenMs: 3000, maxQuietMs: 10_000 }
 
 class Player {
@@ -150,7 +151,7 @@ class Player {
     this.#handle({ type: 'stored', firstChunk, count: chunks - firstChunk })
   }
 
-  /** The link to a neighbour has room for so many ranges. */
+  /** The link to a neighbour has room for `most` ranges. */
   #room(id: string, most: number): void {
     for (let sent = 0; sent < most; sent++) {
       const range = this.#peer.nextUpload(id, this.#now)
@@ -208,7 +209,7 @@ class Player {
     for (let outputs = this.#peer.drain(); outputs.length > 0; outputs = this.#peer.drain()) {
       for (const output of outputs) {
         this.#print(describe(output))
-        // Closing the connection is the shell's part.
+        // The driver would close the connection.
         if (output.type === 'misbehaved') this.#handle({ type: 'neighbour-down', id: output.id })
       }
     }
@@ -297,7 +298,7 @@ function formatRanges(ranges: Ranges): string {
     .join(' ')
 }
 
-/** Plays a scenario; the transcript has its comments and events as they are, and the outputs that came. */
+/** Plays a scenario. The transcript has its comments and events unchanged, and the actual outputs. */
 function play(lines: readonly string[]): string[] {
   let player: Player | undefined
   const played: string[] = []

@@ -1,8 +1,8 @@
 /**
- * What the parts of a peer machine share: the content, the neighbours, the plan, the timers, and the list of outputs.
+ * The state that the parts of a peer machine share: the content, the neighbours, the plan, the timers and the outputs.
  *
- * It decides nothing. `peer.ts` takes the inputs; each part has one matter: announcements, downloads, the manifest, the order in which an
- * origin hands out.
+ * It decides nothing. `peer.ts` takes the inputs, and each part has one job: announcements, downloads, the manifest, or the origin's order
+ * of handing out.
  */
 import type { Bitfield } from '../lib/bitfield.ts'
 import type { Random } from '../lib/random.ts'
@@ -36,7 +36,7 @@ export class PeerState {
   isTrackerUp = true
   /** Parents may send chunks below this. */
   clearedTo = 0
-  /** Another way brings what is missing from this chunk on: nothing of it is asked for, and parents are told to send nothing of it. */
+  /** Another route brings the missing chunks from here on. None of them is requested, and parents are told not to send them. */
   heldFrom: number = Infinity
   /** Chunks below this are not wanted. */
   wantedFrom = 0
@@ -82,7 +82,7 @@ export class PeerState {
     return run % this.stripes
   }
 
-  /** The neighbour that is to bring a stripe, if it is there. */
+  /** The parent of a stripe, if it is connected. */
   parentOf(stripe: number): Neighbour | undefined {
     const id = this.parents[stripe]
     return id === undefined ? undefined : this.neighbours.get(id)
@@ -110,7 +110,10 @@ export class PeerState {
     return neighbour.announced.hasRange(run * this.runChunks, this.runLength(run))
   }
 
-  /** Visits the first `most` runs that are not here, wholly known, looked for on this node's own disk, and not left to another way, in order. */
+  /**
+   * Visits the first `most` missing runs, in order. A run counts only if it is wholly known, was searched for on this node's disk, and is
+   * not left to another route.
+   */
   eachMissing(most: number, visit: (run: number) => void): void {
     const { have, content, runChunks } = this
     const known = content.knownChunks
@@ -126,7 +129,7 @@ export class PeerState {
     }
   }
 
-  /** Runs are cut in another way, or chunks that were here are gone: what is missing is looked for from the start. */
+  /** Restarts the search for missing runs, after the run size changed or chunks were lost. */
   searchAnew(): void {
     this.#firstMissing = 0
   }

@@ -1,4 +1,4 @@
-/** What goes into and comes out of a `SwarmPeer`, and what can be set. */
+/** The inputs, outputs and options of a `SwarmPeer`. */
 import type { Random } from '../lib/random.ts'
 import type { ContentView } from './content-view.ts'
 import type { SwarmMessage } from './frames.ts'
@@ -6,8 +6,8 @@ import type { Ranges } from './ranges.ts'
 
 export type PeerInput =
   /**
-   * A connection with a neighbour is there and both sides have opened a channel for the content; `address` is the swarm address
-   * that it gave, where known, for telling others.
+   * A neighbour is connected, and both sides have opened a channel for the content. `address` is its swarm address, if known, which may be
+   * passed on to other peers.
    */
   | { readonly type: 'neighbour-up'; readonly id: string; readonly address?: string }
   /** The connection ended or could not be made. */
@@ -15,29 +15,29 @@ export type PeerInput =
   | { readonly type: 'message'; readonly from: string; readonly message: SwarmMessage }
   /** Chunks are here that no neighbour sent: read from the source, or found on this node's disk. */
   | { readonly type: 'stored'; readonly firstChunk: number; readonly count: number }
-  /** The content's view knows more than before, not by a neighbour. */
+  /** The content's view has new entries that did not come from a neighbour. */
   | { readonly type: 'manifest-grew' }
   /** Chunks that were here are gone: found damaged on disk. */
   | { readonly type: 'lost'; readonly firstChunk: number; readonly count: number }
-  /** The answer to the output `reuse`: this node's disk was searched for all entries below `upTo`; what was there came as `stored`. */
+  /** Answers the output `reuse`: this node's disk was searched for all entries below `upTo`. The chunks found came as `stored`. */
   | { readonly type: 'reused'; readonly upTo: number }
   /**
-   * Another way (multicast) is about to bring the chunks that are missing from `fromChunk` on: as long as it does nothing of them is asked for
-   * and parents send nothing of them unasked, so that no chunk comes twice. Infinity ends it, which whoever began it does in bounded time.
+   * Another route (multicast) is about to bring the missing chunks from `fromChunk` on. During the hold none of them is requested or
+   * pushed, so that no chunk comes twice. Infinity ends the hold. The caller must end it in bounded time.
    */
   | { readonly type: 'hold'; readonly fromChunk: number }
-  /** Another way brought these chunks, whose entries are known; verified here as those of a neighbour are. */
+  /** Another route brought these chunks, whose entries are known. They are verified like those from a neighbour. */
   | { readonly type: 'brought'; readonly firstChunk: number; readonly count: number; readonly payload: Uint8Array }
   /**
-   * Somebody on this node reads on as these chunks come, and needs them next; none ends it. Those that the plan is about to bring are left to it, the
-   * others are asked for at once, of the origin as well.
+   * A reader on this node needs these chunks next; an empty list ends that. Chunks that the plan is about to bring are left to it. The
+   * others are requested at once, from the origin if need be.
    */
   | { readonly type: 'wanted'; readonly ranges: Ranges }
-  /** Of a live content: chunks below this are not wanted here. It never goes back. */
+  /** For a live content: chunks below `toChunk` are not wanted here. The value never decreases. */
   | { readonly type: 'skip'; readonly toChunk: number }
-  /** At the origin: another way carries these chunks to peers, which pass them on: they need not be handed out to the trees first. */
+  /** At the origin: another route carries these chunks to peers that relay them, so they need not be handed out to the trees. */
   | { readonly type: 'handed-out'; readonly firstChunk: number; readonly count: number }
-  /** The tracker can be reached, or can't: without it neighbours tell each other of peers. It counts as up until said otherwise. */
+  /** Whether the tracker is reachable; at first it counts as up. Without it, neighbours tell each other about peers. */
   | { readonly type: 'tracker'; readonly isUp: boolean }
 
 export type PeerOutput =
@@ -46,15 +46,15 @@ export type PeerOutput =
   | { readonly type: 'announce'; readonly message: Extract<SwarmMessage, { type: 'announce' }> }
   /** There is something to send to a neighbour: call `nextUpload` while its link has room. */
   | { readonly type: 'uploadable'; readonly to: string }
-  /** Verified bytes of chunks that were not here; `from` is '' where no neighbour sent them. */
+  /** Verified bytes of new chunks. `from` is '' if no neighbour sent them. */
   | { readonly type: 'write'; readonly from: string; readonly firstChunk: number; readonly count: number; readonly payload: Uint8Array }
   /** Make a connection; answered by `neighbour-up` or `neighbour-down`. */
   | { readonly type: 'connect'; readonly id: string; readonly address: string }
   /** The neighbour broke the rules: close its connection and say why. */
   | { readonly type: 'misbehaved'; readonly id: string; readonly reason: string }
   /**
-   * A node has left this content and said why; the channel to it is closed. `by` need not have been a neighbour: a node that only
-   * announced to its tracker is told as well. Whether to believe an error in `reason` is for the shell: the origin's it may.
+   * A node has left this content and given a reason. The channel to it is closed. `by` need not have been a neighbour: a node that only
+   * announced to its tracker is told as well. The driver decides whether to believe an error in `reason`. It may believe the origin's.
    */
   | { readonly type: 'closed'; readonly by: string; readonly reason: string }
   /** Look for entries from `fromChunk` on among other contents on this node. */
@@ -64,29 +64,32 @@ export type PeerOutput =
 
 export interface PeerOptions {
   readonly id: string
-  /** `host:port` that others reach this node's swarm port at. */
+  /** The `host:port` at which others reach this node's swarm port. */
   readonly address: string
   /** Zone of this node, for the tracker's plan; '' is a zone as well. */
   readonly zone: string
   readonly content: ContentView
-  /** This node has the content first: it announces nothing as long as it sends it by plan, and needs no tracker. */
+  /** This node has the content first. It needs no tracker, and announces nothing as long as it sends by plan. */
   readonly isOrigin: boolean
   /** Look for chunks on this node's disk before any are sent. */
   readonly canReuse: boolean
-  /** The content is used while it is made: its source sets the pace, and a run that is late is soon of no use (docs/specs/16-chains.md §4). */
+  /** The content is consumed while it is made. Its source sets the pace, and a late run is soon useless (docs/specs/16-chains.md §4). */
   readonly isLive?: boolean
   readonly random: Random
   readonly limits?: Partial<PeerLimits>
 }
 
 /**
- * Of the times, those are multiplied by how slowly the content comes (`pace.ts`) that say when it is heard of or late: `haveIntervalMs` and the
- * announcements' (to 2 s at the most), `minLateMs`, `originGraceMs`, `originHelpMs`, `markMs`, `forgottenMs`, `maxQuietMs`, `minRequestTimeoutMs`.
+ * Some of these times are multiplied by the content's slowness (`pace.ts`): `haveIntervalMs` and the announce intervals (up to the caps in
+ * `announcements.ts`), `minLateMs`, `originGraceMs`, `originHelpMs`, `markMs`, `forgottenMs`, `maxQuietMs` and `minRequestTimeoutMs`.
  */
 export interface PeerLimits {
-  /** Neighbours at the most; more are refused. */
+  /** Limit for neighbours; more are refused. */
   readonly maxNeighbours: number
-  /** How often neighbours that ask for nothing are told what is here, ms. More often: late runs are noticed sooner; costs a frame per neighbour. */
+  /**
+   * How often new chunks are announced to neighbours that request nothing, ms. Shorter: late runs are noticed sooner, at the cost of more
+   * frames.
+   */
   readonly haveIntervalMs: number
   /** The same for neighbours that ask, ms. */
   readonly fastHaveIntervalMs: number
@@ -94,38 +97,41 @@ export interface PeerLimits {
   readonly tickMs: number
   /** How often the tracker hears of progress, ms. */
   readonly announceIntervalMs: number
-  /** The same in the first `earlyMs` of a transfer, while it is not known who is slow, ms. */
+  /** The same during the first `earlyMs` of a transfer, while the slow peers are still unknown, ms. */
   readonly earlyAnnounceIntervalMs: number
   readonly earlyMs: number
-  /** The least time after which a run that others have and the plan did not bring counts as late, ms. */
+  /** The shortest time after which a run that others have, but the plan did not bring, counts as late, ms. */
   readonly minLateMs: number
-  /** How long a run that only the origin is known to have is left to others, ms. */
+  /** How long to wait for other peers before asking the origin for a run that only it is known to have, ms. */
   readonly originGraceMs: number
-  /** After how long the origin helps with a run that others have and don't get to send, ms. */
+  /** How long to wait before asking the origin for a run that other peers have but are too busy to send, ms. */
   readonly originHelpMs: number
-  /** How often it is noted how far the stripes are, ms: what was passed over or free to be sent at the note before the last, it is time for. */
+  /** How often a snapshot of the stripes' progress is taken, ms. A run that was skipped or cleared at the snapshot before last is due. */
   readonly markMs: number
-  /** How long a new parent has until its runs can count as forgotten, and for how long a stripe has to be quiet at the least, ms. */
+  /** The grace time before a new parent's runs can count as forgotten, and the shortest quiet time of a stripe for that, ms. */
   readonly forgottenMs: number
-  /** For how long a stripe may be quiet at the most until what its parent could send counts as forgotten, ms. */
+  /** The longest that a stripe may be quiet before the runs that its parent could send count as forgotten, ms. */
   readonly maxQuietMs: number
-  /** The least time after which a request counts as unanswered, ms. */
+  /** The shortest timeout of a request, ms. */
   readonly minRequestTimeoutMs: number
   /** Unanswered requests in a row after which a neighbour is dropped. */
   readonly maxStrikes: number
   /** The same for one that has never sent a chunk. */
   readonly maxStrikesUnproven: number
-  /** Times in a row that a neighbour may take back what it announced, when it is asked for it, until it is dropped. */
+  /** A neighbour is dropped after it has withdrawn announced runs on request this many times in a row. */
   readonly maxTakenBack: number
-  /** How long a neighbour that was dropped for its silence, or for taking back what it announced, stays away, ms. */
+  /** How long a neighbour is banned for silence or for withdrawing announced runs, ms. */
   readonly silentBanMs: number
   /** How often a peer without a tracker tells its neighbours of the others, ms. */
   readonly peersIntervalMs: number
-  /** Neighbours up to which a peer follows up what others name to it. More: finds chunks sooner when many die at once; costs connections. */
+  /**
+   * A peer connects to peers named by others until it has this many neighbours. More: it finds chunks sooner when many peers die at once,
+   * at the cost of connections.
+   */
   readonly wantedNeighbours: number
-  /** The least time between two attempts to reach the origin for what nobody else has, ms; doubled each time that it fails. */
+  /** The shortest time between two attempts to reach the origin for missing runs, ms. It doubles with each failure. */
   readonly originConnectMs: number
-  /** How long a neighbour that nothing passes to or from is kept when neighbours are many, ms. */
+  /** How long an idle neighbour is kept when there are many neighbours, ms. */
   readonly idleNeighbourMs: number
   /** Runs that one pick looks at. */
   readonly pickWindowRuns: number
@@ -139,8 +145,8 @@ export const DEFAULT_PEER_LIMITS: PeerLimits = {
   announceIntervalMs: 500,
   earlyAnnounceIntervalMs: 200,
   earlyMs: 3000,
-  // Where links are full, a process that waits for its turn on the CPU puts all below it behind by as much: with 400 ms, 16 peers on two
-  // cores asked each other, and the origin, for a fifth of the content that was on its way.
+  // On full links, a process that waits for the CPU delays all peers below it by as much. With 400 ms, 16 peers on two cores asked each
+  // other, and the origin, for a fifth of the content while it was already on its way.
   minLateMs: 1500,
   originGraceMs: 2000,
   originHelpMs: 10_000,
@@ -171,7 +177,7 @@ export const LIVE_PEER_LIMITS: Partial<PeerLimits> = {
   maxQuietMs: 1500,
 }
 
-/** How a peer stands, for progress and diagnosis. */
+/** A peer's state, for progress and diagnosis. */
 export interface PeerStatus {
   readonly neighbours: number
   readonly haveChunks: number
@@ -182,6 +188,6 @@ export interface PeerStatus {
   readonly requestedRuns: number
   /** Runs that came by request, not by the plan. */
   readonly pulledRuns: number
-  /** Since when nothing new has come, ms on the machine's clock. */
+  /** When the last new chunk arrived, ms on the machine's clock. */
   readonly lastProgressAt: number
 }

@@ -1,14 +1,21 @@
 /**
  * The peer machine: one node's part in the swarm of one content.
  *
- * Two ways bring chunks here. The planned one: the tracker names a parent per stripe, the peer subscribes, and the parent
- * sends each run of the stripe as soon as it has it; no request and no announcement stands between. The other one: whatever
- * the plan does not bring (no parent, a parent that is gone, late, or too slow; a run that was handed out before this peer
- * came) is asked for run by run, the rarest first, from neighbours that announced it. The second one alone is a complete
- * protocol: without a tracker it carries the content by itself.
+ * A content travels in runs of consecutive chunks. The runs are dealt round-robin into a few stripes, and the tracker plans one tree of
+ * peers for each stripe. Chunks reach a peer in two ways.
  *
- * This file takes the inputs and hands them to the parts that they concern. Not here: which peer is whose parent (`tracker.ts`),
- * sockets, storage and hashing (handed in as `ContentView`). docs/specs/02-swarm.md has the states, timers and their reasons.
+ * Push, by plan. The tracker names a parent for each stripe, and the peer subscribes to it. The parent then sends each run of the stripe as
+ * soon as it has it, without waiting for an announcement or a request. It sends only as far as the peer has cleared. A peer clears a chunk
+ * once it knows the manifest entry and has searched its own disk for it.
+ *
+ * Pull, by request. Peers announce their chunks to their neighbours. A peer requests the runs that the plan does not bring, rarest first,
+ * from neighbours that announced them. This covers a stripe without a parent, a parent that is gone, late or too slow, and runs that were
+ * handed out before the peer joined. Pull is a complete protocol by itself: without a tracker it carries the whole content.
+ *
+ * Either way, a peer verifies each run against the manifest before it writes or relays it. A neighbour that sends wrong bytes is dropped.
+ *
+ * This file takes the inputs and dispatches them to the parts. `tracker.ts` decides the parents. The driver owns sockets and storage, and
+ * supplies hashing through `ContentView`. docs/specs/02-swarm.md has the states, the timers and their reasons.
  */
 import type { Bitfield } from '../lib/bitfield.ts'
 import { Announcements } from './announcements.ts'
@@ -24,9 +31,9 @@ import { PeerState } from './peer-state.ts'
 import type { PeerInput, PeerLimits, PeerOptions, PeerOutput, PeerStatus } from './peer-types.ts'
 import { noteAsked, noteServed, pushFresh, takeNext, type ChunkRange } from './upload.ts'
 
-/** Chunk indices that a neighbour may announce beyond what the manifest knows so far. */
+/** Limit for the chunk indices that a neighbour may announce while the content's end is unknown. */
 const MAX_CHUNKS = 4 * 1024 * 1024
-/** Over slow links a peer looks after things this much more rarely, at the most. */
+/** On slow links the tick interval grows by at most this factor. */
 const MAX_TICK_TIMES = 10
 
 export class SwarmPeer {
@@ -111,7 +118,7 @@ export class SwarmPeer {
     }
   }
 
-  /** Takes what is to be done; the caller owns the list. */
+  /** Takes the pending outputs. The caller owns the list. */
   drain(): PeerOutput[] {
     return this.#state.drain()
   }
@@ -183,7 +190,7 @@ export class SwarmPeer {
     }
   }
 
-  /** The next range to send to a neighbour whose link has room, or undefined for nothing now (then `uploadable` comes again). */
+  /** The next range to send to a neighbour whose link has room. If there is none, `uploadable` will be emitted when that changes. */
   nextUpload(id: string, now: number): ChunkRange | undefined {
     const neighbour = this.#state.neighbours.get(id)
     if (neighbour === undefined) return undefined
@@ -237,7 +244,7 @@ export class SwarmPeer {
     }
   }
 
-  /** Says what is wanted from a neighbour, when that is not what it was told last. */
+  /** Sends a neighbour a new subscription, if it differs from the last one. */
   #subscribe(neighbour: Neighbour, now: number): void {
     const state = this.#state
     let mask = 0
@@ -347,7 +354,7 @@ export class SwarmPeer {
     const { announced, served } = neighbour
     for (let i = 0; i < ranges.length; i += 2) {
       const end = Math.min(ranges[i]! + ranges[i + 1]!, announced.length)
-      // Only what it was known to have is looked at, however much it says to have lost.
+      // Visit only the chunks that it was known to have, however many it claims to have lost.
       const next = (from: number): number => Math.min(announced.nextSet(from), served.nextSet(from))
       for (let chunk = next(ranges[i]!); chunk < end; chunk = next(chunk + 1)) {
         const run = Math.floor(chunk / runChunks)
@@ -395,7 +402,7 @@ export class SwarmPeer {
     this.#downloads.arrived(neighbour, firstChunk, bytes, now)
   }
 
-  /** Chunks that came by another way than from a neighbour. */
+  /** Handles chunks that came by another route than from a neighbour. */
   #brought(firstChunk: number, count: number, payload: Uint8Array, now: number): void {
     const { content, have } = this.#state
     const bytes = content.rangeBytes(firstChunk, count)
@@ -407,7 +414,7 @@ export class SwarmPeer {
     }
   }
 
-  /** Takes those of the chunks that are not here; mostly all of them. */
+  /** Takes the chunks of the range that are new. Usually all of them are. */
   #take(neighbour: Neighbour | undefined, firstChunk: number, count: number, payload: Uint8Array, now: number): void {
     const { content, have } = this.#state
     const end = firstChunk + count
@@ -423,7 +430,7 @@ export class SwarmPeer {
     }
   }
 
-  /** Chunks came to be here: pass them on to whoever waits for them. */
+  /** Records new chunks and queues them for the children. */
   #gain(from: Neighbour | undefined, firstChunk: number, count: number, now: number): void {
     const { have, content } = this.#state
     if (!this.#addChunks(firstChunk, count)) return
@@ -472,7 +479,7 @@ export class SwarmPeer {
 
   // ---- the manifest, and this node's disk ----
 
-  /** The view may know more than before. */
+  /** Catches up with the content's view, which may have new entries. */
   #grow(now: number): void {
     const state = this.#state
     const known = state.content.knownChunks
@@ -496,7 +503,7 @@ export class SwarmPeer {
     this.#checkDone()
   }
 
-  /** The last run may be shorter than others: only now can it be told who has the whole of it. */
+  /** The last run may be shorter than the others, so only now can its holders be counted. */
   #endKnown(now: number): void {
     const { content, runChunks, availability, neighbours } = this.#state
     this.#isEndKnown = true
@@ -510,20 +517,20 @@ export class SwarmPeer {
 
   #reused(upTo: number, now: number): void {
     const { have, clearedTo, neighbours } = this.#state
-    // Before parents may send it, they are told what is here already.
+    // Tell the parents which chunks were found before clearing them to send.
     const isSomeHere = have.nextSet(clearedTo) < upTo
     if (isSomeHere) for (const neighbour of neighbours.values()) if (neighbour.mask !== 0) this.#announcements.tell(neighbour)
     this.#clear(upTo, now)
   }
 
-  /** Tells the parents how far they may send: no chunk comes before its manifest entry, or before this node's own disk was searched for it. */
+  /** Tells the parents how far they may send. No chunk may come before its manifest entry, or before the disk was searched for it. */
   #clear(upTo: number, now: number): void {
     if (upTo <= this.#state.clearedTo) return
     const before = Math.min(this.#state.clearedTo, this.#state.heldFrom)
     const isFirstWanted = this.#state.clearedTo <= this.wantedFrom
     this.#state.clearedTo = upTo
     if (upTo <= this.wantedFrom) return
-    // A parent that knew less of the manifest has noted only a part of what is skipped.
+    // A parent that knew less of the manifest has noted only part of the skipped range.
     if (isFirstWanted) for (const neighbour of this.#state.neighbours.values()) this.#tellSkipped(neighbour)
     if (Math.min(upTo, this.#state.heldFrom) > before) this.#tellCleared()
     this.#downloads.cleared(now)
@@ -553,7 +560,7 @@ export class SwarmPeer {
     if (fromChunk === state.heldFrom || this.options.isOrigin) return
     const isMore = fromChunk < state.heldFrom
     state.heldFrom = fromChunk
-    // What came meanwhile is said before parents go on, so that they leave it out.
+    // Announce the chunks gained during the hold before the parents resume, so that they leave them out.
     if (!isMore) for (const neighbour of state.neighbours.values()) if (neighbour.mask !== 0) this.#announcements.tell(neighbour)
     if (isMore) this.#downloads.held()
     else this.#downloads.released(now)
@@ -561,11 +568,11 @@ export class SwarmPeer {
   }
 
   #tick(now: number): void {
-    // Where runs are seconds apart, nothing that is looked after here changes in less.
+    // When runs are seconds apart, nothing that the tick checks changes any faster.
     const times = this.options.isOrigin ? 1 : Math.min(MAX_TICK_TIMES, Math.max(1, this.#state.pace.slowness / 4))
     this.#state.timers.set('tick', now + this.limits.tickMs * times)
     this.#neighbourhood.dismissIdle(now)
-    // What the origin held back may be due.
+    // Chunks that the origin held back may be due now.
     if (this.#handOut !== undefined) {
       for (const child of this.#children) this.#state.offer(child)
       for (const neighbour of this.#state.neighbours.values()) if (neighbour.asked.length > 0) this.#state.offer(neighbour)

@@ -1,4 +1,4 @@
-/** Lists of ranges, as they are gathered and said. */
+/** Merging and encoding lists of ranges. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'

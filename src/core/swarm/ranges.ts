@@ -1,7 +1,7 @@
 /**
- * Lists of chunk ranges: in order and without overlaps, as they are said to neighbours (docs/specs/02-swarm.md §2).
+ * Sorted lists of disjoint chunk ranges, as they are sent to neighbours (docs/specs/02-swarm.md §2).
  *
- * On the wire they are a count, then per range the gap since the last one's end and the length, all varints.
+ * On the wire they are a count, then for each range the gap since the previous one's end and its length, all as varints.
  */
 import type { Reader } from '../wire/reader.ts'
 import { wireError, type WireError } from '../wire/wire-error.ts'
@@ -24,7 +24,7 @@ export function writeRanges(out: Writer, ranges: Ranges): void {
   }
 }
 
-/** Reads ranges; what breaks a limit is a WireError, what ends early is left to the reader's `failed`. */
+/** Reads ranges. A broken limit gives a WireError. Truncated input only sets the reader's `failed`. */
 export function readRanges(input: Reader): Ranges | WireError {
   const count = input.varint()
   if (count > MAX_RANGES) return wireError('disconnect', `${count} ranges in one frame, ${MAX_RANGES} are allowed`)
@@ -49,7 +49,7 @@ export function* splitRanges(ranges: Ranges): Generator<Ranges> {
   for (let i = 0; i < ranges.length; i += MAX_RANGES * 2) yield ranges.slice(i, i + MAX_RANGES * 2)
 }
 
-/** Puts ranges of any order in order and joins those that touch. */
+/** Sorts ranges and joins those that touch or overlap. */
 export function mergeRanges(ranges: readonly number[]): number[] {
   if (ranges.length <= 2) return [...ranges]
   const merged: number[] = []

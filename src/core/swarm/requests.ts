@@ -1,13 +1,13 @@
 /**
- * What was asked of whom and has not come, and what is done with those who leave requests unanswered.
+ * Tracks outstanding requests, and deals with neighbours that leave them unanswered.
  *
- * Who is silent when it is asked is struck: nothing that matters is asked of it for a while. Instead it is tried with one run that
- * others bring as well, so that a transfer's end does not hide its silence. Slow is not silent: whoever sends anything is forgiven,
- * and nobody is dropped before it had the time in which the slowest peer worth having would have sent a run.
+ * A neighbour that stays silent after a request gets a strike, and for a while nothing important is requested from it. Instead it is probed
+ * with one run that does not depend on it, so that the end of a transfer does not hide its silence. Slow is not silent: any data from a
+ * neighbour clears its strikes. No neighbour is dropped before the slowest useful peer would have sent a run.
  *
- * Who takes back what it announced, when it is asked for it, is left alone for a while too, each time twice as long as before.
+ * A neighbour that withdraws an announced run when it is requested is also left alone for a while, twice as long each time.
  *
- * Not here: what to ask for, and of whom (`download.ts`).
+ * `download.ts` chooses the runs to request, and the neighbours to ask.
  */
 import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
@@ -15,13 +15,13 @@ import type { PeerState } from './peer-state.ts'
 interface Asked {
   readonly from: string
   readonly at: number
-  /** Asked of a second one. */
+  /** The run was also requested from a second neighbour. */
   isDouble: boolean
 }
 
-/** A peer that sends less than this is of no use to anyone, bytes per ms. */
+/** A peer that sends more slowly than this is useless, bytes per ms. */
 const USEFUL_RATE = 32
-/** How long nothing is asked of a neighbour that took back what it was asked for, the first time, ms. */
+/** The first pause for a neighbour that withdrew a requested run, ms. */
 const TAKEN_BACK_PAUSE_MS = 100
 
 /** Drops a neighbour until a time, ms. */
@@ -36,7 +36,7 @@ export class Requests {
   /** Runs that were asked for. */
   readonly #asked: Map<number, Asked> = new Map()
 
-  /** @param tell says to a neighbour what is here and it was not told yet */
+  /** @param tell sends a neighbour its pending announcements */
   constructor(state: PeerState, drop: Drop, tell: (neighbour: Neighbour) => void) {
     this.#state = state
     this.#drop = drop
@@ -56,7 +56,7 @@ export class Requests {
     return this.#asked.keys()
   }
 
-  /** Runs are about to be cut in another way: takes back all requests. */
+  /** Cancels all requests, for example because the run size is about to change. */
   reset(): void {
     this.#asked.clear()
     for (const neighbour of this.#state.neighbours.values()) {
@@ -68,7 +68,7 @@ export class Requests {
     }
   }
 
-  /** A run is asked of a neighbour; the message is the caller's. */
+  /** Records a request. The caller sends the message. */
   add(neighbour: Neighbour, run: number, now: number): void {
     const before = this.#asked.get(run)
     this.#asked.set(run, before === undefined ? { from: neighbour.id, at: now, isDouble: false } : { ...before, isDouble: true })
@@ -77,7 +77,7 @@ export class Requests {
     this.count++
   }
 
-  /** A run is here, from a neighbour or by another way: whoever else was asked for it need not send it. Whether it had been asked for. */
+  /** A run has arrived, by any route. Cancels it at the other neighbours that were asked. Returns whether it had been requested. */
   arrived(neighbour: Neighbour | undefined, run: number, now: number): boolean {
     const state = this.#state
     if (neighbour?.triedWith === run) this.#forget(neighbour, run)
@@ -92,11 +92,11 @@ export class Requests {
     return true
   }
 
-  /** A neighbour said that it does not have what it was asked for. */
+  /** A neighbour said that it lacks a run that was requested from it. */
   refused(neighbour: Neighbour, run: number, now: number): void {
     if (!neighbour.outstanding.has(run)) return
     this.#forget(neighbour, run)
-    // What was asked for before it was left alone is part of the same matter.
+    // Requests sent before the pause began belong to the same offence.
     if (neighbour.snubbedUntil > now) return
     neighbour.tookBack(now, TAKEN_BACK_PAUSE_MS)
     const { maxTakenBack, silentBanMs } = this.#state.limits
@@ -122,7 +122,7 @@ export class Requests {
     }
   }
 
-  /** Strikes who has sent nothing at all for too long, and tries or drops it. */
+  /** Gives a strike to each neighbour that has been silent for too long, and probes or drops it. */
   checkTimeouts(now: number): void {
     for (const neighbour of this.#state.neighbours.values()) {
       if (neighbour.outstanding.size > 0 && this.#isGivenUp(neighbour, now)) continue
@@ -130,17 +130,18 @@ export class Requests {
     }
   }
 
-  /** Whether it is to be tried: who has never sent anything at once after a strike, others when they are due to be asked again. */
+  /** Whether to probe a neighbour. After a strike, one that never sent anything is probed at once, and others when their pause ends. */
   #isDoubtful(neighbour: Neighbour, now: number): boolean {
     if (neighbour.strikes > 0) return isUnproven(neighbour) || neighbour.snubbedUntil <= now
     if (!isUnproven(neighbour) || neighbour.snubbedUntil > now) return false
-    // What was asked for came from others. Or it says that it has everything, and as a parent, which is not asked, it sends nothing.
+    // Without a strike, two signs raise doubt. Other peers had to bring a run that was requested from it. Or it claims to have everything
+    // but pushes nothing as a parent, which gets no requests.
     const hasAll = neighbour.announced.count > 0 && neighbour.announced.count >= this.#state.content.knownChunks
     if (neighbour.owesSince > now && hasAll && this.#owes(neighbour)) neighbour.owesSince = now
     return neighbour.isWaitedFor || now - neighbour.owesSince > this.#timeoutMs(neighbour) / 2
   }
 
-  /** Whether something is missing that the neighbour is to send unasked, and may. */
+  /** Whether a run is missing that the neighbour should and may push. */
   #owes(neighbour: Neighbour): boolean {
     const state = this.#state
     let owes = false
@@ -150,7 +151,7 @@ export class Requests {
     return owes
   }
 
-  /** Takes back what has waited for too long; whether the neighbour was dropped for it. */
+  /** Cancels a neighbour's overdue requests. Returns whether the neighbour was dropped for them. */
   #isGivenUp(neighbour: Neighbour, now: number): boolean {
     const state = this.#state
     const timeoutMs = this.#timeoutMs(neighbour)
@@ -167,19 +168,19 @@ export class Requests {
     if (!isSilent) return false
     neighbour.snub(now, timeoutMs)
     const most = isUnproven(neighbour) ? state.limits.maxStrikesUnproven : state.limits.maxStrikes
-    // An origin that hands out leaves what was asked of it again for later.
+    // An origin that is still handing out postpones requests for chunks that it has sent before.
     if (neighbour.isOrigin || neighbour.strikes < most || !overdue.includes(triedWith)) return false
     const reason = `it announced chunks and left ${neighbour.strikes} requests for them unanswered`
     this.#drop(neighbour.id, reason, now + state.limits.silentBanMs)
     return true
   }
 
-  /** Asks a neighbour for a run on which nothing depends, and which nobody else makes superfluous: one that is here, if there is any. */
+  /** Probes a neighbour with a request that nothing depends on and no other peer can pre-empt. It prefers a run that is already here. */
   #try(neighbour: Neighbour, now: number): void {
     const state = this.#state
     const chosen = this.#heldByBoth(neighbour) ?? this.#missing(neighbour)
     if (chosen === undefined) return
-    // Told later that it is here, the neighbour would rightly leave it out.
+    // Announce first. If the neighbour heard later that the run is here, it would rightly skip it.
     this.#tell(neighbour)
     neighbour.triedWith = chosen
     neighbour.outstanding.set(chosen, now)
@@ -216,7 +217,7 @@ export class Requests {
   }
 }
 
-/** It has never sent anything. The origin owes nothing: it leaves what it can to others, and may be asked by many at once. */
+/** Whether the neighbour has never sent a chunk. The origin is exempt: it defers to other peers, and many may ask it at once. */
 function isUnproven(neighbour: Neighbour): boolean {
   return neighbour.receivedAt === -Infinity && !neighbour.isOrigin
 }

@@ -16,7 +16,7 @@ function depthOf(forest: StripeForest): number {
   return Math.max(...[...forest.nodes.values()].flatMap((node) => node.depths))
 }
 
-/** What must hold after whatever happened: all are reached, and the sums are what they are sums of. */
+/** The invariants: every node is reached, and every counter matches a recount. */
 function checkForest(forest: StripeForest): void {
   for (const node of forest.nodes.values()) {
     for (let stripe = 0; stripe < STRIPES; stripe++) checkEdge(forest, node, stripe)
@@ -52,7 +52,7 @@ function checkLoad(node: ForestNode): void {
   assert.equal(node.usedBySlow, children.filter((child) => child.isSlow).length, `slow children of ${node.id}`)
 }
 
-/** The sums of a zone, made anew from its members and their edges. */
+/** Recounts a zone's counters from its members and their edges. */
 function checkZone(forest: StripeForest, members: ForestNode[]): void {
   const { zone } = members[0]!
   const expected = forestZone(zone.name, STRIPES, zone.innerStripe)
@@ -85,7 +85,7 @@ type Step = { readonly kind: 'join' | 'leave' | 'slow' | 'weak' | 'restore' | 'c
 const stepsWith = (kinds: readonly Step['kind'][]): fc.Arbitrary<Step[]> =>
   fc.array(fc.record({ kind: fc.constantFrom(...kinds), pick: fc.nat(10_000) }), { maxLength: 120 })
 
-/** Carries a step out; whom it is about is told by `pick`. */
+/** Carries out a step. `pick` selects the node that it applies to. */
 function take(forest: StripeForest, { kind, pick }: Step, name: string, zones: number): void {
   const nodes = [...forest.nodes.values()]
   const node = nodes[pick % Math.max(1, nodes.length)]

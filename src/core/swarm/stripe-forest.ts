@@ -1,20 +1,22 @@
 /**
  * The plan: for each stripe a tree over all peers, rooted at the origin, so that every uplink carries about one copy.
  *
- * Run u travels in stripe u mod k. A peer has k slots for children. It uses them in one stripe, where it is an inner node, and is
- * a leaf in the others: it passes on as much as it gets. An inner node that joins takes the place of the highest leaf of its
- * stripe, so that trees stay as low as log_k N. (SplitStream, Castro et al., SOSP 2003, has the same forest; there it comes
- * about without a planner and with unbounded depth, here one node plans.) Where a stripe has fewer slots than children, a
- * node with slots to spare in its own lends them: one child too many at one node slows down all that hang below.
+ * Run u travels in stripe u mod k. A peer has k slots for children. It uses them in one stripe, where it is an inner node, and it is a leaf
+ * in the others. So it relays as much as it receives. An inner node that joins takes the place of the highest leaf of its stripe, which
+ * keeps the trees as low as log_k N. SplitStream (Castro et al., SOSP 2003) has the same forest, but builds it without a planner and with
+ * unbounded depth. Here one node plans.
  *
- * Zones: within a stripe each zone has one gateway, whose parent is outside of the zone; all others have parents inside. Zones
- * stand to each other as peers do: each passes one stripe on to up to k other zones, so that its link to the core carries
- * about one copy in and one out.
+ * If a stripe has fewer slots than children, a node with spare slots in its own stripe lends them. The alternative, one child too many at
+ * some node, would slow down that node's whole subtree.
  *
- * A peer that passes on little becomes a leaf everywhere; one that takes little as well needs no slot as a child. A peer that has
- * everything may use its slots in any stripe.
+ * Zones: in each stripe a zone has one gateway, whose parent is outside the zone. All other members have parents inside. Zones relate to
+ * each other as peers do: each relays one stripe to up to k other zones. So a zone's link to the core carries about one copy in and one
+ * out.
  *
- * This file changes the trees; which place is best is in `forest-places.ts`. Cost: a scan of the zone's members per stripe and change.
+ * A weak peer, which relays too little, becomes a leaf in every stripe. A slow peer also receives little, and so needs no slot as a child.
+ * A peer that has everything may use its slots in any stripe.
+ *
+ * This file changes the trees, and `forest-places.ts` finds the best places. Cost: one scan of the zone's members per stripe and change.
  */
 import { assert } from '../lib/assert.ts'
 import {
@@ -44,7 +46,7 @@ export interface ForestOptions {
   readonly slackBytes: number
 }
 
-/** How far room is made for one node. */
+/** Limit for the chain of moves that makes room for one node. */
 const MAX_MOVES = 16
 
 export class StripeForest {
@@ -67,7 +69,7 @@ export class StripeForest {
     this.#places = new ForestPlaces({ ...options, origin: this.origin, zones: this.#zones })
   }
 
-  /** Adds a peer, with what it has already. */
+  /** Adds a peer that already has `haveBytes` of the content. */
   add(id: string, zoneName: string, haveBytes: number, isComplete: boolean): ForestNode {
     assert(!this.nodes.has(id) && id !== this.origin.id, 'a peer joins once')
     const zone = this.#zones.get(zoneName) ?? this.#addZone(zoneName)
@@ -79,7 +81,7 @@ export class StripeForest {
     zone.members.add(node)
     zone.inner[node.innerStripe]!++
     this.#changed.add(node)
-    // Its own stripe comes first: the slots that it brings may be what the other stripes are short of.
+    // Attach its own stripe first, because the other stripes may need the slots that it brings.
     if (!isComplete) for (let i = 0; i < this.stripes; i++) this.#attach(node, (node.innerStripe + i) % this.stripes)
     this.#relieve(node)
     return node
@@ -98,13 +100,13 @@ export class StripeForest {
     if (node.zone.members.size === 0 && node.zone !== this.#originZone) this.#zones.delete(node.zone.name)
   }
 
-  /** The peer takes little of what is sent to it: it becomes a leaf that needs no slot, and its children go elsewhere. */
+  /** The peer receives slowly. It becomes a leaf that needs no slot, and its children move elsewhere. */
   markSlow(node: ForestNode): void {
     if (node.isSlow || node.isOrigin) return
     this.#demote(node, true)
   }
 
-  /** The peer gets enough but passes on little: it becomes a leaf, and its children go elsewhere. */
+  /** The peer receives enough but relays too little. It becomes a leaf, and its children move elsewhere. */
   markWeak(node: ForestNode): void {
     if (!node.canPassOn || node.isOrigin) return
     this.#demote(node, false)
@@ -128,7 +130,7 @@ export class StripeForest {
     for (let stripe = 0; stripe < this.stripes; stripe++) setDepth(node, stripe, 0)
   }
 
-  /** Gives the peer another parent in a stripe than the one it has; false if there is none. */
+  /** Gives the peer a different parent in a stripe. Returns false if there is none. */
   reparent(node: ForestNode, stripe: number): boolean {
     const last = node.parents[stripe]
     this.#unlink(node, stripe)
@@ -176,7 +178,7 @@ export class StripeForest {
     this.#changed.add(node)
   }
 
-  /** Takes a node out of a tree; returns its children, which then hang on nothing. */
+  /** Takes a node out of a tree. Returns its children, which are then unattached. */
   #takeOut(node: ForestNode, stripe: number): ForestNode[] {
     const children = [...node.children[stripe]!]
     this.#unlink(node, stripe)
@@ -184,13 +186,13 @@ export class StripeForest {
     return children
   }
 
-  /** Those that bring slots first; slow ones last. */
+  /** Attaches the nodes that bring slots first, and the slow ones last. */
   #attachAll(nodes: ForestNode[], stripe: number): void {
     const rank = (node: ForestNode): number => (node.isSlow ? 2 : isHost(node, stripe) ? 0 : 1)
     for (const node of nodes.sort((a, b) => rank(a) - rank(b))) this.#attach(node, stripe)
   }
 
-  /** Finds a place for a node that has none; to make room, others are moved at most `moves` times one after the other. */
+  /** Finds a place for an unattached node. To make room, it moves a chain of at most `moves` other nodes. */
   #attach(node: ForestNode, stripe: number, moves: number = MAX_MOVES): void {
     const parent = this.#places.bestParent(node, stripe, undefined)
     const replaced = moves > 0 ? this.#places.placeToTake(node, stripe, parent) : undefined
@@ -202,10 +204,10 @@ export class StripeForest {
     this.#link(parent ?? this.#places.leastLoaded(node, stripe), node, stripe)
   }
 
-  /** Puts the node under one that has lent a slot to another stripe; the child that had it looks for another place. */
+  /** Puts the node under a host that has lent a slot to another stripe. The child in that slot moves to another parent. */
   #takeBack(node: ForestNode, stripe: number): boolean {
     if (node.zone.lent.every((count) => count === 0)) return false
-    // High up for a node that others will hang on, deep down for a leaf.
+    // Prefer a high place for a node that will have children, and a deep one for a leaf.
     const direction = isHost(node, stripe) ? 1 : -1
     let best: { host: ForestNode; child: ForestNode; lentStripe: number; other: ForestNode } | undefined
     for (const host of node.zone.members) {
@@ -234,7 +236,7 @@ export class StripeForest {
     else this.#attach(other, stripe, moves)
   }
 
-  /** A zone is fed from high up in another one; there a leaf makes room, if it must, and goes further down. */
+  /** Feeds a zone from a high node of another zone. If that node is full, one of its leaves moves further down. */
   #linkAcross(parent: ForestNode, node: ForestNode, stripe: number, moves: number): void {
     const isFull = !node.isSlow && freeSlots(parent, stripe) <= 0
     this.#link(parent, node, stripe)
@@ -244,7 +246,7 @@ export class StripeForest {
     this.#attach(moving.child, moving.stripe, moves)
   }
 
-  /** A node with free slots takes children for which others have lent theirs, then from those that have too many. */
+  /** Uses a node's free slots. It takes over children that sit in lent slots, and then children of overloaded nodes. */
   #relieve(node: ForestNode): void {
     for (let stripe = 0; stripe < this.stripes; stripe++) {
       if (!isHost(node, stripe) || node.depths[stripe]! >= UNATTACHED || node.zone.lent[stripe] === 0) continue
@@ -263,7 +265,7 @@ export class StripeForest {
     }
   }
 
-  /** Moves children to where there is a slot, those first that the fewest others hang on. */
+  /** Moves children of an overloaded node to free slots, those with the fewest children of their own first. */
   #unload(node: ForestNode): void {
     const movable: { child: ForestNode; stripe: number; rank: number }[] = []
     node.children.forEach((children, stripe) => {
@@ -281,7 +283,7 @@ export class StripeForest {
       this.#unlink(child, stripe)
       const parent = this.#places.bestParent(child, stripe, undefined)
       if (parent === undefined || freeSlots(parent, stripe) <= 0) this.#moveAboveLeaf(child, stripe, node)
-      // It may have a tree below it, which should not sink: it takes a leaf's place.
+      // It may have a subtree, which should not sink, so let it take a leaf's place.
       else if (child.zone === parent.zone) this.#attach(child, stripe)
       else this.#link(parent, child, stripe)
     }
@@ -296,7 +298,7 @@ export class StripeForest {
     this.#link(host, child, stripe)
   }
 
-  /** A child that can't leave `last` for want of slots, but has some itself: it takes the place of a leaf, which then hangs on it. */
+  /** Moves a child of `last` that finds no free slot but has free slots itself. It takes a leaf's place, and the leaf becomes its child. */
   #moveAboveLeaf(node: ForestNode, stripe: number, last: ForestNode): void {
     const isFit = freeSlots(node, stripe) > 0 && last.zone === node.zone
     const leaf = isFit ? this.#places.highestLeaf(node, stripe, last) : undefined

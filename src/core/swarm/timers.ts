@@ -1,4 +1,4 @@
-/** The timers of a machine: a table from name to deadline, which is all that there is to a timer without a clock. */
+/** The timers of a machine, as a table from name to deadline. A machine has no clock, so it needs nothing more. */
 export class Timers<Name extends string> {
   readonly #deadlines: Map<Name, number> = new Map()
   #earliest = Infinity
@@ -16,7 +16,7 @@ export class Timers<Name extends string> {
     if (deadline < (this.#deadlines.get(name) ?? Infinity)) this.set(name, deadline)
   }
 
-  /** Takes a timer off; whether it was set. */
+  /** Cancels a timer. Returns whether it was set. */
   delete(name: Name): boolean {
     const last = this.#deadlines.get(name)
     if (last === undefined) return false
@@ -34,7 +34,7 @@ export class Timers<Name extends string> {
     return this.#earliest
   }
 
-  /** Takes off a timer that is due and names it; undefined when none is. */
+  /** Removes a timer that is due and returns its name; undefined if none is due. */
   takeDue(now: number): Name | undefined {
     if (this.#earliest > now) return undefined
     for (const [name, deadline] of this.#deadlines) {

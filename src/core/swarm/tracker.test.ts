@@ -5,7 +5,7 @@ import type { AnnounceMessage, PlanMessage } from './frames.ts'
 import { SwarmTracker, type TrackerLimits } from './tracker.ts'
 
 const RUN_BYTES = 64 * 1024
-/** What a peer of the usual rate gets in a period, bytes. */
+/** The bytes that a peer of the usual rate gets in one period. */
 const STEP_BYTES = 50 * RUN_BYTES
 const STEP_MS = 200
 
@@ -42,7 +42,7 @@ function join(tracker: SwarmTracker, count: number): string[] {
   return ids
 }
 
-/** All announce what they have, at a rate of 1 unless it is said otherwise, `steps` times. */
+/** All peers announce their progress `steps` times, at a relative rate of 1 unless another is given. */
 function progress(
   tracker: SwarmTracker,
   ids: readonly string[],
@@ -242,7 +242,7 @@ test('a parent that keeps what it has from more children than it has slots becom
       const [child] = childrenOf(tracker, 'p0')
       const stripe = nodes.get(child ?? '')?.parents.findIndex((parent) => parent?.id === 'p0') ?? -1
       if (stripe >= 0) announce(tracker, child!, now + count, { lateStripes: [stripe] })
-      // Who comes next gets the slot.
+      // The next peer to join gets the slot.
       announce(tracker, `q${count}`, now + count)
     }
     assert.equal(nodes.get('p0')!.canPassOn, !isLeaf)

@@ -1,20 +1,26 @@
 /**
- * The tracker machine: plans who gets what from whom in the swarm of one content, and gathers progress.
+ * The tracker machine: plans which peer gets each stripe from which parent in the swarm of one content, and gathers progress.
  *
- * It holds nothing that cannot be told again: a tracker that starts anew plans from the announcements that come in. Peers go
- * on without it. What it decides by: announcements every half second, complaints about late stripes, slow peers and lost
- * ones. Which trees there are is in `stripe-forest.ts`. docs/specs/02-swarm.md §6.
+ * A peer joins by announcing itself. The tracker places it in the trees (`stripe-forest.ts`) and sends it a plan: a parent for each stripe,
+ * and a few extra neighbours. A peer gets a new plan whenever its parents change.
+ *
+ * Peers announce their progress about every half second, along with complaints. A late stripe or a lost parent gets the peer another
+ * parent. A peer that receives or relays too slowly becomes a leaf, so that it holds up no others. It is tried as an inner node again
+ * later.
+ *
+ * The tracker holds nothing that the peers cannot tell it again: a restarted tracker plans from the announcements that come in. Peers go on
+ * without it in the meantime. docs/specs/02-swarm.md §6.
  */
 import type { Random } from '../lib/random.ts'
 import type { AnnounceMessage, PlanMessage, PeerAddress } from './frames.ts'
 import { StripeForest, type ForestNode } from './stripe-forest.ts'
 
 export type TrackerInput =
-  /** A peer says that it takes part, and how far it is. */
+  /** A peer announces that it takes part, and its progress. */
   | { readonly type: 'announce'; readonly from: string; readonly message: AnnounceMessage }
   /** The connection to a peer is gone. */
   | { readonly type: 'gone'; readonly id: string }
-  /** All peers that get the content from the origin by multicast at present: they are to stand above those that do not. */
+  /** All peers that currently get the content from the origin by multicast. They should stand above the others. */
   | { readonly type: 'covered'; readonly ids: Iterable<string> }
   /** A peer sent wrong bytes or broke the protocol: it gets no place any more. */
   | { readonly type: 'banned'; readonly id: string }
@@ -31,7 +37,7 @@ export interface TrackerOptions {
   readonly originAddress: string
   readonly originZone: string
   readonly runChunks: number
-  /** Bytes of a run, about. */
+  /** The approximate length of a run. */
   readonly runBytes: number
   readonly random: Random
   readonly limits?: Partial<TrackerLimits>
@@ -40,15 +46,15 @@ export interface TrackerOptions {
 export interface TrackerLimits {
   /** Trees, and children of an inner node. More: lower trees, more connections per node. */
   readonly stripes: number
-  /** Neighbours beyond parents and children, for what the trees don't bring. */
+  /** Neighbours beyond parents and children, for the runs that the trees do not bring. */
   readonly extraNeighbours: number
-  /** Peers at the most. */
+  /** Limit for the number of peers. */
   readonly maxPeers: number
   /** A peer is not moved in a stripe again within this time, ms. */
   readonly reparentPauseMs: number
   /** Over how long a peer's rate is measured, ms. */
   readonly ratePeriodMs: number
-  /** The share of peers that may be made leaves for their slowness, before no more are. */
+  /** The largest share of peers that may be made leaves for being slow. */
   readonly maxSlowShare: number
 }
 
@@ -70,28 +76,28 @@ export interface TrackedPeer {
   readonly isComplete: boolean
 }
 
-/** A peer to which runs pile up is slow when it gets less than this share of the median. */
+/** A peer with a backlog at its parent is slow if its rate is below this share of the median. */
 const SLOW_SHARE = 0.6
-/** So many measurements in a row: a disk or a scheduler that holds a process up for a moment makes nobody a leaf. */
+/** The rate must be low this many times in a row, so that a brief stall of disk or scheduler does not make a peer a leaf. */
 const LOW_PERIODS = 3
-/** For how long a report that runs pile up counts, ms. */
+/** How long a report of a backlog stays valid, ms. */
 const PILED_UP_MS = 700
-/** A slow peer that gets this share of the median is as fast as others, after so many measurements in a row. */
+/** A slow peer has recovered when its rate exceeds this share of the median this many times in a row. */
 const GOOD_SHARE = 0.8
 const GOOD_PERIODS = 5
-/** A peer is weak when it says for this long that it does not send what it should; reports this far apart are of one kind, ms. */
+/** A peer is weak after reporting overload for `OVERLOADED_MS`. Reports at most `OVERLOADED_PAUSE_MS` apart count as one overload. */
 const OVERLOADED_MS = 900
 const OVERLOADED_PAUSE_MS = 700
-/** A parent that has so many runs more than a child to which it comes late keeps them from it. */
+/** A parent that is this many runs ahead of a complaining child is failing to relay them. */
 const WITHHELD_RUNS = 16
-/** After how long a weak peer is tried again, and how long after another one, ms. */
+/** A weak peer is retried after `WEAK_MS`, and no sooner than `RETRY_PAUSE_MS` after another one. */
 const WEAK_MS = 60_000
 const RETRY_PAUSE_MS = 3000
-/** Peers that are made leaves for one that multicast reaches, in one stripe and at a time. */
+/** Limit for the peers demoted in one stripe at a time, to make way for a peer that multicast reaches. */
 const MAX_UNCOVERED_MOVES = 8
-/** Each time that a peer is demoted again, it waits so many times longer. */
+/** With each further demotion, a peer waits this many times longer. */
 const PATIENCE = 4
-/** Where runs come further apart than this, the times above are longer by as much, ms: a rate is that of several runs. */
+/** If runs come further apart than this, ms, the times above grow in proportion, so that a rate always spans several runs. */
 const BRISK_GAP_MS = 40
 const MAX_SLOWNESS = 64
 
@@ -106,17 +112,17 @@ interface Tracked {
   readonly complaints: Map<string, number>
   haveBytes: number
   isComplete: boolean
-  /** What it got lately, bytes per ms, measured since `ratedAt`, when it had `ratedBytes`. */
+  /** Its recent receive rate, bytes per ms. The current measurement began at `ratedAt`, when it had `ratedBytes`. */
   rate: number
   ratedAt: number
   ratedBytes: number
   /** Measurements in a row that were near the median. */
   goodPeriods: number
-  /** Since when, and when last, it said that it does not send what it should, ms. */
   /** Measurements in a row that were far below the median. */
   lowPeriods: number
-  /** When runs were last seen to pile up before it, ms. */
+  /** When a parent last reported a backlog for it, ms. */
   piledUpAt: number
+  /** When its current series of overload reports began, and the time of the last one, ms. */
   overloadedSince: number
   overloadedAt: number
   /** When it was last made a leaf, ms, and how often that was. */
@@ -131,7 +137,7 @@ export class SwarmTracker {
   readonly #peers: Map<string, Tracked> = new Map()
   readonly #banned: Set<string> = new Set()
   readonly #outputs: TrackerOutput[] = []
-  /** Peers that get the content by multicast, and those that were made leaves for not getting it so. */
+  /** The peers that get the content by multicast, and the peers that were made leaves because they do not. */
   #covered: ReadonlySet<string> = new Set()
   readonly #uncovered: Set<string> = new Set()
   /** When a weak peer was last tried again, ms. */
@@ -239,7 +245,7 @@ export class SwarmTracker {
     for (const peer of this.#peers.values()) peer.extra.delete(id)
   }
 
-  /** Some peers of the same zone, picked by chance; of other zones only when there are none. */
+  /** Picks random extra neighbours from the same zone, or from all peers if the zone has no others. */
   #giveNeighbours(peer: Tracked): void {
     const same = this.#ids.filter((id) => id !== peer.id && this.#peers.get(id)?.zone === peer.zone)
     const from = same.length > 0 ? same : this.#ids
@@ -250,8 +256,8 @@ export class SwarmTracker {
   }
 
   /**
-   * Whoever stands below the origin and is not reached by multicast would get its stripe from the origin a second time: it becomes a leaf, and
-   * one that is reached takes its place. With the end of multicast the leaves are nodes like others again.
+   * A child of the origin that multicast does not reach would make the origin send its stripe a second time. So it becomes a leaf, and a
+   * peer that multicast reaches takes its place. When multicast ends, these leaves are restored.
    */
   #liftCovered(): void {
     if (this.#covered.size === 0) {
@@ -278,14 +284,14 @@ export class SwarmTracker {
     const parent = peer.node.parents[stripe]
     if (parent === undefined || parent.isOrigin) return
     const above = this.#peers.get(parent.id)
-    // What is late at the parent as well is not the parent's doing.
+    // If the stripe is late at the parent too, the parent is not to blame.
     if (above !== undefined && above.node.lateStripes.includes(stripe)) return
     peer.movedAt[stripe] = now
     if (above !== undefined && this.#complained(above, peer, now)) return this.#demote(above, false, now)
     this.#forest.reparent(peer.node, stripe)
   }
 
-  /** Whether a peer that gets enough leaves more children without than it has slots: those that it had, and those that came after. */
+  /** Records a complaint. Returns whether a parent that receives enough has starved more children, past or present, than it has slots. */
   #complained(parent: Tracked, child: Tracked, now: number): boolean {
     const { complaints } = parent
     if (parent.haveBytes > child.haveBytes + WITHHELD_RUNS * this.#options.runBytes) complaints.set(child.id, now)
@@ -293,7 +299,7 @@ export class SwarmTracker {
     return complaints.size > this.#limits.stripes && (parent.isComplete || parent.rate > GOOD_SHARE * this.#medianRate)
   }
 
-  /** What a peer gets, beside what the others get: about as much for a while, and it is not slow any more. */
+  /** Measures a peer's rate and compares it with the median. A slow peer that keeps up for a while is restored. */
   #rate(peer: Tracked, now: number): void {
     const passed = now - peer.ratedAt
     if (passed < this.#limits.ratePeriodMs * this.#slowness()) return
@@ -308,13 +314,13 @@ export class SwarmTracker {
     else if (this.#isOver(peer, now)) this.#forest.restore(peer.node)
   }
 
-  /** By how much runs come slower here than what the times are meant for, from 1 on. */
+  /** The factor for the tracker's times when runs come more slowly than designed for; at least 1. */
   #slowness(): number {
     if (this.#medianRate === 0) return 1
     return Math.max(1, Math.min(MAX_SLOWNESS, this.#options.runBytes / this.#medianRate / BRISK_GAP_MS))
   }
 
-  /** Whether a leaf is to be tried as an inner node again. How much a weak one would send shows only then; so one at a time. */
+  /** Whether to retry a leaf as an inner node. Only a trial shows how much a weak peer would send, so they are retried one at a time. */
   #isOver(peer: Tracked, now: number): boolean {
     const patience = PATIENCE ** (peer.demotions - 1)
     if (peer.node.isSlow) return peer.goodPeriods >= GOOD_PERIODS * patience
@@ -333,9 +339,10 @@ export class SwarmTracker {
   }
 
   /**
-   * Runs pile up: before a peer at one that sends to it, or at the peer itself. The first alone can be the way between the two, and
-   * what a peer gets alone the doing of those above it; both together are the peer's. One sender is enough: the others may have
-   * nothing to send as long as slow peers stand above them, too.
+   * Handles a report of a backlog, either at a parent of the peer or at the peer itself.
+   *
+   * A backlog at a parent could be due to the path between the two, and a low rate could be due to the peers above. Only both together show
+   * that the peer is slow. One reporting parent is enough: the others may have nothing to send while slow peers stand above them too.
    */
   #reportedSlow(id: string, from: Tracked, now: number): void {
     const peer = this.#peers.get(id)
@@ -350,14 +357,14 @@ export class SwarmTracker {
     if (peer.lowPeriods >= LOW_PERIODS && now - peer.piledUpAt < PILED_UP_MS * this.#slowness()) this.#demote(peer, true, now)
   }
 
-  /** More came for its children than it sent. In a burst that is so for a moment; where it stays, its children are too many. */
+  /** The peer queued more for its children than it sent. A burst does that briefly. If it lasts, the peer has too many children. */
   #reportedItself(peer: Tracked, now: number): void {
     if (now - peer.overloadedAt > OVERLOADED_PAUSE_MS * this.#slowness()) peer.overloadedSince = now
     peer.overloadedAt = now
     if (now - peer.overloadedSince >= OVERLOADED_MS * this.#slowness()) this.#demote(peer, false, now)
   }
 
-  /** Makes a peer a leaf. When half of all are leaves, that is the network's speed and nobody's fault. */
+  /** Makes a peer a leaf, unless half of all peers are leaves already. Then the network is slow and no peer is at fault. */
   #demote(peer: Tracked, isSlow: boolean, now: number): void {
     let leaves = 1
     for (const node of this.#forest.nodes.values()) if (!node.canPassOn) leaves++
@@ -369,7 +376,7 @@ export class SwarmTracker {
     else this.#forest.markWeak(peer.node)
   }
 
-  /** A peer can't reach another one: it gets another parent, and neighbours in its place. */
+  /** A peer cannot reach another one. It gets a new parent or extra neighbour in its place. */
   #lost(peer: Tracked, lostId: string): void {
     peer.extra.delete(lostId)
     this.#giveNeighbours(peer)

@@ -5,13 +5,13 @@ import { Uplink, type UplinkUser } from './uplink.ts'
 
 const FRAME_BYTES = 16 * 1024
 
-/** A clock, an uplink that carries so many bytes per ms, and links that always have something to send. */
+/** A clock, an uplink with a fixed rate, and links that always have something to send. */
 class World {
   now = 1000
   rate: number
   readonly uplink: Uplink<Sender>
   readonly senders: Sender[]
-  /** What is on the wire, in order. */
+  /** The frames on the wire, in order. */
   readonly queue: { readonly sender: Sender; readonly bytes: number }[] = []
   mostUnderWay = 0
   #credit = 0
@@ -54,7 +54,7 @@ class Sender implements UplinkUser {
   ackedBytes = 0
   windowBytes = 128 * 1024
   leftBytes = Infinity
-  /** Takes what comes and acknowledges none of it. */
+  /** Receives data but acknowledges none of it. */
   isStuck = false
   readonly #world: World
 

@@ -1,22 +1,26 @@
 /**
- * How much a node has under way over all its links together.
+ * Limits the data that a node has under way on all its links together.
  *
- * Each link has a window of its own (`link-window.ts`), and the windows of thirty links over a slow uplink are minutes of it: whatever is
- * asked for next, and the answer to each ping, would wait behind them. So the sum is held to what the uplink carries in two seconds,
- * as acknowledgements tell, and links that find no room go on in turn. Where links are quick the sum never comes near that. What
- * lies on links that acknowledge nothing is left out, so that those who don't read cannot hold up the others.
- * docs/specs/02-swarm.md §3.
+ * Each link has its own window (`link-window.ts`). On a slow uplink, the windows of thirty links add up to minutes of data, and every
+ * answer to a request or ping would wait behind it. So the sum is limited to two seconds of the uplink's rate, as measured by
+ * acknowledgements. Links that find no room take turns. On fast links the sum never comes near the limit.
+ *
+ * Data on links that acknowledge nothing is not counted, so that peers that do not read cannot hold up the others. docs/specs/02-swarm.md
+ * §3.
  */
 
-/** What may be under way in all: so much at first and for each byte acknowledged since; once there is a measurement, so many ms of it, and never less than the least. */
+/**
+ * The limit starts at `START_BYTES` and grows with each acknowledged byte. Once the rate is measured, the limit is `UNDER_WAY_MS` of data,
+ * but not below the minimum.
+ */
 const START_BYTES = 256 * 1024
 const UNDER_WAY_MS = 2000
 const LEAST_BYTES = 64 * 1024
-/** A measurement takes so long in which something was under way, ms. */
+/** A measurement covers this much time with data under way, ms. */
 const PERIOD_MS = 500
-/** What is left of the last measurement where the next one is lower: a period may have had little to send. */
+/** A lower measurement keeps at least this share of the previous rate, because a period may have had little to send. */
 const FADE = 0.7
-/** A link that has had no acknowledgement for so long is not counted, ms. */
+/** A link without an acknowledgement for this long is not counted, ms. */
 const STALLED_MS = 10_000
 
 /** A link, as the uplink sees it. */
@@ -30,24 +34,24 @@ export interface UplinkUser {
 export class Uplink<User extends UplinkUser> {
   readonly #onTurn: (user: User) => void
   readonly #users: Set<User> = new Set()
-  /** Who found no room, the longest waiting first. */
+  /** The links that found no room, the longest waiting first. */
   readonly #waiting: Set<User> = new Set()
-  /** Whose turn it is just now. */
+  /** The link that has its turn right now. */
   #turn: User | undefined
   #underWayBytes = 0
   /** Bytes per ms; undefined until it was measured. */
   #rate: number | undefined
-  /** What the measurement under way has seen: bytes acknowledged, the time in which something was under way, ms, and since when it is. */
+  /** The current measurement: bytes acknowledged, time with data under way, ms, and the start of the current busy spell. */
   #ackedBytes = 0
   #busyMs = 0
   #busySince = 0
 
-  /** `onTurn` is called when there is room for a link that `admits` has refused; it may send, or have nothing to send any more. */
+  /** `onTurn` is called when there is room for a link that `admits` refused. The link may have nothing left to send by then. */
   constructor(onTurn: (user: User) => void) {
     this.#onTurn = onTurn
   }
 
-  /** The most that may be under way now, bytes. */
+  /** The current limit for data under way, bytes. */
   get limitBytes(): number {
     if (this.#rate === undefined) return START_BYTES + this.#ackedBytes
     return Math.max(LEAST_BYTES, this.#rate * UNDER_WAY_MS)
@@ -60,7 +64,7 @@ export class Uplink<User extends UplinkUser> {
     return false
   }
 
-  /** So many bytes more are under way on a link, whose own count says so already; fewer where that is negative. */
+  /** Adds `bytes`, which may be negative, to the data under way. The link's own count must already include them. */
   add(user: User, bytes: number, now: number): void {
     if (this.#underWayBytes === 0) this.#busySince = now
     this.#underWayBytes += bytes
@@ -76,13 +80,13 @@ export class Uplink<User extends UplinkUser> {
     this.release(now)
   }
 
-  /** A link has ended; what it had under way is taken off by `add`. */
+  /** A link has ended. The caller subtracts its data with `add`. */
   forget(user: User, now: number): void {
     this.#waiting.delete(user)
     this.release(now)
   }
 
-  /** Lets those go on who wait, as far as there is room. Called now and then, too, for links may have stalled meanwhile. */
+  /** Gives waiting links their turn while there is room. It is also called periodically, because links may have stalled. */
   release(now: number): void {
     if (this.#turn !== undefined) return
     for (const user of this.#waiting) {
@@ -99,7 +103,7 @@ export class Uplink<User extends UplinkUser> {
     return this.#underWayBytes < limitBytes || this.#movingBytes(now) < limitBytes
   }
 
-  /** What is under way on links that acknowledge. */
+  /** The bytes under way on links that are not stalled. */
   #movingBytes(now: number): number {
     const from = now - STALLED_MS
     let bytes = 0

@@ -1,9 +1,9 @@
 /**
- * What a peer sends to a neighbour next.
+ * Chooses the next range to send to a neighbour.
  *
- * Chunks of the subscription that have just arrived come first, for they keep the trees flowing, with one asked-for range after
- * every few of them; then the scan over everything older. Chosen at the moment the link has room, so that what the neighbour
- * got elsewhere meanwhile is not sent.
+ * Subscribed chunks that have just arrived go first, because they keep the trees flowing. One requested range follows after every few of
+ * them. Last comes the scan over all older chunks. The choice is made at the moment the link has room, so chunks that the neighbour got
+ * elsewhere in the meantime are not sent.
  */
 import type { Bitfield } from '../lib/bitfield.ts'
 import type { Ranges } from './ranges.ts'
@@ -11,7 +11,7 @@ import type { Neighbour, Subscription } from './neighbour.ts'
 
 /** After this many ranges of the subscription one that was asked for is sent. */
 const FRESH_PER_ASKED = 3
-/** Numbers in the list of ranges that a neighbour may have asked for and not yet got. */
+/** Limit for a neighbour's unanswered requests, as numbers in its list: two per range. */
 const MAX_ASKED = 16384
 
 export interface ChunkRange {
@@ -24,7 +24,7 @@ export function covers(subscription: Subscription, chunk: number): boolean {
   return ((subscription.mask >>> (Math.floor(chunk / subscription.runChunks) % subscription.stripes)) & 1) === 1
 }
 
-/** Puts what came here into a child's queue, cut into runs; long ranges are left to the scan, which finds them in order. */
+/** Queues new chunks for a child, cut into runs. Long ranges are left to the scan, which sends them in order. */
 export function pushFresh(child: Neighbour, subscription: Subscription, first: number, count: number, now: number): void {
   const size = subscription.runChunks
   const end = first + count
@@ -36,7 +36,7 @@ export function pushFresh(child: Neighbour, subscription: Subscription, first: n
   }
 }
 
-/** Notes what a neighbour asks for, as far as it can be here; false when it asks for more than anyone may. */
+/** Queues a neighbour's request, up to the last known chunk. Returns false if the neighbour has too many outstanding. */
 export function noteAsked(neighbour: Neighbour, ranges: Ranges, known: number): boolean {
   const { served, asked } = neighbour
   for (let i = 0; i < ranges.length; i += 2) {
@@ -44,13 +44,13 @@ export function noteAsked(neighbour: Neighbour, ranges: Ranges, known: number): 
     const end = Math.min(first + ranges[i + 1]!, known)
     if (end <= first) continue
     asked.push(first, end - first)
-    // It lacks them, whatever was sent before or was to come from others.
+    // The neighbour lacks these chunks, even if they were sent before or were to come from others.
     for (let chunk = served.nextSet(first); chunk < end; chunk = served.nextSet(chunk + 1)) served.clear(chunk)
   }
   return asked.length <= MAX_ASKED
 }
 
-/** A neighbour has these ranges, or gets them from others: they are sent neither unasked nor because it asked for them before. */
+/** A neighbour has these ranges or gets them from others. They are no longer pushed, and earlier requests for them lapse. */
 export function noteServed(neighbour: Neighbour, ranges: Ranges, known: number): void {
   for (let i = 0; i < ranges.length; i += 2) {
     const end = Math.min(ranges[i]! + ranges[i + 1]!, known)
@@ -65,7 +65,7 @@ export function noteServed(neighbour: Neighbour, ranges: Ranges, known: number):
  * @param known how many chunks the manifest knows
  * @param runChunks the longest range to send at once
  * @param holdFrom chunks from here on are held back
- * @param maySendAsked what was asked for may be sent, too
+ * @param maySendAsked whether requested ranges may be sent too
  */
 export function takeNext(
   neighbour: Neighbour,
