@@ -1,6 +1,7 @@
 /**
- * What the benches on emulated hosts share: the testbed's commands, processes on a host and what they used, agents that deliver, copies
- * that are compared. TESTBED is the testbed's command (by default beside the project), TESTBED_PREFIX keeps two benches apart.
+ * Helpers for the benches on emulated hosts: the testbed's commands, processes on a host and their usage, agents, and the comparison of
+ * copies.
+ * TESTBED is the testbed's command (by default beside the project). TESTBED_PREFIX keeps two benches apart.
  */
 import { execFileSync, spawn } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
@@ -27,11 +28,11 @@ export const prefix = process.env.TESTBED_PREFIX ?? 'bench'
 export const cli = join(root, 'dist/cli/main.js')
 
 const TICKS_PER_SEC = 100
-/** For so long agents that know each other are left alone; as long again while the machine is as busy as that, of both cores, and so much at most for each agent. */
+/** Agents that know each other are left alone for this long. The wait repeats while the machine is busy, up to a limit per agent. */
 const ACQUAINTANCE_MS = 5000
 const ACQUAINTANCE_MOST_MS = 1500
 const BUSY_SHARE = 0.9
-/** Agents that are started at the same time: a machine that starts hundreds at once has none that is ready for minutes. */
+/** How many agents are started at the same time. If a machine starts hundreds at once, none is ready for minutes. */
 const STARTED_TOGETHER = 64
 const READY_LIMIT_MS = 240_000
 const STOP_LIMIT_MS = 5000
@@ -44,8 +45,8 @@ export function bed(...args) {
 }
 
 /**
- * Measures on N hosts (`up` has them and further options of the testbed) with a directory of its own in `parent`; `processes` takes what was started. All is gone
- * afterwards, however it ends.
+ * Measures on N hosts, with a temporary directory in `parent`. `up` has N and further options of the testbed. Started processes go into
+ * `processes`. Everything is removed afterwards, also after a failure.
  */
 export async function onBed(up, parent, measure) {
   bed('up', ...up)
@@ -66,7 +67,7 @@ export function addressesOfHosts() {
   return new Map(lines.map((line) => line.split(/\s+/)).map(([host, address]) => [host, address]))
 }
 
-/** A program on a host; the process is the program itself, so that its pid tells what it used. */
+/** Starts a program on a host. The process is the program itself, so its pid gives its usage. */
 export function onHost(k, argv, options = {}) {
   return spawn('nsenter', [`--net=/run/netns/tb-${prefix}-h${k}`, ...argv], {
     stdio: ['pipe', 'pipe', process.env.BENCH_LOG === undefined ? 'ignore' : 'inherit'],
@@ -84,7 +85,7 @@ export function counters() {
   return JSON.parse(bed('counters'))
 }
 
-// ---- what it costs --------------------------------------------------------------
+// ---- costs ----------------------------------------------------------------------
 
 /** User and system time of a process and the children it has waited for, seconds; undefined when it is gone. */
 export function cpuOf(pid) {
@@ -96,7 +97,7 @@ export function cpuOf(pid) {
   }
 }
 
-/** The most memory that a process had, and what of it is its own now. */
+/** The peak memory of a process, and its current private memory. */
 export function memoryOf(pid) {
   const status = existsSync(`/proc/${pid}/status`) ? readFileSync(`/proc/${pid}/status`, 'utf8') : ''
   const kib = (key) => Number(new RegExp(`${key}:\\s+(\\d+)`).exec(status)?.[1] ?? 0)
@@ -117,9 +118,9 @@ export function machineShare(before, after) {
 // ---- agents -----------------------------------------------------------------------
 
 /**
- * An agent on a host: h0, or a receiver that joins it; `flags` without their dashes. `ready` rejects with the agent's last words. `originNice` is the
- * priority of h0: where hundreds of agents share the CPU, an origin with a machine of its own is emulated by one that waits for none of them.
- * `onOriginLog` gets each line that h0 logs.
+ * Starts an agent on a host: h0, or a receiver that joins it. `flags` are given without their dashes. `ready` rejects with the agent's last
+ * output. `onOriginLog` gets each line that h0 logs.
+ * `originNice` is the priority of h0. Where hundreds of agents share the CPU, a high priority emulates an origin with a machine of its own.
  */
 export function startAgent({
   k,
@@ -161,7 +162,7 @@ export function startAgent({
   return { child, ready }
 }
 
-/** Agents on h0 to h(n) that know each other, and for long enough to have nothing to say; an operator's have been running for longer. */
+/** Starts agents on h0 to h(n), and waits until they know each other and have gone quiet, like agents that have run for long. */
 export async function startAgents({ n, addresses, agents, ...options }) {
   const start = (k) => agents.push(startAgent({ k, address: addresses.get(`h${k}`), join: addresses.get('h0'), ...options }))
   for (let k = 0; k <= n;) {
@@ -174,7 +175,7 @@ export async function startAgents({ n, addresses, agents, ...options }) {
   await calm(n)
 }
 
-/** Waits until the machine is not busy with their start any more: hundreds of agents make each other's acquaintance for minutes. */
+/** Waits until the agents' start no longer keeps the machine busy. Hundreds of agents take minutes to get to know each other. */
 async function calm(agents) {
   for (const endsAt = performance.now() + agents * ACQUAINTANCE_MOST_MS; ;) {
     const before = machineCpu()
@@ -194,8 +195,8 @@ async function settled(members) {
 }
 
 /**
- * What orders the delivery, on the origin's host: started beforehand, so that no start of a process is in the time. `go` gives the
- * receipts, each with the seconds until it came. Agents of a secured cluster ask for the token in a file.
+ * Starts the process that orders the delivery on the origin's host, so that its start is not measured. `go` returns the receipts, each with
+ * the seconds until it came. Agents of a secured cluster need the token in `tokenFile`.
  */
 export async function readyOrder(source, tokenFile) {
   const child = onHost(0, [
@@ -219,7 +220,7 @@ export async function readyOrder(source, tokenFile) {
   }
 }
 
-/** A delivery before the measured one, so that the code is compiled; the peers measured beside are compiled ahead of time. */
+/** A delivery before the measured one, so that the code is compiled. The tools that it is compared with are compiled ahead of time. */
 export function warmUp(directory) {
   const path = join(directory, 'warm.bin')
   writeFileSync(path, randomBytes(8_000_000))
@@ -238,7 +239,7 @@ export async function stop({ child }) {
 
 // ---- files --------------------------------------------------------------------------
 
-/** Random bytes, which nothing makes less of. */
+/** Writes a file of random bytes, which cannot be compressed. */
 export function makeFile(path, bytes) {
   for (let left = bytes; left > 0; left -= 1 << 20) writeFileSync(path, randomBytes(Math.min(left, 1 << 20)), { flag: 'a' })
   return path
@@ -253,8 +254,8 @@ export function makeTree(directory, files, bytes) {
 }
 
 /**
- * Takes so much memory by a file in `directory`, and gives it back: a virtual machine gets memory from its host only when it is first used, and gives
- * back what is free for long. A copy to such memory costs several times the CPU, which is no property of the program that makes it.
+ * Touches memory through a file in `directory`, and frees it. A virtual machine gets memory from its host only on first use, and gives back
+ * memory that stays free. A copy to such memory costs several times the CPU, which would distort the measurement.
  */
 export function touchMemory(directory, bytes) {
   const path = join(directory, 'touched')
@@ -271,7 +272,7 @@ export async function digest(path) {
   return hash.digest('hex')
 }
 
-/** Paths that do not hold what the source holds. */
+/** The copies that differ from the source. */
 export async function wrongCopies(source, copies) {
   if (copies.length === 0) return []
   const wanted = await digest(source)

@@ -1,6 +1,6 @@
 /**
- * Loaded into each thread of a measured program (`--import`): from the moment that a file `begin` is in the directory CALL_COUNTS, the engine counts
- * how often each function is called; once there is a file `end`, the counts go to a file of the thread's.
+ * Loaded into each thread of a measured program (`--import`). Once a file `begin` is in the directory CALL_COUNTS, the engine counts the
+ * calls of each function. Once a file `end` is there, each thread writes its counts to a file.
  */
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { Session } from 'node:inspector'

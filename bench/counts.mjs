@@ -1,6 +1,6 @@
 /**
- * What a program asks of the kernel and of its engine while it delivers. Unlike seconds these counts hardly depend on the machine, and so show what a
- * change is worth on a busy one, too.
+ * Counts a program's demands on the kernel and on its engine during a delivery. Unlike seconds, these counts hardly depend on the machine,
+ * so they show the effect of a change on a busy one too.
  */
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -8,18 +8,18 @@ import { fileURLToPath } from 'node:url'
 import { round } from './bed.mjs'
 
 const preload = join(dirname(fileURLToPath(import.meta.url)), 'thread-counts.mjs')
-/** A thread saves its counts at least so often, ms. */
+/** A thread saves its counts at least this often. */
 const SAVED_AFTER_MS = 500
 
-/** The environment of a program in Node whose threads count what only they know; `directory`, which is made, takes the counts. */
+/** The environment that makes the threads of a Node program save their own counts. They go into `directory`, which is created. */
 export function countedIn(directory) {
   mkdirSync(directory, { recursive: true })
   return { ...process.env, THREAD_COUNTS: directory, NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --import=${preload}` }
 }
 
 /**
- * Of each process so far: calls that read and that write (files and TCP; not UDP's), context switches of all its threads, page faults, wake-ups and
- * callbacks of its event loops, bytes of objects. Takes half a second, in which their threads save what they know.
+ * The counts of each process so far: read and write calls (files and TCP, not UDP), context switches of all threads, page faults, wake-ups
+ * and callbacks of its event loops, and bytes of objects. Takes half a second, in which the threads save their counts.
  */
 export async function countsOf(pids, directory) {
   await new Promise((resolve) => setTimeout(resolve, SAVED_AFTER_MS))
@@ -50,7 +50,7 @@ function threadCounts(pid, directory) {
   return sum
 }
 
-/** What several processes did between two moments, for each of so many megabytes; `allocated` in kilobytes. */
+/** The counts of several processes between two moments, per megabyte. `allocated` is in kilobytes. */
 export function perMegabyte(before, after, megabytes) {
   const sum = (key) => after.reduce((all, one, i) => all + one[key] - before[i][key], 0)
   return Object.fromEntries(Object.keys(after[0]).map((key) => [key, round(sum(key) / megabytes / (key === 'allocated' ? 1000 : 1), 1)]))

@@ -1,6 +1,6 @@
 /**
- * Loaded into each thread of a measured program (`--import`): how often its event loop was woken, how many callbacks it made for input and output,
- * and how many bytes of objects it allocated go to a file every quarter of a second. counts.mjs reads them.
+ * Loaded into each thread of a measured program (`--import`). Every quarter of a second it writes to a file the wake-ups of its event loop,
+ * its I/O callbacks, and the bytes of objects that it allocated. counts.mjs reads them.
  */
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -16,7 +16,7 @@ let profiler = new GCProfiler()
 let usedBytes = getHeapStatistics().used_heap_size
 let allocated = 0
 
-/** The heap grows by what is allocated, and shrinks when it is collected. */
+/** The heap grows by allocations, and shrinks at each collection. */
 function countAllocated() {
   for (const { beforeGC, afterGC } of profiler.stop().statistics) {
     allocated += Math.max(0, beforeGC.heapStatistics.usedHeapSize - usedBytes)

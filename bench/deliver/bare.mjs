@@ -1,6 +1,6 @@
 /**
- * The bare relay of the peers' directory (PEERS), which receives, hashes, writes and passes on, and nothing else: what a byte costs in Node at the
- * least, with the counts of run.mjs. Prints a JSON line per run.
+ * Runs the bare relay of the peers' directory (PEERS), which only receives, hashes, writes and passes on. It shows the lowest cost of a
+ * byte in Node, with the counts of run.mjs. Prints a JSON line per run.
  *
  *   node bench/deliver/bare.mjs N F RATE [--reps R]
  */
@@ -28,7 +28,7 @@ const here = dirname(fileURLToPath(import.meta.url))
 const relay = join(process.env.PEERS ?? join(here, '../../../shared/peers/run'), '../relay.mjs')
 const PORT = 9000
 const LIMIT_MS = 240_000
-/** The relay ends itself; it is to stay until its counts are read. */
+/** Keeps the relay from exiting, so that its counts can be read. */
 const STAY = `data:text/javascript,process.exit = () => { process.stdout.write('done\\n'); setInterval(() => {}, 1e6) }`
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { reps: { type: 'string', default: '1' } } })

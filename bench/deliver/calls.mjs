@@ -1,6 +1,6 @@
 /**
- * Which functions a delivery calls, and how often for each megabyte that a receiver gets. In a delivery of seconds most code runs before the engine has
- * optimised it, so that the number of calls is a good part of the CPU; and it is the same on a busy machine.
+ * Counts a delivery's function calls per megabyte that a receiver gets. In a delivery of seconds most code runs unoptimised, so the number
+ * of calls accounts for a good part of the CPU. It is also the same on a busy machine.
  *
  *   node bench/deliver/calls.mjs N F RATE [--top FUNCTIONS] [--origin]        prints files, then functions, the most called first
  */
@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util'
 import { fileURLToPath } from 'node:url'
 import { addressesOfHosts, makeFile, onBed, parseBytes, readyOrder, startAgents } from '../bed.mjs'
 
-/** The threads look for their orders in far less. */
+/** The threads notice their orders in far less time than this. */
 const HEARD_MS = 1000
 
 const { values, positionals } = parseArgs({

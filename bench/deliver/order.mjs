@@ -1,6 +1,6 @@
 /**
- * Runs on the origin's host: waits for a line on standard input, orders the delivery over the agent's HTTP API, and prints what
- * came of it as one JSON line. Started beforehand, so that no start of a process is in the time.
+ * Runs on the origin's host. It waits for a line on standard input, orders the delivery over the agent's HTTP API, and prints the result as
+ * one JSON line. It is started beforehand, so that its start is not measured.
  */
 import { readFileSync } from 'node:fs'
 import { request } from 'node:http'

@@ -1,5 +1,5 @@
 /**
- * A directory of small files from one rsync daemon to all receivers at once: what `run.mjs --tree` is compared with. Prints a JSON line per run.
+ * A directory of small files from one rsync daemon to all receivers at once: the baseline for `run.mjs --tree`. Prints a JSON line per run.
  *
  *   node bench/deliver/rsync.mjs N F RATE --tree FILES [--reps R]
  */
@@ -10,7 +10,7 @@ import { addressesOfHosts, makeTree, onBed, onHost, parseBytes, round, touchMemo
 
 const LIMIT_MS = 240_000
 const PORT = 9873
-/** A daemon that listens answers in far less. */
+/** The daemon listens in far less time than this. */
 const STARTED_MS = 500
 
 const { values, positionals } = parseArgs({
@@ -32,7 +32,7 @@ async function measure({ directory, processes }) {
   makeTree(directory, Number(values.tree), bytes)
   const config = join(directory, 'rsyncd.conf')
   writeFileSync(config, `port = ${PORT}\nuse chroot = no\n[files]\npath = ${directory}\nread only = yes\nuid = 0\ngid = 0\n`)
-  // With a pipe of Node's, a socket, as its input it would take itself for a child of inetd.
+  // Node's pipes are sockets. With one as its input, rsync would take itself for a child of inetd.
   processes.push({ child: onHost(0, ['rsync', '--daemon', '--no-detach', `--config=${config}`], { stdio: 'ignore' }) })
   await new Promise((resolve) => setTimeout(resolve, STARTED_MS))
   touchMemory(directory, n * bytes)

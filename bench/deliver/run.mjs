@@ -66,7 +66,7 @@ async function measure({ directory, processes: agents }) {
     // h0 gives the orders, as seeds may.
     for (const host of addressesOfHosts().keys()) await secured.directory(host, host === 'h0' ? 'seed' : 'node', host)
   }
-  // What multicast does on one LAN is bench/multicast's question.
+  // bench/multicast measures multicast.
   await startAgents({
     ...{ n, addresses: addressesOfHosts(), directory, agents, node: values.node, originNice: values['origin-nice'] },
     flags: ['no-multicast', ...values.set],
@@ -105,7 +105,7 @@ async function summary({ result, before, after, peaks, source, directory }) {
     ratio: bound === undefined ? null : round(makespan / bound, 3),
     ratio_log: bound === undefined ? null : round(makespan / (bound * (1 + Math.ceil(Math.log2(n + 1)) / (bytes / 262144))), 3),
     origin_x: round(sent('h0') / bytes, 3),
-    // What of it was content; the rest is headers, acknowledgements, gossip and plans, which cost by time and not by bytes.
+    // The content alone. The rest is headers, acknowledgements, gossip and plans, whose cost depends on time and not on bytes.
     origin_content_x: round(result.sentBytes / bytes, 3),
     net_x: round(all.reduce((sum, host) => sum + sent(host), 0) / (n * bytes), 3),
     cpu_s: round(cpu),

@@ -1,6 +1,8 @@
 /**
- * What a member costs in memory: one agent is told of N members by a process that speaks the wire protocol and answers for all of them; the
- * heap of each of its threads after a collection, and its resident memory, minus those of an agent that knows a few. Prints a JSON line per N.
+ * Measures the memory that a member costs. A process that speaks the wire protocol tells one agent of N members and answers for all of
+ * them.
+ * The result is the heap of each thread after a collection and the resident memory, minus those of an agent that knows a few members.
+ * Prints a JSON line per N.
  *
  *   node bench/gossip/memory.mjs [--members 1000,4000] [--settle SECONDS] [--snapshot DIRECTORY]
  */
@@ -31,7 +33,7 @@ const { values } = parseArgs({
   },
 })
 if (!values.inside) {
-  // Addresses of members are all on its loopback, whatever else runs on this machine.
+  // A network namespace of its own has all members' addresses on loopback, apart from other programs of this machine.
   const script = 'ip link set lo up && exec "$0" "$@" --inside'
   const { status } = spawnSync('unshare', ['--net', 'sh', '-c', script, process.execPath, self, ...process.argv.slice(2)], {
     stdio: 'inherit',
@@ -155,7 +157,7 @@ async function measure(count, settleSeconds) {
   const { child, api } = await startAgent(directory)
   try {
     await api('POST', '/v1/join', { addresses: [`${FEEDER}:${PORT}`] })
-    // Not by the list of members, which would be most of what the main thread allocates.
+    // Polls the metrics, because the list of members would be most of the main thread's allocations.
     for (;;) {
       const text = await (await fetch(`http://${AGENT}:7948/metrics`)).text()
       if (text.includes(`polycast_members{status="alive"} ${count + 1}\n`)) break
@@ -166,7 +168,7 @@ async function measure(count, settleSeconds) {
     child.on('message', ({ heap }) => heaps.push(heap))
     child.kill('SIGUSR2')
     while (heaps.length < 3) await pause(50)
-    // Once more: what the first collection lets go of, finalizers and the other threads may hold.
+    // A second collection, because finalizers and the other threads may hold objects that the first one released.
     heaps.length = 0
     child.kill('SIGUSR2')
     while (heaps.length < 3) await pause(50)
@@ -181,7 +183,7 @@ async function measure(count, settleSeconds) {
   }
 }
 
-// Some members, so that what is compiled and made once for any number of them counts for none.
+// The baseline has some members, so that one-time costs such as compiled code do not count.
 const FEW = 16
 const used = (heap) => heap.heapUsed + heap.external
 const idle = await measure(FEW, 30)

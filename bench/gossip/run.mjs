@@ -1,6 +1,7 @@
 /**
- * How soon everybody knows, and what it costs: events, a killed member, a stopped one, idle traffic, memory; agents of Polycast and of Serf
- * asked in the same way, by Serf's RPC, in a network namespace of their own. Prints one JSON line per tool. README.md beside this file.
+ * Measures how soon all members know of events, of a killed member and of a stopped one, and the idle traffic and memory.
+ * Agents of Polycast and of Serf are asked in the same way, by Serf's RPC, in a network namespace of their own. Prints one JSON line per
+ * tool. See README.md.
  *
  *   node bench/gossip/run.mjs [--tool polycast|serf|both] [--nodes N] [--events E] [--kills K] [--idle SECONDS] [--stop SECONDS] [--loss PCT]
  */
@@ -94,7 +95,7 @@ class Node {
     return this.client.ask('event', { Name: name, Payload: payload, Coalesce: false })
   }
 
-  /** Notes events and failures as they are told: failures of Serf by its log, since its stream waits for more of them. */
+  /** Records events and failures as they are reported. Serf's failures come from its log, because its stream waits to batch them. */
   async listen() {
     const streams = await this.#client()
     void this.#events(streams, streams.send('stream', { Type: this.tool === 'serf' ? 'user' : 'user,member-failed' }))
@@ -175,7 +176,7 @@ async function measure(tool, nodes, directory) {
   return result
 }
 
-/** From the order at one node to the last one's word of it; ms, each event by itself. */
+/** The time from the order at one node until the last node reports the event, ms. Events are sent one at a time. */
 async function events(nodes, times) {
   const last = []
   let missing = 0

@@ -8,8 +8,8 @@ import { fileURLToPath } from 'node:url'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
 /**
- * The folder with a web application's image, whose second build has new time stamps everywhere and five edited classes: `given`, or what `make-images`
- * makes once. Undefined where there is neither; `notMeasured` is told why.
+ * The folder with a web application's image, whose second build has new time stamps everywhere and five edited classes.
+ * It is `given`, or made once by `make-images`. Without either, `notMeasured` gets the reason and the result is undefined.
  */
 export function webApplication(given, notMeasured) {
   const maker = join(root, '../shared/images/make-images')

@@ -1,6 +1,6 @@
 /**
- * What docker and containerd themselves take for a pull: directly, through an agent that finds another node with the image, and where the agent is stopped or
- * killed. Prints a JSON line for each way. README.md beside this file.
+ * Measures pulls by docker and containerd themselves: directly, through an agent that finds another node with the image, and where the
+ * agent is stopped or killed. Prints a JSON line for each way. README.md beside this file.
  *
  *   node bench/images/engines.mjs docker|containerd RATE [--image web|node] [--runs 3] [--images FOLDER] [--dir DIR] [--set FLAG]…
  */
@@ -131,7 +131,7 @@ async function measureContainerd({ directory, processes, registry, agent }) {
   await pull('the agent is stopped', 'mirrored')
 }
 
-/** Has the agent of a host get an image, as an engine would. */
+/** Makes the agent of a host get an image, as an engine would. */
 function fetchBy(k, folder, repository, tag) {
   const url = `http://${MIRROR}/v2/${repository}`
   runOnHost(k, 'curl', '-fsS', '-o', '/dev/null', '-H', ACCEPT, `${url}/manifests/${tag}`)
@@ -144,7 +144,7 @@ function contentsOf(k) {
   return new Map(contents.map((content) => [content.id, content]))
 }
 
-/** The first node that asks has the difference made; the next ones find it. Whether there is one. */
+/** Waits for the difference that the first request causes, so that later nodes find it. Returns whether it was made. */
 async function isDifferenceMade(seen) {
   const isMade = ({ id, name, state }) => !seen.has(id) && name.startsWith('difference to') && state === 'complete'
   for (const endsAt = performance.now() + DIFFERENCE_LIMIT_MS; performance.now() < endsAt;) {

@@ -1,6 +1,6 @@
 /**
- * How small the difference between two builds of a layer is, and what it costs to make and to apply it; beside it general tools for
- * differences. Prints a JSON line for each pair of layers, and a table. README.md beside this file.
+ * Measures the size of the difference between two builds of a layer, and the cost of making and applying it, beside general tools for
+ * differences. Prints a JSON line for each pair of layers, and a table. See README.md.
  *
  *   node bench/images/layers.mjs [--images FOLDER] [--runs 3] [OLDER.gz NEWER.gz]…
  */
@@ -131,9 +131,9 @@ async function measure({ name, compressor, older, newer }) {
   }
 }
 
-/** Time, CPU time of all threads, and the most memory above what was there before. */
+/** Time, CPU time of all threads, and the peak memory above the level before. */
 async function costOf(work_) {
-  // Linux forgets the peak of the process's memory.
+  // Resets the process's peak memory in Linux.
   writeFileSync('/proc/self/clear_refs', '5')
   const before = process.memoryUsage.rss()
   const cpu = process.cpuUsage()
@@ -144,7 +144,7 @@ async function costOf(work_) {
   return { sec: round((performance.now() - begun) / 1000), cpuSec: round((user + system) / 1e6), moreMb: Math.round((peak - before) / 1e6) }
 }
 
-/** What another tool sends for the same blobs; undefined where it is not installed. */
+/** The difference that another tool makes for the same blobs. Undefined if it is not installed. */
 function otherTool(tool, older, newer) {
   const target = join(work, 'other')
   const args =
@@ -157,7 +157,7 @@ function otherTool(tool, older, newer) {
   return size
 }
 
-/** A file's bytes in one buffer that is used again, as a stream of Node's would leave many to be collected. */
+/** Yields a file's bytes in one reused buffer. A Node stream would leave many buffers to be collected. */
 async function* bytesOf(path) {
   const buffer = Buffer.alloc(0x40000)
   const file = openSync(path)

@@ -87,7 +87,7 @@ async function measure({ registry, folder, agents, tag, mirror }) {
   const pulls = await Promise.all(clients.map((client) => client.go(begunAt)))
   const after = { counters: counters(), machine: machineCpu(), agents: agents.map(standingOf) }
   const seconds = pulls.map((pull) => pull.seconds).toSorted((a, b) => a - b)
-  // Blobs that all had before are no part of it.
+  // Blobs that all nodes had before do not count.
   const fromRegistry = blobs.map(({ digest, size }) => ({ size, bytes: (registry.sent.get(digest) ?? 0) - (before.sent.get(digest) ?? 0) }))
   const fetched = fromRegistry.filter(({ bytes }) => bytes > 0)
   const sum = (list, key) => list.reduce((total, one) => total + one[key], 0)
@@ -106,7 +106,7 @@ async function measure({ registry, folder, agents, tag, mirror }) {
     median: round(seconds[n >> 1]),
     first: round(seconds[0]),
     bound: parseBits(rate) === 0 ? null : round((newBytes * 8) / parseBits(rate)),
-    // Of what left the registry at all.
+    // Relative to the blobs that left the registry at all.
     copies: round(sum(fetched, 'bytes') / newBytes, 3),
     // Into each node by its link, with headers and acknowledgements; the greatest is that of the one that reads the registry.
     received_x: round(received[n >> 1] / newBytes, 4),

@@ -1,4 +1,4 @@
-/** A registry on the host h0 of the testbed: docker-registry, with images that are laid into its folder as it lays them down itself. */
+/** Runs docker-registry on the host h0 of the testbed, with images that are written straight into its storage folder. */
 import { createHash } from 'node:crypto'
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, readSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,8 +12,8 @@ export const REGISTRY_PORT = 5000
 export const ACCEPT = `Accept: ${OCI}.manifest.v1+json`
 
 /**
- * A folder with two builds of each application, `web` and `node`, tagged `build-1` and `build-2`: made once, beside the images of `make-images`. Layers
- * are gzip; what differs between builds does not depend on the compressor.
+ * A folder with two builds of each application, `web` and `node`, tagged `build-1` and `build-2`. It is made once, beside the images of
+ * `make-images`. Layers are gzip, and the changes between builds do not depend on the compressor.
  */
 export function applications(given) {
   const images = webApplication(given, (why) => {
@@ -47,7 +47,7 @@ export function applications(given) {
   return folder
 }
 
-/** Adds an image, `REPOSITORY:build-1`, with one layer of so many bytes that nothing makes less of, and that is no archive. */
+/** Adds the image `REPOSITORY:build-1`, with one layer of `bytes` random bytes that is not an archive. */
 export function addRandomLayer(folder, repository, bytes) {
   mkdirSync(folder, { recursive: true })
   addImage(folder, repository, 'build-1', [{ tar: makeFile(join(folder, 'layer'), bytes), layer: (tar) => tar }])

@@ -1,6 +1,6 @@
 /**
- * What encryption adds for a node that passes on: a gigabyte over one link from one process to another on loopback, in turns without and with
- * TLS. Prints a JSON line per run: CPU seconds of both ends for a gigabyte, user and system.
+ * Measures the cost of encryption for a node that passes on: a gigabyte over one link between two processes on loopback, in turns without
+ * and with TLS. Prints a JSON line per run, with the user and system CPU seconds of both ends per gigabyte.
  *
  *   node bench/links/run.mjs [--reps R] [--bytes N] [--node BINARY]
  */

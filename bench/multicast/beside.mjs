@@ -1,6 +1,6 @@
 /**
- * What happens beside a transfer, and what is found of it: each case gives `begun`, called when the transfer begins, `findings`, called
- * when it has ended, and `end`.
+ * The cases that run beside a transfer, and their findings. Each case has `begun` for the start of the transfer, `findings` for its end,
+ * and `end` to clean up.
  */
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -8,7 +8,7 @@ import { onHost, reader, round, stop } from '../bed.mjs'
 
 const WATCH = join(dirname(fileURLToPath(import.meta.url)), 'watch.mjs')
 
-/** Where the TCP flow goes to that a link is shared with. */
+/** The port of the TCP flow that shares the link. */
 export const TCP_PORT = 5201
 const TCP_ALONE_MS = 3000
 const TCP_SETTLE_MS = 1000
@@ -69,9 +69,9 @@ async function besideTcp({ lan, meter, limitMs, undo }) {
 }
 
 /**
- * The port of h1 gets no multicast for some seconds. It goes on once bytes come again, whatever way they take; it is back once multicast
- * brings it chunks, which an agent says itself (its metrics, `watch.mjs`). Of other tools it is known only what reached the port: since the bridge
- * floods, that is everything, whether they make use of it or not.
+ * Blocks multicast at the port of h1 for some seconds. h1 has resumed once bytes come again by any way. It is back once multicast brings it
+ * chunks, which an agent reports in its metrics (`watch.mjs`).
+ * For other tools only the traffic at the port is known. The bridge floods, so that is everything, whether they use it or not.
  */
 function blockedInBetween({ lan, meter, bitsPerSec, tool, undo }) {
   const samples = new Samples(meter)
@@ -124,7 +124,7 @@ function blockedInBetween({ lan, meter, bitsPerSec, tool, undo }) {
   }
 }
 
-/** What came to a host, every now and then. */
+/** Periodic samples of the traffic that reaches a host. */
 class Samples {
   list = []
   #timer

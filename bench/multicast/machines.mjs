@@ -1,5 +1,5 @@
 /**
- * What the machines of a session cost per packet: CPU time of one sender and one receiver in one process, without sockets and without
+ * Measures the cost of a session's machines per packet: CPU time of one sender and one receiver in one process, without sockets and without
  * sealing. Prints one JSON line per run. README.md beside this file.
  *
  *   node bench/multicast/machines.mjs [--datagram-bytes 1432] [--blocks 1500] [--loss 0.02]
@@ -36,7 +36,7 @@ const cipher = {
   openControl: (_sender, _counter, _header, sealed) => sealed,
   tagData: (covered) => kernel.sipHash(tagKey, covered),
 }
-/** As fast as it is asked. */
+/** A rate control without a limit. */
 const rate = {
   rateBytesPerSec: 1e15,
   proactiveShare: 0,

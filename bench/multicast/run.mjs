@@ -20,7 +20,7 @@ import { machineCpu, machineShare, makeFile, parseBits, parseBytes, prefix, roun
 import { BESIDE, TCP_PORT } from './beside.mjs'
 import { NEEDS, toolOf } from './tools.mjs'
 
-/** What a run takes beside the transfer itself: agents start and get acquainted, copies are compared. */
+/** The time that a run may take beside the transfer: agents start and get acquainted, copies are compared. */
 const SETUP_LIMIT_MS = 120_000
 const SETUP_LIMIT_PER_RECEIVER_MS = 2000
 
@@ -55,7 +55,7 @@ const bytes = parseBytes(values.size)
 const bitsPerSec = parseBits(values.rate)
 const limitMs = Number(values.limit) * 1000
 
-/** What is to be undone, latest first, whatever ends the run. */
+/** Cleanup steps, which run in reverse order however the run ends. */
 const undo = []
 let cleaning = Promise.resolve()
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
@@ -87,7 +87,7 @@ function head() {
   }
 }
 
-/** Undoes what there is to undo; whoever calls it meanwhile waits, too. */
+/** Runs the cleanup steps. Concurrent callers wait for them too. */
 function cleanUp() {
   cleaning = cleaning.then(async () => {
     for (const one of undo.splice(0).toReversed()) {

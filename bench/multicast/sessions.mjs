@@ -1,10 +1,11 @@
 /**
- * Sessions alone, without agents: one process sends a file's worth of blocks to N others, which hash and write them. It shows what the sessions
- * themselves cost, how quick they are, and whether anybody is put out, with many more receivers than there could be agents on one machine.
+ * Measures sessions alone, without agents: one process sends a file's worth of blocks to N others, which hash and write them.
+ * It shows the sessions' own cost and speed, and whether any receiver is expelled, with many more receivers than one machine could run
+ * agents.
  *
  *   node bench/multicast/sessions.mjs N F RATE [--loss PCT] [--reps R]        README.md has the fields
  *
- * SESSIONS is the `dist` whose sessions are measured, by default this one: two versions in turns.
+ * SESSIONS names the `dist` whose sessions are measured, by default this one. It lets two versions be measured in turns.
  */
 import { createRequire } from 'node:module'
 import { openSync, writeSync } from 'node:fs'

@@ -1,8 +1,9 @@
 /**
- * How each tool brings one file from h0 to h1..hN: all have the same three steps. `prepare` starts what waits on the hosts, `deliver` is
- * what is measured (it resolves when every receiver has the file, hashed, or the time is over), `end` ends all processes, by their pids.
- * `deliver` gives seconds by host, why the others have none, and, where it is known, bytes of the file that each got by multicast and
- * how often the sender expelled a receiver, by reason.
+ * Drivers for the tools that bring one file from h0 to h1..hN. Each has three steps. `prepare` starts the waiting processes on the hosts.
+ * `deliver` is measured, and resolves when every receiver has hashed the file or the time is over. `end` ends all processes by their pids.
+ *
+ * `deliver` returns seconds by host, and the reason for each host without a time. Where known, it adds the bytes that each got by
+ * multicast, and the sender's expulsions by reason.
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,10 +11,10 @@ import { cpuOf, onHost, readyOrder, startAgents, stop, warmUp } from '../bed.mjs
 
 const POLL_MS = 10
 const KILL_AFTER_MS = 3000
-/** Share of the link that tools with a rate of their own are told to send at: what is left for headers and repairs. */
+/** The share of the link's rate that tools with a fixed rate are told to send at. The rest is for headers and repairs. */
 const SHARE = 0.93
 
-/** Which programs a tool needs; what is missing is named instead of measured. */
+/** The programs that each tool needs. A missing one is reported instead of measured. */
 export const NEEDS = { polycast: [], uftp: ['uftp', 'uftpd'], 'uftp-tfmcc': ['uftp', 'uftpd'], udpcast: ['udp-sender', 'udp-receiver'] }
 
 /** Makes a tool ready for one run. */
@@ -76,7 +77,7 @@ class Polycast {
   }
 }
 
-/** A program of C on each host. What a receiver has is hashed there before it counts, as the agents do it. */
+/** A C program on each host. A receiver's file is hashed there before it counts, as the agents do. */
 class Native {
   children = []
 
@@ -85,7 +86,7 @@ class Native {
     this.results = join(run.directory, 'results')
     mkdirSync(this.results, { recursive: true })
     this.script = join(run.directory, 'verify.sh')
-    // Renamed when it is whole, so that whoever looks sees all or nothing.
+    // Renamed when it is whole, so that a reader sees all or nothing.
     const line = 'sha256sum "$1" >"$2.new" && mv "$2.new" "$2"'
     writeFileSync(this.script, `#!/bin/sh\n${line}\n`, { mode: 0o755 })
   }
@@ -121,7 +122,7 @@ class Native {
     const missing = () => this.run.receivers.filter((host) => !existsSync(this.done(host)))
     for (;;) {
       const overdueMs = Date.now() - begunAtMs - this.run.limitMs
-      // A sender that has ended has given up on whoever is not through with it; hashing takes a while.
+      // A sender that has ended has given up on unfinished receivers. Hashing still takes a while.
       const isOver = senderEndedAtMs !== undefined && Date.now() - senderEndedAtMs > KILL_AFTER_MS
       if (missing().length === 0 || overdueMs > 0 || isOver) break
       await new Promise((resolve) => setTimeout(resolve, POLL_MS))
@@ -245,7 +246,7 @@ function signalGroup(child, signal) {
   }
 }
 
-/** What a promise gives, or undefined when it takes too long. */
+/** The result of a promise, or undefined when it takes too long. */
 async function before(limitMs, promise) {
   let timer
   const limit = new Promise((resolve) => (timer = setTimeout(resolve, limitMs)))

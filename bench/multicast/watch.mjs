@@ -1,4 +1,4 @@
-/** Runs on a receiver's host: asks its agent again and again what has come to it, and prints that with the time, one JSON line each. */
+/** Runs on a receiver's host. It polls its agent for the bytes received, and prints them with the time as JSON lines. */
 import { request } from 'node:http'
 
 const EVERY_MS = 100

@@ -1,6 +1,6 @@
 /**
- * What agents cost that know each other and have nothing to do: CPU by thread, how often they are woken, memory, packets. On emulated hosts, where they find each
- * other by discovery, or with `--loopback` all on one interface. Prints one JSON line. README.md beside this file.
+ * Measures idle agents that know each other: CPU by thread, wake-ups, memory, packets. They run on emulated hosts and find each other by
+ * discovery, or with `--loopback` all on one interface. Prints one JSON line. See README.md.
  *
  *   node bench/small/idle.mjs [--nodes N] [--settle SECONDS] [--idle SECONDS] [--loopback] [--set "FLAG VALUE"]…
  */
@@ -102,7 +102,7 @@ async function stop(agent) {
   await exit
 }
 
-// ---- what they use ----
+// ---- usage ----
 
 /** By thread: time on a processor in ms, which the scheduler counts exactly, and how often it was put on one. */
 function usage({ pid }) {
@@ -128,7 +128,7 @@ function difference(after, before) {
   return { ms, wakes, threads }
 }
 
-/** Resident memory, MB: all, what no file backs, its share where pages are shared, and what is this process's alone. */
+/** Resident memory, MB: total, anonymous, proportional share, and private. */
 function memoryOf({ pid }) {
   const smaps = readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8')
   const mb = (key) => Number(new RegExp(`^${key}:\\s+(\\d+)`, 'm').exec(smaps)?.[1] ?? 0) / 1000

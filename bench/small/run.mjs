@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
 const cli = join(dirname(fileURLToPath(import.meta.url)), '../../dist/cli/main.js')
-/** An agent that has just become ready still finishes what nobody waits for. */
+/** An agent that has just become ready still finishes background work. */
 const IDLE_MS = 2_000
 
 const { values } = parseArgs({

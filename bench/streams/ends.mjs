@@ -49,7 +49,10 @@ export function viewUdp(port) {
   note(createSocket({ type: 'udp4', recvBufferSize: 1 << 22 }).bind(port, '127.0.0.1'), 'message')
 }
 
-/** For each viewer, of the bytes sent between two times of the stream: the delay that 95 % kept to, and the longest wait for the next bytes, ms. */
+/**
+ * For each viewer, the 95th percentile of the delay and the longest wait for bytes, ms. Only bytes sent between two times of the stream
+ * count.
+ */
 export function delays(begunAt, bytesPerMs, fromMs, toMs) {
   return viewers.map((arrivals) => {
     const all = []
