@@ -1,4 +1,4 @@
-/** Who may order what in a secured cluster, and where its secrets are. */
+/** The rights to give orders in a secured cluster, and the places of its secrets. */
 import assert from 'node:assert/strict'
 import { chmod, readdir, readFile } from 'node:fs/promises'
 import path from 'node:path'
@@ -57,7 +57,7 @@ test('in a secured cluster orders need a token, and receivers judge who gave the
   assert.match((await db1.cli('members')).stderr, /api-token, which root and the group/)
 })
 
-/** Searches what agents log, answer, keep and tell each other, and the arguments of their processes. */
+/** Searches for secrets in the agents' logs, answers, files and messages, and in the arguments of their processes. */
 async function assertNoSecrets(cluster: Cluster, agents: readonly Agent[], further: readonly string[]): Promise<void> {
   const secrets = new Map(further.map((text, index) => [text, `token ${index}`]))
   for (const { name, dataDirectory } of agents) {

@@ -1,6 +1,6 @@
 /**
- * Avahi (Debian's packages) on a host of the testbed: another implementation of mDNS, which sees what Polycast announces and announces what
- * Polycast is to see. It has a message bus and a runtime directory of its own, so that it meets nothing of the machine's.
+ * Avahi (Debian's packages) on a host of the testbed, as a second implementation of mDNS. It browses Polycast's announcements, and
+ * announces services for Polycast to find. It has its own message bus and runtime directory, so it does not touch the machine's.
  *
  * Where it is not installed, tests that need it are skipped by `avahiMissing`; `npm test` installs it on Debian as root.
  */
@@ -70,7 +70,7 @@ export class Avahi {
     return avahi
   }
 
-  /** What it sees of a service, resolved, within the second or so that it looks. */
+  /** The resolved instances of a service that it finds in about a second. */
   browse(type: string): Promise<SeenService[]> {
     return new Promise((resolve) => {
       execFile('avahi-browse', ['-rpt', type], { env: this.#environment, timeout: COMMAND_LIMIT_MS }, (_error, stdout) => {

@@ -1,6 +1,6 @@
 /**
- * A door to the blobs of an agent, for tests: loaded into its process by `--import`, it serves over HTTP what a mirror would. Its port is in the file
- * `door` of the data directory.
+ * Serves the blobs of an agent over HTTP as a mirror would, for tests. It is loaded into the agent's process by `--import`.
+ * Its port is in the file `door` of the data directory.
  */
 import { writeFile } from 'node:fs/promises'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'

@@ -1,6 +1,6 @@
 /**
- * Blobs by digest on real agents: one copy leaves the registry, whatever becomes of who reads it, and nobody gets a wrong byte. Most parts have the
- * same sixteen agents, which take longer to start than to do this.
+ * Blobs by digest on real agents: one copy leaves the registry even if its reader fails, and nobody gets a wrong byte.
+ * Most parts share the same sixteen agents, because starting them takes longer than the tests.
  */
 import assert from 'node:assert/strict'
 import { readFile, statfs } from 'node:fs/promises'
@@ -15,7 +15,7 @@ import { NO_DISK, smallDisk } from './small-disk.ts'
 // Agents inherit it from this process, which is this file's own.
 process.env['NODE_OPTIONS'] = `--import=${pathToFileURL(path.join(import.meta.dirname, 'blob-door.js')).href}`
 
-/** Those who ask. */
+/** The agents that ask for blobs. */
 const NAMES = Array.from({ length: 16 }, (_, index) => `n${index + 1}`)
 const FLAGS = ['--log-level', 'debug', '--source-retries', '2', '--source-retry-pause', '50ms']
 
@@ -91,7 +91,7 @@ test('sixteen agents and a registry', async (t) => {
   const agents = await cluster.startAll(NAMES, () => ({ flags: FLAGS }))
   const part = async (what: string, run: () => Promise<void>): Promise<void> => {
     await t.test(what, run)
-    // One that failed may have left some ended.
+    // A failed part may have left some agents stopped.
     for (const agent of agents) if (!agent.isRunning) await agent.start()
   }
 
@@ -122,7 +122,7 @@ test('sixteen agents and a registry', async (t) => {
       for (const received of others) assert.ok((await received.whole).equals(bytes))
       const further = blob.requests.slice(1)
       assert.equal(new Set(further.map(({ secret }) => secret)).size, 1, 'one agent reads on')
-      // Chunks that nobody has got from the dead one may be missing in between.
+      // Chunks that nobody got from the dead reader may be missing in between.
       const repeated = further.reduce((sum, { range = 'bytes=0-' }) => sum + bytesBefore(range, at - UNDER_WAY), 0)
       assert.ok(repeated <= MIB / 2, `${repeated} bytes were read again: ${JSON.stringify(further)}`)
       // It comes back, and has it from the others.

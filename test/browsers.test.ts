@@ -1,4 +1,4 @@
-/** The address for players and browsers: what it opens and refuses, Chromium as its client, and a thousand WebSockets. */
+/** The address for players and browsers: its rules, Chromium as its client, and a thousand WebSockets. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'

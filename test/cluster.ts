@@ -1,9 +1,9 @@
 /**
- * Agents as processes of their own, for the tests of this folder: each on an address of 127.0.0.0/8 that no other test process
- * uses, with a data directory that is removed at the end, ended by its pid.
+ * Runs agents as processes for the tests of this folder. Each has an address of 127.0.0.0/8 that no other test process uses, and a data
+ * directory that is removed at the end. Each is ended by its pid.
  *
- * Not a simulation: what these tests see is what the program does. A watchdog ends an agent that takes more memory than any
- * correct one would, and the test that it belongs to fails, so that a leak fails a test and not the machine.
+ * These tests see the real program, not a simulation. A watchdog ends an agent that takes more memory than a correct one would, and fails
+ * its test. So a leak fails a test and not the machine.
  */
 import assert from 'node:assert/strict'
 import { spawn, type ChildProcessByStdio } from 'node:child_process'
@@ -28,12 +28,12 @@ export const MAIN: string = path.join(import.meta.dirname, '../cli/main.js')
 /** No agent of these tests needs a tenth of this; one that has it is ended. */
 const MAX_RSS_BYTES = 1.5 * 1024 * MIB
 const WATCH_EVERY_MS = 250
-/** How long a condition may take to come true. No test is about this time: it is there to end. */
+/** How long a condition may take to come true. No test is about this time: it only prevents hangs. */
 const PATIENCE_MS = 60_000
 const POLL_MS = 20
 const MAX_LOG_LINES = 20_000
 
-/** What a command of the CLI gave. */
+/** The result of a command of the CLI. */
 export interface CliResult {
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
@@ -56,7 +56,7 @@ export interface AgentStart {
   readonly dataDirectory?: string
   /** By default an address of 127.0.0.0/8 that nobody else has. */
   readonly address?: string
-  /** What its process and its commands are started with: `nsenter --net=…` on a host of the testbed. */
+  /** The command prefix for its process and its commands: `nsenter --net=…` on a host of the testbed. */
   readonly launcher?: readonly string[]
   /** The program of another version, for the agent and its commands. */
   readonly main?: string
@@ -71,7 +71,7 @@ process.on('exit', () => {
 })
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => process.exit(1))
 
-/** Resolves once the condition holds; rejects with what was waited for when that takes too long. */
+/** Resolves once the condition holds. Rejects with the description `what` when that takes too long. */
 export async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
   const deadline = performance.now() + PATIENCE_MS
   while (!(await condition())) {
@@ -80,12 +80,12 @@ export async function until(what: string, condition: () => boolean | Promise<boo
   }
 }
 
-/** How long something is to go on, ms: so many seconds, or as many as the environment variable `TEST_SECONDS` has. */
+/** The duration of a long-running test, ms: `seconds`, or the value of the environment variable `TEST_SECONDS`. */
 export function runMs(seconds: number): number {
   return 1000 * Number(process.env['TEST_SECONDS'] ?? seconds)
 }
 
-/** Bytes that no compression and no reuse makes less of, the same for the same seed. */
+/** Deterministic bytes from a seed, which neither compression nor reuse can shrink. */
 export function sampleBytes(seed: string, bytes: number): Buffer {
   const key = createHash('sha256').update(seed).digest()
   return createCipheriv('aes-256-ctr', key, Buffer.alloc(16)).update(Buffer.alloc(bytes))
@@ -118,9 +118,9 @@ export function startCli(...args: string[]): RunningCli {
 /** A command of the CLI that runs. */
 export interface RunningCli {
   readonly result: Promise<CliResult>
-  /** What it has printed so far. */
+  /** Its standard output so far. */
   readonly printed: () => string
-  /** The same of standard error. */
+  /** Its standard error so far. */
   readonly complained: () => string
   readonly kill: (signal: NodeJS.Signals) => void
 }
@@ -281,7 +281,7 @@ export class Agent {
     return this.#process !== undefined && this.#process.exitCode === null && this.#process.signalCode === null
   }
 
-  /** What commands of its host are started with. */
+  /** The prefix for commands on its host. */
   get launcher(): readonly string[] {
     return this.#options.launcher ?? []
   }
@@ -321,7 +321,7 @@ export class Agent {
     return (await response.json()) as T
   }
 
-  /** What an agent in a secured cluster asks for. */
+  /** The headers that an agent in a secured cluster requires. */
   async #credentials(): Promise<Record<string, string>> {
     const token = await readFile(path.join(this.dataDirectory, 'api-token'), 'utf8').catch(() => '')
     return token === '' ? {} : { authorization: `Bearer ${token.trim()}` }
@@ -381,7 +381,7 @@ export class Agent {
     return info
   }
 
-  /** What a member has of a delivery that was ordered here. */
+  /** The bytes that a member has of a delivery that was ordered here. */
   async haveBytes(id: string, member: string): Promise<number> {
     return (await this.delivery(id)).members.find(({ name }) => name === member)?.haveBytes ?? 0
   }

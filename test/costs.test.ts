@@ -1,6 +1,6 @@
 /**
- * What a delivery asks of the kernel and of the engine for each megabyte that a receiver gets. The limits are about twice what is
- * counted on a quiet machine (docs/performance.md).
+ * Counts a delivery's demands on the kernel and the engine per megabyte that a receiver gets. The limits are about twice the counts of a
+ * quiet machine (docs/performance.md).
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-/** The main job, with agents as processes: what was sent is what arrives, and the receipts say what it cost. */
+/** The main job, with agents as processes: the sent bytes arrive unchanged, and the receipts report the cost. */
 import assert from 'node:assert/strict'
 import { chmod, lstat, mkdir, readFile, readlink, symlink } from 'node:fs/promises'
 import http from 'node:http'

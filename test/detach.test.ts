@@ -1,4 +1,4 @@
-/** Deliveries that their command does not wait for: once it has ended, nothing of its machine's files is needed any more. */
+/** Deliveries that their command does not wait for. Once the command has ended, the source's files are no longer needed. */
 import assert from 'node:assert/strict'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
@@ -42,7 +42,7 @@ test('a source that cannot be read is the error of the command, with --detach to
   const missing = await sender!.cli('send', path.join(cluster.directory, 'none'), '--to', 'all', '--detach')
   assert.equal(missing.code, 1)
   assert.match(missing.stderr, /There is no file or directory/)
-  // One that is written to all the time is never read as it was at one moment.
+  // A file that is written to all the time can never be read consistently.
   const source = await cluster.file('busy', sampleBytes('busy', 40 * MIB))
   let isOver = false
   const writing = (async () => {

@@ -1,4 +1,4 @@
-/** Disks, paths and sources that do not play along: named errors, nothing half-written, and a store that stays sound. */
+/** Disks, paths and sources that fail: named errors, nothing half-written, and a store that stays sound. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdir, readdir, readFile, rm, statfs, symlink, writeFile } from 'node:fs/promises'
@@ -10,7 +10,7 @@ import { Random } from '#src/core/lib/random.js'
 import { Cluster, hashOf, KIB, MIB, receiptOf, sampleBytes, sha256, startCli, until, type Agent } from './cluster.ts'
 import { NO_DISK, smallDisk } from './small-disk.ts'
 
-/** The contents of an agent are what their hashes say. */
+/** Asserts that the contents of an agent match their hashes. */
 async function assertSound(agent: Agent): Promise<void> {
   const { code, stdout, stderr } = await agent.cli('content', 'verify')
   assert.equal(code, 0, stdout + stderr)
@@ -134,7 +134,7 @@ test('an agent starts on a disk without any room, and what it cannot write is re
   const agent = await cluster.start('n1', { dataDirectory: path.join(disk, 'data') })
   assert.equal((await agent.cli('tags', '--set', 'role=web')).code, 0)
   await agent.end('SIGKILL')
-  // As the first start of a version that notes more.
+  // Like the first start of a newer version, which has more files to write.
   await rm(path.join(agent.dataDirectory, 'gossip/owner'))
   spawnSync('dd', ['if=/dev/zero', `of=${path.join(disk, 'rest')}`, 'bs=1k'])
   await agent.start()
@@ -279,7 +279,7 @@ test('Ctrl-C at any point of a send leaves all of the file or nothing', async (t
 const SOURCE = sampleBytes('source', 3 * MIB)
 const CHANGED = sampleBytes('changed', 3 * MIB)
 
-/** How a source behaves, and the error's code that a get of it ends with; none: it ends well. */
+/** Behaviours of a source, each with the error code that a get ends with. Without a code the get succeeds. */
 const sources: { name: string; handler: Handler; code?: string; orCode?: string; digest?: string }[] = [
   { name: '404', handler: answer(404), code: 'source-not-found' },
   { name: '403', handler: answer(403), code: 'source-forbidden' },
@@ -300,7 +300,7 @@ const sources: { name: string; handler: Handler; code?: string; orCode?: string;
     handler: serve({ bytes: SOURCE, announced: SOURCE.length + 1000, ending: 'close' }),
     code: 'source-short',
   },
-  // What is seen of the surplus depends on which comes first, the bytes or the reset of a server that finds itself at fault.
+  // The error depends on which comes first: the surplus bytes, or the reset by a server that notices its own fault.
   {
     name: 'more bytes than announced',
     handler: serve({ bytes: SOURCE, announced: SOURCE.length - 1000 }),

@@ -1,8 +1,10 @@
 /**
- * A machine with container engines, for tests that set them up: this one's programs, in namespaces of their own. It has the configuration that the packages install, an
- * empty /var/lib, /run and /root, and a loopback network alone. All that is changed there is gone with it, and all of its processes end with the test's.
+ * A machine with container engines, for tests that set them up. It runs this machine's programs in namespaces of their own. It has the
+ * configuration that the packages install, an empty /var/lib, /run and /root, and only a loopback network. All changes vanish with it, and
+ * all its processes end with the test.
  *
- * Its registries are processes of docker-registry with the same images: one has the names of public registries, one stands where the agent's mirror would.
+ * Its registries are processes of docker-registry with the same images. One has the names of public registries, and one stands in for the
+ * agent's mirror.
  */
 import { execFile, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -22,7 +24,7 @@ const COMMAND_MS = 60_000
 const PUBLIC = ['registry-1.docker.io', 'ghcr.io']
 const ENVIRONMENT = { PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', HOME: '/root', LANG: 'C.UTF-8' }
 
-/** Makes the machine, with `$1` as the place of what it changes; ends when nobody holds its input any more. */
+/** Makes the machine, with `$1` as the place for its changes. It ends when its input is closed. */
 const MACHINE = `set -e
 mount -t tmpfs tmpfs "$1"
 mkdir "$1/etc" "$1/work"
@@ -119,7 +121,7 @@ export class EngineHost {
     await this.#daemons.get(name)?.ended
   }
 
-  /** What a program has written so far. */
+  /** The output of a program so far. */
   said(name: string): string {
     return this.#daemons.get(name)?.lines.join('\n') ?? ''
   }
@@ -132,14 +134,14 @@ export class EngineHost {
     await this.start(name, 'listening on', 'docker-registry', 'serve', `/root/${name}.yml`)
   }
 
-  /** Requests for manifests and blobs that a registry has answered with what was asked for: `GET /v2/library/app/manifests/1?ns=docker.io`. */
+  /** The successful requests for manifests and blobs at a registry: `GET /v2/library/app/manifests/1?ns=docker.io`. */
   requests(name: string): string[] {
     return [...this.said(name).matchAll(/"((?:GET|HEAD) \/v2\/[^ "]+\/(?:manifests|blobs)\/[^ "]+) HTTP[^"]*" 200/g)].map(
       ([, request = '']) => request,
     )
   }
 
-  /** Puts an image with one small file into the registries, under a tag of each repository: as docker-registry itself lays it down. */
+  /** Writes an image with one small file straight into the registries' storage, under a tag of each repository. */
   async addImage(tag: string, ...repositories: readonly string[]): Promise<void> {
     const root = this.at('/var/lib/images/docker/registry/v2')
     const put = async (file: string, bytes: string | Buffer): Promise<void> => {
@@ -173,7 +175,7 @@ export class EngineHost {
     return this.start('containerd', 'successfully booted', 'containerd')
   }
 
-  /** Has containerd pull an image as kubelet does: by its CRI plugin. Gives what it said of a failure. */
+  /** Makes containerd pull an image by its CRI plugin, as kubelet does. Returns the message of a failure. */
   async pullByCri(reference: string): Promise<string | undefined> {
     let answer: string | undefined
     await until('the CRI plugin is ready', async () => {

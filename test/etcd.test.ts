@@ -17,7 +17,7 @@ import { Cluster, nextAddress } from './cluster.ts'
 import { Etcd, etcdMissing } from './etcd.ts'
 
 const skip = etcdMissing
-/** A busy machine fails no test that is not about time. */
+/** Long timeouts, so that a busy machine fails no test that is not about time. */
 const PATIENT = { answerTimeoutMs: 60_000, patienceMs: 60_000 }
 
 function client(t: TestContext, endpoints: Endpoint[], options: Partial<EtcdOptions> = {}): EtcdDecisions {

@@ -1,4 +1,4 @@
-/** Commands of event handlers for real: what they are given, what is kept of them, and how they end. */
+/** Real commands as event handlers: their input, their captured output, and their end. */
 import assert from 'node:assert/strict'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -1,4 +1,4 @@
-/** Handlers that fail, are missing or are slow, and machines that are down: who asks gets a word of each, and an exit code that tells. */
+/** Handlers that fail, are missing or are slow, and machines that are down. The caller is told of each, and gets a fitting exit code. */
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'

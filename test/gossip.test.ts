@@ -1,4 +1,4 @@
-/** Faults of members, with agents as processes: who is killed, stopped, restarted, renamed or floods, and what the others make of it. */
+/** Faults of members, with agents as processes. Members are killed, stopped, restarted, renamed or flood, and the others have to cope. */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { connect } from 'node:net'
@@ -95,7 +95,7 @@ test('a member that is killed, taken over, told to stop, and that leaves and joi
     await until('the claimant ends', () => !claimant.isRunning)
     assert.ok(claimant.logged('name-conflict').length + claimant.logged('taken').length > 0)
     assert.ok(k1.isRunning)
-    // The one that goes says nothing by the name of the other.
+    // The agent that exits does not announce a leave under the other one's name.
     assert.deepEqual(
       [k0, k2, k3].flatMap((agent) => agent.log.filter(({ member, change }) => member === 'k1' && change === 'left')),
       [],

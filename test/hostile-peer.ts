@@ -1,7 +1,7 @@
 /**
- * A node that takes part in a swarm and means no good: it tells the tracker that it has everything, is planned as a source for
- * others, and then sends wrong bytes, nothing at all, or takes back what it announced. It speaks the project's own frames over
- * sockets of its own; nothing of the agent runs in it.
+ * A hostile node in a swarm. It tells the tracker that it has everything, and so is planned as a source for others. Then it sends wrong
+ * bytes, stays silent, or takes back its announcements. It speaks the project's frames over its own sockets, without any of the agent's
+ * code.
  */
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -18,7 +18,7 @@ import {
 } from '#src/core/swarm/index.js'
 import { Writer } from '#src/core/wire/writer.js'
 
-/** What it does when it is asked for chunks: answers with garbage of the right length, is silent, or says that it lost them and has them again. */
+/** Its reaction to requests for chunks: garbage of the right length, silence, or claims that it lost them and has them again. */
 export type Malice = 'wrong-bytes' | 'silence' | 'lies'
 
 export interface HostileOptions {
@@ -95,7 +95,7 @@ export class HostilePeer {
   #talk(socket: Socket, onMessage: (message: SwarmMessage) => void = () => undefined): void {
     this.#sockets.add(socket)
     socket.on('close', () => this.#sockets.delete(socket))
-    socket.on('error', () => undefined) // Being thrown out is what it is here for.
+    socket.on('error', () => undefined) // Being thrown out is expected.
     socket.write(helloFrame(this.#options.name, this.#address))
     this.#send(socket, { type: 'open', swarmId: Buffer.from(this.#options.swarmId, 'hex') })
     readFrames(socket, (frameType, body) => {

@@ -12,10 +12,10 @@ import { Writer } from '#src/core/wire/writer.js'
 import { Cluster, hashOf, MIB, nextAddress, receiptOf, sampleBytes, sha256, until, type Agent } from './cluster.ts'
 import { frame, helloFrame, HostilePeer, readFrames, type Malice } from './hostile-peer.ts'
 
-/** What an agent's memory may grow by under any attack of this file. */
+/** The most that an agent's memory may grow under any attack of this file. */
 const MAX_GROWTH_BYTES = 192 * MIB
 
-/** Why each is dropped, as the log says, which names it. */
+/** Each kind of hostile peer, with the reason that the log gives for dropping it. */
 const malices: { malice: Malice; reason: RegExp }[] = [
   { malice: 'wrong-bytes', reason: /it sent wrong bytes for chunk \d+/ },
   { malice: 'silence', reason: /it announced chunks and left \d+ requests for them unanswered/ },
@@ -136,7 +136,7 @@ test('what breaks the protocol is answered with a reason and the end of the conn
   assert.ok(agent.isRunning)
 })
 
-/** What a peer in order says: every kind of frame once and more. */
+/** The frames of a correct peer: every kind at least once. */
 function recorded(): Uint8Array[] {
   const address = '127.0.0.1:1'
   return [

@@ -1,4 +1,7 @@
-/** `polycast image setup` with the engines that Debian has: each reads what was written for it, asks the mirror first, and goes on at the registry without one. */
+/**
+ * `polycast image setup` with Debian's engines. Each reads the written configuration, asks the mirror first, and falls back to the
+ * registry.
+ */
 import assert from 'node:assert/strict'
 import { rm, writeFile } from 'node:fs/promises'
 import { test } from 'node:test'
@@ -20,7 +23,7 @@ test('containerd, docker and podman: set up, pulling by the mirror and without i
     const { code, stderr } = await host.run(program, 'pull', reference)
     return code === 0 ? undefined : stderr
   }
-  /** Who has sent the manifest of an image that an engine pulls now. */
+  /** Pulls an image with an engine, and returns the registries that sent its manifest. */
   const pull = async (engine: string, tag: string): Promise<string[]> => {
     assert.equal(await pulls[engine]?.(tag), undefined, `${engine} pulls`)
     const isAsked = (name: string): boolean => host.requests(name).some((request) => request.includes(`example/${engine}/manifests/${tag}`))

@@ -1,4 +1,4 @@
-/** Images through real agents: each layer leaves its registry once for the whole cluster, whatever happens to the agent that reads it. */
+/** Images through real agents: each layer leaves its registry once for the whole cluster, even if the agent that reads it fails. */
 import assert from 'node:assert/strict'
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
@@ -101,7 +101,7 @@ test('an image is brought to all members, over a restart of the agent that it wa
   const layer = sampleBytes('three', 2 * MIB)
   const image = registry.push('team/app', 'v1', [layer])
   const blob = `/v2/team/app/blobs/${digestOf(layer)}`
-  // Whoever asks first waits for ever.
+  // The first request is never answered.
   registry.faults.set(blob, (request, response, count) => {
     if (count > 1) sendBytes(request, response, layer)
   })
@@ -186,7 +186,7 @@ test('a rebuilt layer comes as its difference to the last one, whole and bit for
   for (const agent of agents) await pull(agent, 1)
   const received = async (agent: Agent): Promise<number> => agent.metric('polycast_swarm_received_bytes_total')
   const [first, second, third] = agents as [Agent, Agent, Agent]
-  /** Until nodes that ask next are given the difference at once. */
+  /** Pulls a build at the first node, and waits until later nodes get the difference at once. */
   const pullFirst = async (build: number): Promise<void> => {
     await pull(first, build)
     const name = `difference to ${digestOf(builds[build - 1]!)}`
@@ -208,7 +208,7 @@ test('a rebuilt layer comes as its difference to the last one, whole and bit for
   // More than one build behind.
   await pullFirst(++build)
   await pull(third, build)
-  // What it is made of is damaged on the disk.
+  // The older build that it is made from is damaged on the disk.
   await damage(third, builds[build - 1]!, 2 * MIB)
   await pullFirst(++build)
   await pull(third, build)

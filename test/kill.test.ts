@@ -15,8 +15,8 @@ const RELAY_KILLS = 20
 const RATE = 2 * MIB
 const WINDOW = 128 * KIB
 /**
- * What one kill may cost on average: what was in flight, and what the store had not yet noted down (what comes in a tenth of a second, and
- * somewhat more where the machine is slow). 190 to 224 KiB were seen; 562 with a store that forgets its side file.
+ * The average bytes that one kill may cost: those in flight, and those that the store had not yet recorded (a tenth of a second's worth,
+ * more on a slow machine). 190 to 224 KiB were measured, and 562 with a store that forgets its side file.
  */
 const COST_OF_KILL = WINDOW + RATE / 6
 

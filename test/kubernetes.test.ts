@@ -1,4 +1,4 @@
-/** The manifests of deploy/kubernetes are what Kubernetes takes, and the commands in them what Polycast takes. */
+/** Kubernetes accepts the manifests of deploy/kubernetes, and Polycast accepts the commands in them. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -34,8 +34,8 @@ const manifests = readdirSync(FOLDER)
   .flatMap((name) => parseAllDocuments(readFileSync(path.join(FOLDER, name), 'utf8')).map((document) => document.toJS() as Manifest))
 
 /**
- * Everything in `value` that nobody reads while `work` runs, by its path. The validators let fields pass that the schema does not have, as a misspelt one; but they
- * read those alone that it has.
+ * The paths of all fields in `value` that nobody reads while `work` runs. The validators accept unknown fields, such as misspelt ones, but
+ * they read only the fields of the schema.
  */
 function unreadFields(value: unknown, work: (watched: unknown) => void): string[] {
   const unread = new Set<string>()

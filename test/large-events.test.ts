@@ -10,7 +10,7 @@ import { Cluster, MIB, sampleBytes, sha256, until, type Agent } from './cluster.
 
 type Told = Extract<ClusterEvent, { event: 'user' | 'user-lost' }>
 
-/** What an agent tells of events from now on. */
+/** Collects the events that an agent reports from now on. */
 async function follow(agent: Agent): Promise<Told[]> {
   const told: Told[] = []
   const monitor = agent.startCli('monitor', '--json', '--filter', 'user')
@@ -51,7 +51,7 @@ test('an event with a large payload comes to all once, whole, and the report cou
   const last = (agent: Agent): Told | undefined => told.get(agent)?.at(-1)
   const ALL = { reached: 3, of: 3, missing: [] }
 
-  /** That these were told of the event, as the last one, whole. */
+  /** Asserts that these agents got the event whole, as their last one. */
   const heard = async (of: readonly Agent[], name: string, payload: Buffer): Promise<void> => {
     for (const agent of of) {
       await until(`${agent.name} is told of ${name}`, () => last(agent)?.name === name)
@@ -68,7 +68,7 @@ test('an event with a large payload comes to all once, whole, and the report cou
     for (const { name } of agents) {
       const file = path.join(folder, `${name}.in`)
       await until(`the handler of ${name} has run`, () => existsSync(file))
-      // The newline at the end is what handlers get of any payload.
+      // Handlers get every payload with a newline at its end.
       assert.equal(sha256(await readFile(file)), sha256(Buffer.concat([payload, Buffer.from('\n')])))
     }
     const [content] = await b.contents()

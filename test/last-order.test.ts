@@ -1,4 +1,4 @@
-/** Several orders for one place: the last one wins, whatever takes longer, and whatever the content was before. */
+/** Several orders for one place: the last one wins, regardless of their durations and of the earlier content. */
 import assert from 'node:assert/strict'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'

@@ -1,4 +1,4 @@
-/** Layers by every compressor that this machine has: what one build shares with the next is found, and the next one is put together bit for bit. */
+/** Layers by every compressor of this machine. The parts that two builds share are found, and the newer one is rebuilt bit for bit. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'

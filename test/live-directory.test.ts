@@ -1,4 +1,4 @@
-/** Directories that programs work in while they are delivered, from the command line to the files of the members. */
+/** Directories that programs change while they are delivered, from the command line to the files of the members. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { appendFile, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'

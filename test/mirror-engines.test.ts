@@ -1,4 +1,4 @@
-/** Container engines as Debian has them, pulling through an agent: all of them get what the registry has, which gives each blob once. */
+/** Debian's container engines pull through an agent. All get the registry's images, and the registry sends each blob once. */
 import assert from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
 import { appendFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
@@ -16,7 +16,7 @@ const OCI = 'application/vnd.oci.image'
 const PREHEAT = '127.0.0.1:5003'
 const NOTIFICATIONS = `notifications: {endpoints: [{name: polycast, url: "http://${PREHEAT}/registry/notifications", timeout: 5s, threshold: 3, backoff: 1s}]}\n`
 const PASSWORD = 'correct-horse-battery'
-/** Of the password, as htpasswd -B writes it. */
+/** The hash of the password, as htpasswd -B writes it. */
 const BCRYPT = '$2y$05$abcdefghijklmnopqrstuuSnF5tLPqPFqc0z9CY0HcSLFbSRlL67u'
 const HALF_REGISTRY = '127.0.0.1:5002'
 /** A server before the registry that breaks off in the first answer with a long blob. */
@@ -52,9 +52,9 @@ const CONFIGURATION: Readonly<Record<string, string>> = {
 }
 
 interface HostOptions {
-  /** The only one whom the registry serves, as in a file of htpasswd. */
+  /** The only user that the registry serves, as a line of an htpasswd file. */
   readonly user?: string
-  /** The registry tells the agent what is pushed. */
+  /** The registry notifies the agent of pushes. */
   readonly isTold?: boolean
   /** Where the agent asks for images that name no registry. */
   readonly registry?: string
@@ -94,7 +94,7 @@ class MirroredHost {
     return mirrored
   }
 
-  /** Runs a program that has to succeed; gives what it prints. */
+  /** Runs a program that has to succeed, and returns its output. */
   async run(program: string, ...args: readonly string[]): Promise<string> {
     const { code, stdout, stderr } = await this.host.run(program, ...args)
     assert.equal(code, 0, `${program} ${args.join(' ')}: ${stderr}`)
@@ -244,11 +244,11 @@ test('containerd, docker and podman pull through the agent, by tag and by digest
     /^ldconfig/,
   )
 
-  // The very next pull after a push has what was pushed.
+  // The very next pull after a push gets the pushed image.
   await layout.pushProgram('run', 100_000)
   assert.notEqual(await pull('run'), before)
 
-  // The registry is gone: what a tag stood for last counts.
+  // The registry is gone, so the tag's last known digest counts.
   await host.stop('upstream')
   await machine.run('podman', 'rmi', '--all', '--force')
   await machine.run('docker', 'rmi', 'team/app:one')
@@ -325,7 +325,7 @@ test('an agent that is killed in the middle of a layer: containerd finishes at t
   if (machine === undefined) return
   const { host } = machine
   await (await Layout.create(machine)).pushProgram('big', 24 * 1024 * 1024)
-  // In front of the registry: whoever asks for the layer first gets the first half of it, and then nothing.
+  // A server in front of the registry gives the first request half of the layer, and then nothing.
   await host.start('half', 'listens', process.execPath, '-e', HALF)
   const folder = `/etc/containerd/certs.d/${HALF_REGISTRY}`
   await mkdir(host.at(folder))

@@ -1,4 +1,4 @@
-/** An agent that is started anew knows who is missing. */
+/** A restarted agent knows which members are missing. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'

@@ -9,7 +9,7 @@ import { freePort, until } from './cluster.ts'
 const LOOPBACK = listInterfaces().find(({ isLoopback, family }) => isLoopback && family === 4)!
 const BYTES = 1400
 const COUNT = 600
-/** By so much two clocks of a machine may disagree on how long a few hundredths of a second are, ms. */
+/** How much two clocks of one machine may disagree on a few hundredths of a second. */
 const CLOCK_MS = 1
 const skip = process.platform === 'linux' && (process.arch === 'x64' || process.arch === 'arm64') ? false : 'only Linux has these calls'
 
@@ -83,7 +83,7 @@ test('who reads all that waits gets the same; and everything by itself again whe
   await send(sender, 0, 24, heard)
   assert.equal(socket.beginReading(), true)
   await send(sender, 24, COUNT - 48, heard, () => socket.read())
-  // What waits when reading ends is read as well.
+  // Datagrams that are waiting when the reading ends are read too.
   for (let number = COUNT - 24; number < COUNT - 12; number++) sender.socket.queue(datagram(number))
   sender.socket.flush()
   socket.endReading()

@@ -1,11 +1,11 @@
-/** Who is reached by multicast, among agents on the loopback interface: sealed, and told by the doctor. */
+/** The reach of multicast among agents on the loopback interface: sealed, and reported by the doctor. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import type { DoctorReport } from '#src/agent/gossip/gossip.js'
 import { Cluster, freePort, until, type Agent } from './cluster.ts'
 
-/** Who says that multicast of an agent reaches it, and whom the agent hears. */
+/** The members that an agent's multicast reaches, and those that it hears. */
 async function neighboursOf(agent: Agent): Promise<{ readonly reached: string[]; readonly heard: string[] }> {
   const { multicast } = JSON.parse((await agent.cli('doctor', '--json')).stdout) as DoctorReport
   const matrix = multicast!.links

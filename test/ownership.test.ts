@@ -1,4 +1,4 @@
-/** Whose the files are: a delivered one belongs to its machine, a sent one to its sender, and neither is kept twice. */
+/** The ownership of files: a delivered one belongs to its machine, a sent one to its sender, and neither is kept twice. */
 import assert from 'node:assert/strict'
 import { appendFile, open, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import path from 'node:path'
@@ -71,7 +71,7 @@ test('what was removed from a machine comes again, also from a source that does 
   const bytes = Buffer.from('hello\n')
   server.on('/long', serve({ bytes }))
   server.on('/endless', serve({ bytes, announced: 'none' }))
-  // The same bytes make another content where their length is known beforehand: each notices what became of the other's file.
+  // The same bytes make another content if their length is known beforehand. Each content notices changes to the other's file.
   for (const [dest, url] of Object.entries({ a: '/long', b: '/endless', c: '/endless', d: '/long', e: '/endless' })) {
     const delivery = await sender!.send(server.url(url).href, { selector: 'all', dest })
     assert.equal(delivery.state, 'done', JSON.stringify(receiptOf(delivery, 'n1').error))

@@ -28,7 +28,7 @@ function reachedFrom(entries: readonly string[]): Set<string> {
 test('the package has each module that its entries lead to, and no other', async () => {
   const { stdout } = await promisify(execFile)('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], { cwd: ROOT })
   const [{ files }] = JSON.parse(stdout) as [{ files: { path: string }[] }]
-  // The compiler leaves behind what it has made of sources that are gone.
+  // The compiler leaves behind the output of deleted sources.
   const hasSource = (file: string): boolean => existsSync(path.join(ROOT, file.replace(/^dist/, 'src').replace(/js$/, 'ts')))
   const shipped = new Set(files.map((file) => file.path).filter((file) => /^dist\/.*\.js$/.test(file) && hasSource(file)))
   const { bin, exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as Manifest

@@ -1,4 +1,4 @@
-/** The flags of `polycast send` that say how files are put onto machines: what each does there, and what is refused before anything is fetched. */
+/** The flags of `polycast send` for placing files: their effects on members, and the refusals before anything is fetched. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { chmod, lstat, lutimes, mkdir, readdir, readFile, symlink, utimes, writeFile } from 'node:fs/promises'

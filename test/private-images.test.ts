@@ -1,4 +1,7 @@
-/** Private images in a secured cluster, with real agents: their bytes go to those who may read them at the registry, or whom an order names. */
+/**
+ * Private images in a secured cluster, with real agents. Their bytes go only to clients that the registry allows, or members that an order
+ * names.
+ */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { AgentInfo } from '#src/agent/http/api.js'

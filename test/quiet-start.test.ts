@@ -1,4 +1,4 @@
-/** That an agent starts in silence: this also runs on newer versions of Node, none of which may complain of how it is started. */
+/** An agent starts without warnings. This also runs on newer versions of Node, none of which may complain about its flags. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Cluster } from './cluster.ts'

@@ -1,7 +1,4 @@
-/**
- * A member that is not an agent but a test with two sockets: it says by the codec of `core/gossip` what no agent would, and looks at what
- * comes back.
- */
+/** A fake member made of two sockets. With the codec of `core/gossip` it sends messages that no agent would, and records the answers. */
 import assert from 'node:assert/strict'
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'

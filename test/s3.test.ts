@@ -1,4 +1,4 @@
-/** `s3://` sources with real agents and a real server: objects, prefixes, what goes wrong, and where the keys are afterwards. */
+/** `s3://` sources with real agents and a real server: objects, prefixes, failures, and where the keys are afterwards. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { mkdir, open, readdir, readFile, stat } from 'node:fs/promises'
@@ -17,7 +17,7 @@ import { SecuredCluster } from './secured-directory.ts'
 const BIG = sampleBytes('big', 3 * MIB)
 const ODD_KEYS = ['a b.txt', 'c++ 1+1.rpm', '50%.txt', '%41', 'grüße/日本語 😀', '..a/b../.c', "q?x=1&y#z;'(*)!", '<&>"']
 
-// The keys and files of whoever runs the tests stay out of them.
+// Keeps the AWS keys and files of the user who runs the tests out of them.
 for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name]
 process.env['AWS_CONFIG_FILE'] = process.env['AWS_SHARED_CREDENTIALS_FILE'] = '/dev/null'
 

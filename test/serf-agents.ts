@@ -1,6 +1,6 @@
 /**
- * Real agents of Serf (Debian's package) beside those of Polycast, and one view of both: who is there, what each was told. Every agent has
- * an address of its own, so that all of them can have Serf's own ports.
+ * Real agents of Serf (Debian's package) beside those of Polycast, with one interface to the members and events of both.
+ * Every agent has its own address, so that all can use Serf's default ports.
  *
  * Where `serf` is not installed, tests that need it are skipped by `serfMissing`; `npm test` installs it on Debian as root.
  */
@@ -36,11 +36,11 @@ export interface SerfStart {
   readonly address?: string
   /** Gossip at another port than Serf's own. */
   readonly port?: number
-  /** What its process and its commands are started with: `nsenter --net=…` on a host of the testbed. */
+  /** The command prefix for its process and its commands: `nsenter --net=…` on a host of the testbed. */
   readonly launcher?: readonly string[]
 }
 
-/** Something that an agent told those who follow it: of a member, an event or a query. */
+/** A member change, event or query that an agent reported to its followers. */
 export interface Heard {
   /** `member-join`, `member-failed` …, `user`, `query`. */
   readonly kind: string
@@ -56,7 +56,7 @@ export interface SerfRun {
   readonly text: string
 }
 
-/** An agent of either kind, as what these tests ask of both. */
+/** The interface that these tests use for agents of either kind. */
 export interface AnyAgent {
   readonly name: string
   readonly gossip: string
@@ -187,7 +187,7 @@ export class SerfAgent implements AnyAgent {
     return runSerf(`${this.#rpcHost}:${RPC_PORT}`, command, args, this.#options.launcher)
   }
 
-  /** What the command said, where it ended well. */
+  /** The output of a command that must succeed. */
   async output(command: string, ...args: readonly string[]): Promise<string> {
     const { code, text } = await this.run(command, ...args)
     assert.equal(code, 0, `serf ${command} at ${this.name}: ${text}`)
@@ -256,7 +256,7 @@ export class PolycastAgent implements AnyAgent {
     return Object.fromEntries(members.map(({ name, status }) => [name, status === 'dead' ? 'failed' : status]))
   }
 
-  /** What the command said, where it ended well. */
+  /** The output of a command that must succeed. */
   async output(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await this.agent.cli(...args)
     assert.equal(code, 0, `polycast ${args.join(' ')} at ${this.name}: ${stdout}${stderr}`)

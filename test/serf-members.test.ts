@@ -46,7 +46,7 @@ describe('members of both kinds', { skip: serfMissing, concurrency: 3 }, () => {
         ...['member-leave p2', 'member-leave s2'],
       ])
     }
-    // An intent is sent a few times only, by Serf also to those that died shortly before: it may reach nobody, and is said again then.
+    // An intent is sent only a few times, and by Serf also to members that just died. It may reach nobody, so it is repeated.
     await until('both are given up', async () => {
       await s1.output('force-leave', 'p3')
       await p1.output('forget', 's3')
@@ -68,7 +68,7 @@ describe('members of both kinds', { skip: serfMissing, concurrency: 3 }, () => {
     const p1 = await mixed.startPolycast('p1', { join: [s1] })
     const s2 = await mixed.startSerf('s2', { join: [s1], flags: ['-snapshot=snapshot'] })
     await untilAcquainted([s1, p1, s2])
-    // The addresses to join are those of nobody from now on: p2 joins by its API.
+    // From now on the addresses to join lead nowhere, so p2 joins by its API.
     const p2 = await mixed.startPolycast('p2')
     await p2.output('join', s1.gossip)
     await untilAcquainted([s1, p1, s2, p2])

@@ -8,7 +8,7 @@ import { until } from './cluster.ts'
 import { MixedCluster, serfMissing, untilAcquainted, type Heard, type PolycastAgent, type SerfAgent } from './serf-agents.ts'
 
 const EVENTS_OF_EACH = 20
-/** What both kinds say to a stream that is not encrypted, and what is read of it. */
+/** The error of both kinds for an unencrypted stream. */
 const REFUSED = /encrypt/i
 
 describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, () => {
@@ -128,19 +128,20 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
     const thirdFile = await key('third', third)
     await s1.output('keys', '-install', third)
     await Promise.all([s3.end('SIGKILL'), p2.agent.end('SIGKILL')])
-    // Those that do not answer are told as a failure, by both kinds; the others have done it.
+    // Both kinds report members that do not answer as a failure. The others have made the change.
     const used = await p1.agent.cli('keys', 'use', thirdFile)
     assert.notEqual(used.code, 0, used.stdout)
     await until('all that are there use the third key', async () => {
       const kept = await Promise.all(['p1', 's1', 's2'].map((name) => readFile(path.join(mixed.directory, `${name}.keys`), 'utf8')))
       if (kept.every((text) => text.includes(third) && text.indexOf(third) < text.indexOf(fresh))) return true
-      // A query may pass by one that has no time for it: it is told as those that are gone, and the command says to run it again.
+      // A busy member may miss the query. It is then reported like those that are gone, and the command says to run it again.
       await p1.agent.cli('keys', 'use', thirdFile)
       return false
     })
     await Promise.all([s3.start(), p2.agent.start()])
     await untilAcquainted(all)
-    // That they were down may still be going round when they are back: who is taken for failed at that moment is told, and asked again.
+    // News of their failure may still be going round when they are back. A member that counts as failed is reported, so the command is
+    // repeated.
     await until('all use the third key', async () => (await s1.run('keys', '-use', third)).code === 0)
     await until('all forget the second key', async () => (await p1.agent.cli('keys', 'remove', freshFile)).code === 0)
     for (const name of ['p1', 'p2', 's1', 's2', 's3']) {
@@ -160,7 +161,7 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
     const keyedPolycast = await mixed.startPolycast('keyed-p', { flags: ['--gossip-key-file', file], join: [keyedSerf] })
     await untilAcquainted([plainSerf, plainPolycast])
     await untilAcquainted([keyedSerf, keyedPolycast])
-    // Who encrypts does not read the plain answer, whatever it says; who does not is told.
+    // An agent that encrypts does not read the plain answer. One that does not encrypt is told the reason.
     const unread = /encryption is configured but remote state is not encrypted/i
     for (const [from, to] of [
       [keyedSerf, plainPolycast],

@@ -1,5 +1,5 @@
 /**
- * Serf's own commands against the RPC of an agent: what operators type, with the cluster in memory and the command of Debian's package.
+ * Serf's own commands against the RPC of an agent, as operators type them. The cluster is in memory, and the command is Debian's.
  *
  * Where `serf` is not installed all of it is skipped; `npm test` installs it on Debian as root.
  */
@@ -54,14 +54,14 @@ function run(command: string, args: readonly string[]): Promise<Run> {
   })
 }
 
-/** What the command said, where it ended well. */
+/** The output of a command that must succeed. */
 async function output(running: Promise<Run>): Promise<string> {
   const { code, stdout, stderr } = await running
   assert.equal(code, 0, `${stdout}${stderr}`)
   return stdout
 }
 
-/** Lines and their columns; the command writes tags in an order of chance, so they are sorted. */
+/** Lines and their columns. The command writes tags in random order, so they are sorted. */
 function rows(text: string): string[][] {
   return text
     .trimEnd()
@@ -221,7 +221,7 @@ test('serf monitor', { skip }, async (t) => {
       text += chunk.toString()
     }
   }
-  // It says nothing when it has begun: this is said until it is heard.
+  // The command gives no sign that it has begun, so the line is repeated until it is heard.
   const repeated = setInterval(() => logTap.onLine('error', 'store: the disk is full'), 20)
   await until('[ERR] store: the disk is full')
   clearInterval(repeated)

@@ -1,4 +1,4 @@
-/** What goes between agents of Polycast and of Serf, message by message: a test in the part of a member says what no agent would. */
+/** The wire protocol between agents of Polycast and of Serf, message by message. A fake member sends messages that no agent would. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { encodePacketMessage, encodeStreamMessage } from '#src/core/gossip/index.js'
@@ -8,7 +8,7 @@ import { MixedCluster, serfMissing, untilAcquainted, untilStatus, type AnyAgent,
 
 const FAKE_MEMBERS = 400
 const RANDOM_INPUTS = 200
-/** More than an agent grows by what is thrown at it here, and far less than what these inputs claim to hold. */
+/** More than an agent grows under these inputs, and far less than the sizes that they claim. */
 const MAX_GROWTH_BYTES = 150 * MIB
 
 describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, () => {
@@ -73,7 +73,7 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
     const s1 = await mixed.startSerf('s1')
     const p1 = await mixed.startPolycast('p1')
     const peer = await RawPeer.open(t, 'raw')
-    // All of them answer, where the peer does: nobody tells of members that he suspects.
+    // The peer answers for all of them, because an agent does not pass on members that it suspects.
     const records = Array.from({ length: FAKE_MEMBERS }, (_, k) => recordOf(`fake-${k}`, peer.endpoint, { rack: `r${k}` }))
     const names = ['raw', ...records.map(({ node }) => node)]
     for (const [agent, isCompressing] of [
@@ -108,7 +108,7 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
       // So that none is lost in a queue: the next one goes when this one was read.
       await peer.ping(p1.gossip, 'p1')
     }
-    // Claims of what is to follow, and nothing follows: those connections are cut from this side.
+    // Headers that announce data which never follows. This side cuts those connections.
     await Promise.all(hostileStreams(p1).map((bytes) => openAndDrop(p1.gossip, bytes)))
     for (let k = 0; k < RANDOM_INPUTS; k++) {
       const bytes = sampleBytes(`random-${k}`, 1 + ((k * 37) % 1400))
@@ -156,7 +156,7 @@ function hostilePackets({ agent }: PolycastAgent): Uint8Array[] {
     Buffer.concat([text('0c 00000000'), ping]),
     text('0c'),
     text('0c 00'),
-    // Compressed bytes that are none, an unknown algorithm, and those that become very much.
+    // Invalid compressed bytes, an unknown algorithm, and a decompression bomb.
     text('09 82 a4416c676f 00 a3427566 a4 ffffffff'),
     text('09 82 a4416c676f 07 a3427566 a4 ffffffff'),
     text('09 82 a4416c676f 00 a3427566 db ffffffff'),
@@ -172,7 +172,7 @@ function hostilePackets({ agent }: PolycastAgent): Uint8Array[] {
     alive('a0'),
     alive('a6 000000000000'),
     text('04 86 a441646472 a3 7f0000 ab496e6361726e6174696f6e 01 a44d657461 a0 a44e6f6465 a178 a4506f7274 01 a356736e a6 010502020505'),
-    // Messages of the layer above that are nothing.
+    // Invalid messages of the layer above.
     text('08'),
     text('08 ff'),
     text('08 04 df ffffffff'),

@@ -1,4 +1,4 @@
-/** An agent as a service: what SIGHUP, log rotation and the service manager do to it. */
+/** An agent as a service: SIGHUP, log rotation and the service manager. */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, renameSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import type * as Koffi from 'koffi'
 import { Cluster, until, type Agent } from './cluster.ts'
 
-/** Has an agent read its configuration anew, and waits until it says what came of it. */
+/** Makes an agent reload its configuration, and waits until it logs the outcome. */
 async function reload(agent: Agent, outcome: string): Promise<Record<string, unknown>> {
   const before = agent.logged(outcome).length
   agent.signal('SIGHUP')
@@ -89,7 +89,7 @@ test('a log on a full disk ends no agent', async (t) => {
   await agent.end('SIGTERM')
 })
 
-/** A socket of datagrams as systemd has it; gives what came, a message each. */
+/** A datagram socket like systemd's. The returned function gives the messages received. */
 function notifySocket(t: { after: (end: () => void) => void }, file: string): () => string[] {
   const koffi = createRequire(import.meta.url)('koffi') as typeof Koffi
   const system = koffi.load(null)

@@ -1,4 +1,4 @@
-/** Sources as agents reach them: proxies and authorities of the machine, and new versions of what a URL gives. */
+/** Sources as agents reach them: proxies and authorities of the machine, and new versions behind a URL. */
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'

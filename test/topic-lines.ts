@@ -1,4 +1,4 @@
-/** Publishes and reads topics for tests, and checks what must hold of every subscription. */
+/** Publishes and reads topics for tests, and checks the invariants of every subscription. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'

@@ -1,4 +1,4 @@
-/** What `polycast delivery ls` says on each machine while something is delivered. */
+/** The output of `polycast delivery ls` on each machine while something is delivered. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'

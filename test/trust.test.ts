@@ -10,7 +10,7 @@ import { readJoinToken } from '#src/agent/trust/join-token.js'
 import type { NewToken, Revoked } from '#src/agent/trust/trust-office.js'
 import { Cluster, hashOf, MIB, nextAddress, receiptOf, runCli, sampleBytes, sha256, until, type Agent, type CliResult } from './cluster.ts'
 
-/** What the last line of a command has after `--token`. */
+/** The value of `--token` in the last line of a command's output. */
 function tokenOf(stdout: string): string {
   return /^polycast join \S+ --token (\S+)\n$/m.exec(stdout)![1]!
 }

@@ -22,7 +22,7 @@ async function addressOf(agent: Agent, name: string): Promise<string | undefined
   return (await agent.members()).find((member) => member.name === name && member.status === 'alive')?.address
 }
 
-/** All that the agents have been told of where members are, since they started. */
+/** All addresses of members that the agents have been told since they started. */
 function told(agents: readonly Agent[]): string {
   return JSON.stringify(agents.flatMap(({ name, log }) => log.flatMap(({ member, address }) => (member === name ? [] : [address]))))
 }

@@ -21,14 +21,14 @@ async function acquainted(...agents: Agent[]): Promise<void> {
   }
 }
 
-/** By what agents were discovered that were joined then. */
+/** The ways by which these agents discovered the agents that they joined. */
 const waysOf = (...agents: Agent[]): Set<unknown> =>
   new Set(agents.flatMap((agent) => agent.logged('an agent was discovered')).map(({ by }) => by))
 
 test('agents find each other without an address', async (t) => {
   const lan = Lan.up({ prefix: 'discovery', hosts: 8 })
   t.after(() => lan.down())
-  /** What starts agents of one cluster on hosts: with these flags, and with more and at other addresses where they are given. */
+  /** Returns a function that starts agents of one cluster on hosts with these flags. It takes further flags and another address. */
   const starter =
     (cluster: Cluster, ...common: readonly string[]) =>
     (host: number, flags: readonly string[] = [], address: string = lan.address(host)): Promise<Agent> =>
@@ -88,7 +88,7 @@ test('agents find each other without an address', async (t) => {
       start(5, ['--cluster', 'three']),
     ])
     await acquainted(a, b)
-    // Each way has told them of each other before it is said that nothing came of it.
+    // Wait until each way has told them of each other, before asserting that nothing came of it.
     for (const other of others) {
       await until(`${other.name} has heard of the others`, () => {
         const heard = [...other.logged('not of this cluster'), ...other.logged('has other keys')].map(({ name }) => name)

@@ -1,4 +1,4 @@
-/** Each fault of the network, made for real, and what the doctor says of it. */
+/** Each fault of the network, made for real, and the doctor's finding for it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DoctorReport } from '#src/agent/gossip/gossip.js'
@@ -32,7 +32,7 @@ test('the doctor names each fault of the network', async (t) => {
     let last: Answer | undefined
     await until(`${what} is named`, async () => {
       last = await doctor(h0, target)
-      // That a process did not get to run is true where this machine has much to do, and says nothing of the network.
+      // On a busy machine a process may really have been held up, which says nothing of the network.
       const named = last.codes.filter((code) => code !== 'member-held-up' || codes.includes(code))
       return JSON.stringify(named) === JSON.stringify(codes)
     }).catch((error: unknown) => assert.fail(`${String(error)}: ${last?.text ?? ''}`))

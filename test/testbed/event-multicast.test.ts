@@ -1,17 +1,17 @@
-/** Events on a LAN that carries multicast, where one port of the switch does not: how often they are heard, and what they cost. */
+/** Events on a LAN that carries multicast except at one port of the switch: how often they are heard, and their cost. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Cluster, until, type Agent } from '../cluster.ts'
 import { keyFlags, metricsOf, startOn } from './host-agents.ts'
 import { Lan } from './lan.ts'
 
-/** h0 to h5; what is sent to a group does not come to the last one. */
+/** h0 to h5. Multicast does not reach the last one. */
 const HOSTS = 6
 const DEAF = 5
 const EVENTS = 40
 const PAUSE_MS = 10
 
-/** What is counted of one agent. */
+/** The counters of one agent. */
 interface Counts {
   readonly reached: number
   readonly multicastsSent: number
@@ -79,7 +79,7 @@ test('events ride multicast where it reaches, and the tree brings them to who is
     )
   }
 
-  /** Sends events from a host and waits until all have each of them; what each agent sent and got for them. */
+  /** Sends events from a host and waits until all have each of them. Returns each agent's counts for them. */
   const measure = async (origin: number, name: string): Promise<Counts[]> => {
     const heardBy = (k: number): string[] =>
       monitors[k]!.printed()

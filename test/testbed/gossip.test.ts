@@ -15,7 +15,7 @@ async function aliveAt(agent: Agent): Promise<string[]> {
   return (await agent.members()).filter(({ status }) => status === 'alive').map(({ name }) => name)
 }
 
-/** Who was declared failed by whom since the mark. */
+/** The members that each agent has declared failed since the mark. */
 function failures(agents: readonly Agent[], marks: readonly number[]): string[] {
   return agents.flatMap((agent, k) =>
     agent.log

@@ -40,7 +40,9 @@ export async function keyFlags(cluster: Cluster): Promise<readonly string[]> {
   return ['--gossip-key-file', await cluster.file(`key-${randomBytes(4).toString('hex')}`, key)]
 }
 
-/** All metrics without labels. The API is on the host's loopback; a shell asks it, since another Node for each question takes as long as all the rest. */
+/**
+ * All metrics without labels. The API is on the host's loopback. A shell asks it, because a Node process per request would double the time.
+ */
 export async function metricsOf(lan: Lan, host: number, agent: Agent): Promise<ReadonlyMap<string, number>> {
   const [address, port] = agent.http.split(':')
   const ask = `exec 3<>/dev/tcp/${address}/${port}; printf 'GET /metrics HTTP/1.0\\r\\nHost: ${agent.http}\\r\\n\\r\\n' >&3; cat <&3`

@@ -1,6 +1,7 @@
 /**
- * A program of this folder that runs on a host of a LAN and does what a test tells it: orders are lines of JSON on its standard input, and each
- * is answered with one on its standard output. Both ends of that; what is ordered is the program's matter.
+ * Both ends of the protocol between a test and a program of this folder that runs on a host of a LAN.
+ * Orders are JSON lines on the program's standard input, and each is answered by one on its standard output. Each program defines its own
+ * orders.
  */
 import { spawn, type ChildProcessByStdio } from 'node:child_process'
 import path from 'node:path'

@@ -1,26 +1,26 @@
 /**
- * A host on the LAN that has no key and wants to do harm: takes up what goes to a group, and sends it again, altered, made up, to the group
- * or to a sender's own address. A program that takes orders (`host-program.ts`); multicast-hostile.test.ts starts it.
+ * A hostile host on the LAN, without a key. It records a group's datagrams, and sends them again, altered or made up, to the group or to a
+ * sender's own address. It takes orders (`host-program.ts`), and multicast-hostile.test.ts starts it.
  */
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { randomBytes } from 'node:crypto'
 import { takeOrders } from './host-program.ts'
 
-/** What it is told. */
+/** The orders that it takes. */
 export type HostileOrder =
-  /** Joins a group and keeps the latest of what comes. */
+  /** Joins a group and records its latest datagrams. */
   | { do: 'listen'; group: string; port: number; at: string }
   /** Sends a number of datagrams, so many a millisecond, made in this way. */
   | { do: 'send'; how: Malice; to: string; port: number; count: number; perMs: number; at: string }
 
 /**
- * `garbage` is random bytes of any length; `replay` what it has taken up, as it is; `mutated` the same with a bit or two changed;
- * `header` the first bytes of what it has taken up, and random ones, or nothing, behind them.
+ * `garbage` is random bytes of any length. `replay` is a recorded datagram as it is, and `mutated` one with a bit or two changed.
+ * `header` is the first bytes of a recorded datagram, followed by random bytes or by nothing.
  */
 export type Malice = 'garbage' | 'replay' | 'mutated' | 'header'
 
-/** What it answers: how many datagrams it sent, and how many it has taken up so far. */
+/** Its answer: how many datagrams it sent, and how many it has recorded so far. */
 export interface HostileAnswer {
   readonly count: number
   readonly kept: number
@@ -49,7 +49,7 @@ async function send({ how, to, port, count, perMs, at }: Extract<HostileOrder, {
   socket.bind(0, at)
   await once(socket, 'listening')
   socket.setMulticastInterface(at)
-  // What it has taken up is the others', not its own.
+  // It must record only the others' datagrams, not its own.
   socket.setMulticastLoopback(false)
   let sent = 0
   while (sent < count) {
@@ -61,7 +61,7 @@ async function send({ how, to, port, count, perMs, at }: Extract<HostileOrder, {
 }
 
 function sendOne(socket: Socket, bytes: Buffer, port: number, to: string): void {
-  socket.send(bytes, port, to, () => {}) // That it is refused is nothing to somebody who tries everything.
+  socket.send(bytes, port, to, () => {}) // A refused send does not matter here.
 }
 
 function make(how: Malice, i: number): Buffer {

@@ -1,12 +1,12 @@
 /**
- * What one host hears and sends, with plain sockets of Node: a program that takes orders (`host-program.ts`). It joins groups, counts what
- * comes, and sends; lan.test.ts starts one on each host. A socket that cannot do what it is told says why.
+ * Hears and sends on one host with plain sockets of Node. It joins groups, counts the datagrams that come, and sends.
+ * It takes orders (`host-program.ts`), and lan.test.ts starts one on each host. A failed order is answered with its error code.
  */
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { takeOrders } from './host-program.ts'
 
-/** What the process is told. */
+/** The orders that it takes. */
 export type Order =
   /** Opens a socket at a port, and joins; `source` for a source-specific group, `at` is the interface as Node wants it. */
   | { do: 'listen'; port: number; group?: string; source?: string; at?: string; isIpv6?: boolean }
@@ -25,7 +25,7 @@ export type Order =
       isBroadcast?: boolean
     }
 
-/** What it answers. */
+/** Its answers. */
 export type Answer = { ok: true } | { ok: true; count: number; gaps: number; longestGap: number } | { ok: false; code: string }
 
 const SENDS_PER_TURN = 32

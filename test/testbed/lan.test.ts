@@ -1,6 +1,7 @@
 /**
- * That the LAN of these tests behaves as it is described: what each setting of the switch, a host or the router does to datagrams of plain
- * sockets. Whatever is found with multicast on this LAN rests on this. Counted: what reached a host (on the wire), and what a socket there got.
+ * Checks that the LAN of these tests behaves as described: the effect of each setting of the switch, a host or the router on datagrams of
+ * plain sockets. All multicast results on this LAN rest on this. It counts the packets that reach a host's wire, and those that its socket
+ * gets.
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
@@ -57,7 +58,7 @@ class Probe {
   }
 }
 
-/** A LAN with a probe on each host; ports and groups are used once each, since what a switch knows of one outlives a case. */
+/** A LAN with a probe on each host. Each port and group is used once, because the switch's state outlives a case. */
 class Laboratory {
   readonly lan: Lan
   readonly probes: Probe[]
@@ -73,7 +74,7 @@ class Laboratory {
     return this.probes[0]!
   }
 
-  /** Sends from h0 once the given hosts listen; what came to each host since, as `wire/socket`, in which `-` is a host without a socket. */
+  /** Sends from h0 once the given hosts listen. Returns each host's counts as `wire/socket`, with `-` for a host without a socket. */
   async counts(send: Send, listeners: Record<number, Listen>): Promise<Record<string, string>> {
     const port = ++this.#port
     for (const [host, listen] of Object.entries(listeners)) await this.probes[Number(host)]!.do({ do: 'listen', port, ...listen })
@@ -89,7 +90,7 @@ class Laboratory {
     return result
   }
 
-  /** What the sockets of hosts got. */
+  /** Sends like `counts`, and returns the details from each host's socket. */
   async heard(send: Send, listeners: Record<number, Listen>): Promise<Record<string, Heard>> {
     const port = ++this.#port
     for (const [host, listen] of Object.entries(listeners)) await this.probes[Number(host)]!.do({ do: 'listen', port, ...listen })

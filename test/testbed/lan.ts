@@ -16,7 +16,7 @@ import { text } from 'node:stream/consumers'
 const TESTBED = process.env['TESTBED'] ?? path.resolve(import.meta.dirname, '../../../../shared/testbed/testbed')
 const CENTISECONDS_PER_SEC = 100
 
-/** What a LAN is made of. */
+/** The options of a LAN. */
 export interface LanOptions {
   /** 1 to 16 of a-z and 0-9, one for each LAN that exists at a time. */
   readonly prefix: string
@@ -75,7 +75,7 @@ export class Lan {
     )
   }
 
-  /** Makes it, in place of what a run that crashed has left of the same prefix. */
+  /** Makes the LAN, replacing any leftovers of a crashed run with the same prefix. */
   static up(options: LanOptions): Lan {
     const lan = new Lan(options)
     const { rate = 'none', mtuBytes = 1500, portBufferMs = 20 } = options
@@ -84,7 +84,7 @@ export class Lan {
     return lan
   }
 
-  /** Takes it down, and ends what still runs in it. */
+  /** Takes the LAN down, and ends the processes that still run in it. */
   down(): void {
     this.testbed('down')
   }
@@ -94,7 +94,7 @@ export class Lan {
     return run(TESTBED, '--prefix', this.prefix, ...args)
   }
 
-  /** What a program is started with to run on a host. */
+  /** The command prefix that runs a program on a host. */
   launcher(host: number): readonly string[] {
     return ['nsenter', `--net=/run/netns/${this.namespace(`h${host}`)}`]
   }
@@ -243,13 +243,16 @@ export class Lan {
 
   /** Gives a host IPv6, on addresses that are usable at once. */
   enableIpv6(host: number): void {
-    // Before it comes up: an address that is looked for first cannot be used for a second or two.
+    // Set before the interface comes up, because duplicate address detection would block an address for a second or two.
     for (const setting of ['default.disable_ipv6', 'lo.disable_ipv6', 'eth0.accept_dad', 'all.disable_ipv6', 'eth0.disable_ipv6'])
       this.onHost(host, 'sysctl', '-qw', `net.ipv6.conf.${setting}=0`)
     this.#addAddress6(host)
   }
 
-  /** Drops what comes to a host, or with `output` what it sends, and fits a rule of nftables; gives what ends that. One at a time for each host. */
+  /**
+   * Drops a host's incoming packets, or with `output` its outgoing ones, that match a rule of nftables. The returned function ends that.
+   * One at a time for each host.
+   */
   drop(host: number, rule: string, hooks: readonly ('input' | 'output')[] = ['input']): () => void {
     this.onHost(host, 'nft', 'add table inet fault')
     for (const hook of hooks) {
@@ -287,7 +290,7 @@ export class Lan {
   // ---- two LANs -------------------------------------------------------------------
 
   /**
-   * Moves hosts to a second LAN (10.78.0.0/16), behind a router that passes on unicast, and of multicast what is listed, both by IPv4.
+   * Moves hosts to a second LAN (10.78.0.0/16), behind an IPv4 router that forwards unicast and the listed multicast groups.
    * Each host gets a default route by way of the router.
    */
   routed(hosts: readonly number[], routes: readonly MulticastRoute[]): void {
@@ -352,7 +355,7 @@ export class Lan {
   }
 }
 
-/** A rule for what comes in: to a group or a range of them, it goes out by another interface with a TTL of one less, unless none is left. */
+/** A rule that forwards incoming packets for a group or a range of groups to another interface. It lowers the TTL, and drops them at 0. */
 function forwardGroups(group: string, outwards: string): string {
   return `ip daddr ${group} fwd ip to ip daddr device ${outwards}`
 }

@@ -1,4 +1,4 @@
-/** A machine whose link is slow is named by what was delivered over it. */
+/** The deliveries over a slow link show which machine has it. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'

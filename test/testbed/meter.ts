@@ -1,7 +1,7 @@
-/** What comes to a host of a LAN, in bytes of IP: one TCP flow by its port, multicast, and all but the flow. Counted by its packet filter. */
+/** Counts the IP bytes that reach a host of a LAN, by its packet filter: one TCP flow by its port, multicast, and all but the flow. */
 import type { Lan } from './lan.ts'
 
-/** What has come so far; `multicast` is a part of `others`. */
+/** The bytes so far. `multicast` is a part of `others`. */
 export interface Reading {
   readonly flow: number
   readonly multicast: number

@@ -1,4 +1,4 @@
-/** What is awaited of multicast among agents on the hosts of a LAN: whom it reaches, and where a session is. */
+/** Waits for multicast among agents on the hosts of a LAN: for its reach, and for a session's address. */
 import { isSessionGroup } from '#src/agent/multicast/session/groups.js'
 import { MIB, until, type Agent, type Cluster } from '../cluster.ts'
 import type { Lan } from './lan.ts'

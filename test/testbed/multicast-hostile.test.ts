@@ -1,6 +1,6 @@
 /**
- * Multicast among hosts that mean harm, clusters that share a LAN, interfaces that go and come, and small buffers: whatever happens there, the
- * delivery ends well, and by multicast where multicast can do it.
+ * Multicast with hostile hosts, clusters that share a LAN, interfaces that go and come, and small buffers.
+ * The delivery always ends well, and by multicast where that is possible.
  */
 import assert from 'node:assert/strict'
 import path from 'node:path'
@@ -21,7 +21,7 @@ const DOWN_MS = 1500
 const HELD_UP_MS = 20
 const MALICES: readonly Malice[] = ['garbage', 'replay', 'mutated', 'header']
 
-/** What one host does to the others. */
+/** A hostile host. */
 class Mallory {
   readonly #program: HostProgram<HostileOrder, HostileAnswer>
   readonly #address: string
@@ -35,13 +35,13 @@ class Mallory {
     await this.#program.do({ do: 'listen', group, port, at: this.#address })
   }
 
-  /** Datagrams to an address; gives how many of others' it had to make them of. */
+  /** Sends datagrams to an address. Returns how many recorded datagrams it had to make them from. */
   async send(how: Malice, to: string, port: number, count: number, perMs: number): Promise<number> {
     return (await this.#program.do({ do: 'send', how, to, port, count, perMs, at: this.#address })).kept
   }
 }
 
-/** Ports at which a host takes what is sent to it alone. */
+/** The ports at which a host takes unicast. */
 function ownPorts(lan: Lan, host: number): number[] {
   const own = lan.udpSockets(host).filter(({ address }) => !/^2[23]\d\./.test(address))
   return own.map(({ port }) => port)
@@ -58,12 +58,12 @@ test('garbage, replays and a storm of requests from a host without the key', asy
   const quiet = new Set(ownPorts(lan, 0))
   const begun = await Sending.begin(cluster, sender!, 'app.bin', SIZE)
   const { address, port } = await sessionAt(lan, 1)
-  // What was not there before are the ports at which the session takes what receivers answer.
+  // The new ports are those at which the session takes the receivers' answers.
   const control = ownPorts(lan, 0).filter((one) => !quiet.has(one))
   assert.ok(control.length > 0, 'the sender listens to what receivers answer')
   await mallory.listen(address, port)
   await until('packets of the session were taken up', async () => (await mallory.send('replay', address, port, 0, 1)) > 50)
-  // As the sender, to the group; then as a receiver, to the sender, with what it has taken up and what it makes of it.
+  // First it poses as the sender to the group, then as a receiver to the sender, with recorded and altered datagrams.
   lan.spoof(3, lan.address(0))
   let made = 0
   for (const how of MALICES) made = await mallory.send(how, address, port, 1500, 8)
@@ -139,7 +139,7 @@ test('a host loses its address for a while in mid-transfer, another one comes ba
   for (const bytes of byMulticast.slice(2)) assert.ok(bytes > 1.6 * SIZE, 'the others have not noticed')
   t.diagnostic(`by multicast: ${byMulticast.join(', ')} of ${2 * SIZE}`)
   assert.equal(again.logged('name-conflict').length, 0)
-  // An address that fell silent, without a host that refuses, keeps its name for as long as a host that stands still has time.
+  // An address that fell silent without refusals keeps its name for as long as a stalled host would.
   await until('the sender knows it at its new address', async () =>
     (await sender!.members()).some(({ name, address, status }) => name === again.name && status === 'alive' && address === lan.address(2)),
   )

@@ -1,4 +1,6 @@
-/** Contents by multicast on a switch with faults: who gets it how, that it is right, and how often the sender has to send it. */
+/**
+ * Contents by multicast on a switch with faults: the way that each receiver gets them, their bytes, and the copies that the sender sends.
+ */
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { test } from 'node:test'
@@ -9,7 +11,7 @@ import { Lan } from './lan.ts'
 import { Sending } from './sending.ts'
 
 const RECEIVERS = 4
-/** Of what a receiver is sent: headers take 1.057 at 1472 bytes; the rest is gossip, manifest and orders. */
+/** The most bytes sent per byte of content. Headers make it 1.057 at 1472 bytes, and the rest is gossip, manifest and orders. */
 const ONE_COPY = 1.2
 
 /** Waits until multicast from an agent reaches so many others, as it counts them. */
@@ -20,7 +22,7 @@ async function reaches(lan: Lan, agent: Agent, count: number): Promise<void> {
   })
 }
 
-/** All but what was sent before it had joined came by multicast: a busy machine may let a receiver join a moment after the others. */
+/** Asserts that most bytes came by multicast. Not all need to: a busy machine may let a receiver join a moment after the others. */
 function assertMostly({ member, multicastBytes = 0 }: Receipt, bytes: Uint8Array): void {
   assert.ok(multicastBytes > 0.8 * bytes.length, `${member} got ${multicastBytes} of ${bytes.length} bytes by multicast`)
 }
@@ -96,7 +98,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
       [10, 1.8],
     ] as const) {
       lan.testbed('loss', 'all', String(percent))
-      // Long enough that an invitation which TCP has to send again costs a small part: who joins late is sent what it has missed.
+      // Long enough that a retransmitted invitation costs only a small part. A receiver that joins late is sent the blocks that it missed.
       const { copies } = await send(`loss-${percent}.bin`, sampleBytes(`loss ${percent}`, 32 * MIB))
       assert.ok(copies < most, `${copies} copies at ${percent} %`)
     }

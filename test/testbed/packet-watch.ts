@@ -1,4 +1,4 @@
-/** Keeps what goes over the network interface of a host, and looks for texts in it: a program for `HostProgram`. Needs koffi, and to be root. */
+/** Records the traffic on a host's network interface, and searches it for texts. A program for `HostProgram` that needs koffi and root. */
 import { createRequire } from 'node:module'
 import type * as Koffi from 'koffi'
 import { takeOrders } from './host-program.ts'
@@ -7,7 +7,7 @@ export interface WatchOrder {
   readonly texts: readonly string[]
 }
 
-/** What was kept so far, and which of the texts are in it. */
+/** The number of bytes recorded so far, and the texts found in them. */
 export interface WatchAnswer {
   readonly bytes: number
   readonly seen: readonly string[]

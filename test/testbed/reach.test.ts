@@ -1,4 +1,4 @@
-/** Who is reached by multicast, on real kernels behind a real switch: as it should be, and with each fault that can be made here. */
+/** The reach of multicast on real kernels behind a real switch: without faults, and with each fault that can be made here. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DoctorReport } from '#src/agent/gossip/gossip.js'
@@ -8,12 +8,12 @@ import { keyFlags, startOn } from './host-agents.ts'
 import { Lan, type Querier } from './lan.ts'
 
 /**
- * Where there is a querier, what nobody has joined is not forwarded. With this one, entries live for 2 s, instead of 260, and the questions
- * that would renew them come once an hour.
+ * With a querier, the switch forwards only joined groups. With this one, entries live for 2 s instead of 260, and the queries that would
+ * renew them come once an hour.
  */
 const FORGETFUL: Querier = { igmp: 2, mld: 1, startupQueries: 0, membershipSec: 2, intervalSec: 3600, responseSec: 0.1 }
 
-/** What a host's doctor tells of multicast. */
+/** The multicast report of a host's doctor. */
 async function multicastOf(agent: Agent): Promise<MulticastReport> {
   const { stdout, stderr, code, signal } = await agent.cli('doctor', '--json')
   assert.ok(stdout !== '', `${agent.name}: exit ${code}, ${signal}, ${stderr}`)
@@ -22,7 +22,7 @@ async function multicastOf(agent: Agent): Promise<MulticastReport> {
   return multicast
 }
 
-/** Who hears whom in a family, as `by<of bytes`, with a plus for broadcast. */
+/** The paths in a family, each as `by<of bytes`, with a plus for broadcast. */
 function pathsOf(report: MulticastReport | undefined, family: number): string[] | undefined {
   const link = report?.links.find((one) => one.family === family && one.isSending)
   return link?.matrix.map(({ by, of, multicastBytes, broadcast }) => `${by}<${of} ${multicastBytes}${broadcast ? '+' : ''}`).toSorted()
@@ -54,7 +54,7 @@ test('who hears whom by multicast, and why not', async (t) => {
   const [h1, h2] = await Promise.all([start(1, [h0]), start(2, [h0])])
   await cluster.acquainted(h0, h1, h2)
 
-  /** Waits until a host's doctor says what is expected: paths of IPv4 as `by<of bytes`, and codes of findings. */
+  /** Waits until a host's doctor reports the expected IPv4 paths, as `by<of bytes`, and codes of findings. */
   const says = async (
     what: string,
     agent: Agent,

@@ -1,4 +1,4 @@
-/** What somebody on the network sees of a whole delivery, from the first packet of its agents on: of a secured cluster, neither names nor contents. */
+/** Watches a whole delivery on the network, from its agents' first packet on. A secured cluster shows neither names nor contents. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { systemCalls } from '#src/agent/multicast/sockets/system-calls.js'
@@ -16,7 +16,7 @@ const CONTENT = 'two spoons of what nobody may know; '
 const skip = systemCalls() === undefined ? 'NOT TESTED: packets are watched by system calls, for which koffi is missing' : false
 const TEXTS = [...NAMES, TAG, FILE, CONTENT]
 
-/** Delivers a file to two hosts; gives what was to be seen at the first two, through which everything goes, and what the texts are that were. */
+/** Delivers a file to two hosts, and watches the first two, through which everything goes. Returns the bytes and the texts seen. */
 async function watched(t: TestContext, prefix: string, isSecured: boolean): Promise<{ bytes: number; seen: Set<string> }> {
   const lan = Lan.up({ prefix, hosts: NAMES.length })
   t.after(() => lan.down())

@@ -39,7 +39,7 @@ export class Sending {
     return receipts
   }
 
-  /** What came to each receiver by multicast, once all have it; fails as `receipts` does. */
+  /** The bytes that came to each receiver by multicast, once all have it. Fails as `receipts` does. */
   async delivered(receivers: readonly Agent[]): Promise<number[]> {
     const receipts = await this.receipts(receivers)
     return receivers.map(({ name }) => receipts.get(name)!.multicastBytes ?? 0)

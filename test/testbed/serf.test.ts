@@ -6,7 +6,7 @@ import { MixedCluster, serfMissing, untilAcquainted, untilStatus } from '../serf
 import { HOST_FLAGS } from './host-agents.ts'
 import { Lan } from './lan.ts'
 
-/** Probes that are to be answered by streams alone, at each of them: with fewer than that, whoever is suspected is taken for dead. */
+/** How many probes must be answered by streams alone at each agent. With fewer, a suspected member could still be declared dead. */
 const PROBES = 4
 
 test('without packets, and by IPv6, agents of both kinds stay together', { skip: serfMissing }, async (t) => {

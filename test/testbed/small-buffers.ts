@@ -1,6 +1,6 @@
 /**
- * Loaded before a program (`node --import`), gives its sockets no more receive buffer than a system with the stock `net.core.rmem_max` of
- * 208 KiB does: that setting is the whole machine's, and this one process's.
+ * Loaded before a program (`node --import`), it caps the receive buffers of its sockets at the stock `net.core.rmem_max` of 208 KiB.
+ * The real setting would affect the whole machine, and this affects one process.
  */
 import { Socket } from 'node:dgram'
 
