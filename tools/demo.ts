@@ -121,7 +121,7 @@ class Demo {
     throw new Error(`polycast send ended without saying how the delivery did. ${complaint}`)
   }
 
-  /** Reads what the nodes have written and compares it with the original, without any help of Polycast's. */
+  /** Compares the nodes' files with the original, without any help from Polycast. */
   async #compare(source: DemoSource, delivery: DeliveryInfo): Promise<void> {
     if (!source.isFile) return
     const wanted = await sha256(source.location)

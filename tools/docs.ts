@@ -1,7 +1,7 @@
 /**
- * Writes the generated pages of docs/reference, or with `--check` tells which of them are not what would be written now (exit 1).
+ * Writes the generated pages of docs/reference. With `--check` it only lists those that are out of date (exit 1).
  *
- * The pages say what the tables in the code say and nothing else: to change a page, change its table. A new page is a line in `PAGES`.
+ * The pages come entirely from the tables in the code: to change a page, change its table. A new page is a line in `PAGES`.
  */
 import { EventEmitter } from 'node:events'
 import { mkdir, readFile, readdir, writeFile } from 'node:fs/promises'
@@ -67,7 +67,7 @@ function commandText(command: Command): string {
   ].join('\n\n')
 }
 
-/** What `--help` says after the options: exit codes, mostly. */
+/** The text of `--help` after the options: exit codes, mostly. */
 function notesOf(command: Command): string[] {
   const notes: string[] = []
   if (command instanceof EventEmitter)

@@ -1,6 +1,6 @@
 /**
- * Compiles the kernels (AssemblyScript, `*.as.ts`) into the bytes that core instantiates (`kernel-bytes.ts` beside each), or with `--check`
- * tells which of them are not what would be compiled now (exit 1).
+ * Compiles the kernels (AssemblyScript, `*.as.ts`) into the bytes that core instantiates (`kernel-bytes.ts` beside each).
+ * With `--check` it only lists those that are out of date (exit 1).
  *
  * The bytes are committed, so that neither the build nor a node needs the compiler.
  */

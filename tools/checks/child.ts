@@ -1,6 +1,6 @@
 /**
- * Child processes of the checks: each is the leader of a process group of its own, so that what a test left behind ends with it,
- * and a time limit ends the whole group. Output is kept, not printed: who asked decides whether it is worth reading.
+ * Child processes of the checks. Each leads its own process group, so a test's leftover processes end with it, and a time limit ends the
+ * whole group. Output is kept and not printed: the caller decides whether to show it.
  */
 import { spawn } from 'node:child_process'
 

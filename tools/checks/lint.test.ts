@@ -7,7 +7,7 @@ import { runChild } from './child.ts'
 
 const ROOT = path.resolve(import.meta.dirname, '../../..')
 
-/** What must not be in core, each as a line of code. */
+/** Things that are forbidden in core, each as a line of code. */
 const FORBIDDEN = {
   Date: 'export const a = Date.now()',
   'Math.random': 'export const a = Math.random()',

@@ -1,6 +1,6 @@
-/** What a part of the checks is, and what it reports. */
+/** The interface of a part of the checks, and its result. */
 
-/** Where the checks run and what was asked for. */
+/** Where the checks run, and their options. */
 export interface Context {
   /** The project's folder, absolute. */
   readonly root: string
@@ -12,7 +12,7 @@ export interface Context {
   readonly deadline: number
 }
 
-/** Counts of one part. A part that did not run says why, and what it would have run counts as skipped. */
+/** Counts of one part. A part that did not run says why, and its tests count as skipped. */
 export interface PartResult {
   readonly passed: number
   readonly failed: number

@@ -15,7 +15,7 @@ export interface TestRecord {
   readonly outcome: 'passed' | 'failed' | 'skipped'
   /** A suite or a test that failed only because something inside it did: not counted. */
   readonly isContainer: boolean
-  /** What went wrong, or why it was skipped. */
+  /** The failure, or the reason for skipping. */
   readonly detail: string | undefined
 }
 

@@ -17,7 +17,7 @@ async function project(t: TestContext, files: Readonly<Record<string, string>>, 
     await writeFile(path.join(root, 'test', `${name}.test.ts`), '')
     await writeFile(path.join(root, 'dist/test', `${name}.test.js`), `import { test } from 'node:test'\n${source}`)
   }
-  // What the runs print would be read as the outcome of this very run.
+  // The output of these runs would be read as the outcome of this very run.
   t.mock.method(process.stdout, 'write', () => true)
   return { root, testbed: '', filter: undefined, deadline: Infinity, ...overrides }
 }

@@ -136,7 +136,7 @@ function summarise(context: Context, run: TestRun, child: ChildResult, records: 
   }
 }
 
-/** What is wrong with the process itself, beyond the tests that it reported. */
+/** A fault of the process itself, beyond the tests that it reported. */
 function complaintAbout(child: ChildResult, failed: number, counted: readonly TestRecord[]): string | undefined {
   if (child.isOverLimit) {
     const last = counted.at(-1)

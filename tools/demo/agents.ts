@@ -22,13 +22,13 @@ export interface Agent {
 export interface AgentsOptions {
   /** Data directories are made below it. */
   readonly folder: string
-  /** For every agent, beside what the demonstration gives. */
+  /** Further flags for every agent. */
   readonly flags: readonly string[]
-  /** An agent ended that was not told to. */
+  /** Called when an agent ends without being told to. */
   readonly onDeath: (error: Error) => void
 }
 
-/** What an agent's heap may take, MiB: a leak ends the agent, not the machine. */
+/** The heap limit of an agent, so that a leak ends the agent and not the machine. */
 const HEAP_MIB = 160
 const READY_LIMIT_MS = 20_000
 const STOP_LIMIT_MS = 5000
@@ -43,7 +43,7 @@ export class Agents {
     this.#options = options
   }
 
-  /** Starts an agent and waits until it is ready; rejects with what it said when it does not get there. */
+  /** Starts an agent and waits until it is ready. Rejects with its output if it fails. */
   start(name: string, host: string, flags: readonly string[]): Promise<Agent> {
     const ports = ['--gossip-port', '0', '--swarm-port', '0', '--http-port', '0']
     const data = path.join(this.#options.folder, name)
@@ -104,7 +104,7 @@ export async function stopChild(child: ChildProcess): Promise<void> {
   clearTimeout(limit)
 }
 
-/** The environment without what would configure the agents. */
+/** The environment without the variables that would configure the agents. */
 export function withoutPolycast(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(environment).filter(([name]) => !name.startsWith('POLYCAST_') && name !== 'NODE_OPTIONS'))
 }

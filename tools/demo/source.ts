@@ -1,13 +1,13 @@
-/** What the demonstration delivers: a path, a URL, or a file made for it; and the room that it takes. */
+/** The source of the demonstration: a path, a URL, or a generated file. Also checks that there is room for its copies. */
 import { createHash, randomFillSync } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { open, readdir, stat, statfs } from 'node:fs/promises'
 import path from 'node:path'
 
 export interface DemoSource {
-  /** What `polycast send` is given. */
+  /** The argument for `polycast send`. */
   readonly location: string
-  /** What the members call it. */
+  /** Its name on the members. */
   readonly name: string
   /** A regular file on this machine, which the copies can be compared with. */
   readonly isFile: boolean
@@ -21,7 +21,7 @@ const GENERATED_BYTES = 256 * 1024 * 1024
 const PIECE_BYTES = 4 * 1024 * 1024
 const MIB = 1024 * 1024
 
-/** Takes what the user named, or makes a file in `folder`; rejects where there is no such path, or no room for the copies. */
+/** Takes the user's source, or makes a file in `folder`. Rejects if there is no such path, or no room for the copies. */
 export async function prepareSource(given: string | undefined, folder: string, nodes: number): Promise<DemoSource> {
   if (given === undefined) {
     await requireRoom(folder, GENERATED_BYTES * (nodes + 1))

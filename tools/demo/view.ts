@@ -1,4 +1,4 @@
-/** What the demonstration shows: progress by node while it runs, and the sum at the end. */
+/** The output of the demonstration: progress by node while it runs, and a summary at the end. */
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '#src/agent/deliveries/delivery-info.js'
 import { formatBytes, formatDuration, formatRate, formatTable, printable } from '#src/cli/format.js'
 import { bar, LiveLines, percent } from '#src/cli/live-lines.js'
@@ -74,7 +74,7 @@ export class DemoView {
   }
 }
 
-/** Receipts, times, what the source sent, and what it would have been without relaying. */
+/** Receipts, times, and the bytes that the source sent, beside those that it would have sent without relaying. */
 export function report(delivery: DeliveryInfo): string {
   const receipts = delivery.members.flatMap(({ receipt }) => receipt ?? []).toSorted((a, b) => (a.member < b.member ? -1 : 1))
   const rows = receipts.map((receipt) => [receipt.member, outcome(receipt), ...figures(receipt, delivery)])
