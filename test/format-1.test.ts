@@ -1,8 +1,8 @@
 /**
- * A data directory that an agent of version 0.1 has left, killed in the middle of a delivery: newer agents open all of it.
+ * Newer agents open a data directory that an agent of version 0.1 left when it was killed in the middle of a delivery.
  *
- * testdata/format-1.txt has a line per file: path, permission bits, time of change in ms, bytes (deflated, base64); or path, `link`, and the
- * file that it is another name of, as that version delivered single files.
+ * testdata/format-1.txt has a line per file: path, permission bits, modification time in ms, bytes (deflated, base64). A hard link has
+ * path, `link` and its target instead, because that version delivered single files as links.
  */
 import assert from 'node:assert/strict'
 import { appendFileSync, chmodSync, linkSync, mkdirSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs'

@@ -169,7 +169,7 @@ function recorded(): Uint8Array[] {
   ]
 }
 
-/** The same stream with a few faults: bytes changed, a piece gone, repeated or put elsewhere. The hello stays, so that more of it is looked at. */
+/** The same stream with a few faults: bytes changed, a piece removed, repeated or moved. The hello stays, so that more of it is parsed. */
 function mutated(random: Random, swarmId: Uint8Array): Buffer {
   const frames = recorded()
   frames[1] = encodeFrame(1, { type: 'open', swarmId })

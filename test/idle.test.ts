@@ -10,7 +10,7 @@ import { Cluster, until, type Agent } from './cluster.ts'
 /** The threads of an agent by their ids, which go by the order of their starts. */
 const THREADS = ['main', 'gossip', 'data'] as const
 const WATCHED_MS = 6000
-/** Timers that may fire in a second. In gossip's thread these are the turns of probes and of state; in the data plane, the heartbeat of the lock. */
+/** Timers that may fire per second: in gossip's thread the turns of probes and of state, in the data plane the lock's heartbeat. */
 const MAX_TIMERS_PER_SEC = { main: 0.5, gossip: 3, data: 0.9 }
 /** Libraries and parts that are loaded at their first use. */
 const LOADED_LATER =

@@ -156,7 +156,7 @@ test('a registry that is busy, cuts and redirects gives its layer all the same, 
   assert.equal(registry.seen.filter(({ authorization }) => authorization !== undefined).length, 0)
 })
 
-/** A layer of many files, some of them new with each build, and all with new times: as `docker build` makes it, compressed as one stream. */
+/** A layer as `docker build` makes it: many files in one compressed stream. Each build has some new files, and new times on all. */
 function buildOf(files: number, build: number, level: number): Buffer {
   const all = Array.from({ length: files }, (_, file) => {
     const isEdited = file % 50 === build % 50

@@ -116,7 +116,7 @@ test('who reads late is told when each datagram came', { skip }, async (t) => {
   }
   assert.equal(socket.read(), 3)
   const readAt = performance.now()
-  // On this interface a datagram has come when the call that sends it returns. How far apart they came does not depend on when they were read.
+  // On this interface a datagram has arrived when its send call returns. The gaps between arrivals do not depend on when they were read.
   const isRight = arrivals.map((at, number) => {
     if (number === 0) return at >= sent[0]![0] && at <= readAt
     const apartMs = at - arrivals[number - 1]!

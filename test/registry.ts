@@ -4,7 +4,7 @@ import type { TestContext } from 'node:test'
 import { UnrulyServer } from '#src/agent/sources/testing/unruly-server.js'
 import { sha256 } from './cluster.ts'
 
-/** A fault of the registry, tried on each request for a blob before it is served; true where it has answered. `count` begins with 1 for each blob. */
+/** A fault of the registry, tried before each request for a blob is served. True if it has answered. `count` starts at 1 for each blob. */
 export type Mood = (response: ServerResponse, request: { readonly secret: string; readonly count: number }) => boolean
 
 /** A blob that the registry has. */

@@ -1,4 +1,4 @@
-/** Data directories of nodes in a secured cluster, as `polycast init` and `polycast join` leave them, of an authority that exists for a test alone. */
+/** Makes data directories for a secured cluster, as `polycast init` and `polycast join` would. Its authority exists only for one test. */
 import { createPublicKey, randomBytes } from 'node:crypto'
 import { mkdir, writeFile } from 'node:fs/promises'
 import path from 'node:path'

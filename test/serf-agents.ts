@@ -218,7 +218,7 @@ export class SerfAgent implements AnyAgent {
   }
 }
 
-/** A command of Serf to whoever answers at an address. */
+/** Runs a command of Serf against any RPC address. */
 export function runSerf(rpc: string, command: string, args: readonly string[], launcher: readonly string[] = []): Promise<SerfRun> {
   const [program = '', ...rest] = [...launcher, 'serf', command, `-rpc-addr=${rpc}`, ...args]
   return new Promise((resolve) => {

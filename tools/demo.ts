@@ -1,10 +1,10 @@
 /**
- * The demonstration: one seed and 8 agents as real processes on this machine's loopback addresses, and a file that the seed
- * delivers to all of them: `npm run demo [-- PATH|URL]`.
+ * The demonstration: one seed and 8 agents as real processes on this machine's loopback addresses, and a file that the seed delivers to all
+ * of them: `npm run demo [-- PATH|URL]`.
  *
- * It orders the delivery with `polycast send`, as a person would. On loopback nothing limits a node but the processor that all
- * share, which says little about a network; so each agent's uplink is limited by its option `upload-rate` (`--rate`). Whatever
- * way it ends, its processes are ended by their ids and its folder is removed.
+ * It orders the delivery with `polycast send`, as a person would. On loopback only the shared processor limits a node, which says little
+ * about a network. So each agent's uplink is limited by its option `upload-rate` (`--rate`).
+ * However it ends, its processes are ended by their ids and its folder is removed.
  */
 import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'

@@ -104,8 +104,9 @@ function installDependencies() {
 }
 
 /**
- * Installs what tests need, where that can be done: on Debian, as root; what the testbed needs, if it is beside the project. A package
- * with a service is installed only where nothing starts services (containers say so with policy-rc.d): nobody who runs tests asked for one.
+ * Installs the packages that tests need, on Debian and as root, and those of the testbed if it is beside the project.
+ * A package with a service is installed only where nothing starts services (containers say so with policy-rc.d), because a user who runs
+ * tests has not asked for one.
  */
 function installDebianPackages() {
   if (process.getuid?.() !== 0 || !isCommand('apt-get')) return

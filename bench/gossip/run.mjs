@@ -3,7 +3,8 @@
  * Agents of Polycast and of Serf are asked in the same way, by Serf's RPC, in a network namespace of their own. Prints one JSON line per
  * tool. See README.md.
  *
- *   node bench/gossip/run.mjs [--tool polycast|serf|both] [--nodes N] [--events E] [--kills K] [--idle SECONDS] [--stop SECONDS] [--loss PCT]
+ *   node bench/gossip/run.mjs [--tool polycast|serf|both] [--nodes N] [--events E] [--kills K] [--idle SECONDS]
+ *     [--stop SECONDS] [--loss PCT]
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'

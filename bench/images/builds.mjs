@@ -25,8 +25,8 @@ export function webApplication(given, notMeasured) {
 }
 
 /**
- * This project's own dependencies, text and programs, as two tar archives in `work`. The second build has new times, three edited files and a new one.
- * Undefined where they are not installed; `notMeasured` is told.
+ * This project's own dependencies, text and programs, as two tar archives in `work`. The second build has new times, three edited files and
+ * a new one. If they are not installed, `notMeasured` is told and the result is undefined.
  */
 export function nodeApplication(work, notMeasured) {
   const source = join(root, 'node_modules')

@@ -81,7 +81,7 @@ async function measureDocker({ docker, agents, folder, registry, repository }) {
   print({ ...row, way: 'by the agent', seconds: seconds['by the agent'], spent: spent.map(Object.fromEntries) })
 }
 
-/** Sums since the agents began: their CPU time, the time until the mirror gave first and last bytes of blobs, and the megabytes that were rebuilt. */
+/** Totals since the agents began: their CPU time, the mirror's time to the first and last bytes of blobs, and the megabytes rebuilt. */
 function standingOf(agents) {
   const lines = runOnHost(ENGINES, 'curl', '-fsS', 'http://127.0.0.1:7948/metrics').split('\n')
   const metric = (name) => Number(lines.find((line) => line.startsWith(`polycast_mirror_${name} `)).split(' ')[1])

@@ -1,8 +1,9 @@
 /**
- * One image to many nodes at once, each by its own agent, or all by docker-registry as a cache. Prints a JSON line for each build that was pulled.
- * README.md beside this file.
+ * Pulls one image to many nodes at once, each by its own agent, or all by docker-registry as a cache. Prints a JSON line for each build
+ * that was pulled. See README.md.
  *
- *   node bench/images/pull.mjs N RATE [--image web|node|10G] [--by polycast|docker-registry] [--images FOLDER] [--dir DIR] [--node BINARY] [--set FLAG]…
+ *   node bench/images/pull.mjs N RATE [--image web|node|10G] [--by polycast|docker-registry] [--images FOLDER] [--dir DIR]
+ *     [--node BINARY] [--set FLAG]…
  */
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'

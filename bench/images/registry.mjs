@@ -96,9 +96,7 @@ export function blobsOf(folder, repository, tag) {
   return [...layers, config].map(({ digest: blob, size }) => ({ digest: blob, size }))
 }
 
-/**
- * Starts docker-registry on a host: with a folder of images, or as a cache of another registry. `given` tells how many bytes of each blob it has sent.
- */
+/** Starts docker-registry on a host, with a folder of images or as a cache of another registry. It counts the bytes sent of each blob. */
 export async function startRegistry({ k, address, folder, cacheOf, directory, processes }) {
   const config = join(directory, `registry-${k}.yml`)
   const storage = `storage: {filesystem: {rootdirectory: ${folder}}, cache: {blobdescriptor: inmemory}}`

@@ -44,7 +44,7 @@ export function withNamed(context: Context, given: string, act: (id: string) => 
   })
 }
 
-/** Does something to a delivery by its id, else to the last release of that name that is not undone yet. Errors: delivery-not-found, usage. */
+/** Acts on a delivery by its id, else on the last release of that name that is not undone yet. Errors: delivery-not-found, usage. */
 export function withRelease(context: Context, given: string, act: (id: string) => Promise<DeliveryInfo>): Promise<DeliveryInfo> {
   return orElse(act(given), 'delivery-not-found', async () => {
     const all = await named(context, given, 'cluster')

@@ -12,7 +12,7 @@ export interface SourceFlags extends S3Flags {
 
 type SourceFields = Pick<GetOrder, 'headers' | 'fresh' | 'staleIfError' | 'sourceKey' | 's3'>
 
-/** The fields about the source, in an order for the agent at `api`. Errors: usage, path-not-found, path-not-readable, aws-settings-unusable. */
+/** The source fields of an order for the agent at `api`. Errors: usage, path-not-found, path-not-readable, aws-settings-unusable. */
 export async function sourceFields(source: string, flags: SourceFlags, api: string): Promise<SourceFields> {
   const { header, fresh, staleIfError, sourceKey } = flags
   const headers = await readHeaders(header)

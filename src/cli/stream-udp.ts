@@ -1,4 +1,7 @@
-/** MPEG-TS over UDP as IPTV has it, in and out. Addresses are written as for ffmpeg and VLC: `udp://@239.1.1.1:5000?localaddr=10.0.0.5&ttl=4`. */
+/**
+ * Receives and sends MPEG-TS over UDP, as IPTV does.
+ * Addresses are written as for ffmpeg and VLC: `udp://@239.1.1.1:5000?localaddr=10.0.0.5&ttl=4`.
+ */
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { isIP } from 'node:net'

@@ -44,7 +44,7 @@ test('addresses that come late, change, and are given to others', async (t) => {
     return receiptOf(last.delivery, name).status
   }
 
-  // As at boot, before DHCP has answered; what every guest behind NAT has, is no address.
+  // As at boot, before DHCP has answered. The address that every guest behind NAT has does not count.
   readdress(lan, 1, lan.address(1), undefined)
   lan.onHost(1, 'ip', 'addr', 'add', '10.0.2.15/24', 'dev', 'eth0')
   const h1 = await startOn(cluster, lan, 1, { address: EVERYWHERE, flags: [...flags, '--join', lan.address(0)] })

@@ -4,7 +4,7 @@
  *
  * The testbed beside the project (`TESTBED`, by default ../shared/testbed/testbed) makes hosts, a switch and shaped links, and takes all
  * of it down, with the processes that still run in it. This adds what that has no command for. Nothing outside of the namespaces
- * `tb-PREFIX-…` is touched. What the Linux bridge does with each setting is held by lan.test.ts; it is kinder than many switches of
+ * `tb-PREFIX-…` is touched. lan.test.ts checks the effect of each setting on the Linux bridge. That bridge is kinder than many switches of
  * metal: without a querier it floods, where those may drop (`multicastFlood` makes it unkind).
  */
 import assert from 'node:assert/strict'

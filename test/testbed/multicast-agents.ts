@@ -14,7 +14,7 @@ export async function sessionAt(lan: Lan, host: number): Promise<{ address: stri
   return found!
 }
 
-/** Until it is known that multicast reaches these: before that deliveries go by the swarm, as they should. `all` are those that get them. */
+/** Waits until multicast is known to reach these agents. Before that, deliveries rightly go by the swarm. `all` are the receivers. */
 export async function reachable(
   cluster: Cluster,
   sender: Agent,

@@ -1,4 +1,4 @@
-/** Multicast where hosts and networks are not as usual: without routes, without IPv4, without the calls for many packets, and two LANs with a router between them. */
+/** Multicast on unusual hosts and networks: without routes, without IPv4, without the calls for many packets, and across a router. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Cluster, MIB } from '../cluster.ts'

@@ -13,7 +13,10 @@ export async function checkDocs(context: Context): Promise<PartResult> {
   return addResults([pages, await runProgram(context, 'dist/tools/kernel.js', ['--check'])])
 }
 
-/** The simulators give the committed figures, and print the difference where not. Each run has one thread: two halves of about the same length take two cores. */
+/**
+ * Checks that the simulators give the committed figures, and prints any difference.
+ * Each run has one thread, so two halves of about the same length use two cores.
+ */
 export async function checkSimulator(context: Context): Promise<PartResult> {
   const halves = [['swarm'], ['gossip', 'multicast']]
   return addResults(await Promise.all(halves.map((names) => runProgram(context, 'dist/sim/main.js', ['check', ...names]))))

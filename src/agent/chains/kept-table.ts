@@ -21,7 +21,7 @@ export class KeptTable<Value> {
     return table
   }
 
-  /** Sets or removes a value. It survives a kill once this resolves, and a loss of power after `sync`. Errors: no-space, data-dir-unusable. */
+  /** Sets or removes a value. It survives a kill once this resolves, and a power loss after `sync`. Errors: no-space, data-dir-unusable. */
   async set(name: string, value: Value | undefined): Promise<void> {
     this.#apply({ name, value })
     await (await this.#opened()).append({ name, value })

@@ -1,4 +1,7 @@
-/** The rules of the address for players and browsers (the option play-bind). It asks for no token, and shows only what the configuration opens. */
+/**
+ * The rules of the address for players and browsers (the option play-bind).
+ * It asks for no token, and shows only the topics and streams that the configuration opens.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { covers } from '../../core/live/names.ts'
 import { fail } from '../errors.ts'
@@ -10,7 +13,10 @@ export interface PlayRules {
   readonly origins: readonly string[]
 }
 
-/** Lets pages of the open origins read the answer, and refuses all others: browsers leave that to the server for WebSockets. Errors: not-open. */
+/**
+ * Lets pages of the open origins read the answer, and refuses all others. For WebSockets, browsers leave this check to the server.
+ * Errors: not-open.
+ */
 export function admitOrigin({ origins }: PlayRules, { headers: { origin } }: IncomingMessage, response: ServerResponse): void {
   response.setHeader('vary', 'origin')
   if (origin === undefined) return

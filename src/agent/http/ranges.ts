@@ -9,7 +9,7 @@ export interface ByteRange {
 /** The bytes to send: the whole, a part, or nothing because no byte of it is there. */
 export type RangeAnswer = { readonly kind: 'whole' } | ({ readonly kind: 'part' } & ByteRange) | { readonly kind: 'unsatisfiable' }
 
-/** Reads a Range header for `totalBytes`; a header that isn't understood, or asks for several ranges, gives the whole, as the RFC allows. */
+/** Parses a Range header for `totalBytes`. One that is not understood, or asks for several ranges, gives the whole, as the RFC allows. */
 export function parseRange(header: string | undefined, totalBytes: number): RangeAnswer {
   const [text, ...others] = rangesIn(header) ?? []
   const range = text === undefined || others.length > 0 ? undefined : readRange(text, totalBytes)

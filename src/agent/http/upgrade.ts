@@ -3,8 +3,8 @@ import { IncomingMessage, ServerResponse, type Server } from 'node:http'
 import type { Socket } from 'node:net'
 
 /**
- * A request that Node takes for an upgrade only where it asks for a WebSocket. Java's client and `curl --http2` offer an upgrade to HTTP/2 with
- * ordinary requests, and those keep their bodies and their answers.
+ * A request that Node treats as an upgrade only if it asks for a WebSocket. Java's client and `curl --http2` offer an upgrade to HTTP/2
+ * with ordinary requests, which must keep their bodies and their answers.
  */
 export class UpgradableRequest extends IncomingMessage {
   /** Node's constructor sets it, before a field could exist. */

@@ -56,7 +56,10 @@ export class Streams {
     return this.#viewers.size
   }
 
-  /** Publishes a source until it ends. Errors: stream-invalid, stream-taken, stream-unreadable, too-many-topics, no-space, quota-exceeded. */
+  /**
+   * Publishes a source until it ends.
+   * Errors: stream-invalid, stream-taken, stream-unreadable, too-many-topics, no-space, quota-exceeded.
+   */
   async send(
     name: string,
     source: AsyncIterable<Uint8Array>,

@@ -1,4 +1,4 @@
-/** Reads one chain for one subscriber: turns batches into whole messages, each once and in order, and names every range that is left out. */
+/** Reads one chain for one subscriber. It turns batches into whole messages, each once and in order, and reports every missed range. */
 import { concatBytes } from '../../core/lib/bytes.ts'
 import { MAX_BATCH_BODY_BYTES, type Batch, type Tip } from '../../core/live/batch.ts'
 import { NewestByKey, SLOW_MS } from '../../core/live/newest-by-key.ts'

@@ -65,7 +65,7 @@ export class Subscriber implements AsyncIterable<Message> {
     return subscriber
   }
 
-  /** One message at a time. With `as`, a message is acknowledged when the next one is asked for. Leaving the loop closes the subscription. */
+  /** Yields one message at a time. With `as`, each is acknowledged when the next is asked for. Leaving the loop closes the subscription. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Message> {
     const isPlain = this.#options.as === undefined && (this.#options.slow ?? 'wait') === 'wait'
     for await (const messages of this.batches(isPlain ? BATCH_MESSAGES : 1)) for (const message of messages) yield message

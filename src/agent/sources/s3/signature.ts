@@ -1,7 +1,7 @@
 /**
  * AWS's signature version 4, in the query of a GET ("Authenticating Requests: Using Query Parameters", Amazon S3 API Reference).
  *
- * Every request to a store is signed this way, and never by headers: such a URL expires, and another node can use it without the secret key.
+ * Every request to a store is signed this way, never by headers. Such a URL expires, and another node can use it without the secret key.
  */
 import { createHash, createHmac } from 'node:crypto'
 import { fail } from '../../errors.ts'
