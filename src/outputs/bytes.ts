@@ -1,14 +1,14 @@
-/** The bytes of files: written with holes where they are zero, written into a file that stays, and compared with what is there. */
+/** Writes and compares the bytes of files: a new file with holes for zeros, an existing file in place, and a file against the content. */
 import type { FileHandle } from 'node:fs/promises'
 import { withoutZeros } from './holes.ts'
 import type { OutputSource } from './output-source.ts'
 
-/** Where verified bytes of a content come from. */
+/** The source of a content's verified bytes. */
 export type ByteReader = Pick<OutputSource, 'readBytes'>
 
 const PIECE_BYTES = 4 * 1024 * 1024
 
-/** A run of a content's bytes: a file's. */
+/** The range of a content's bytes that belongs to one file. */
 export interface Range {
   readonly offset: number
   readonly bytes: number
@@ -30,8 +30,8 @@ export async function writeNew(handle: FileHandle, source: ByteReader, range: Ra
 }
 
 /**
- * Writes into a file that has to stay the one it is. What goes beyond its end comes first: where the disk is full, that fails, and the file is
- * as it was.
+ * Overwrites a file in place. The bytes beyond its old end are written first, so a full disk fails the write while the file is still
+ * unchanged.
  */
 export async function writeInto(handle: FileHandle, source: ByteReader, range: Range): Promise<void> {
   const { size } = await handle.stat()
@@ -62,7 +62,7 @@ export async function hasBytes(handle: FileHandle, source: ByteReader, range: Ra
   return true
 }
 
-/** The range's bytes with where they stand in it; the next piece is read while one is being worked on. */
+/** Yields the range's bytes in pieces, each with its offset in the range. The next piece is read while the current one is processed. */
 async function* pieces(source: ByteReader, { offset, bytes }: Range): AsyncGenerator<[Uint8Array, number]> {
   const read = (at: number): Promise<Uint8Array> | undefined =>
     at < bytes ? source.readBytes(offset + at, Math.min(PIECE_BYTES, bytes - at)) : undefined
@@ -70,7 +70,7 @@ async function* pieces(source: ByteReader, { offset, bytes }: Range): AsyncGener
   for (let at = 0; next !== undefined;) {
     const piece = await next
     next = read(at + piece.length)
-    next?.catch(() => undefined) // it is awaited in the next turn, if there is one
+    next?.catch(() => undefined) // the next iteration, if any, awaits it
     yield [piece, at]
     at += piece.length
   }

@@ -1,6 +1,7 @@
 /**
- * Gives what was made aside its places, one thing at a time by rename, new things first; then removes what earlier deliveries put there and the
- * content lacks. What it is about to do is on the disk before: after a crash the next output of the same content goes on, and counts all.
+ * Moves the staged files into place, one rename at a time, new names first. Then removes the files of earlier deliveries that the content
+ * lacks. The intended changes are recorded on disk first, so after a crash the next output of the same content continues and counts them
+ * all.
  */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -17,7 +18,7 @@ import { setOwnerOfLink, setRights, setTime, setTimeAt, type Rights } from './ri
 import { NOT_TO_THEM, setAttributes, type Staging } from './staging.ts'
 import { findStale, goneOrThrow, Sweep } from './sweep.ts'
 
-/** Errors of a rename onto a name that somebody has taken meanwhile. */
+/** Errors of a rename onto a name that another process has taken in the meantime. */
 const TAKEN: readonly (string | undefined)[] = ['EEXIST', 'ENOTEMPTY', 'ENOTDIR', 'EISDIR']
 
 /** One plan being carried out. */
@@ -36,7 +37,7 @@ export class Commit {
 
   async run(): Promise<PlacedFiles> {
     const isTree = this.#job.source.treeBytes > 0
-    // A single file changes in one step: before it or after it, its own stamp says which.
+    // A single file needs no record in advance. It changes in one step, and its stamp shows whether that happened.
     if (isTree && this.#hasNews()) await this.#note(true)
     const places = this.#steps.filter(({ action, below }) => action === 'make' && !below.includes('/'))
     for (const { action, home } of this.#steps) if (action === 'given') this.#homes.add(home)
@@ -54,7 +55,7 @@ export class Commit {
     return this.count()
   }
 
-  /** Removes what has to go, and gives directories their rights, the innermost first: nothing is done in them any more. */
+  /** Removes stale files, then gives directories their rights, innermost first. Nothing changes in them after that. */
   async #settle(): Promise<void> {
     const sweep = new Sweep(this.#job, this.#steps)
     await sweep.run()
@@ -65,7 +66,7 @@ export class Commit {
       if (step.entry.kind === 'directory' && step.record?.kind === 'directory') await this.#in(step, (at) => this.#finish(at, step))
   }
 
-  /** Gives a directory that deliveries made its rights and, now that nothing changes in it any more, its time. */
+  /** Gives a delivered directory its rights and, now that its entries are final, its time. */
   async #finish(parent: Directory, step: Step): Promise<void> {
     if (step.action === 'keep') await this.#adjust(parent, step)
     const { modifiedAtUs } = step.entry
@@ -74,7 +75,7 @@ export class Commit {
     if (now !== undefined && !isTime(now, modifiedAtUs)) setTimeAt(parent.at(step.below), modifiedAtUs)
   }
 
-  /** What became of the files, also of those that an interrupted output had written. */
+  /** Counts the files by outcome, including those that an interrupted output had written. */
   count(): PlacedFiles {
     const files = this.#steps.filter(({ entry }) => entry.kind !== 'directory')
     const isWritten = (step: Step): boolean => step.action !== 'keep' || step.mark !== undefined || this.#needsChange(step)
@@ -105,7 +106,8 @@ export class Commit {
       await comeBack?.()
       if (entry.path === '' && !this.#job.mayReplace && TAKEN.includes(errnoName(error)))
         throw OutputFailure.refused({ code: 'dest-exists', params: { path: shownPath(this.#job, '') } }, error)
-      // A mount that the table of mounts didn't name, or a file of somebody else in a directory like /tmp: it can only be written to.
+      // The file can only be written in place: it is a mount that the mount table did not list, or another user's file in a directory like
+      // /tmp.
       if (!['EBUSY', 'EPERM', 'EACCES'].includes(errnoName(error) ?? '') || entry.kind !== 'file' || step.found?.kind !== 'file')
         throw error
       await this.#fill(directory, step)
@@ -113,7 +115,7 @@ export class Commit {
     if (entry.kind === 'directory' && (rights.mode & 0o200) === 0) await fs.promises.chmod(directory.at(name), rights.mode)
   }
 
-  /** Moves what has the name aside, to be removed later; gives what brings it back. */
+  /** Moves the current holder of the name aside, to be removed later. Returns a function that moves it back. */
   async #clearWay(directory: Directory, { entry, home, below: name }: Step): Promise<(() => Promise<void>) | undefined> {
     const found = await lookAt(directory.at(name))
     if (found === undefined) return undefined
@@ -130,7 +132,7 @@ export class Commit {
     return () => fs.promises.rename(directory.at(join(old, name)), directory.at(name))
   }
 
-  /** Writes into a file that has to stay the one it is. */
+  /** Overwrites a file in place, because it cannot be replaced. */
   async #fill(directory: Directory, step: Step): Promise<void> {
     const { entry, offset, below: name } = step
     const handle = await fs.promises.open(directory.at(name), fs.constants.O_RDWR | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK)
@@ -143,7 +145,7 @@ export class Commit {
     }
   }
 
-  /** Gives what stays the rights that it is to have. */
+  /** Gives a kept entry its intended rights and time. */
   async #adjust(directory: Directory, step: Step): Promise<void> {
     if (!this.#needsChange(step)) return
     if (step.entry.kind === 'symlink') return setOwnerOfLink(directory.at(step.below), step.rights)
@@ -168,7 +170,7 @@ export class Commit {
     }
   }
 
-  /** Whether something that stays is to have other rights, or another time, than it has. */
+  /** Whether a kept entry needs other rights or another time. */
   #needsChange({ action, entry, found, rights }: Step): boolean {
     if (action !== 'keep' || found === undefined) return false
     if (entry.kind === 'symlink') return !isGiven({ ...rights, mode: found.mode }, found)
@@ -185,7 +187,7 @@ export class Commit {
     }
   }
 
-  /** Remembers what is there, or, before the first rename, what was and what will be. */
+  /** Records the delivered state. With `isBegun`, before the first rename, it records both the old and the new state. */
   async #note(isBegun: boolean): Promise<void> {
     const { host, source, before } = this.#job
     if (host.records === undefined) return
@@ -206,7 +208,7 @@ export class Commit {
     try {
       await host.records.write(path, delivered, source.treeBytes > 0)
     } catch (error) {
-      // What was known stays true of the files that are as they were. The files are what matters.
+      // Not fatal: the files matter more than the record, and the old record stays true for unchanged files.
       host.tell({ what: 'unrecorded', path, reason: error instanceof Error ? error.message : String(error) })
     }
   }
@@ -222,7 +224,7 @@ export class Commit {
     return { ...marked, ...(stamp === undefined ? {} : { stamp }), ...(rangeId === undefined ? {} : { rangeId }) }
   }
 
-  /** A renamed file has another time of change of its own than it had before. */
+  /** The stamp to record for a file. A rename changes a file's ctime, so a renamed file is looked at again. */
   async #stampOf(step: Step, isBegun: boolean): Promise<Stamp | undefined> {
     if (step.action === 'keep' && !this.#needsChange(step)) return step.found
     const made = this.#staging.stamps.get(step)
@@ -232,16 +234,16 @@ export class Commit {
 }
 
 function isGiven({ mode, uid = -1, gid = -1 }: Rights, found: { mode: number; uid: number; gid: number }): boolean {
-  // The set-gid bit of a directory is the machine's matter.
+  // The set-gid bit of a directory is left to the machine.
   return (mode | 0o2000) === (found.mode | 0o2000) && [found.uid, -1].includes(uid) && [found.gid, -1].includes(gid)
 }
 
-/** A time goes through a fraction of seconds, and some file systems count in larger steps. */
+/** Compares within a millisecond. A time is set as a floating-point number of seconds, and some file systems round it. */
 function isTime(found: Stamp, modifiedAtUs: number): boolean {
   return Math.abs(modifiedAtUs - Number(found.mtimeNs) / 1000) < 1000
 }
 
-/** Renames a file to a name that nobody has: unlike rename(2), link(2) fails when somebody made it meanwhile. */
+/** Moves a file to a name that must be free. Unlike rename(2), link(2) fails if the name was taken in the meantime. */
 async function moveToFree(from: fs.PathLike, to: fs.PathLike): Promise<void> {
   try {
     await fs.promises.link(from, to)

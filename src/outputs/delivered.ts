@@ -1,13 +1,13 @@
 /**
- * What deliveries have put where on this machine: by it an output knows which files are its own to replace and to remove, which somebody has
- * changed since, and which need not be read to know that they are right. It is no copy of anything: where it is lost, nothing on the
- * machine counts as delivered, and nothing is removed.
+ * The records of the files that deliveries have put on this machine. They tell an output which files it may replace and remove, which were
+ * changed locally since, and which are known to be right without reading them. Losing a record is safe: the files then count as the
+ * machine's own, and none is removed.
  *
  *   DIR/HASH   the record of one destination, HASH made of its real path
  *   file       JSON {"dest", "content", "isBegun", "at", "count"}, then `count` lines: JSON [path, kind, mode, mark, …] (`toRow`)
  *
- * A record is replaced whole, by rename. While an output replaces files it says so (`isBegun`), and names the old files as well as the new
- * ones: after a crash the next output knows both. The destinations that were written longest ago are forgotten first.
+ * A record is replaced whole, by rename. While an output replaces files, the record has `isBegun` set and names both the old and the new
+ * files. So after a crash the next output knows both. The destinations that were written longest ago are forgotten first.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
@@ -16,32 +16,32 @@ import { pathToBytes } from '../core/lib/path-bytes.ts'
 import type { Look, Stamp } from './look.ts'
 import { hasSameBytes } from './look.ts'
 
-/** One thing that a delivery has put somewhere. */
+/** One file, directory or link that a delivery has written. */
 export interface DeliveredEntry {
-  /** `entered`: a link of the machine to a directory, and files of the delivery lie behind it. */
+  /** `entered` is the machine's own link to a directory, with delivered files behind it. */
   readonly kind: 'file' | 'directory' | 'symlink' | 'entered'
   /** The permission bits that the source had. */
   readonly mode: number
-  /** Of a file. */
+  /** For a file: its stamp after the delivery. */
   readonly stamp?: Stamp | undefined
-  /** Of a file: `OutputSource.rangeId` of its bytes. */
+  /** For a file: the `OutputSource.rangeId` of its bytes. */
   readonly rangeId?: string | undefined
-  /** Of a symbolic link. */
+  /** For a symbolic link: its target. */
   readonly target?: string | undefined
-  /** What the output that wrote the record was about to do: write it, or replace one that had been changed here, or remove it. */
+  /** The change that the output was about to make: write the entry, replace one that was changed locally, or remove it. */
   readonly mark?: Mark | undefined
 }
 
 export type Mark = 'written' | 'changed' | 'removed'
 
-/** All that deliveries have put at one destination. */
+/** The record of one destination. */
 export interface Delivered {
   readonly content: string
-  /** Whether the output that wrote the record has not said that it ended. */
+  /** The output that wrote this record had begun and not yet finished. */
   readonly isBegun: boolean
   /** When it was written, milliseconds since 1970. */
   readonly at: number
-  /** By the path below the destination, which itself is ''; more than one where an output was interrupted. */
+  /** Keyed by the path below the destination, which itself is ''. A path has several entries if an output was interrupted. */
   readonly entries: ReadonlyMap<string, readonly DeliveredEntry[]>
 }
 
@@ -51,7 +51,7 @@ const MAX_DESTINATIONS = 16_384
 const MAX_BYTES = 1024 * 1024 * 1024
 const LINES_AT_A_TIME = 16_384
 
-/** The entry that a thing on the disk still is; undefined when no delivery put it there, or somebody has changed it since. */
+/** The entry that still matches `found`; undefined if no delivery put it there or it was changed since. */
 export function findDelivered(entries: readonly DeliveredEntry[], found: Look, target?: string): DeliveredEntry | undefined {
   return entries.find((entry) => {
     if (entry.kind !== found.kind) return false
@@ -63,7 +63,7 @@ export function findDelivered(entries: readonly DeliveredEntry[], found: Look, t
 /** The records of one agent. */
 export class DeliveredRecords {
   readonly #directory: string
-  /** Bytes by the name of the file, the one written last at the end. */
+  /** The size of each record file by its name, the most recently written last. */
   #sizes: Promise<Map<string, number>> | undefined
 
   /** The directory is made when it is needed. */
@@ -71,7 +71,7 @@ export class DeliveredRecords {
     this.#directory = directory
   }
 
-  /** What is known of a destination; undefined where nothing is, or nothing that can be trusted. */
+  /** The record of a destination; undefined if there is none or it cannot be trusted. */
   async read(dest: string): Promise<Delivered | undefined> {
     const text = await fs.promises.readFile(join(this.#directory, nameOf(dest)), 'utf8').catch(() => '')
     try {
@@ -81,7 +81,7 @@ export class DeliveredRecords {
     }
   }
 
-  /** Replaces what is known of a destination. With `isDurable` it survives a power loss, too. Rejects with errno errors. */
+  /** Replaces the record of a destination. With `isDurable` it also survives a power loss. Rejects with errno errors. */
   async write(dest: string, delivered: Delivered, isDurable: boolean): Promise<void> {
     this.#sizes ??= this.#list().catch((error: unknown) => {
       this.#sizes = undefined
@@ -121,7 +121,7 @@ export class DeliveredRecords {
     }
   }
 
-  /** What is there, after a start; what a crash left half-written goes. */
+  /** Lists the records after a start, and removes those that a crash left half-written. */
   async #list(): Promise<Map<string, number>> {
     await fs.promises.mkdir(this.#directory, { recursive: true, mode: 0o700 })
     const found: { name: string; bytes: number; at: number }[] = []

@@ -1,4 +1,4 @@
-/** What becomes of a directory of the machine when one is delivered to it. */
+/** Delivering a directory onto an existing one. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'
@@ -29,7 +29,10 @@ function makeBed(context: TestContext): Bed {
   return { root, site, records, host, deliver }
 }
 
-/** All files and links below a directory, with their text or target; directories end in a slash. Newer versions of Node follow links where they are asked for all. */
+/**
+ * All files and links below a directory, with their text or target. Directories end in a slash. It recurses by hand, because the recursive
+ * listing of newer Node versions follows links.
+ */
 function listed(directory: string, below = ''): Record<string, string> {
   const found: Record<string, string> = {}
   for (const entry of fs.readdirSync(directory, { withFileTypes: true }).toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
@@ -258,7 +261,7 @@ test('an output that was interrupted between its renames is finished by the next
   const next: Files = { a: 'v2', b: 'v2', new: 'v2', same: 'same' }
   const source = treeOf(next)
   source.onPlace = () => {
-    // Somebody makes a directory where a file is about to be renamed to.
+    // Another process makes a directory at the name that a file is about to get.
     fs.rmSync(join(site, 'b'), { recursive: true, force: true })
     fs.mkdirSync(join(site, 'b', 'full'), { recursive: true })
   }

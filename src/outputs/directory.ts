@@ -1,8 +1,8 @@
 /**
- * Directories that an output works in, held open: a name is looked up in the very directory that was checked, whatever is renamed
- * or linked meanwhile. Node has no openat(2); `/proc/self/fd/N/NAME` is the same. Where there is no /proc, paths have to do.
+ * The directories that an output works in, held open. A name is looked up in the very directory that was checked, even if paths are renamed
+ * or linked in the meantime. Node has no openat(2), but `/proc/self/fd/N/NAME` does the same. Without /proc, plain paths are used.
  *
- * Paths are strings in which lone surrogates stand for bytes that are no UTF-8 (core/lib/path-bytes.ts).
+ * In path strings, lone surrogates stand for bytes that are not UTF-8 (core/lib/path-bytes.ts).
  */
 import * as fs from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
@@ -20,7 +20,7 @@ export type NativePath = string | Buffer
 
 /** An opened directory. */
 export class Directory {
-  /** Where it really was when it was opened. */
+  /** Its real path at the time it was opened. */
   readonly real: string
   readonly #handle: FileHandle | undefined
 
@@ -49,27 +49,27 @@ export class Directory {
     }
   }
 
-  /** The directory of that name in it; no link is followed. */
+  /** Opens a subdirectory without following a link. */
   child(name: string): Promise<Directory> {
     return Directory.#open(this.at(name), O_NOFOLLOW)
   }
 
-  /** The same, and a link leads where it leads. */
+  /** Opens a subdirectory, following a link. */
   linked(name: string): Promise<Directory> {
     return Directory.#open(this.at(name), 0)
   }
 
-  /** A name, or a path below, for calls of node:fs; good until the directory is closed. */
+  /** The path of a name in this directory, or of a path below it, for node:fs. Valid until the directory is closed. */
   at(name: string): NativePath {
     return nativePath(this.textAt(name))
   }
 
-  /** The same as a string. */
+  /** Like `at`, but always a string. */
   textAt(name: string): string {
     return join(this.#handle === undefined ? this.real : `/proc/self/fd/${this.#handle.fd}`, name)
   }
 
-  /** Makes its entries durable: what was created, renamed or removed in it. */
+  /** Makes all creations, renames and removals in the directory durable. */
   async sync(): Promise<void> {
     try {
       const handle = await fs.promises.open(this.at('.'), 'r')
@@ -79,7 +79,7 @@ export class Directory {
         await handle.close()
       }
     } catch (error) {
-      // One that may be written to but not listed cannot be opened for this, and some file systems have no such call.
+      // A directory that is writable but not readable cannot be opened for a sync, and some file systems cannot sync directories.
       if (!['EACCES', 'EINVAL', 'ENOTSUP', 'EOPNOTSUPP'].includes(errnoName(error) ?? '')) throw error
     }
   }
@@ -89,7 +89,7 @@ export class Directory {
   }
 }
 
-/** Where a symbolic link leads, as it is written in it. */
+/** The target of a symbolic link, unresolved. */
 export async function readLink(path: NativePath): Promise<string> {
   return pathFromBytes(await fs.promises.readlink(path, { encoding: 'buffer' }))
 }
@@ -110,19 +110,19 @@ export class Roots {
   }
 
   static async find(given: readonly string[]): Promise<Roots> {
-    const real = await Promise.all(given.map((root) => fs.promises.realpath(root).catch(() => undefined))) // one that isn't there holds nothing
+    const real = await Promise.all(given.map((root) => fs.promises.realpath(root).catch(() => undefined))) // a missing root is skipped
     return new Roots(
       given,
       real.filter((root) => root !== undefined),
     )
   }
 
-  /** One directory that links may not lead out of, where nobody has named roots. */
+  /** For an output without configured roots: one directory that links may not lead out of. */
   static only(real: string): Roots {
     return new Roots([], [real])
   }
 
-  /** Refuses a directory that is neither a root nor below one; `path` is what was asked for. */
+  /** Refuses a directory that is neither a root nor below one. `path` is the requested path, for the error. */
   check(real: string, path: string): void {
     if (this.#real.some((root) => isWithin(root, real))) return
     if (this.#given.length === 0) throw notWritable(path, `there is a link that leads out of ${this.#real.join()}`)
@@ -135,7 +135,7 @@ export function isWithin(directory: string, path: string): boolean {
   return path === directory || path.startsWith(directory.endsWith(sep) ? directory : directory + sep)
 }
 
-/** Directories opened one below the other, a limited number at a time. */
+/** A bounded cache of open directories. Each is opened relative to its parent. */
 export class Directories {
   readonly #top: Directory
   readonly #roots: Roots
@@ -152,12 +152,12 @@ export class Directories {
     this.#links.add(path)
   }
 
-  /** Works in a directory: by its path below the top, or by its real path. */
+  /** Runs `work` in a directory, given by its path below the top or by its real path. */
   async in<T>(path: string, work: (directory: Directory) => Promise<T>): Promise<T> {
     if (path === '') return work(this.#top)
     const known = this.#open.get(path) ?? { directory: this.#find(path), users: 0 }
     known.users++
-    this.#open.delete(path) // to the end: the one used last is closed last
+    this.#open.delete(path) // move it to the end: the most recently used is closed last
     this.#open.set(path, known)
     try {
       return await work(await known.directory)
@@ -167,7 +167,7 @@ export class Directories {
     }
   }
 
-  /** Closes all but the top and those that are worked in; they are opened again when they are needed. */
+  /** Closes all directories except the top and those in use. They are reopened when needed. */
   close(): Promise<void> {
     return this.#closeSome(0)
   }
@@ -202,7 +202,7 @@ export class Directories {
       this.#open.delete(path)
       await known.directory.then(
         (directory) => directory.close(),
-        () => undefined, // whoever opened it was told
+        () => undefined, // the caller that opened it got the error
       )
     }
   }

@@ -1,6 +1,6 @@
 /**
- * What can be told of a destination before its content is there, so that nothing is fetched for one that cannot be written. The output looks at
- * all of it again: the machine lives on meanwhile.
+ * Checks a destination before its content is there, so that nothing is fetched for a destination that cannot be written. The output repeats
+ * all checks, because the machine may change in the meantime.
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
@@ -11,7 +11,10 @@ import { Mounts } from './mounts.ts'
 import type { Placing } from './placing.ts'
 import { orderedRights } from './rights.ts'
 
-/** Refuses a destination, whose directory exists; `isTree` is undefined where nobody knows yet whether a directory comes. Rejects as an output does. */
+/**
+ * Rejects, as an output would, if the destination cannot be written. Its parent directory must exist. `isTree` is undefined while it is
+ * unknown whether the content is a directory.
+ */
 export async function checkDestination(path: string, isTree: boolean | undefined, placing: Placing = {}): Promise<void> {
   await orderedRights(placing, 0, path)
   await about(path, async () => {
@@ -22,7 +25,7 @@ export async function checkDestination(path: string, isTree: boolean | undefined
       const real = join(parent.real, name)
       if (found !== undefined) checkKind(real, found, isTree)
       if (found?.kind === 'directory' && placing.replace === true) checkUnmounted(real, await Mounts.read())
-      // What is there may be what comes: then nothing needs to be written.
+      // An existing file may already match the content. The directory then need not be writable.
       if (found === undefined) await fs.promises.access(parent.at('.'), fs.constants.W_OK)
     } finally {
       await parent.close()
@@ -30,13 +33,13 @@ export async function checkDestination(path: string, isTree: boolean | undefined
   })
 }
 
-/** Refuses what is neither file, directory nor link, and a directory where a file comes. */
+/** Refuses to replace a special file, or to replace a directory with a file. */
 export function checkKind(path: string, found: Look, isTree: boolean | undefined): void {
   if (found.kind === 'other') throw notWritable(path, 'there is a device, a pipe or a socket, which no delivery replaces')
   if (found.kind === 'directory' && isTree === false) throw OutputFailure.refused({ code: 'dest-exists-as-directory', params: { path } })
 }
 
-/** Refuses to replace a directory whole that something is mounted in or at. */
+/** Refuses to replace a directory whole if something is mounted at or below it. */
 export function checkUnmounted(path: string, mounts: Mounts): void {
   const point = mounts.within(path)
   if (point !== undefined) throw notWritable(path, `it is to be replaced whole, and something is mounted at ${point}`)

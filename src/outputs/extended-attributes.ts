@@ -1,30 +1,33 @@
 /**
- * What a file has beside its permission bits: access control list, SELinux label, capabilities, attributes of users (xattr(7)). Node has no
- * call for them, so they are copied from a replaced file to the new one by koffi, an optional dependency; where that is missing, the new file has
- * those that its directory hands down.
+ * Copies a file's extended attributes (xattr(7)) to the file that replaces it: access control list, SELinux label, capabilities and user
+ * attributes. Node has no call for them, so this uses koffi, an optional dependency. Without koffi, the new file has only the attributes
+ * that it inherits from its directory.
  */
 import { createRequire } from 'node:module'
 import type * as Koffi from 'koffi'
 
 interface Calls {
-  /** Bytes of the list of names, or of a value; negative for an error. Without room they say how much is needed. */
+  /**
+   * `list` and `get` return the length of the name list or value, or a negative number for an error. With no room they return the length
+   * needed.
+   */
   readonly list: (path: Uint8Array, names: Uint8Array | null, room: number) => number
   readonly get: (path: Uint8Array, name: Uint8Array, value: Uint8Array | null, room: number) => number
   readonly set: (fd: number, name: Uint8Array, value: Uint8Array, bytes: number, flags: number) => number
 }
 
-/** Hashes of a file's bytes, which the new file doesn't have. */
+/** These attributes are hashes of the old file's bytes, so they are not copied. */
 const OF_BYTES = new Set(['security.ima', 'security.evm'])
 
 let loaded: { readonly calls: Calls | undefined } | undefined
 
-/** Whether there is something to copy them with. */
+/** Whether the system calls for copying are available. */
 export function canCopyExtendedAttributes(): boolean {
   loaded ??= { calls: load() }
   return loaded.calls !== undefined
 }
 
-/** Gives the opened file `fd` what the file at `path` has, as far as this user and the file system can. */
+/** Copies the attributes of the file at `path` to the open file `fd`, as far as this user and the file system allow. */
 export function copyExtendedAttributes(path: string | Buffer, fd: number): void {
   if (!canCopyExtendedAttributes() || loaded?.calls === undefined) return
   const { calls } = loaded
@@ -40,7 +43,7 @@ export function copyExtendedAttributes(path: string | Buffer, fd: number): void 
 
 const NUL = Buffer.alloc(1)
 
-/** What a call fills a buffer with; nothing where it fails, or where there was more a moment later. */
+/** Calls once for the size and again for the bytes. Returns no bytes if the call fails or the value grew in between. */
 function read(call: (into: Uint8Array | null, room: number) => number): Buffer {
   const needed = call(null, 0)
   if (needed <= 0) return Buffer.alloc(0)
@@ -58,6 +61,6 @@ function load(): Calls | undefined {
       set: program.func('fsetxattr', 'int', ['int', 'void *', 'void *', 'size_t', 'int']) as Calls['set'],
     }
   } catch {
-    return undefined // it is optional
+    return undefined // koffi is optional
   }
 }

@@ -1,6 +1,6 @@
 /**
- * How an output fails. Whoever asked for it has the table of errors and words them: this room names the row and what belongs into it,
- * or the path at which the system refused something.
+ * The failures of an output. The caller owns the error table and words the message. This room only names the table's row with its
+ * parameters, or the path at which a system call failed.
  */
 
 /** Rows of the table of errors that outputs name, with their params. */
@@ -10,11 +10,11 @@ export type Refusal =
   | { readonly code: 'dest-outside-root'; readonly params: { readonly path: string; readonly roots: string } }
   | { readonly code: 'content-damaged'; readonly params: { readonly id: string; readonly reason: string } }
 
-/** An output that cannot be, or a call of the system that failed in one. */
+/** An output was refused, or one of its system calls failed. */
 export class OutputFailure extends Error {
-  /** Undefined where the system refused: then `cause` is its error. */
+  /** Undefined if a system call failed. `cause` is then its error. */
   readonly refusal: Refusal | undefined
-  /** What it is about, as a person names it. */
+  /** The affected path, as the user knows it. */
   readonly path: string | undefined
 
   private constructor(message: string, refusal: Refusal | undefined, path: string | undefined, cause: unknown) {
@@ -38,10 +38,10 @@ export function notWritable(path: string, reason: string, cause?: unknown): Outp
   return OutputFailure.refused({ code: 'dest-not-writable', params: { path, reason } }, cause)
 }
 
-/** Why a name can't be written that its file system doesn't tell from another one. */
+/** The reason given when a file system treats two names of the source as one. */
 export const TAKEN_FOR_ANOTHER = 'its file system takes the name for that of another file of the source'
 
-/** Does `work`; what the system refuses is said of `path`. */
+/** Runs `work`, and attaches `path` to any system error. */
 export async function about<T>(path: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()
@@ -50,7 +50,7 @@ export async function about<T>(path: string, work: () => Promise<T>): Promise<T>
   }
 }
 
-/** The errno name of an error of node:fs, such as `ENOENT`, also where it was said of a path. */
+/** The errno name of a node:fs error, such as `ENOENT`, even if it is wrapped in an `OutputFailure`. */
 export function errnoName(error: unknown): string | undefined {
   if (error instanceof OutputFailure && error.refusal === undefined) return errnoName(error.cause)
   return error instanceof Error && 'code' in error && typeof error.code === 'string' && 'syscall' in error ? error.code : undefined

@@ -1,4 +1,6 @@
-/** Finds what need not be written to a new file: blocks of zeros stay holes, so that an image of a disk takes as little room as at its source. */
+/**
+ * Finds the blocks of zeros that need not be written to a new file. They stay holes, so a disk image takes as little room as at its source.
+ */
 
 /** Stretches of zeros shorter than this are written. */
 const BLOCK_BYTES = 32 * 1024
@@ -11,7 +13,7 @@ export interface Stretch {
   readonly parts: readonly Uint8Array[]
 }
 
-/** The parts, one after the other from `position` on, without their blocks of zeros; one stretch where there are none. */
+/** Splits consecutive parts, which start at `position`, into stretches without their blocks of zeros. */
 export function withoutZeros(parts: readonly Uint8Array[], position: number): Stretch[] {
   const stretches: Stretch[] = []
   let from = position

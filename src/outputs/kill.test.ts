@@ -1,4 +1,4 @@
-/** Outputs that are killed at any moment, as a power cut or the kernel's memory killer would, and taken up again. */
+/** Outputs that are killed at any moment, as by a power cut or the OOM killer, and then resumed. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'
@@ -9,14 +9,17 @@ import { SampleHost, temporaryDirectory, treeOf, versionFiles } from './testing/
 
 const WORKER = join(import.meta.dirname, 'testing', 'output-until-killed.worker.js')
 
-/** Runs an output in a process of its own, which is killed before one of the calls that change something; gives how many there were if it wasn't. */
+/**
+ * Runs an output in its own process, which is killed before the given call that changes the disk. If it survives, returns the number of
+ * such calls.
+ */
 function runUntil(call: number, args: readonly string[]): number | undefined {
   const { status, signal, stdout, stderr } = spawnSync(process.execPath, [WORKER, ...args, String(call)], { encoding: 'utf8' })
   assert.ok(signal === 'SIGKILL' || status === 0, stderr)
   return signal === 'SIGKILL' ? undefined : Number(stdout)
 }
 
-/** Files by their paths; what a killed output left aside is removed, as the start of an agent does. */
+/** Files by their paths. The staging directories of a killed output are removed, as an agent does at its start. */
 function found(directory: string): Record<string, string> {
   const files: Record<string, string> = {}
   for (const name of fs.readdirSync(directory)) {

@@ -1,18 +1,18 @@
-/** Files as they are found on the disk, and whether one is still what it was at another time. */
+/** Looks at files on the disk, and tells whether a file has changed since an earlier look. */
 import * as fs from 'node:fs'
 import type { NativePath } from './directory.ts'
 import { errnoName } from './failures.ts'
 
-/** What tells a file from itself at another time. */
+/** The fields that show whether a file has changed. */
 export interface Stamp {
   readonly bytes: number
-  /** Decimal, as are the times, in nanoseconds since 1970: too large for a number. */
+  /** A decimal string, because it can be too large for a number. So are the times, in nanoseconds since 1970. */
   readonly inode: string
   readonly mtimeNs: string
   readonly ctimeNs: string
 }
 
-/** What lies under a name. */
+/** The result of lstat(2) for a name. */
 export interface Look extends Stamp {
   readonly kind: 'file' | 'directory' | 'symlink' | 'other'
   /** Permission bits with set-uid, set-gid and sticky. */
@@ -22,7 +22,7 @@ export interface Look extends Stamp {
   readonly dev: string
 }
 
-/** Looks at a name without following a link; undefined where nothing has it. Rejects with errno errors. */
+/** Looks at a name without following a link; undefined if it does not exist. Rejects with errno errors. */
 export async function lookAt(path: NativePath): Promise<Look | undefined> {
   try {
     return lookOf(await fs.promises.lstat(path, { bigint: true }))
@@ -47,8 +47,9 @@ export function lookOf(stats: fs.BigIntStats): Look {
 }
 
 /**
- * Whether nothing can have happened to the file since it had that stamp, at `at` (milliseconds since 1970). A file system that counts in
- * steps of 10 ms to 2 s has the same time for two writes within one step: there a stamp as young as that says nothing.
+ * Whether the file is certainly unchanged since `stamp` was taken, at `at` (milliseconds since 1970). Some file systems count time in steps
+ * of 10 ms to 2 s, so two writes within one step have the same time. There a stamp proves nothing if it was taken within a step of the last
+ * change.
  */
 export function isSame(found: Stamp, stamp: Stamp, at: number): boolean {
   const isEqual = found.inode === stamp.inode && found.ctimeNs === stamp.ctimeNs && hasSameBytes(found, stamp)
@@ -56,8 +57,8 @@ export function isSame(found: Stamp, stamp: Stamp, at: number): boolean {
 }
 
 /**
- * Whether nobody has written to the file since. It may have other rights. Some file systems number a file anew each time they are mounted:
- * a time that is exact to the nanosecond tells as much as the number.
+ * Whether the file's bytes are unchanged; its rights may differ. Some file systems renumber inodes at each mount, so a time with nanosecond
+ * precision is accepted in place of the inode number.
  */
 export function hasSameBytes(found: Stamp, stamp: Stamp): boolean {
   const isEqual = found.bytes === stamp.bytes && found.mtimeNs === stamp.mtimeNs

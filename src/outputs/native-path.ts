@@ -9,12 +9,12 @@ export function nativePath(path: string): string | Buffer {
   return isText(path) ? path : Buffer.from(pathToBytes(path))
 }
 
-/** Whether a path can be given as a string to somebody who doesn't know of bytes in it. */
+/** Whether a path is valid UTF-8, so that it can be passed to code that does not know about escaped bytes. */
 export function isText(path: string): boolean {
   return !LONE_BYTE.test(path)
 }
 
-/** The path without links and without what stands for an opened directory in it. Rejects with errno errors. */
+/** The path with links and `/proc/self/fd` entries resolved. Rejects with errno errors. */
 export async function realPath(path: string): Promise<string> {
   return pathFromBytes(await realpath(nativePath(path), { encoding: 'buffer' }))
 }

@@ -1,23 +1,26 @@
-/** What an output asks of the content that it writes; the store of an agent answers, or an agent's API. */
+/** The content that an output writes. An agent's store implements this, and so does a client of an agent's API. */
 export interface OutputSource {
   readonly id: string
   readonly totalBytes: number
   /** Length of the encoded tree that it begins with; 0 for a file. */
   readonly treeBytes: number
-  /** Verified bytes of it. */
+  /** Reads verified bytes of the content. */
   readBytes(offset: number, length: number): Promise<Uint8Array>
   /**
-   * A text that two ranges have in common only if their bytes are the same, known without reading them; undefined where there is
-   * none. Equal ranges may have different ones.
+   * An id for a range that is known without reading it, or undefined if there is none. Equal ids prove equal bytes. Equal bytes may have
+   * different ids.
    */
   rangeId(offset: number, length: number): string | undefined
   /** Makes the new file `path` with the whole content by sharing blocks; false, and no file, where that is not possible. */
   cloneTo(path: string): Promise<boolean>
   /**
-   * Gives the store's own copy of the whole content away: `prepare` gives it its rights, then it is renamed to `path`, in the
-   * place of what is there only with `replaces`. False, and nothing has happened, where there is none to give.
+   * Gives away the store's own copy of the whole content. `prepare` sets its rights, and then it is renamed to `path`. An existing file is
+   * replaced only with `replaces`. Returns false, with nothing changed, if there is no copy to give.
    */
   giveTo(path: string, replaces: boolean, prepare: (fd: number) => Promise<void>): Promise<boolean>
-  /** Tells that the content's bytes from `offset` on are, synced, the file `path` too; told again when it gets another name. The store may then do without its own copy. */
+  /**
+   * Reports that the synced file `path` now holds the content's bytes from `offset` on, so the store may drop its own copy. It is called
+   * again when the file is renamed.
+   */
   liesAt(path: string, offset: number, bytes: number): Promise<void>
 }

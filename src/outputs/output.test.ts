@@ -1,4 +1,4 @@
-/** What becomes of a single file, and what files, mounts and rights have to do with each other. */
+/** Delivering a single file, and how files, mounts and rights interact. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'
@@ -218,7 +218,7 @@ test('a directory of a lower layer of an overlay is filled, and replaced', async
   assert.equal(fs.readFileSync(join(app, 'old'), 'utf8'), 'a file now')
 })
 
-/** Writes as a user who is not root; gives what that user's process says. */
+/** Writes as a user other than root, and returns the output of that process. */
 function asNobody(source: string, dest: string, records?: string): string {
   const script = `
     const { writeOutput } = await import('${import.meta.dirname}/output.js')

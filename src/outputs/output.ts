@@ -1,16 +1,16 @@
 /**
- * Writes a content to a path of this machine. Each file has, at every moment, the old bytes or the new ones, whole and verified: they are made
- * aside, synced, and renamed. A directory is changed file by file and keeps what the machine has put into it. docs/operating/deliveries.md
- * says what that means for an operator.
+ * Writes a content to a path of this machine. At every moment each file has either its old bytes or its new ones, whole and verified: new
+ * files are staged, synced and renamed. A directory is changed file by file, and keeps the machine's own files.
+ * docs/operating/deliveries.md explains this for operators.
  *
- *   plan.ts     compares with what is there, and refuses what cannot be
- *   staging.ts  makes what is new aside
- *   commit.ts   gives it its places, and removes what earlier deliveries put there and the content lacks
+ *   plan.ts     compares the content with the disk, and refuses impossible changes
+ *   staging.ts  writes the new files beside their destinations
+ *   commit.ts   renames them into place, and removes the files of earlier deliveries that the content lacks
  *   whole.ts    plans a directory that is replaced in one step
  *
- * The directory that holds the destination is opened once, and everything happens relative to it (directory.ts). Links are followed
- * below `roots` and nowhere else. Without roots the last name is never followed, and those inside of a delivered directory only within the
- * directory that holds it.
+ * The destination's parent directory is opened once, and everything happens relative to it (directory.ts). Links are followed below `roots`
+ * and nowhere else. Without roots, the destination itself is never followed, and links inside a delivered directory may only lead to places
+ * within its parent.
  */
 import { basename, dirname, join, resolve } from 'node:path'
 import { decodeTree, treeFileBytes, type TreeEntry } from '../core/content/tree.ts'
@@ -48,7 +48,10 @@ export interface Written {
 
 const turns = new Turns()
 
-/** Writes `source` to `dest`, an absolute path or one relative to the working directory. Rejects with an OutputFailure, what the source fails with, or errno errors. */
+/**
+ * Writes `source` to `dest`, which is absolute or relative to the working directory. Rejects with an OutputFailure, an error of the source,
+ * or an errno error.
+ */
 export async function writeOutput(source: OutputSource, dest: string, options: OutputOptions, host: OutputHost): Promise<Written> {
   const path = resolve(dest)
   if (basename(path) === '') throw OutputFailure.refused({ code: 'dest-exists-as-directory', params: { path } })
@@ -58,7 +61,7 @@ export async function writeOutput(source: OutputSource, dest: string, options: O
   try {
     return await turns.at(join(parent.real, name), async () => {
       const { placing: ordered = {}, spared = [] } = options
-      // A directory that is made anew has nothing in it that is spared: this one is emptied and filled instead.
+      // Replacing the directory whole would lose the spared paths, so it is updated in place with `delete` instead.
       const placing = ordered.replace === true && spared.length > 0 ? { ...ordered, replace: false, delete: true } : ordered
       const before = deliveredButSpared(await host.records?.read(join(parent.real, name)), spared)
       const job: Job = {
@@ -85,7 +88,7 @@ export async function writeOutput(source: OutputSource, dest: string, options: O
   }
 }
 
-/** The directory of the destination, opened, and its name there; a link is followed where there are roots. */
+/** Opens the destination's parent and returns it with the destination's name. If there are roots, a link is followed. */
 async function findDestination(path: string, roots: Roots | undefined): Promise<{ parent: Directory; name: string }> {
   const parent = await Directory.open(dirname(path))
   try {
@@ -100,7 +103,7 @@ async function findDestination(path: string, roots: Roots | undefined): Promise<
   }
 }
 
-/** The destination itself, with the path '', and all that is in it. */
+/** All entries to write, beginning with the destination itself, whose path is ''. */
 async function entriesOf({ source, attributes }: Job): Promise<PlannedEntry[]> {
   const { id, totalBytes, treeBytes } = source
   const time = attributes === undefined ? {} : { modifiedAtUs: Math.round(attributes.modifiedAtMs * 1000) }
@@ -138,7 +141,7 @@ async function run(job: Job, entries: readonly PlannedEntry[]): Promise<Written>
     const files = await new Commit(job, steps, staging).run()
     return { method: 'copy', files: whole === undefined ? files : { ...files, removed: whole.removes } }
   } catch (error) {
-    // Overlay file systems cannot rename a directory of a lower layer: it is emptied and filled instead.
+    // Overlay file systems cannot rename a directory of a lower layer. It is then updated in place with `delete`.
     if (whole === undefined || errnoName(error) !== 'EXDEV') throw error
   } finally {
     await staging.clear()
@@ -147,7 +150,7 @@ async function run(job: Job, entries: readonly PlannedEntry[]): Promise<Written>
   return run({ ...job, placing: { ...job.placing, replace: false, delete: true } }, entries)
 }
 
-/** Has the source give its own copy away, to become the file. */
+/** Asks the source to give its own copy away as the output file. */
 async function takeCopy(job: Job, step: Step, staging: Staging): Promise<boolean> {
   const path = job.parent.textAt(job.name)
   const give = (model?: NativePath): Promise<boolean> =>
@@ -157,10 +160,10 @@ async function takeCopy(job: Job, step: Step, staging: Staging): Promise<boolean
     })
   try {
     if (step.found !== undefined) return await give()
-    // Where that can't be copied, a new file has what its directory hands down only if it is made there.
+    // The moved file must get the attributes that its directory hands down. If these cannot be copied, write a new file instead.
     return canCopyExtendedAttributes() && (await staging.withModel(step, give))
   } catch (error) {
-    if (['EBUSY', 'EPERM', 'EACCES'].includes(errnoName(error) ?? '')) return false // to be tried otherwise, or refused, with a copy
+    if (['EBUSY', 'EPERM', 'EACCES'].includes(errnoName(error) ?? '')) return false // the copying path will succeed or report the error
     if (errnoName(error) !== 'EEXIST') throw error
     throw OutputFailure.refused({ code: 'dest-exists', params: { path: shownPath(job, '') } }, error)
   }

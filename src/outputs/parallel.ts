@@ -1,4 +1,4 @@
-/** Does something with each item, a few at a time, and waits until all have come to rest, also when one fails. */
+/** Runs `work` for each item, `width` at a time. If one fails, it waits for the running ones before it rejects. */
 export async function forEachOf<T>(items: readonly T[], width: number, work: (item: T) => Promise<void>): Promise<void> {
   const rest = items.values()
   let hasFailed = false

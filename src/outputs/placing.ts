@@ -1,11 +1,11 @@
 /**
- * How a content is put onto a machine: rights, owner, times, and the fate of files that the source lacks. Plain data: it goes
- * from the order through the origin's catalog to each receiver, and there to the store, which writes the files (store/output.ts).
+ * How a content is put onto a machine: rights, owner, times, and the fate of files that the source lacks. This is plain data. It travels
+ * from the order through the origin's catalog to each receiver's store, which writes the files.
  */
 
-/** What the order says; all that is left out is as docs/operating/deliveries.md tells. */
+/** The placing options of an order. docs/operating/deliveries.md gives the defaults. */
 export interface Placing {
-  /** Permission bits in octal, such as `0640`, instead of the source's; directories of a tree get the right to enter where they give the right to read. */
+  /** Permission bits in octal, such as `0640`, instead of the source's. Directories also get the execute bit for each read bit. */
   mode?: string
   /** User and group, each a name or a number of the receiving machine. */
   owner?: string
@@ -18,7 +18,7 @@ export interface Placing {
   replace?: boolean
 }
 
-/** What a delivered file or directory itself is like at its source; what is in a directory is in its tree. */
+/** The attributes of the delivered file or directory itself at its source. Those of a directory's entries are in its tree. */
 export interface FileAttributes {
   /** Permission bits. */
   mode: number
@@ -28,25 +28,25 @@ export interface FileAttributes {
 
 /** How a content is to be written to a path of this machine. */
 export interface OutputRequest {
-  /** Replaces what is there: a file by a file, files of a directory one by one. */
+  /** Replaces existing files. In a directory they are replaced one by one. */
   overwrite?: boolean
   placing?: Placing
   attributes?: FileAttributes
-  /** Directories below one of which the destination must really lie; links are followed there. Anywhere when not given. */
+  /** The destination's real path must be below one of these directories, and links are followed there. If absent, it may be anywhere. */
   roots?: readonly string[]
-  /** Paths below the destination that stay as they are, with all that is in them: newer deliveries have put them there. */
+  /** Paths below the destination that stay untouched, with everything in them, because newer deliveries have written them. */
   spared?: readonly string[]
 }
 
-/** What became of the files of a destination; counts of files and symbolic links. */
+/** Counts of a destination's files and symbolic links, by outcome. */
 export interface PlacedFiles {
   /** New ones, and those that were replaced. */
   written: number
-  /** As the source has them already, and not touched. */
+  /** Already equal to the source's, and not touched. */
   unchanged: number
-  /** Of earlier deliveries (with `delete`: of anybody), and not in the source any more. */
+  /** No longer in the source. Only files of earlier deliveries are removed, unless `delete` is set. */
   removed: number
-  /** Of those written: ones that somebody had changed on this machine since the last delivery. */
+  /** The written files that had been changed on this machine since the last delivery. */
   changedHere: number
 }
 

@@ -1,9 +1,9 @@
-/** The name that a file gets where only its directory was asked for. */
+/** The name for a file when the request names only its directory. */
 import { pathToBytes } from '../core/lib/path-bytes.ts'
 
 const MAX_NAME_BYTES = 255
 
-/** A base name that can be created in a directory, made from what another node calls a content. */
+/** Turns another node's name for a content into a base name that is safe to create in a directory. */
 export function plainName(name: string): string {
   const last = name.split('/').findLast((part) => part !== '') ?? ''
   let plain = last.replaceAll('\0', '_')

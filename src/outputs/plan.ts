@@ -1,10 +1,10 @@
 /**
- * Compares what a content names with what is on the machine, and decides for each thing what is to be done. Nothing is written yet: what
- * cannot be done is refused here, with its reason.
+ * Compares the content's entries with the disk, and decides a step for each. Nothing is written yet. Impossible changes are refused here,
+ * with their reason.
  *
- * A name that the source has becomes what the source has. Two things of the machine are not given up for that: a directory with files that no
- * delivery put there, and whatever is neither file, directory nor link. Links of the machine that lead out of the destination are followed
- * below the roots, and else refused: somebody has put the file or directory elsewhere on purpose.
+ * The source's entry normally replaces any existing entry of the same name. There are two exceptions: a directory with files that no
+ * delivery wrote, and anything that is not a file, directory or link. The machine's own links that lead out of the destination are never
+ * replaced, because they were put there on purpose. They are followed if they stay below the roots, and refused otherwise.
  */
 import * as fs from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
@@ -27,7 +27,7 @@ const LOOKS_AT_A_TIME = 16
 const MAX_LINKS = 40
 const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 
-/** An entry with where its bytes begin; the destination itself has the path ''. */
+/** An entry with the offset of its bytes in the content. The destination itself has the path ''. */
 export interface PlannedEntry {
   readonly entry: TreeEntry
   readonly offset: number
@@ -77,7 +77,7 @@ export async function makePlan(job: Job, entries: readonly PlannedEntry[]): Prom
   return steps
 }
 
-/** Refuses two names of the content that the file system takes for one, where that is there already; else staging finds out. */
+/** Refuses two names of the content that the file system treats as one. This check needs an existing file; otherwise staging finds it. */
 async function checkSpellings(job: Job, steps: readonly Step[]): Promise<void> {
   const known = new Map<string, Step>()
   for (const step of steps) {
@@ -120,7 +120,10 @@ async function planOne(job: Job, planned: PlannedEntry, directory: Directory, pl
   return { ...makeNew(job, planned, place, found), isInTheWay, isChangedHere: known.length > 0 && ours === undefined }
 }
 
-/** Nobody who names a file by mistake wants a directory in its place, unless a delivery has put that file there. */
+/**
+ * Refuses a destination that may not be replaced. A directory replaces a file only if a delivery wrote that file, or with `replace`: naming
+ * the file was probably a mistake.
+ */
 function checkMayReplace(job: Job, { entry }: PlannedEntry, path: string, found: Look, isDelivered: boolean): void {
   if (!job.mayReplace) throw OutputFailure.refused({ code: 'dest-exists', params: { path } })
   if (found.kind !== 'file' || entry.kind !== 'directory' || isDelivered || job.placing.replace === true) return
@@ -129,7 +132,7 @@ function checkMayReplace(job: Job, { entry }: PlannedEntry, path: string, found:
 
 const NOUNS: Readonly<Record<TreeEntry['kind'], string>> = { file: 'file', directory: 'directory', symlink: 'symbolic link' }
 
-/** A step for what is not there, or gives way. */
+/** A step that creates an entry, in a free place or in place of `found`. */
 export function makeNew(job: Job, { entry, offset }: PlannedEntry, { home, below }: Place, found: Look | undefined): Step {
   const before = entry.kind === 'symlink' && found?.kind === 'symlink' ? found : undefined
   const rights = rightsFor(job.rights, entry.kind === 'directory' ? 'directory' : 'file', entry.mode, before)
@@ -138,7 +141,7 @@ export function makeNew(job: Job, { entry, offset }: PlannedEntry, { home, below
   return { entry, offset, home, below, action: 'make', rights, found, record, ...plain }
 }
 
-/** What an output of the same content that was interrupted had said of something that is there. */
+/** The mark that an interrupted output of the same content recorded for an existing entry. */
 function markOf({ before, source }: Job, ours: DeliveredEntry | undefined): Mark | undefined {
   return before?.isBegun === true && before.content === source.id ? ours?.mark : undefined
 }
@@ -153,8 +156,8 @@ function keepDirectory(job: Job, planned: PlannedEntry, place: Place, found: Loo
 }
 
 /**
- * The rights of a directory in the place of another one. The destination itself keeps its bits: sources are often made by `mktemp -d`, and
- * what everybody could enter must not close with a new version.
+ * The rights of a directory that replaces another one. The destination itself keeps its bits. Sources are often made by `mktemp -d`, and a
+ * new version must not close a directory that was open to all.
  */
 export function directoryRights({ rights }: Job, { path, mode }: TreeEntry, found: Look, delivered?: number): Rights {
   if (path === '') return rightsFor(rights, 'directory', found.mode, found, found.mode)
@@ -190,22 +193,23 @@ async function planFile(
   const hasBytes = rangeId !== undefined && ours?.rangeId === rangeId && isUntouched
   if (found.bytes === entry.bytes && (hasBytes || (await holds(directory, name, job, planned))))
     return { ...step, action: 'keep', isKnown: hasBytes && ours?.mode === entry.mode }
-  // Another file would not be seen where a mounted one comes from; and who may write a file but not its directory can't replace it.
+  // Write in place if the file is a mount point, where a new file would not reach the mount's source. Do the same if this user may write
+  // the file but not rename in its directory.
   const isFilled = job.mounts.has(join(directory.real, name)) || !(await mayRename(job, directory, place.home, found))
   try {
-    // A program is not opened for writing without need: whoever starts it at that moment would be told that it is busy.
+    // Avoid opening a program for writing: starting it at that moment would fail with ETXTBSY.
     if (!isFilled && (found.mode & 0o111) !== 0) await fs.promises.access(directory.at(name), fs.constants.W_OK)
     else await (await fs.promises.open(directory.at(name), O_RDWR | O_NOFOLLOW | O_NONBLOCK)).close()
   } catch (error) {
     if (errnoName(error) === 'EPERM')
       throw notWritable(join(directory.real, name), 'it is protected from changes (lsattr shows how)', error)
-    // A program that runs, or a file that nobody may write to, can be replaced.
+    // A running program or a read-only file can still be replaced by a rename.
     if (isFilled) throw error
   }
   return isFilled ? { ...step, action: 'fill' } : step
 }
 
-/** Whether this user may give a file's name to another one. In a directory like /tmp only the owner may. */
+/** Whether this user may replace the file by a rename. In a sticky directory like /tmp, only the owner may. */
 async function mayRename({ readOnly }: Job, directory: Directory, home: string, { uid }: Look): Promise<boolean> {
   if (!(await mayChange(directory, readOnly.isDelivered(home)))) return false
   const self = process.geteuid?.() ?? 0
@@ -223,12 +227,12 @@ async function holds(directory: Directory, name: string, { source }: Job, { entr
       await handle.close()
     }
   } catch (error) {
-    if (errnoName(error) === 'EACCES') return false // to be replaced unread
+    if (errnoName(error) === 'EACCES') return false // an unreadable file is replaced
     throw error
   }
 }
 
-/** Refuses to give up a directory for a file or link unless deliveries have put there all that is in it. */
+/** Refuses to replace a directory with a file or link, unless deliveries wrote everything in it. */
 async function checkCanGo(job: Job, { entry }: PlannedEntry, parent: Directory, name: string, found: Look): Promise<void> {
   const path = join(parent.real, name)
   const staying = await findStaying(parent, name, found, mayGoWith(job, entry.path, path))
@@ -239,7 +243,10 @@ async function checkCanGo(job: Job, { entry }: PlannedEntry, parent: Directory, 
   )
 }
 
-/** What may go when the source has no such directory: what deliveries put there, and with `delete` all but mounts and the agent's own. */
+/**
+ * Decides which entries of a directory may be removed when the source lacks it. Delivered entries may go. With `delete`, everything may go
+ * except mounts and the agent's own files.
+ */
 export function mayGoWith(job: Job, entryPath: string, path: string): MayGo {
   return async (inside, found) => {
     const below = `${entryPath}${inside.slice(path.length)}`
@@ -251,7 +258,7 @@ export function mayGoWith(job: Job, entryPath: string, path: string): MayGo {
   }
 }
 
-/** What a link of the machine stands for; undefined where the link itself gives way, since it leads to what is delivered too. */
+/** The step for the target of one of the machine's links. Undefined if the link leads into the destination: it is then replaced. */
 async function behindLink(job: Job, planned: PlannedEntry, directory: Directory, name: string): Promise<Step | undefined> {
   const { entry } = planned
   const path = join(directory.real, name)
@@ -267,14 +274,17 @@ async function behindLink(job: Job, planned: PlannedEntry, directory: Directory,
     }
     if (end.found?.kind !== 'directory') throw notWritable(path, 'there is a link that leads to no directory')
     job.directories.follow(pathIn(job, entry.path))
-    const place = { home: '', below: '' } // never used: it is there, and stays as it is
+    const place = { home: '', below: '' } // never used: the directory exists and stays as it is
     return { ...makeNew(job, planned, place, end.found), action: 'keep', rights: asFound(end.found), record: { kind: 'entered', mode: 0 } }
   } finally {
     await end.directory.close()
   }
 }
 
-/** Where a name leads that may be a link; the directory there is opened, below a root, and has to be closed. With `mayBeRoot` a link may lead to a root itself. */
+/**
+ * Follows a name through any links. The returned directory is open and below a root, and the caller must close it. With `mayBeRoot`, a link
+ * may lead to a root itself.
+ */
 export async function followLinks(
   start: Directory,
   startName: string,

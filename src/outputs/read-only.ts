@@ -1,6 +1,6 @@
 /**
- * Directories that were delivered without the right to write, and that this user owns: while an output works in them they have it. Root
- * needs no such right, and a directory that the machine itself has protected stays so.
+ * Makes read-only directories writable while an output works in them. This applies only to directories that were delivered and that this
+ * user owns. Root does not need it, and a directory that the machine itself has protected stays protected.
  */
 import * as fs from 'node:fs'
 import type { Delivered } from './delivered.ts'
@@ -19,25 +19,25 @@ export async function mayChange(directory: Directory, isDelivered: boolean): Pro
   }
 }
 
-/** The directories that one output has given the right to write. */
+/** The directories that one output has made writable. */
 export class ReadOnly {
   readonly #name: string
   readonly #before: Delivered | undefined
   readonly #modes: Map<string, number> = new Map()
 
-  /** `name` is that of the destination in the directory that holds it. */
+  /** `name` is the destination's name in its parent. */
   constructor(name: string, before: Delivered | undefined) {
     this.#name = name
     this.#before = before
   }
 
-  /** Whether a delivery made a directory, by its path below the one that holds the destination. */
+  /** Whether a delivery made this directory. `home` is relative to the destination's parent. */
   isDelivered(home: string): boolean {
     const path = home === this.#name ? '' : home.slice(this.#name.length + 1)
     return home !== '' && !home.startsWith('/') && (this.#before?.entries.get(path)?.some(({ kind }) => kind === 'directory') ?? false)
   }
 
-  /** Lets this user change what is in a directory. */
+  /** Makes a directory writable for this user. */
   async open(home: string, directory: Directory): Promise<void> {
     if (process.geteuid?.() === 0 || this.#modes.has(home) || !this.isDelivered(home)) return
     const { mode, uid } = await fs.promises.stat(directory.at('.'))
@@ -46,10 +46,10 @@ export class ReadOnly {
     this.#modes.set(home, mode & 0o7777)
   }
 
-  /** Takes the right away again, also after a failure. */
+  /** Restores the original modes. Also called after a failure. */
   async close(directories: Directories): Promise<void> {
     for (const [home, mode] of this.#modes) {
-      // One that is gone has no rights.
+      // The directory may be gone by now.
       await directories.in(home, (directory) => fs.promises.chmod(directory.at('.'), mode)).catch(() => undefined)
     }
     this.#modes.clear()

@@ -1,14 +1,14 @@
-/** Taking things away, without ever leaving the directory that was opened or entering another file system. */
+/** Removes files and directories, without ever leaving the opened directory or entering another file system. */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { namesIn, type Directory, type NativePath } from './directory.ts'
 import { errnoName } from './failures.ts'
 import { lookAt, type Look } from './look.ts'
 
-/** Whether a thing may go; its path is the real one. What is in a directory is asked for by itself. */
+/** Whether an entry, given by its real path, may be removed. A directory's entries are asked about separately. */
 export type MayGo = (path: string, found: Look) => Promise<boolean>
 
-/** The first thing under a name that has to stay; undefined when all may go. */
+/** The first entry at or below a name that must stay; undefined if all may go. */
 export async function findStaying(parent: Directory, name: string, found: Look, mayGo: MayGo): Promise<string | undefined> {
   const path = join(parent.real, name)
   if (!(await mayGo(path, found))) return path
@@ -22,7 +22,10 @@ export async function findStaying(parent: Directory, name: string, found: Look, 
   })
 }
 
-/** Removes what lies under a name and may go; a directory in which something stays, stays. Gives how many files and links are gone. */
+/**
+ * Removes the entries at or below a name that may go. A directory stays if anything in it stays. Returns how many files and links were
+ * removed.
+ */
 export async function remove(parent: Directory, name: string, found: Look, mayGo: MayGo): Promise<number> {
   if (!(await mayGo(join(parent.real, name), found))) return 0
   if (found.kind !== 'directory') {
@@ -60,8 +63,8 @@ export async function removeIfEmpty(parent: Directory, name: string): Promise<vo
 }
 
 /**
- * Removes a file or a directory with all that is in it, for things that nobody else has; true when nothing is left. Directories without
- * the right to write are given it first, as far as this user may.
+ * Removes a private file or directory tree, and returns whether it is all gone. Read-only directories are made writable first, as far as
+ * this user may.
  */
 export async function removeTree(path: NativePath): Promise<boolean> {
   try {
@@ -86,7 +89,7 @@ async function openUpAll(path: string): Promise<void> {
     if (entry.isDirectory()) await openUpAll(join(path, entry.name))
 }
 
-/** Lets this user remove what is in a directory that it owns. */
+/** Makes a directory that this user owns writable, so that its entries can be removed. */
 async function openUp(directory: Directory, found: Look): Promise<void> {
   if ((found.mode & 0o700) === 0o700 || process.geteuid?.() !== found.uid) return
   await fs.promises.chmod(directory.at(''), found.mode | 0o700)

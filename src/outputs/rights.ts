@@ -1,6 +1,6 @@
 /**
- * Whose a written file is and who may do what with it: what the order says, else what the machine had decided for the file that was
- * there, else what the source has.
+ * Decides the owner and permissions of a written file. The order takes precedence, then the settings of the file that is replaced, then the
+ * source's.
  */
 import * as fs from 'node:fs'
 import { findAccount } from './accounts.ts'
@@ -13,7 +13,7 @@ import type { Placing } from './placing.ts'
 const READ = 0o444
 const EXECUTE = 0o111
 
-/** What the order says of rights, in numbers of this machine. */
+/** The rights that the order asks for, with this machine's user and group ids. */
 export interface OrderedRights {
   readonly mode: number | undefined
   readonly uid: number | undefined
@@ -22,7 +22,7 @@ export interface OrderedRights {
   readonly umask: number
 }
 
-/** Finds users and groups. Refuses names that this machine doesn't know, saying so of `path`. */
+/** Resolves the ordered user and group. An unknown name gives an error about `path`. */
 export async function orderedRights(placing: Placing, umask: number, path: string): Promise<OrderedRights> {
   const find = async (database: 'passwd' | 'group', name: string | undefined, noun: string): Promise<number | undefined> => {
     if (name === undefined) return undefined
@@ -41,17 +41,17 @@ export async function orderedRights(placing: Placing, umask: number, path: strin
 /** The rights that one file or directory is to have. */
 export interface Rights {
   readonly mode: number
-  /** Undefined where whoever writes it, or the directory above it, decides. */
+  /** Undefined if the writing user or the parent directory decides. */
   readonly uid: number | undefined
   readonly gid: number | undefined
-  /** What of it was asked for: if that cannot be given, it is an error. */
+  /** Whether the order asked for the mode, and for the owner. Failing to set an ordered value is an error. */
   readonly isModeOrdered: boolean
   readonly isOwnerOrdered: boolean
 }
 
 /**
- * The rights of something whose source has the bits `mode`, and that replaces `found`; `delivered` are the bits that the source had
- * when it was delivered before.
+ * The rights of an entry that has the bits `mode` at the source and replaces `found`. `delivered` are the source's bits at the previous
+ * delivery.
  */
 export function rightsFor(
   ordered: OrderedRights,
@@ -71,14 +71,14 @@ export function rightsFor(
 }
 
 /**
- * The bits that a replaced file keeps. The machine decides who may read and write it; the source can only take rights away: those
- * that it has taken away since the last delivery, and, where none is known, all of a class that it doesn't let read. What is
- * executable at the source can be executed by those who may read it.
+ * The bits that a replaced file keeps. The machine decides who may read and write it, and the source can only take rights away. It takes
+ * away the bits that it has lost since the last delivery. If no earlier delivery is known, a class that may not read at the source loses
+ * all its bits. A file that is executable at the source becomes executable for the classes that may read it.
  */
 export function keptMode(source: number, found: number, delivered?: number): number {
   const taken = delivered === undefined ? 0o777 & ~source & READ : delivered & ~source
   const given = (delivered === undefined ? source : source & ~delivered) & EXECUTE
-  // Who may not read any more may not write or execute either. That the owner can read stays.
+  // A class that loses the right to read also loses write and execute. The owner can always still read.
   const mode = found & ~(classBits(taken) | (taken & 0o377))
   return mode | (given & ((mode & READ) >> 2))
 }
@@ -88,14 +88,14 @@ function classBits(taken: number): number {
   return (taken & 0o040 ? 0o070 : 0) | (taken & 0o004 ? 0o007 : 0)
 }
 
-/** A mode for files as one for directories: who may read may enter. */
+/** Turns a file mode into a directory mode: each class that may read may also enter. */
 function enterable(mode: number): number {
   return mode | ((mode & READ) >> 2)
 }
 
 /**
- * Gives an opened file or directory its rights, and with `copyFrom` the extended attributes of the file that it replaces. One that is not root
- * gives what it may, and never more than was meant.
+ * Sets the rights of an open file or directory. With `copyFrom`, it also copies the extended attributes of the replaced file. A user other
+ * than root sets as much as it may, and never grants more than was meant.
  */
 export function setRights(fd: number, rights: Rights, copyFrom?: NativePath): void {
   const now = fs.fstatSync(fd)
@@ -103,7 +103,7 @@ export function setRights(fd: number, rights: Rights, copyFrom?: NativePath): vo
   const gid = rights.gid ?? now.gid
   const isOwned = (uid === now.uid && gid === now.gid) || isDone(() => fs.fchownSync(fd, uid, gid), rights.isOwnerOrdered)
   const hasGroup = isOwned || gid === now.gid || isDone(() => fs.fchownSync(fd, now.uid, gid), false)
-  // After the owner, for a change of owner takes capabilities away; before the mode, which limits an access control list.
+  // After the owner, because chown drops capabilities. Before the mode, which limits an access control list.
   if (copyFrom !== undefined) copyExtendedAttributes(copyFrom, fd)
   // The set-gid bit of a directory comes from the one above and hands the group down.
   const inherited = now.isDirectory() ? now.mode & 0o2000 : 0
@@ -112,8 +112,8 @@ export function setRights(fd: number, rights: Rights, copyFrom?: NativePath): vo
 }
 
 /**
- * Gives an opened file that was made elsewhere what its new directory hands down: group, access control list, label. `model` is a file that
- * was made there.
+ * Gives an open file that was made elsewhere the group, access control list and label that its new directory hands down. `model` is a file
+ * that was made in that directory.
  */
 export function inherit(fd: number, model: NativePath): void {
   const [now, { gid }] = [fs.fstatSync(fd), fs.lstatSync(model)]
@@ -128,7 +128,7 @@ export function setOwnerOfLink(path: NativePath, { uid, gid, isOwnerOrdered }: R
   isDone(() => fs.lchownSync(path, uid ?? now.uid, gid ?? now.gid), isOwnerOrdered)
 }
 
-/** Sets when an opened file was changed last, in microseconds since 1970; now unless given. Only its owner may. */
+/** Sets the mtime of an open file, in microseconds since 1970; by default to now. Only the file's owner may do this. */
 export function setTime(fd: number, modifiedAtUs: number | undefined): void {
   const now = Date.now() / 1000
   isDone(() => fs.futimesSync(fd, now, modifiedAtUs === undefined ? now : modifiedAtUs / 1e6), false)
@@ -139,7 +139,7 @@ export function setTimeAt(path: NativePath, modifiedAtUs: number): void {
   isDone(() => fs.lutimesSync(path, Date.now() / 1000, modifiedAtUs / 1e6), false)
 }
 
-/** Does what some users may not, and some file systems cannot; with `isOrdered` that is an error. */
+/** Tries a change that some users or file systems cannot make, and returns whether it worked. With `isOrdered`, a failure is an error. */
 function isDone(change: () => void, isOrdered: boolean): boolean {
   try {
     change()
@@ -150,7 +150,7 @@ function isDone(change: () => void, isOrdered: boolean): boolean {
   }
 }
 
-/** What was meant for a group that the file cannot have is not given to another: that one gets what everybody has. */
+/** The mode for a file that cannot have its intended group. Its actual group gets only the rights of all other users. */
 function withoutGroup(mode: number): number {
   return (mode & 0o707) | ((mode & 0o007) << 3)
 }

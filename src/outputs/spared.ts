@@ -1,4 +1,4 @@
-/** What an output leaves as it is, with all that is in it: newer deliveries have put it there. */
+/** Spared paths: an output leaves them untouched, with everything in them, because newer deliveries have written them. */
 import type { Delivered } from './delivered.ts'
 import type { PlannedEntry } from './plan.ts'
 
@@ -7,7 +7,7 @@ export function isSpared(spared: readonly string[], path: string): boolean {
   return spared.some((one) => isWithin(path, one))
 }
 
-/** The entries without what is spared, and without files that would take the place of a directory on the way there. */
+/** The entries without the spared ones, and without files that would replace a directory on the way to a spared path. */
 export function withoutSpared(entries: PlannedEntry[], spared: readonly string[]): PlannedEntry[] {
   if (spared.length === 0) return entries
   return entries.filter(
@@ -15,7 +15,7 @@ export function withoutSpared(entries: PlannedEntry[], spared: readonly string[]
   )
 }
 
-/** What earlier deliveries put there and may be taken away. */
+/** The record of earlier deliveries without the spared paths, so that these are never removed. */
 export function deliveredButSpared(before: Delivered | undefined, spared: readonly string[]): Delivered | undefined {
   if (before === undefined || spared.length === 0) return before
   return { ...before, entries: new Map([...before.entries].filter(([path]) => !isSpared(spared, path))) }

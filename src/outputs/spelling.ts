@@ -1,16 +1,16 @@
 /**
- * Names that some file systems take for one: `README` and `readme`, or two ways to write an accented letter. Inodes don't tell, since some of
- * these file systems make them up for each name; their lists of names do.
+ * Detects names that a file system treats as one: `README` and `readme`, or two encodings of an accented letter. Inode numbers do not show
+ * this, because some of these file systems invent one for each name. The directory listing does.
  */
 import { namesIn, type Directory } from './directory.ts'
 import { lookAt } from './look.ts'
 
-/** A path as it is for a file system that knows neither case nor how letters are put together. */
+/** A path as seen by a file system that ignores case and Unicode normalisation. */
 export function foldedPath(path: string): string {
   return path.normalize('NFC').toLowerCase()
 }
 
-/** The name that the one thing has which is found under both names; undefined where they are two, or one of them is not there. */
+/** If both names lead to the same entry, its name in the listing. Undefined if they are two entries or one is missing. */
 export async function findOneName(directory: Directory, name: string, other: string): Promise<string | undefined> {
   const listed = await namesIn(directory.at('.'))
   if (listed.includes(name) && listed.includes(other)) return undefined

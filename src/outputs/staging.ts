@@ -1,10 +1,11 @@
 /**
- * Makes what a plan says aside of its places: whole, synced, with its rights, and not to be seen. In each directory that gets something
- * there is one of ours meanwhile, `.polycast-XXXXXXXX`, open to nobody else, in which the new things have their final names. So they are on
- * the right disk, inherit what that directory hands down (group, default access control list, labels), and a name that the file system
- * refuses, or takes for another one, is found out before anything has changed.
+ * Writes the new entries of a plan out of sight: whole, synced and with their rights. Each directory that gets new entries has a temporary
+ * private subdirectory, `.polycast-XXXXXXXX`, in which they already have their final names.
  *
- * Files are written from the content's last to its first, and the source is told of each: it may cut its own copy from the end.
+ * So the entries are on the right disk, and inherit the directory's group, default access control list and labels. A name that the file
+ * system refuses, or treats as another one, shows up before anything has changed.
+ *
+ * Files are written from the content's last to its first. The source is told of each, so it can truncate its own copy from the end.
  */
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
@@ -26,15 +27,15 @@ const FILES_AT_A_TIME = 16
 const BATCH_BYTES = 4 * 1024 * 1024
 const BATCH_FILES = 1024
 
-/** Why an owner or rights that were asked for can't be given. */
+/** The reason given when the ordered owner or rights cannot be set. */
 export const NOT_TO_THEM = 'the user that runs the agent may not give files to that owner or group'
 
-/** What lies aside of one output's places. */
+/** The staged entries of one output. */
 export class Staging {
   readonly #job: Job
-  /** By home: the name of our directory in it. */
+  /** The name of the staging directory in each home. */
   readonly #asides: Map<string, string> = new Map()
-  /** All our directories, by the paths that the host remembers. */
+  /** All temporary directories, by the path that the host remembers. */
   readonly #opened: Map<string, { home: string; name: string }> = new Map()
   /** The stamps of the files that were made, by their steps. */
   readonly stamps: Map<Step, Stamp> = new Map()
@@ -43,12 +44,12 @@ export class Staging {
     this.#job = job
   }
 
-  /** Where a step's thing lies until it is renamed, as a path in its home. */
+  /** The path of a step's staged entry, relative to its home. */
   pathOf({ home, below }: Step): string {
     return join(this.#asides.get(home) ?? '', below)
   }
 
-  /** Opens our directory wherever something is to be made, so that what cannot be written to is found before the first byte is. */
+  /** Creates all staging directories, so that an unwritable place is found before the first byte is written. */
   async prepare(steps: readonly Step[]): Promise<void> {
     for (const { home, action, entry } of steps) {
       if (action !== 'make' || this.#asides.has(home)) continue
@@ -62,7 +63,7 @@ export class Staging {
     }
   }
 
-  /** Makes all that is to be made. */
+  /** Stages all entries with the action `make`. */
   async make(steps: readonly Step[]): Promise<void> {
     const made = steps.filter(({ action }) => action === 'make')
     for (const step of made) if (step.entry.kind === 'directory') await this.#in(step, (path) => this.#makeDirectory(path))
@@ -86,11 +87,11 @@ export class Staging {
     })
   }
 
-  /** Does something with an empty file that has what the directory of the step's place hands down; false where none can be made. */
+  /** Calls `work` with an empty file that has inherited the attributes of the step's directory. Returns false if none can be made. */
   async withModel(step: Step, work: (model: NativePath) => Promise<boolean>): Promise<boolean> {
     return this.#job.directories.in(step.home, async (directory) => {
       const path = directory.at(this.pathOf(step))
-      const handle = await fs.promises.open(path, 'wx', 0o600).catch(() => undefined) // the same fails, with its reason, when the file is made
+      const handle = await fs.promises.open(path, 'wx', 0o600).catch(() => undefined) // writing the real file will report the error
       if (handle === undefined) return false
       await handle.close()
       try {
@@ -117,15 +118,15 @@ export class Staging {
     })
   }
 
-  /** Makes a directory for something old that gives way, and gives its name. */
+  /** Creates a temporary directory for an old entry that is in the way, and returns its name. */
   openOld(home: string, directory: Directory): Promise<string> {
     return this.#open(home, directory, 'old-')
   }
 
-  /** Removes what is still aside, and our directories. */
+  /** Removes the temporary directories with everything left in them. */
   async clear(): Promise<void> {
     if (this.#opened.size === 0) return
-    // Of the old directories too: what was mounted in one since must not be emptied.
+    // Read the mounts again: one may have appeared in an old directory since, and it must not be emptied.
     const mounts = await Mounts.read()
     for (const [path, { home, name }] of this.#opened) {
       const isGone = await this.#job.directories.in(home, (directory) => isRemoved(directory, name, mounts)).catch(() => false)
@@ -145,7 +146,7 @@ export class Staging {
     return name
   }
 
-  /** An owner that this user cannot give is no reason to write anything. */
+  /** Fails before anything is written if this user cannot set the ordered owner. */
   async #tryOwner(directory: Directory, name: string): Promise<void> {
     const { uid, gid } = this.#job.rights
     if (uid === undefined && gid === undefined) return
@@ -210,7 +211,7 @@ export class Staging {
   }
 }
 
-/** What a file system refuses in an empty directory that nobody else knows. */
+/** Explains an error that occurred in an empty private directory, where only the file system can be the cause. */
 function whyNot(errno: string, kind: TreeEntry['kind']): string | undefined {
   if (errno === 'EEXIST') return TAKEN_FOR_ANOTHER
   if (['ENOENT', 'EINVAL', 'EILSEQ', 'ENAMETOOLONG'].includes(errno)) return 'its file system allows no such name'
@@ -224,18 +225,18 @@ async function isRemoved(directory: Directory, name: string, mounts: Mounts): Pr
   return (await lookAt(directory.at(name))) === undefined
 }
 
-/** The source, or the bytes of small files that follow each other in it, read at once. */
+/** A reader for a batch. Neighbouring small files are read from the source at once. */
 async function readTogether(source: ByteReader, batch: readonly Step[]): Promise<ByteReader> {
   const made = batch.filter(({ action, entry }) => action === 'make' && entry.bytes > 0)
   const [last, first] = [made[0], made.at(-1)]
   if (first === undefined || last === undefined || first === last) return source
   const length = last.offset + last.entry.bytes - first.offset
-  if (length > BATCH_BYTES) return source // there are others between them, which stay as they are
+  if (length > BATCH_BYTES) return source // unchanged files lie between them
   const bytes = await source.readBytes(first.offset, length)
   return { readBytes: (offset, wanted) => Promise.resolve(bytes.subarray(offset - first.offset, offset - first.offset + wanted)) }
 }
 
-/** Gives a written file its rights and its times: with `times` those of the source, else it is as new as it is here. */
+/** Sets a written file's rights and mtime. With `times` it gets the source's mtime, otherwise the current time. */
 export function setAttributes({ placing }: Job, step: Step, fd: number, home: Directory): void {
   const replaces = step.action === 'make' && step.found?.kind === 'file' && !step.below.includes('/')
   setRights(fd, step.rights, replaces ? home.at(step.below) : undefined)
@@ -243,7 +244,7 @@ export function setAttributes({ placing }: Job, step: Step, fd: number, home: Di
   if (wantedUs !== undefined || step.action === 'make') setTime(fd, wantedUs)
 }
 
-/** Syncs a new directory and gives it its rights; who is not root can only rename a directory that it may write to. */
+/** Syncs a new directory and sets its rights. It stays writable until it is renamed, because users other than root need that. */
 async function finishDirectory(path: NativePath, step: Step): Promise<void> {
   const handle = await fs.promises.open(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY)
   try {
@@ -258,6 +259,6 @@ async function syncDirectory(handle: fs.promises.FileHandle): Promise<void> {
   try {
     await handle.sync()
   } catch (error) {
-    if (!['EINVAL', 'ENOTSUP', 'EOPNOTSUPP'].includes(errnoName(error) ?? '')) throw error // some file systems have no such call for directories
+    if (!['EINVAL', 'ENOTSUP', 'EOPNOTSUPP'].includes(errnoName(error) ?? '')) throw error // some file systems cannot sync directories
   }
 }

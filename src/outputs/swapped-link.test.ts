@@ -1,4 +1,4 @@
-/** A directory that is swapped for a link after it was checked, and before it is written to, leads nowhere. */
+/** A directory that is swapped for a link between the check and the write must not redirect the output. */
 import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -22,7 +22,7 @@ for (const { what, source, dest, swapped } of CASES) {
       fs.writeFileSync(join(top, 'site/sub/f'), 'before')
     }
     const host = new SampleHost(temporaryDirectory(context))
-    // The host hears of a name aside after the checks, and before anything is written.
+    // `begin` is called after the checks and before anything is written.
     host.begin = () => {
       if (!fs.existsSync(join(root, 'moved'))) {
         fs.renameSync(join(root, swapped), join(root, 'moved'))

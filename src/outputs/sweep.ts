@@ -1,9 +1,9 @@
 /**
- * What has to go once all that a content names is in place: what earlier deliveries put there and the content lacks, and with `delete` whatever
- * else it lacks.
+ * Removes stale entries once the content is in place: those that earlier deliveries wrote and the content lacks. With `delete`, it removes
+ * everything that the content lacks.
  *
- * Where a file system takes two names for one (spelling.ts), a file that was renamed at the source from one to the other is found under its
- * old name, too. It gets the new one, and stays.
+ * A file system may treat two names as one (spelling.ts). A file that was renamed from one to the other at the source is then still found
+ * under its old name. It is not removed, but gets the new name.
  */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -16,13 +16,13 @@ import { mayGoWith } from './plan.ts'
 import { remove, removeIfEmpty } from './removal.ts'
 import { findOneName, foldedPath } from './spelling.ts'
 
-/** What earlier deliveries put there and the content doesn't name. */
+/** The entries of earlier deliveries that the content does not name. */
 export function findStale({ before }: Job, steps: readonly Step[]): [path: string, entries: readonly DeliveredEntry[]][] {
   const named = new Set(steps.map(({ entry }) => entry.path))
   return [...(before?.entries ?? [])].filter(([path]) => !named.has(path))
 }
 
-/** Takes away what has to go of one output. */
+/** Removes the stale entries of one output. */
 export class Sweep {
   /** Files and links that are gone. */
   removed = 0
@@ -30,7 +30,7 @@ export class Sweep {
   readonly homes: Set<string> = new Set()
   readonly #job: Job
   readonly #steps: readonly Step[]
-  /** Paths that the content names, by how a file system may know them. */
+  /** The content's paths, keyed by their folded form. */
   #named: Map<string, string> | undefined
 
   constructor(job: Job, steps: readonly Step[]) {
@@ -55,7 +55,7 @@ export class Sweep {
     else if (kept > 0) host.tell({ what: 'kept', path: shownPath(this.#job, ''), files: kept })
   }
 
-  /** Removes something that a delivery put there and nobody has changed since. */
+  /** Removes a delivered entry, unless it was changed since. */
   async #removeDelivered(
     parent: Directory,
     name: string,
@@ -75,12 +75,12 @@ export class Sweep {
       await fs.promises.unlink(parent.at(name))
       return 'removed'
     } catch (error) {
-      if (errnoName(error) === 'EPERM' || errnoName(error) === 'EBUSY') return 'kept' // the machine holds on to it: chattr(1), or a mount
+      if (errnoName(error) === 'EPERM' || errnoName(error) === 'EBUSY') return 'kept' // protected by chattr(1), or a mount point
       throw error
     }
   }
 
-  /** Removes everything that the content lacks from the directories that it names, but for what is mounted there and what lies behind links. */
+  /** Removes everything that the content lacks from its directories. Mounts, and directories behind links, are left alone. */
   async #removeOthers(): Promise<void> {
     const named = new Set(this.#steps.map(({ entry }) => entry.path))
     for (const { entry, action, record } of this.#steps) {
@@ -99,7 +99,7 @@ export class Sweep {
     }
   }
 
-  /** Whether this is something that the content names, found by another spelling; then it is spelt as in the content from now on. */
+  /** Whether `path` is an entry of the content under another spelling. If so, it is renamed to the content's spelling. */
   async #isNamed(path: string): Promise<boolean> {
     this.#named ??= new Map(this.#steps.map(({ entry }) => [foldedPath(entry.path), entry.path]))
     const named = this.#named.get(foldedPath(path))?.split('/')
@@ -114,13 +114,13 @@ export class Sweep {
         return listed !== undefined
       })
       if (!isOne) return false
-      await this.#job.directories.close() // one that was opened by its old name may be gone for the file system
+      await this.#job.directories.close() // a directory opened by its old name may be stale now
     }
     return true
   }
 }
 
-/** A directory on the way that is gone, or is something else now, took the file along. */
+/** Treats a missing or replaced parent directory as "the file is gone", and rethrows other errors. */
 export function goneOrThrow(error: unknown): 'gone' {
   const errno = errnoName(error)
   if (errno === 'ENOENT' || errno === 'ENOTDIR' || errno === 'ELOOP') return 'gone'

@@ -1,4 +1,4 @@
-/** Finds out how long the tree is that a directory's content begins with, for those who have its bytes alone. */
+/** Finds the length of the tree at the start of a directory's content, for callers that have the bytes but no manifest. */
 import { treeLength } from '../core/content/tree.ts'
 import type { ByteReader } from './bytes.ts'
 
@@ -6,7 +6,7 @@ export { TREE_MEDIA_TYPE } from '../core/content/tree.ts'
 
 const FIRST_BYTES = 64 * 1024
 
-/** Reads ever more of the beginning; all of the content where that is no tree, which the output refuses then. */
+/** Reads ever longer prefixes. If there is no valid tree it returns the whole length, and the output then refuses the content. */
 export async function findTreeBytes(source: ByteReader, totalBytes: number): Promise<number> {
   for (let bytes = FIRST_BYTES; ; bytes *= 4) {
     const length = treeLength(await source.readBytes(0, Math.min(bytes, totalBytes)))

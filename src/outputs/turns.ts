@@ -1,11 +1,11 @@
-/** Lets outputs to one place follow each other: to the same path, and to one below another's. */
+/** Serialises outputs to the same path, or to paths of which one is below the other. */
 import { isWithin } from './directory.ts'
 
-/** Paths that somebody works at. */
+/** The paths that outputs are working at. */
 export class Turns {
   readonly #taken: Set<{ path: string; ended: Promise<void> }> = new Set()
 
-  /** Does `work` once nobody who came before works at, above or below the path. */
+  /** Runs `work` after all earlier work at, above or below the path has ended. */
   async at<T>(path: string, work: () => Promise<T>): Promise<T> {
     const before = [...this.#taken].filter((other) => isWithin(other.path, path) || isWithin(path, other.path))
     const result = Promise.all(before.map(({ ended }) => ended)).then(work)

@@ -1,6 +1,6 @@
 /**
- * The plan for a directory that is replaced in one step: all of it is made anew, and the old one gives way with everything in it. How many
- * files go for good is said before.
+ * Plans a directory that is replaced in one step. All of it is written anew, and the old directory goes with everything in it. The number
+ * of files that will be lost is reported first.
  */
 import { join } from 'node:path'
 import type { TreeEntry } from '../core/content/tree.ts'
@@ -53,7 +53,7 @@ function planAnew(job: Job, planned: PlannedEntry, found: Look | undefined): Ste
   }
 }
 
-/** What has an entry's path in the old directory; nothing where that leads through something else than directories. */
+/** Looks up an entry's path in the old directory; undefined if the lookup fails. */
 async function lookBelow(old: Directory, { path }: TreeEntry): Promise<Look | undefined> {
   return lookAt(old.at(path)).catch(() => undefined)
 }

@@ -1,6 +1,6 @@
 /**
- * Delivers one version of a directory and kills itself before one of the calls that change something on the disk, as a power cut or the
- * kernel's memory killer would. Prints how many there were when it came to its end.
+ * Delivers one version of a directory, and kills itself before a chosen call that changes the disk, as a power cut or the OOM killer would.
+ * If it gets to the end, it prints the number of such calls.
  */
 import * as fs from 'node:fs'
 import { writeOutput } from '../output.ts'

@@ -1,4 +1,4 @@
-/** Contents and hosts for the tests of outputs: bytes in memory, and what was asked of them. */
+/** Contents and hosts for the tests of outputs. They keep bytes in memory and record the calls made to them. */
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
@@ -21,11 +21,11 @@ export class SampleSource implements OutputSource {
   readonly id: string
   readonly totalBytes: number
   readonly treeBytes: number
-  /** Bytes that were read behind the tree. */
+  /** Bytes read after the tree. */
   readBytesCount: number = 0
-  /** What was told of places, in its order. */
+  /** The calls of `liesAt`, in order. */
   readonly places: { path: string; offset: number; bytes: number }[] = []
-  /** Called whenever a place is told. */
+  /** Called on each `liesAt`. */
   onPlace: (path: string) => void = () => undefined
   readonly #bytes: Uint8Array
 
@@ -97,7 +97,7 @@ export function versionFiles(version: number): Files {
   return Object.fromEntries(names)
 }
 
-/** A host that remembers in memory what lies aside, and in a directory what was delivered. */
+/** A host that keeps the staging paths in memory and the delivery records in a directory. */
 export class SampleHost implements OutputHost {
   readonly asides: Set<string> = new Set()
   readonly events: OutputEvent[] = []
@@ -142,7 +142,7 @@ export function temporaryDirectory(context: TestContext): string {
   return path
 }
 
-/** Mounts with the arguments of mount(8), at a path in such a directory; false, and the test skipped with a word, where that cannot be. */
+/** Mounts at a path in a temporary directory, with the arguments of mount(8). If that fails, it skips the test loudly and returns false. */
 export function mount(context: TestContext, point: string, ...args: string[]): boolean {
   const { status, stderr, error } = spawnSync('mount', [...args, point], { encoding: 'utf8' })
   if (status === 0) return mountPoints.push(point) > 0
