@@ -26,7 +26,7 @@ export interface HostileOptions {
   /** An address of this machine that no agent has. */
   readonly address: string
   readonly malice: Malice
-  /** Of the content's swarm, hex. */
+  /** The content's swarm id in hex. */
   readonly swarmId: string
   readonly totalBytes: number
   /** `host:port` of the tracker's swarm port. */

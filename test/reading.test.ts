@@ -22,7 +22,7 @@ async function arriving(t: TestContext): Promise<Arriving> {
   const sender = await cluster.start('n1', { flags: ['--upload-rate', '2MB'] })
   const receiver = await cluster.start('n2', { join: [sender] })
   await cluster.acquainted(sender, receiver)
-  // As text, for the output of a command is read as such.
+  // The bytes are text, because a command's output is read as text.
   const bytes = Buffer.from(randomBytes(BYTES / 2).toString('hex'))
   const file = await cluster.file('release', bytes)
   const ordered = await sender.cli('send', file, '--to', 'all', '--dest', 'release', '--detach', '--json')

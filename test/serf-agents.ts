@@ -44,7 +44,7 @@ export interface SerfStart {
 export interface Heard {
   /** `member-join`, `member-failed` …, `user`, `query`. */
   readonly kind: string
-  /** Of the member, the event or the query. */
+  /** The name of the member, the event or the query. */
   readonly name: string
   /** Payload. */
   readonly text: string

@@ -4,7 +4,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import type { TestContext } from 'node:test'
 import { MAIN, until, watchCli, type Agent, type RunningCli } from './cluster.ts'
 
-/** No script of a test takes so long, s. */
+/** The time limit of a script. */
 const LIMIT_SECONDS = 150
 
 /** Runs a script in which `polycast` speaks with the agent. All its processes end with the test, or by `kill`. */

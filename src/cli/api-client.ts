@@ -61,7 +61,7 @@ export class ApiClient {
     this.#end = signal
   }
 
-  /** A request that is answered with one JSON document. Errors: api-unreachable, and what the agent answers. */
+  /** A request that is answered with one JSON document. Errors: api-unreachable, and those that the agent answers. */
   async json<T>(method: string, path: string, request: Request = {}): Promise<T> {
     const response = await this.#open(method, path, request)
     return JSON.parse(await readText(response)) as T
@@ -91,7 +91,7 @@ export class ApiClient {
     }
   }
 
-  /** A request that is answered with bytes. Errors: api-unreachable, and what the agent answers. */
+  /** A request that is answered with bytes. Errors: api-unreachable, and those that the agent answers. */
   async bytes(path: string, request: Request = {}): Promise<IncomingMessage> {
     return this.#open('GET', path, request)
   }

@@ -16,7 +16,7 @@ export interface TerminalStream {
 const REDRAW_MS = 80
 const ERASE_BELOW = '\u001B[J'
 
-/** Redrawn lines at the end of what was printed. */
+/** Lines that are redrawn below the printed text. */
 export class LiveLines {
   readonly #stream: TerminalStream
   readonly #now: () => number

@@ -22,9 +22,9 @@ export interface LanOptions {
   readonly prefix: string
   /** h0 to h(hosts − 1). */
   readonly hosts: number
-  /** Of each host's link, both ways; `none`, the default, is unshaped. */
+  /** The rate of each host's link, both ways. `none`, the default, is unshaped. */
   readonly rate?: string
-  /** Of all links and the switch; 1500 by default. */
+  /** The MTU of all links and the switch. Default: 1500. */
   readonly mtuBytes?: number
   /** Buffer of each of the switch's ports, as time at the port's rate: 8 is 1 MB at 1gbit. */
   readonly portBufferMs?: number

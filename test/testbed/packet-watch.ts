@@ -13,7 +13,7 @@ export interface WatchAnswer {
   readonly seen: readonly string[]
 }
 
-/** Of packet(7) and socket(7). */
+/** Constants of packet(7) and socket(7). */
 const PACKET = { family: 17, raw: 3, everyProtocol: 0x0300, level: 1, forcedBuffer: 33 } as const
 const DONT_WAIT = 0x40
 const BUFFER_BYTES = 128 * 1024 * 1024

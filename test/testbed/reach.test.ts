@@ -87,7 +87,7 @@ test('who hears whom by multicast, and why not', async (t) => {
     lan.portMtu(1, 1500)
     lan.multicastFlood(2, false)
     const paths = ['h0<h1 1472+', 'h0<h2 8972+', 'h1<h0 1472+', 'h1<h2 1472+', 'h2<h0 0+', 'h2<h1 0+']
-    // Of IPv4 and of IPv6.
+    // Each finding comes once for IPv4 and once for IPv6.
     const codes = ['multicast-peers-deaf', 'multicast-mtu-mismatch', 'multicast-peers-deaf', 'multicast-mtu-mismatch']
     const [there, here] = await Promise.all([
       says('the faults, from afar', h0, paths, codes),

@@ -7,7 +7,7 @@ export class Sending {
   readonly dest: string
   readonly bytes: Buffer
   readonly result: Promise<CliResult>
-  /** Ends the command alone: it would wait for an agent that has gone. */
+  /** Ends only the command, which would otherwise wait for an agent that has gone. */
   readonly kill: RunningCli['kill']
 
   private constructor(dest: string, bytes: Buffer, { result, kill }: RunningCli) {
@@ -17,7 +17,7 @@ export class Sending {
     this.kill = kill
   }
 
-  /** Sends these bytes, or so many that nobody has yet. */
+  /** Sends these bytes, or this many new ones. */
   static async begin(cluster: Cluster, sender: Agent, dest: string, what: Buffer | number): Promise<Sending> {
     const bytes = typeof what === 'number' ? sampleBytes(`${cluster.directory}${dest}`, what) : what
     const command = sender.startCli('send', await cluster.file(dest, bytes), '--to', 'all', '--dest', dest, '--json')

@@ -7,7 +7,7 @@ import { addResults, notRun, verdict, type Context, type PartResult } from './pa
 /** The longest that one program may take, in milliseconds. */
 const PROGRAM_LIMIT_MS = 10 * 60_000
 
-/** The generated pages of docs/reference, and the bytes of the kernel, are what their generators write now. */
+/** Checks that the generated pages of docs/reference, and the bytes of the kernel, are up to date. */
 export async function checkDocs(context: Context): Promise<PartResult> {
   const pages = await runProgram(context, 'dist/tools/docs.js', ['--check'])
   return addResults([pages, await runProgram(context, 'dist/tools/kernel.js', ['--check'])])

@@ -12,7 +12,7 @@ export function retryAfter(headers: IncomingHttpHeaders): number | undefined {
   return Number.isNaN(until) ? undefined : Math.max(0, until - (Number.isNaN(now) ? Date.now() : now))
 }
 
-/** Resolves after so many milliseconds; rejects with `cancelled` when the signal is aborted. */
+/** Resolves after `ms`; rejects with `cancelled` when the signal is aborted. */
 export async function pause(ms: number, signal: AbortSignal): Promise<void> {
   await new Promise<void>((resolve, reject) => {
     if (signal.aborted) return reject(cancelledBy(signal))

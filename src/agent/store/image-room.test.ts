@@ -135,7 +135,7 @@ test('a store remembers which contents are of images, and gives room back where 
   const there = (): string[] => [sent, base, old, last].map(({ id }) => id).filter((id) => store.find(id) !== undefined)
   assert.equal(there().length, 4)
   assert.ok(store.imageBytes() > 900_000 && store.imageBytes() < store.usedBytes() - 300_000, `${store.imageBytes()} bytes`)
-  // Of 4 MiB, 1.2 MB and this file are taken. About 700 kB are free, and 840 kB should be.
+  // The disk has 4 MiB. With 1.2 MB and this file on it, about 700 kB are free, and 840 kB should be.
   await writeFile(join(directory, 'of others'), randomBytes('others', 2_200_000))
   await store.setLimits(limits)
   assert.deepEqual(there(), [sent.id, base.id, last.id])

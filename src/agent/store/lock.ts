@@ -50,7 +50,7 @@ const RESERVE_BYTES = 64 * 1024
 const MOST_LOCK_BYTES = 1024
 
 const TIMES: LockTimes = { heartbeatMs: 2_000, foreignMs: 7_000 }
-/** An untouched lock is old after so many heartbeats. */
+/** An untouched lock is old after this many heartbeats. */
 const OLD_HEARTBEATS = 30
 /** A half-written lock is whole after this time. */
 const WRITING_MS = 100

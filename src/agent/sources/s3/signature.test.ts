@@ -23,7 +23,7 @@ test('the presigned URL of the Amazon S3 API Reference', () => {
 const UNRESERVED = '-._~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'
 const TOKEN = '6e86291e8372ff2a2260956d9b8aae1d763fbf315fa00fa31553b73ebf194267'
 
-/** Of AWS's test suite for signature version 4: signatures in the query of a GET, whose path is not normalised. */
+/** From AWS's test suite for signature version 4: signatures in the query of a GET, whose path is not normalised. */
 const VECTORS: readonly (readonly [name: string, path: string, query: Query, signature: string])[] = [
   ['vanilla', '/', {}, 'e93c787ed7f371d5c6b165c1b38ede9550f4dce4144713e844b25b7192d3865d'],
   ['unreserved', `/${UNRESERVED}`, {}, '95968482db1b9e0fadef6efc1bd24689f77c77d9ef56919c96a28cc92e0d6005'],
