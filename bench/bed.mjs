@@ -30,7 +30,7 @@ export const cli = join(root, 'dist/cli/main.js')
 const TICKS_PER_SEC = 100
 /** Agents that know each other are left alone for this long. The wait repeats while the machine is busy, up to a limit per agent. */
 const ACQUAINTANCE_MS = 5000
-const ACQUAINTANCE_MOST_MS = 1500
+const ACQUAINTANCE_MAX_MS = 1500
 const BUSY_SHARE = 0.9
 /** How many agents are started at the same time. If a machine starts hundreds at once, none is ready for minutes. */
 const STARTED_TOGETHER = 64
@@ -177,7 +177,7 @@ export async function startAgents({ n, addresses, agents, ...options }) {
 
 /** Waits until the agents' start no longer keeps the machine busy. Hundreds of agents take minutes to get to know each other. */
 async function calm(agents) {
-  for (const endsAt = performance.now() + agents * ACQUAINTANCE_MOST_MS; ;) {
+  for (const endsAt = performance.now() + agents * ACQUAINTANCE_MAX_MS; ;) {
     const before = machineCpu()
     await new Promise((resolve) => setTimeout(resolve, ACQUAINTANCE_MS))
     if (performance.now() >= endsAt || machineShare(before, machineCpu()) < BUSY_SHARE) return

@@ -18,10 +18,10 @@ export interface SimOptions {
 }
 
 /** Above this loss hardly anything comes through, and the results mean nothing. */
-const MOST_LOSS = 0.9
-const MOST_IDLE_MS = 60 * 60_000
+const MAX_LOSS = 0.9
+const MAX_IDLE_MS = 60 * 60_000
 /** Clusters of one run: the product of the lists. */
-const MOST_CLUSTERS = 64
+const MAX_CLUSTERS = 64
 
 /** Runs the command; gives its exit code. */
 export async function sim(options: SimOptions): Promise<number> {
@@ -30,7 +30,7 @@ export async function sim(options: SimOptions): Promise<number> {
   const sizes = await numbers('--nodes', options.nodes, parseNodes)
   const losses = await numbers('--loss', options.loss, parseLoss)
   const idleMs = await parseIdle(options.idle)
-  if (sizes.length * losses.length > MOST_CLUSTERS) throw await wrong(`--nodes times --loss: at most ${MOST_CLUSTERS} clusters`)
+  if (sizes.length * losses.length > MAX_CLUSTERS) throw await wrong(`--nodes times --loss: at most ${MAX_CLUSTERS} clusters`)
   const live = new LiveLines(process.stderr)
   const results: Sizing[] = []
   for (const loss of losses) {
@@ -121,12 +121,12 @@ function parseNodes(text: string): number | string {
 function parseLoss(text: string): number | string {
   const match = /^(?<number>\d+(?:\.\d+)?)(?<percent>\s?%)?$/.exec(text)
   const share = match === null ? NaN : Number(match.groups!['number']) / (match.groups!['percent'] === undefined ? 1 : 100)
-  return share <= MOST_LOSS ? share : `write shares up to ${percent(MOST_LOSS)}, such as 1% or 0,0.01,0.1`
+  return share <= MAX_LOSS ? share : `write shares up to ${percent(MAX_LOSS)}, such as 1% or 0,0.01,0.1`
 }
 
 async function parseIdle(text: string): Promise<number> {
   const ms = await milliseconds('--idle', text)
-  if (ms < 1000 || ms > MOST_IDLE_MS) throw await wrong(`--idle ${text}: from 1s to 1h`)
+  if (ms < 1000 || ms > MAX_IDLE_MS) throw await wrong(`--idle ${text}: from 1s to 1h`)
   return ms
 }
 

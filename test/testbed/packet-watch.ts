@@ -17,7 +17,7 @@ export interface WatchAnswer {
 const PACKET = { family: 17, raw: 3, everyProtocol: 0x0300, level: 1, forcedBuffer: 33 } as const
 const DONT_WAIT = 0x40
 const BUFFER_BYTES = 128 * 1024 * 1024
-const MOST_KEPT_BYTES = 256 * 1024 * 1024
+const MAX_KEPT_BYTES = 256 * 1024 * 1024
 const LOOK_EVERY_MS = 5
 
 const program = (createRequire(import.meta.url)('koffi') as typeof Koffi).load(null)
@@ -45,7 +45,7 @@ const look = (): void => {
   for (;;) {
     const count = receive(socket, packet, packet.length, DONT_WAIT)
     if (count <= 0) return
-    if (bytes + count > MOST_KEPT_BYTES) throw new Error('more went over the interface than can be kept')
+    if (bytes + count > MAX_KEPT_BYTES) throw new Error('more went over the interface than can be kept')
     bytes += count
     packets.push(Buffer.from(packet.subarray(0, count)))
   }

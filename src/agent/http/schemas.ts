@@ -359,11 +359,11 @@ const s3: z.ZodType<S3Access> = named<S3Access>()(
   }),
 )
 /** The lowest rate, as for the option upload-rate. A slower relay is of no use to anybody. */
-const LEAST_RATE = 16_384
+const MIN_RATE_BYTES_PER_SEC = 16_384
 const rateBytesPerSec = z
   .number()
   .max(Number.MAX_SAFE_INTEGER)
-  .refine((rate) => rate === 0 || rate >= LEAST_RATE, `${LEAST_RATE} is the least, or 0 for no limit`)
+  .refine((rate) => rate === 0 || rate >= MIN_RATE_BYTES_PER_SEC, `${MIN_RATE_BYTES_PER_SEC} is the least, or 0 for no limit`)
   .describe('the most that any machine sends for it, bytes per second; 0 is no limit')
 export const orderId: z.ZodType<string> = z
   .string()

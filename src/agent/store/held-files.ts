@@ -5,23 +5,23 @@
 import { readFileSync } from 'node:fs'
 import { closeFile } from './files.ts'
 
-const LEAST_FILES = 256
-const MOST_FILES = 16_384
+const MIN_FILES = 256
+const MAX_FILES = 16_384
 /** The share of the limit on open files. The rest is for connections and other files. */
 const PART = 1 / 4
 
 /** Counts the files that are held open. */
 export class HeldFiles {
-  readonly #most: number
+  readonly #maxCount: number
   #count = 0
 
-  constructor(most: number = findMost()) {
-    this.#most = most
+  constructor(maxCount: number = findMaxCount()) {
+    this.#maxCount = maxCount
   }
 
   /** Counts `count` more files. Returns false, and counts nothing, if they exceed the limit. */
   take(count: number): boolean {
-    if (this.#count + count > this.#most) return false
+    if (this.#count + count > this.#maxCount) return false
     this.#count += count
     return true
   }
@@ -40,11 +40,11 @@ export class HeldFiles {
 
 export const heldFiles: HeldFiles = new HeldFiles()
 
-function findMost(): number {
+function findMaxCount(): number {
   try {
     const limit = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]
-    return Math.min(MOST_FILES, Math.max(LEAST_FILES, Math.floor(Number(limit ?? 0) * PART)))
+    return Math.min(MAX_FILES, Math.max(MIN_FILES, Math.floor(Number(limit ?? 0) * PART)))
   } catch {
-    return LEAST_FILES // not Linux
+    return MIN_FILES // not Linux
   }
 }

@@ -12,17 +12,17 @@ export class LastVersions {
   readonly #byPath: Map<string, readonly string[]>
   /** Content id → paths. */
   readonly #paths: Map<string, Set<string>> = new Map()
-  readonly #mostPaths: number
+  readonly #maxPaths: number
 
-  constructor(known: ReadonlyMap<string, readonly string[]> = new Map(), mostPaths: number = MAX_PATHS) {
+  constructor(known: ReadonlyMap<string, readonly string[]> = new Map(), maxPaths: number = MAX_PATHS) {
     this.#byPath = new Map(known)
-    this.#mostPaths = mostPaths
+    this.#maxPaths = maxPaths
     for (const [path, ids] of this.#byPath) this.#note(path, ids)
   }
 
   /** Whether the table is at its limit, so that the oldest paths are forgotten. */
   get isFull(): boolean {
-    return this.#byPath.size >= this.#mostPaths
+    return this.#byPath.size >= this.#maxPaths
   }
 
   /** Records that a content lies at a path now. Returns the ids of all contents that this affects, including its own. */
@@ -34,7 +34,7 @@ export class LastVersions {
     this.#note(path, now)
     const changed = new Set([contentId, ...before])
     const [oldest] = this.#byPath
-    if (oldest !== undefined && this.#byPath.size > this.#mostPaths) {
+    if (oldest !== undefined && this.#byPath.size > this.#maxPaths) {
       this.#forget(oldest[0])
       for (const id of oldest[1]) changed.add(id)
     }

@@ -47,7 +47,7 @@ export interface LockTimes {
 const RESERVE = 'reserve'
 const RESERVE_BYTES = 64 * 1024
 /** An upper bound on the size of a lock file. */
-const MOST_LOCK_BYTES = 1024
+const MAX_LOCK_BYTES = 1024
 
 const TIMES: LockTimes = { heartbeatMs: 2_000, foreignMs: 7_000 }
 /** An untouched lock is old after this many heartbeats. */
@@ -111,7 +111,7 @@ async function beat(path: string, self: Holder): Promise<boolean> {
   try {
     file = await fs.promises.open(path, 'r+')
     // `readFile` would ask for the length first: one more call to wait for, which wakes an idle agent.
-    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(MOST_LOCK_BYTES), 0, MOST_LOCK_BYTES, 0)
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(MAX_LOCK_BYTES), 0, MAX_LOCK_BYTES, 0)
     if (parseHolder(buffer.subarray(0, bytesRead))?.nonce !== self.nonce) return false
     await file.write(buffer, 0, bytesRead, 0)
     return true

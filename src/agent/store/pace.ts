@@ -11,8 +11,8 @@
  * lets the loop turn.
  */
 const SLOW_CALL_MS = 8
-const LEAST_CAUTION_MS = 50
-const MOST_CAUTION_MS = 6400
+const MIN_CAUTION_MS = 50
+const MAX_CAUTION_MS = 6400
 const TURN_BUDGET_MS = 5
 
 /** Decides for all calls of one thread. */
@@ -61,7 +61,7 @@ export class Pace {
 
   #wasSlow(begun: number, ended: number): void {
     const isAgain = begun - this.#asyncUntil <= this.#cautionMs
-    this.#cautionMs = isAgain ? Math.min(2 * this.#cautionMs, MOST_CAUTION_MS) : LEAST_CAUTION_MS
+    this.#cautionMs = isAgain ? Math.min(2 * this.#cautionMs, MAX_CAUTION_MS) : MIN_CAUTION_MS
     this.#asyncUntil = ended + this.#cautionMs
   }
 }

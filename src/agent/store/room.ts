@@ -13,7 +13,7 @@ import type { Content } from './stored-content.ts'
 /** How much contents may take. All are bytes, or up to 1 a share of the disk; 0 is none. */
 export interface StoreLimits {
   readonly quota: number
-  /** Contents are evicted to keep this much of the disk free. A share never comes to more than `MOST_KEPT_FREE`. */
+  /** Contents are evicted to keep this much of the disk free. A share never comes to more than `MAX_KEPT_FREE`. */
   readonly keepFree: number
   /** The quota for contents of container images (image-room.ts). Default: none. */
   readonly images?: number
@@ -36,7 +36,7 @@ export interface RoomOptions {
 }
 
 /** The cap on `keepFree` as a share, bytes. A share of a large disk is more than other programs need at once. */
-const MOST_KEPT_FREE = 20 * 1024 ** 3
+const MAX_KEPT_FREE = 20 * 1024 ** 3
 /** The most contents that are kept. Each costs memory, and time at the start. */
 const MAX_CONTENTS = 25_000
 /** The disk is checked again when contents have grown by this share of the free space, and by at least `LOOK_AFTER_BYTES`. */
@@ -167,7 +167,7 @@ export class Room {
    */
   async #keepFree(content: Content, victims: readonly Content[]): Promise<number> {
     const { keepFree } = this.#limits
-    const wantedFree = Math.min(bytesOf(keepFree, this.#disk) ?? -Infinity, keepFree > 1 ? Infinity : MOST_KEPT_FREE)
+    const wantedFree = Math.min(bytesOf(keepFree, this.#disk) ?? -Infinity, keepFree > 1 ? Infinity : MAX_KEPT_FREE)
     const lackingBytes = this.#promisedBytes(content) + wantedFree - this.#disk.freeBytes - sumOf(victims)
     const evicted = this.#evict(victims)
     const tooMuch = Math.max(this.#usedBytes - this.quotaBytes, lackingBytes)
