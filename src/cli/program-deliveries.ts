@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { common, verbose } from './command.ts'
 import type { Exit } from './command.ts'
 
-const WHICH = 'its id, the name of what was sent, or the last one'
+const WHICH = 'its id, the name of its content, or the last one'
 const WHICH_RUNNING = 'by its id or name'
 const DETACH_HELP = 'do not wait for its end'
 

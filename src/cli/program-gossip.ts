@@ -13,10 +13,7 @@ export function addCluster(program: Command, exit: Exit): void {
       program
         .command('join <address...>')
         .description('join the cluster of other agents: HOST or HOST:PORT; with a token prepare this machine for a secured one')
-        .option(
-          '--token <token>',
-          'that of polycast init or token create, with which no agent needs to run yet; - reads it from standard input',
-        ),
+        .option('--token <token>', 'a token from polycast init or token create; no agent needs to run yet; - reads it from standard input'),
     ),
   ).action(async (addresses: string[], options: CommonOptions & { readonly token?: string }) => {
     if (options.token !== undefined) {
@@ -45,7 +42,7 @@ export function addCluster(program: Command, exit: Exit): void {
     })
   common(program.command('rate').description('show or change how much this node may send and take, without a restart'))
     .option('--upload <rate>', 'such as 20mbit or 10MB; 0 is no limit')
-    .option('--download <rate>', 'the same for what it takes; with a limit it takes nothing by multicast')
+    .option('--download <rate>', 'the same for downloads; with a limit the node receives nothing by multicast')
     .action(async (options: object) => {
       const { rate } = await import('./rate.ts')
       exit(await rate(options))
@@ -76,10 +73,10 @@ export function addMessages(program: Command, exit: Exit): void {
       .command('event <name> [payload]')
       .description('send an event to all members, or to some; - reads the payload from standard input'),
   )
-    .option('--coalesce', 'of several with this name that come shortly after each other, handlers need the last alone')
-    .option('--to <selector>', `only these members are told, and it is said who has got it: ${SELECTOR_HELP}`)
-    .option('--report', 'wait until it is known who has got it, and how the handlers ended that take no longer than 5s')
-    .option('--timeout <time>', 'the same, with so long a wait for handlers: 30s, 5m; one that still runs then counts as failed')
+    .option('--coalesce', 'of several events with this name in quick succession, handlers need only the last')
+    .option('--to <selector>', `send it only to these members, and report which have got it: ${SELECTOR_HELP}`)
+    .option('--report', 'report which members have got it, and the results of handlers that end within 5s')
+    .option('--timeout <time>', 'like --report, with this wait for handlers: 30s, 5m; one that still runs then counts as failed')
     .addHelpText(
       'after',
       '\nExit code: 0 it is sent; with --to, --report or --timeout 0 all that it was for have got it, 3 somebody has not, or a handler failed.',
@@ -91,10 +88,10 @@ export function addMessages(program: Command, exit: Exit): void {
   common(
     program.command('query <name> [payload]').description('ask members and show their answers; - reads the payload from standard input'),
   )
-    .option('--to <selector>', `who is asked: all (the default), ${SELECTOR_HELP}`)
+    .option('--to <selector>', `the members to ask: all (the default), ${SELECTOR_HELP}`)
     .option('--no-ack', 'ask for no acknowledgements')
-    .option('--timeout <time>', 'wait for 5s, 1m; by default what the size of the cluster asks for')
-    .option('--relay-factor <n>', 'let answers come by way of so many other members as well')
+    .option('--timeout <time>', 'wait for 5s, 1m; the default depends on the size of the cluster')
+    .option('--relay-factor <n>', 'let answers come by way of this many other members as well')
     .addHelpText(
       'after',
       '\nExit code: 0 all answered, or ended their handler well without output (or --no-ack); 3 somebody is missing or failed, or nobody answered.',
@@ -104,9 +101,9 @@ export function addMessages(program: Command, exit: Exit): void {
       exit(await query(name, payload, options))
     })
   addState(program, exit)
-  common(program.command('monitor').description('show what happens in the cluster, as it happens'))
+  common(program.command('monitor').description('show the events of the cluster as they happen'))
     .option('--filter <filter>', 'only these: member-failed,user:deploy (as in the option event-handlers)')
-    .option('--count <n>', 'end after so many')
+    .option('--count <n>', 'end after this many lines')
     .action(async (options: object) => {
       const { monitor } = await import('./messages.ts')
       exit(await monitor(options))
@@ -115,13 +112,13 @@ export function addMessages(program: Command, exit: Exit): void {
 
 function addMembers(program: Command, exit: Exit): void {
   const list = common(program.command('members').description('list the members of the cluster'))
-    .option('--detailed', 'with what gossip knows of each: its kind, incarnation, round-trip time, last change')
+    .option('--detailed', 'with details from gossip: kind, incarnation, round-trip time, last change')
     .enablePositionalOptions()
     .action(async (options: object) => {
       const { members } = await import('./members.ts')
       exit(await members(options))
     })
-  common(list.command('show <name>').description('how a member stands, and the evidence where it is not well')).action(
+  common(list.command('show <name>').description("show a member's status, and the evidence if it is not well")).action(
     async (name: string, options: object) => {
       const { showMember } = await import('./members.ts')
       exit(await showMember(name, options))
@@ -138,7 +135,7 @@ function addState(program: Command, exit: Exit): void {
     },
   )
   common(state.command('set <key> <value>').description("set a key of this node's state; - reads the value from standard input"))
-    .option('--ttl <time>', 'let it go by itself after 90s, 5m, 1h')
+    .option('--ttl <time>', 'remove it automatically after 90s, 5m, 1h')
     .action(async (key: string, value: string, options: object) => {
       const { setState } = await import('./state.ts')
       exit(await setState(key, value, options))
@@ -148,7 +145,7 @@ function addState(program: Command, exit: Exit): void {
     exit(await removeState(key, options))
   })
   common(state.command('watch [prefix]').description('show changes of the state of all nodes as they happen'))
-    .option('--count <n>', 'end after so many')
+    .option('--count <n>', 'end after this many lines')
     .action(async (prefix: string | undefined, options: object) => {
       const { watchState } = await import('./state.ts')
       exit(await watchState(prefix, options))

@@ -15,15 +15,15 @@ export function addImages(program: Command, exit: Exit): void {
 /** `setup`, `check`. */
 function addSetup(image: Command, exit: Exit): void {
   engineOptions(
-    image.command('setup').description("have the container engines of this machine ask the agent's mirror first, then the registry itself"),
+    image.command('setup').description("make the container engines of this machine ask the agent's mirror first, then the registry itself"),
   )
     .option(
       '--registry <host>',
-      'only for images of this registry, such as ghcr.io; may be repeated, and comes on top of those of before',
+      'only for images of this registry, such as ghcr.io; may be repeated, and adds to the earlier ones',
       collect,
     )
     .option('--dry-run', 'show what would change, and change nothing')
-    .option('--undo', 'take out all that setup has put into files of the engines')
+    .option('--undo', "remove all changes that setup has made to the engines' files")
     .option('--json', 'JSON: one document')
     .addHelpText(
       'after',
@@ -35,11 +35,11 @@ function addSetup(image: Command, exit: Exit): void {
       exit(await imageSetup(options))
     })
   engineOptions(
-    common(image.command('check [image]').description('tell whether each engine asks the mirror, and if not, why and what mends it')),
+    common(image.command('check [image]').description('tell whether each engine asks the mirror, and if not, the cause and the remedy')),
   )
     .addHelpText(
       'after',
-      '\nWith an image, each engine here pulls it, and it is said whether the mirror was asked; the image stays on the machine.' +
+      '\nWith an image, each engine here pulls it, and the command reports whether the mirror was asked; the image stays on the machine.' +
         '\nExit code: 0 the mirror is asked, 3 it is not, or does not answer.',
     )
     .action(async (reference: string | undefined, options: object) => {
@@ -57,13 +57,13 @@ function addPulls(image: Command, exit: Exit): void {
         .description('bring an image to the stores of members before their engines pull it, with a receipt from each'),
     ),
   )
-    .requiredOption('--to <selector>', `who gets it: all, ${SELECTOR_HELP}`)
+    .requiredOption('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`)
     .option('--platform <platform>', "linux/arm64, or all; may be repeated; by default each machine's own", collect)
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')
     .option('--authfile <file>', 'where the login for a private image is saved; by default where docker login and podman login save it')
     .addHelpText(
       'after',
-      '\nThis machine is meant as the others are. Exit code: 0 all have it, 3 some or none, 1 its registry does not give it. Ctrl-C ends the order.',
+      '\nThis machine is included if the selector matches it. Exit code: 0 all have it, 3 some or none, 1 its registry does not give it. Ctrl-C ends the order.',
     )
     .action(async (reference: string, options: { to: string }) => {
       const { pullImage } = await import('./image-pull.ts')
@@ -92,5 +92,5 @@ function engineOptions(command: Command): Command {
     .option('--runtime <engine>', ENGINES, 'auto')
     .option('--config <file>', 'the configuration file of that engine, where it is not the usual one')
     .option('--root <dir>', "where this machine's file system is mounted, as that of a Kubernetes node in a container", '/')
-    .option('--mirror <address:port>', "where the agent's mirror listens (127.0.0.1:5001, or what setup was told before)")
+    .option('--mirror <address:port>', "where the agent's mirror listens (127.0.0.1:5001, or the address that setup was given before)")
 }

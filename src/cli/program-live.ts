@@ -18,7 +18,7 @@ export function addTopics(program: Command, exit: Exit): void {
   common(program.command('sub <topic...>').description('print the messages of topics; * is one level, ** at the end any number of levels'))
     .addOption(new Option('--last <n>', 'begin with the last messages of each publisher').argParser(whole).conflicts(['from', 'since']))
     .addOption(new Option('--from <seq>', 'begin at a sequence number; 0 is the oldest that is kept').argParser(whole).conflicts('since'))
-    .option('--since <time>', 'begin so long ago (10m), or at a time (2026-01-31T12:00)')
+    .option('--since <time>', 'begin this long ago (10m), or at a time (2026-01-31T12:00)')
     .addOption(
       new Option(
         '--slow <choice>',
@@ -26,14 +26,14 @@ export function addTopics(program: Command, exit: Exit): void {
       ).choices(['wait', 'newest', 'keys']),
     )
     .option('--as <name>', 'the agent remembers under this name how far it has read, and goes on there the next time')
-    .option('--count <n>', 'end after so many messages', whole)
+    .option('--count <n>', 'end after this many messages', whole)
     .option('--exec <command>', 'run a shell command for each message, with the payload as its input; a failure ends the subscription')
     .option('--verbose', 'print topic, publisher and sequence number, too, and say when it listens')
     .action(async (topics: string[], options: object) => {
       exit(await (await import('./sub.ts')).sub(topics, options))
     })
   const topic = program.command('topic').description('the topics of the cluster')
-  common(topic.command('ls [pattern]').description('list who publishes and who listens, with delays and missed messages')).action(
+  common(topic.command('ls [pattern]').description('list publishers and listeners, with delays and missed messages')).action(
     async (pattern: string | undefined, options: object) => {
       exit(await (await import('./topic.ts')).listTopics(pattern ?? '**', options))
     },
@@ -64,7 +64,7 @@ export function addStreams(program: Command, exit: Exit): void {
     })
   common(stream.command('play <name>').description('print the addresses for players, or put the stream out'))
     .option('-o, --output <target>', '- for standard output, or udp://GROUP:PORT for set-top boxes')
-    .option('--from <time>', 'begin so long ago (2m), or at a time (2026-01-31T12:00)')
+    .option('--from <time>', 'begin this long ago (2m), or at a time (2026-01-31T12:00)')
     .action(async (name: string, options: object) => {
       exit(await (await import('./stream.ts')).playStream(name, options))
     })

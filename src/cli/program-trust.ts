@@ -8,7 +8,7 @@ export function ownFiles(command: Command): Command {
   return command
     .option('--data <dir>', 'the data directory of the agent')
     .option('--config <file>', 'configuration file of the agent (POLYCAST_CONFIG)')
-    .option('--name <name>', 'what this machine is called in the cluster; by default its host name')
+    .option('--name <name>', 'the name of this machine in the cluster; by default its host name')
 }
 
 /** `init`, `token`, `revoke`, `ca`. */
@@ -23,7 +23,7 @@ export function addTrust(program: Command, exit: Exit): void {
       exit(await init(options))
     })
   addTokens(program, exit)
-  common(program.command('revoke <name>').description('shut a machine out of a secured cluster, as one that was stolen; at a seed')).action(
+  common(program.command('revoke <name>').description('shut a machine out of a secured cluster, such as a stolen one; at a seed')).action(
     async (name: string, options: object) => {
       const { revoke } = await import('./trust.ts')
       exit(await revoke(name, options))
@@ -41,21 +41,21 @@ export function addTrust(program: Command, exit: Exit): void {
 function addTokens(program: Command, exit: Exit): void {
   const token = program.command('token').description('tokens that let machines into a secured cluster, or allow orders; at a seed')
   common(token.command('create').description('make one, and print the command for the machine, or the token'))
-    .option('--role <role>', 'node (the default) or seed for machines; admin, deliver or read for whoever uses the API')
-    .option('--name <name>', 'the name of the machine that may come by it, or of whoever orders')
-    .option('--uses <n>', 'let in so many machines; any number by default')
+    .option('--role <role>', 'node (the default) or seed for machines; admin, deliver or read for users of the API')
+    .option('--name <name>', 'the name of the machine that may join with it, or of the user who gives orders')
+    .option('--uses <n>', 'let in this many machines; any number by default')
     .option('--ttl <time>', 'let it expire after 15m, 24h (the default), 7d')
-    .option('--to <selector>', `with --role deliver: to these members alone: ${SELECTOR_HELP}`)
-    .option('--dest <dir>', 'with --role deliver: below this directory alone; may be repeated', collect)
+    .option('--to <selector>', `with --role deliver: only to these members: ${SELECTOR_HELP}`)
+    .option('--dest <dir>', 'with --role deliver: only below this directory; may be repeated', collect)
     .action(async (options: object) => {
       const { createToken } = await import('./trust.ts')
       exit(await createToken(options))
     })
-  common(token.command('ls').description('list those of all seeds')).action(async (options: object) => {
+  common(token.command('ls').description('list the tokens of all seeds')).action(async (options: object) => {
     const { listTokens } = await import('./trust.ts')
     exit(await listTokens(options))
   })
-  common(token.command('rm <id...>').description('let nobody in by them any more; whoever came by them stays')).action(
+  common(token.command('rm <id...>').description('invalidate tokens; machines that have joined with them stay')).action(
     async (ids: string[], options: object) => {
       const { removeTokens } = await import('./trust.ts')
       exit(await removeTokens(ids, options))

@@ -21,7 +21,7 @@ export async function createProgram(exit: Exit, withAgent: boolean): Promise<Com
   program
     .description('Send once; every machine gets it.')
     .version(version(), '--version', 'print the version')
-    .helpOption('--help', 'show what there is')
+    .helpOption('--help', 'show this help')
     .showHelpAfterError('(see --help)')
     .configureHelp({ sortSubcommands: false })
     .enablePositionalOptions()
@@ -54,9 +54,9 @@ export function version(): string {
 
 const HEADER_HELP = 'a header for the source, "Name: value"; @FILE reads them from a file, out of sight of ps'
 const FRESH_HELP = 'read a URL whole, even where its source says that nothing has changed'
-const STALE_HELP = "where a URL's source can't be reached, take the last content that it gave; so it is unless with --fresh"
+const STALE_HELP = "if a URL's source can't be reached, take its last known content; the default without --fresh"
 const NO_STALE_HELP = "fail where a URL's source can't be reached"
-const KEY_HELP = 'what a URL stands for: URLs with the same key are one source, which is read once'
+const KEY_HELP = "the identity of a URL's source: URLs with the same key are one source, which is read once"
 
 /** Adds the flags for `s3://` sources. */
 function addS3Flags(command: Command): void {
@@ -74,13 +74,13 @@ function addGet(program: Command, exit: Exit): void {
   const command = verbose(
     common(program.command('get <source>').description('bring a URL, a content id or name:NAME to this machine, through the cluster')),
   )
-    .option('-o, --output <file>', 'write it to this path, as yours; - is standard output; by default it stays in the store')
+    .option('-o, --output <file>', 'write it to this path, as your user; - is standard output; by default it stays in the store')
     .option('--digest <digest>', 'check the bytes: sha256:… or blake3:…')
     .option('--fresh', FRESH_HELP)
     .option('--stale-if-error', STALE_HELP)
     .option('--no-stale-if-error', NO_STALE_HELP)
     .option('--source-key <key>', KEY_HELP)
-    .option('--overwrite', 'write into a directory that is there, too; files are replaced anyway')
+    .option('--overwrite', 'also write into an existing directory; files are replaced anyway')
     .option('--no-overwrite', 'replace nothing')
     .option('--header <header>', HEADER_HELP, collect)
     .action(async (source: string, options: object) => {
@@ -96,18 +96,18 @@ function addSend(program: Command, exit: Exit): void {
       program.command('send <source>').description('deliver a path, a URL, a content id or name:NAME to members, with a receipt from each'),
     ),
   )
-    .requiredOption('--to <selector>', `who gets it: all, ${SELECTOR_HELP}`)
-    .option('--here', 'this machine gets it too, if the selector means it')
+    .requiredOption('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`)
+    .option('--here', 'this machine gets it too, if the selector matches it')
     .option('--dest <path>', 'where members write it, below a root that they allow; by default its name')
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')
-    .option('--rate <rate>', 'no machine sends more for it than this: 20mbit, 5MB/s')
+    .option('--rate <rate>', 'the most that any machine sends for it: 20mbit, 5MB/s')
     .option('--mkdir', 'create directories of --dest that are missing')
-    .option('--mode <bits>', "permission bits of what is written, such as 0640, instead of the source's")
-    .option('--owner <user>', 'whose it is there: a name or number of the receiving machines')
-    .option('--group <group>', 'likewise its group')
-    .option('--times', 'what is written has the time of change that it has here')
-    .option('--delete', 'a directory loses everything there that the source lacks, not only files of earlier deliveries')
-    .option('--replace', 'a directory there gives way to the new one in one step, with everything in it')
+    .option('--mode <bits>', "permission bits of the written files, such as 0640, instead of the source's")
+    .option('--owner <user>', 'the owner of the written files: a user name or number of the receiving machines')
+    .option('--group <group>', 'the group of the written files, likewise')
+    .option('--times', 'keep the modification times of the source')
+    .option('--delete', 'remove all files that the source lacks from a directory, not only files of earlier deliveries')
+    .option('--replace', 'replace an existing directory in one step, with everything in it')
     .option('--release', 'members write it to a folder below DEST/releases, and switch the link DEST/current to it')
     .option('--keep <count>', 'releases that stay on each member; 3 by default')
     .option('--then <hook>', "run this command of each member's own configuration once the content is in place")
@@ -116,18 +116,18 @@ function addSend(program: Command, exit: Exit): void {
     .option('--standing', 'members that join later get it too, until it is cancelled or replaced')
     .option('--watch', 'keep running, and deliver the path again after each change')
     .option('--pause <time>', 'with --watch: how long the path must be still before it is delivered (2s)')
-    .option('--name <name>', 'what the content is called')
+    .option('--name <name>', 'the name of the content')
     .option('--fresh', FRESH_HELP)
     .option('--stale-if-error', STALE_HELP)
     .option('--no-stale-if-error', NO_STALE_HELP)
     .option('--source-key <key>', KEY_HELP)
     .option('--header <header>', HEADER_HELP, collect)
-    .option('--id <id>', 'an id of your own: the same again joins the delivery instead of ordering another')
+    .option('--id <id>', 'an id of your own: the same id again joins the delivery instead of ordering another')
     .option('--detach', 'print the id of the delivery and leave it running')
     .addHelpText(
       'after',
       '\nExit code: 0 all have it, 3 some or none, or it has paused, 1 the source failed. Ctrl-C cancels the delivery.' +
-        '\nOf a directory, what is deleted while it is read, and sockets, pipes and devices, are left out and named; that is no failure.',
+        '\nSockets, pipes, devices, and files that are deleted while a directory is read are left out and listed; that is no failure.',
     )
     .action(async (source: string, options: { to: string }) => {
       const { send } = await import('./send.ts')
@@ -137,7 +137,7 @@ function addSend(program: Command, exit: Exit): void {
 }
 
 function addContent(program: Command, exit: Exit): void {
-  const content = program.command('content').description('what this node holds')
+  const content = program.command('content').description('the contents that this node holds')
   common(content.command('ls').description('list the contents')).action(async (options: object) => {
     const { listContents } = await import('./content.ts')
     exit(await listContents(options))
@@ -147,14 +147,14 @@ function addContent(program: Command, exit: Exit): void {
     exit(await showContent(id, options))
   })
   common(content.command('pin <id...>').description('keep contents from being evicted'))
-    .option('--copies <n>', 'not here, but on so many seeds, which fetch them; takes name:NAME too')
+    .option('--copies <n>', 'pin them on this many seeds, which fetch them, and not here; takes name:NAME too')
     .action(async (ids: string[], options: CommonOptions & { copies?: string }) => {
       if (options.copies !== undefined) return exit(await (await import('./names.ts')).pinCopies(ids, options.copies, options))
       const { pinContents } = await import('./content.ts')
       exit(await pinContents(ids, true, options))
     })
   common(content.command('unpin <id...>').description('let contents be evicted again'))
-    .option('--copies', 'on all seeds, as pin --copies has left them')
+    .option('--copies', 'unpin them on all seeds, undoing pin --copies')
     .action(async (ids: string[], options: CommonOptions & { copies?: boolean }) => {
       if (options.copies === true) return exit(await (await import('./names.ts')).pinCopies(ids, undefined, options))
       const { pinContents } = await import('./content.ts')
@@ -166,7 +166,7 @@ function addContent(program: Command, exit: Exit): void {
       const { removeContents } = await import('./content.ts')
       exit(await removeContents(ids, options))
     })
-  common(content.command('gc').description('remove what is neither pinned nor in use')).action(async (options: object) => {
+  common(content.command('gc').description('remove all contents that are neither pinned nor in use')).action(async (options: object) => {
     const { collectGarbage } = await import('./content.ts')
     exit(await collectGarbage(options))
   })
@@ -181,11 +181,11 @@ function addContent(program: Command, exit: Exit): void {
 function addSim(program: Command, exit: Exit): void {
   program
     .command('sim')
-    .description('simulate clusters on this machine, to know beforehand what one of a size will be like')
+    .description('simulate clusters on this machine, to predict how one of a given size behaves')
     .option('--nodes <counts>', 'how many nodes, or a list: 64,256,1024', '64')
     .option('--loss <shares>', 'share of packets that get lost, or a list: 0,1%,10%', '0')
-    .option('--profile <name>', 'the times of the membership protocol: lan, wan, local or serf', 'lan')
-    .option('--idle <time>', 'for how long nothing happens, while traffic and false alarms are counted', '60s')
+    .option('--profile <name>', 'the timing of the membership protocol: lan, wan, local or serf', 'lan')
+    .option('--idle <time>', 'length of the idle phase, in which traffic and false alarms are counted', '60s')
     .option('--seed <text>', 'the same seed gives the same numbers', '1')
     .option('--svg <file>', 'draw a chart into this file')
     .option('--json', 'one JSON document')

@@ -19,7 +19,7 @@ export const CATALOG_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'FILE',
     summary: "certificate of etcd's authority",
-    doc: 'The certificates in PEM of the authorities that etcds:// endpoints must have theirs from. Without it the authorities that Node brings count, and NODE_EXTRA_CA_CERTS. A file that changes is read again.',
+    doc: "The authorities, as certificates in PEM, that are trusted for etcds:// endpoints. Without it, Node's own authorities and NODE_EXTRA_CA_CERTS are trusted. The file is read again when it changes.",
   },
   catalogCertFile: {
     group: 'Catalog',

@@ -10,7 +10,7 @@ export const GOSSIP_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'FILE',
     summary: 'file with the keys that gossip is encrypted with',
-    doc: "Keys of 16, 24 or 32 bytes in base64, one per line or as a JSON array, as Serf's keyring file has them; the first one encrypts, all of them decrypt. With it, whoever lacks the keys can neither read what members say nor join them; every member needs it. The file must be readable by the agent's user alone; polycast keygen makes a key, polycast keys changes it on all members while they run, and the agent writes such changes to the file. Nodes of a secured cluster have theirs from it, and need no such option. Without keys gossip is in the clear.",
+    doc: "Keys of 16, 24 or 32 bytes in base64, one per line or as a JSON array, as in Serf's keyring file. The first key encrypts, and all of them decrypt. A machine without the keys can neither read gossip nor join, so every member needs the file. Only the agent's user may be able to read it. polycast keygen makes a key. polycast keys changes keys on all running members, and the agent writes those changes to the file. Nodes of a secured cluster get their keys from the cluster and need no such option. Without keys, gossip is in the clear.",
   },
   gossipEncryption: {
     group: 'Gossip',
@@ -18,8 +18,8 @@ export const GOSSIP_OPTIONS = {
     kind: 'choice',
     choices: ['required', 'sent', 'understood'],
     default: 'required',
-    summary: 'whether members without keys are still listened to, while a cluster is given its first ones',
-    doc: 'With gossip-key-file: required encrypts all that is sent and refuses what is not encrypted. The two others lead a running cluster there without cutting it in two. understood reads what is encrypted and goes on sending in the clear; sent encrypts, and still listens to those who do not. Start all agents with understood, then all with sent, then all without this option. Until then gossip can be read and forged as without keys.',
+    summary: 'whether unencrypted gossip is still accepted, while a cluster gets its first keys',
+    doc: 'Applies with gossip-key-file. required encrypts all gossip and refuses unencrypted messages. The other two values move a running cluster there without splitting it: understood reads encrypted messages but still sends in the clear, and sent encrypts but still accepts unencrypted messages. Start all agents with understood, then all with sent, then all without this option. Until then, gossip can be read and forged as if there were no keys.',
   },
   gossipLabel: {
     group: 'Gossip',
@@ -31,7 +31,7 @@ export const GOSSIP_OPTIONS = {
     patternText: '1 to 255 letters, digits, dots, hyphens and underscores',
     placeholder: 'LABEL',
     summary: 'name of the cluster; members of another one are not listened to',
-    doc: 'A name that all packets of this cluster carry, so that two clusters on one network never run into one by a mistaken address. It keeps accidents away, not attackers: that is what keys do. All members must have the same one.',
+    doc: 'A name that all packets of this cluster carry, so that a mistaken address never merges two clusters on one network. It prevents accidents but not attacks: use keys for that. All members must have the same one.',
   },
   gossipProfile: {
     group: 'Gossip',
@@ -40,16 +40,16 @@ export const GOSSIP_OPTIONS = {
     choices: ['lan', 'wan', 'local', 'serf'],
     default: 'lan',
     placeholder: 'PROFILE',
-    summary: 'times of gossip for one network, for several far from each other, or for one machine',
-    doc: "A set of times that belong together. lan is for one data centre: a member that died is noticed within seconds. wan is for members in several places: it probes less often and waits longer, so that slow links are not taken for failures. local is for members on one machine, for tests. serf is lan with the times of Serf's own agent, for a node among many of those. All members should have the same one.",
+    summary: 'timing of gossip: for one network, for several distant ones, or for one machine',
+    doc: "A matching set of intervals and timeouts. lan is for one data centre: a member that died is noticed within seconds. wan is for members in several places: it probes less often and waits longer, so that slow links are not taken for failures. local is for members on one machine, for tests. serf is lan with the timing of Serf's own agent, for a node among many agents of Serf. All members should have the same one.",
   },
   gossipCompression: {
     group: 'Gossip',
     key: 'gossip-compression',
     kind: 'boolean',
     default: true,
-    summary: 'compress what members say to each other where that makes it shorter',
-    doc: 'Makes packets and exchanges of whole tables shorter, for a little CPU time. Members take compressed messages whatever this is. Turn it off to read packets in a capture.',
+    summary: 'compress gossip where that makes it shorter',
+    doc: 'Makes packets and exchanges of whole tables shorter, for a little CPU time. Members accept compressed messages regardless of this option. Turn it off to read packets in a capture.',
   },
   reconnectTimeoutMs: {
     group: 'Gossip',
@@ -57,8 +57,8 @@ export const GOSSIP_OPTIONS = {
     kind: 'duration',
     default: 86_400_000,
     min: 1000,
-    summary: 'time for which a dead member is tried to be reached again',
-    doc: 'How long a dead member is kept in the list and tried to be reached again, before it is forgotten. Raising it heals partitions that last for long; lower it where machines come and go under ever new names and the list of the failed gets long.',
+    summary: 'time for which the agent tries to reach a dead member again',
+    doc: 'How long a dead member stays in the list, while the agent tries to reach it again. Raising it heals longer partitions. Lower it where machines come and go under new names, so that the list of failed members gets long.',
   },
   tombstoneTimeoutMs: {
     group: 'Gossip',
@@ -67,7 +67,7 @@ export const GOSSIP_OPTIONS = {
     default: 86_400_000,
     min: 1000,
     summary: 'time for which a member that left is remembered',
-    doc: 'How long a member that left stays in the list, and how long keys that were removed from the state of a node are remembered as removed. It must be longer than any member may be cut off: one that comes back later than that may bring back what was forgotten.',
+    doc: 'How long a member that left stays in the list, and how long keys that were removed from the state of a node are remembered as removed. It must be longer than any member may be cut off: one that comes back later may revive forgotten members and keys.',
   },
   snapshot: {
     group: 'Gossip',
@@ -75,7 +75,7 @@ export const GOSSIP_OPTIONS = {
     kind: 'boolean',
     default: true,
     summary: 'keep the known members on disk, to find them again after a restart',
-    doc: 'Writes the addresses of live members and the clocks of events to the data directory, as Serf does, so that an agent that is started again finds the cluster by itself, unless it was told to leave, and does not tell old events anew. Turn it off where the next start is to know nothing.',
+    doc: 'Writes the addresses of live members and the clocks of events to the data directory, as Serf does. A restarted agent then finds the cluster by itself, unless it was told to leave, and does not repeat old events. Turn it off if the next start is to know nothing.',
   },
   eventPayloadLimitBytes: {
     group: 'Gossip',
@@ -85,7 +85,7 @@ export const GOSSIP_OPTIONS = {
     min: 65_536,
     max: 67_108_864,
     summary: 'longest payload of an event',
-    doc: 'Up to 64 KiB, name and payload of an event travel with it. A longer payload, up to this limit, is handed over as a content: each node fetches it through the swarm, and tells handlers and followers of the event once it is there. A node with a lower limit than the sender misses the event, and its log says so. Raising it costs memory for each event that handlers and followers still wait for; what is larger still is a file, for polycast send. Where agents of Serf are members, an event has 512 bytes at most.',
+    doc: 'Up to 64 KiB, name and payload of an event travel with it. A longer payload, up to this limit, is handed over as a content: each node fetches it through the swarm, and tells handlers and followers of the event once it is there. A node with a lower limit than the sender misses the event, and its log says so. Raising it costs memory for each event that handlers and followers still wait for; send anything larger as a file, with polycast send. Where agents of Serf are members, an event has 512 bytes at most.',
   },
   eventHandlers: {
     group: 'Gossip',
@@ -96,7 +96,7 @@ export const GOSSIP_OPTIONS = {
     flag: 'event-handler',
     placeholder: 'FILTER=COMMAND',
     summary: 'a command to run on events: member-join,user:deploy=/path/script; may be repeated',
-    doc: "Commands that the node runs on what happens in the cluster, written as Serf's handlers are: a filter and a command for /bin/sh, member-join,member-failed=/path/script or user:deploy=/path/script or query:load=uptime; a command alone is for everything. Filters: member-join, member-leave, member-failed, member-update, member-reap, member-suspect, member-cleared, member-leaving, member (any of them), user, user:NAME, query, query:NAME, and the asterisk for all. The environment tells of the event (POLYCAST_EVENT, POLYCAST_USER_EVENT, POLYCAST_USER_LTIME, POLYCAST_QUERY_NAME, POLYCAST_QUERY_LTIME, POLYCAST_SELF_NAME, POLYCAST_SELF_ROLE, POLYCAST_TAG_*, and the same with SERF_); standard input is a line per member (name, address, role and tags, with tabs between them) or the payload. What it prints for a query is the answer: up to 1 KiB together with the node's name and some 50 bytes; a longer one is not sent, and the log says so. Members that change within a second are told in one call. Each handler runs one call at a time; where 256 wait for it, the oldest is left out. In the environment variable, each line is a handler.",
+    doc: "Commands that the node runs on events in the cluster. They are written like Serf's handlers, as a filter and a command for /bin/sh: member-join,member-failed=/path/script or user:deploy=/path/script or query:load=uptime. A command without a filter runs for every event. Filters: member-join, member-leave, member-failed, member-update, member-reap, member-suspect, member-cleared, member-leaving, member (any of them), user, user:NAME, query, query:NAME, and the asterisk for all. The environment describes the event (POLYCAST_EVENT, POLYCAST_USER_EVENT, POLYCAST_USER_LTIME, POLYCAST_QUERY_NAME, POLYCAST_QUERY_LTIME, POLYCAST_SELF_NAME, POLYCAST_SELF_ROLE, POLYCAST_TAG_*, and the same with SERF_). Standard input is a line per member (name, address, role and tags, with tabs between them) or the payload. For a query, the command's output is the answer. It may have 1 KiB, including the node's name and some 50 bytes of overhead. A longer one is not sent, and the log says so. Members that change within a second are reported in one call. Each handler runs one call at a time. When 256 calls wait for it, the oldest is dropped. In the environment variable, each line is a handler.",
   },
   handlerTimeoutMs: {
     group: 'Gossip',
@@ -107,7 +107,7 @@ export const GOSSIP_OPTIONS = {
     min: 100,
     zeroIsNone: true,
     summary: 'time after which a command of event-handlers is ended; 0 is no limit',
-    doc: 'How long one call of an event handler may take; then it is ended with everything that it started. Raise it for commands that take long; without a limit, one that hangs keeps later events from its handler for good.',
+    doc: 'How long one call of an event handler may take; then it is ended with everything that it started. Raise it for commands that take long; without a limit, a command that hangs blocks its handler for good.',
   },
   serfRpc: {
     group: 'Gossip',
@@ -117,7 +117,7 @@ export const GOSSIP_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'HOST:PORT',
     summary: "address at which tools of Serf are answered in Serf's own protocol",
-    doc: "Where the agent speaks the protocol of Serf's agent, so that the serf command and libraries for Serf work with this node; port 0 takes any free one, which the log tells. Whoever reaches it gives commands, unless serf-rpc-auth-key-file asks for a key: keep it on a loopback address, such as 127.0.0.1:7373. Without it there is no such port.",
+    doc: "Where the agent speaks the protocol of Serf's agent, so that the serf command and libraries for Serf work with this node. Port 0 takes any free one, which the log shows. Anybody who reaches the port can give commands, unless serf-rpc-auth-key-file requires a key. So keep it on a loopback address, such as 127.0.0.1:7373. Without it there is no such port.",
   },
   serfRpcAuthKeyFile: {
     group: 'Gossip',
@@ -127,6 +127,6 @@ export const GOSSIP_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'FILE',
     summary: 'file with the key that tools of Serf have to know',
-    doc: 'A text that clients at the address of serf-rpc have to give, as the serf command does with -rpc-auth or SERF_RPC_AUTH. White space around it does not count. The file should be readable by the agent and by those who may give commands. Without it every process that reaches the port may.',
+    doc: 'A text that clients at the address of serf-rpc have to give, as the serf command does with -rpc-auth or SERF_RPC_AUTH. White space around it does not count. The file should be readable by the agent and by those who may give commands. Without it, every process that reaches the port may give commands.',
   },
 } as const

@@ -11,7 +11,7 @@ export const IMAGE_OPTIONS = {
     offIsNone: true,
     placeholder: 'HOST:PORT',
     summary: 'address at which the container engine of this machine gets images through the cluster; off for none',
-    doc: 'Where the agent gives container images to docker, containerd, podman and CRI-O, as their registry does: each layer then leaves its registry once for the whole cluster. Where the port is taken, the log says so and the agent does all else. It listens for this machine alone, unless insecure allows another address. off opens no port. docs/operating/image-mirror.md tells more.',
+    doc: 'Where the agent gives container images to docker, containerd, podman and CRI-O, as their registry does: each layer then leaves its registry once for the whole cluster. If the port is taken, the log says so and the agent runs without a mirror. It listens only for this machine, unless insecure allows another address. off opens no port. docs/operating/image-mirror.md tells more.',
   },
   mirrorRegistry: {
     group: 'Images',
@@ -21,8 +21,8 @@ export const IMAGE_OPTIONS = {
     placeholder: 'HOST',
     pattern: '^[A-Za-z0-9.:\\[\\]-]{1,260}$',
     patternText: 'the host of a registry, with its port where it has one of its own',
-    summary: 'registry of clients that name none',
-    doc: 'The registry that is meant where a request to the mirror names none, as docker does for images of Docker Hub. Name another one where that is asked through a cache of your own.',
+    summary: 'default registry for requests that name none',
+    doc: "The registry for requests to the mirror that name none, as docker's do for images of Docker Hub. Change it if you reach Docker Hub through a cache of your own.",
   },
   mirrorInsecure: {
     group: 'Images',
@@ -31,7 +31,7 @@ export const IMAGE_OPTIONS = {
     default: [],
     placeholder: 'HOST',
     summary: 'registry that is asked by plain HTTP; may be repeated',
-    doc: 'Registries that speak plain HTTP, as HOST or HOST:PORT. Whoever is on the way to them can read passwords and tell tags what he likes. All others are asked by TLS, those at loopback addresses apart.',
+    doc: 'Registries that speak plain HTTP, as HOST or HOST:PORT. Anybody on the network path can read passwords and forge tags. All other registries are asked by TLS, except those at loopback addresses.',
   },
   mirrorOpen: {
     group: 'Images',
@@ -40,7 +40,7 @@ export const IMAGE_OPTIONS = {
     default: [],
     placeholder: 'HOST',
     summary: 'registry whose private images every node may have; may be repeated',
-    doc: "Registries, as HOST or HOST:PORT, of whose images the mirror gives manifests and layers to whoever knows their digest, without asking the registry whether he may. That saves a request for each pull secret, and lets machines without one pull by digest what the cluster has. Only for clusters with one tenant. Tags are the registry's to tell all the same.",
+    doc: "Registries, as HOST or HOST:PORT, whose manifests and layers the mirror gives to any client that knows their digest, without asking the registry for permission. That saves a request for each pull secret, and lets machines without one pull the cluster's images by digest. Use it only in clusters with one tenant. Tags are still resolved by the registry.",
   },
   staleTagsMs: {
     group: 'Images',
@@ -51,7 +51,7 @@ export const IMAGE_OPTIONS = {
     max: 31_536_000_000,
     zeroIsNone: true,
     summary: 'how long the last answers of a registry count while it is silent; 0 for never',
-    doc: 'While a registry does not answer, or says that it is too busy, a tag stands for what it stood for last, and who was allowed to read an image still is, for so long after its last answer; the log, a Warning header and the metric polycast_mirror_stale_tags_total tell of each. With 0 such pulls fail.',
+    doc: 'While a registry does not answer or is too busy, its last answers stay valid for this long: a tag keeps its last digest, and a client that was allowed to read an image still is. The log, a Warning header and the metric polycast_mirror_stale_tags_total report each such answer. With 0, such pulls fail.',
   },
   preheatBind: {
     group: 'Images',
@@ -60,8 +60,8 @@ export const IMAGE_OPTIONS = {
     default: '',
     emptyIsNone: true,
     placeholder: 'HOST:PORT',
-    summary: 'address at which registries tell what was pushed, so that members get it before it is pulled',
-    doc: "Where the agent takes notifications of docker-registry, at /registry/notifications, and the orders of Harbor's drivers for Dragonfly and Kraken. What is pushed with a tag is brought to the members of preheat-to. Beyond loopback it needs preheat-key-file, or insecure. One agent of a cluster is enough. Without it there is no such port.",
+    summary: 'address at which registries report pushed images, so that members get them before a pull',
+    doc: "Where the agent takes notifications of docker-registry, at /registry/notifications, and the orders of Harbor's drivers for Dragonfly and Kraken. Each image that is pushed with a tag is brought to the members of preheat-to. Beyond loopback it needs preheat-key-file, or insecure. One agent of a cluster is enough. Without it there is no such port.",
   },
   preheatKeyFile: {
     group: 'Images',
@@ -81,7 +81,7 @@ export const IMAGE_OPTIONS = {
     placeholder: 'SELECTOR',
     pattern: '^\\S+$',
     patternText: 'a selector such as all or role=web,zone=eu',
-    summary: 'who gets what registries say was pushed',
-    doc: 'A selector as for polycast send --to. Harbor may say that seeds alone are meant.',
+    summary: 'the members that get the images which registries report as pushed',
+    doc: 'A selector as for polycast send --to. Harbor may restrict an order to the seeds.',
   },
 } as const

@@ -9,8 +9,8 @@ export const MULTICAST_SESSION_OPTIONS = {
     default: 2,
     min: 1,
     max: 16_384,
-    summary: 'receivers that multicast reaches from which on a content is sent by it',
-    doc: "How many receivers of a content have to be reached by multicast, and lack at least multicast-min-size of it, for it to be sent to them by multicast; all others, and fewer, get it by the swarm. A session saves one copy on the sender's link for each receiver beyond the first, and costs repairs. Raise it where few receivers are better served one by one, as on Wi-Fi without multicast-to-unicast.",
+    summary: 'fewest reachable receivers for which a content is sent by multicast',
+    doc: "A content is sent by multicast if at least this many of its receivers are reached by multicast and lack at least multicast-min-size of it. All other receivers get it by the swarm. A session saves one copy on the sender's link for each receiver beyond the first, and costs repairs. Raise it where a few receivers are better served one by one, as on Wi-Fi without multicast-to-unicast.",
   },
   multicastMinBytes: {
     group: 'Multicast',
@@ -19,8 +19,8 @@ export const MULTICAST_SESSION_OPTIONS = {
     default: 1_048_576,
     min: 1,
     max: 1_099_511_627_776,
-    summary: 'size from which on a content is sent by multicast',
-    doc: 'Contents smaller than this, and receivers that lack less than this, are left to the swarm: joining a session takes some tens of milliseconds, in which a small content is there by the swarm. Raising it makes more go by the swarm.',
+    summary: 'smallest content that is sent by multicast',
+    doc: 'Contents smaller than this, and receivers that lack less than this, are left to the swarm: joining a session takes some tens of milliseconds, in which the swarm delivers a small content. Raising it leaves more contents to the swarm.',
   },
   multicastMode: {
     group: 'Multicast',
@@ -29,7 +29,7 @@ export const MULTICAST_SESSION_OPTIONS = {
     default: 'fair',
     choices: ['fair', 'scavenger', 'fixed'],
     summary: 'how multicast shares the network: fair, scavenger or fixed',
-    doc: 'How the rate of multicast sessions is found. fair takes about as much of a link as one TCP connection would; scavenger leaves it to others and takes what nobody wants; fixed sends at multicast-rate whatever is lost, for networks that are reserved for it.',
+    doc: 'The rate control of multicast sessions. fair takes about as much of a link as one TCP connection would. scavenger yields to other traffic and takes only spare capacity. fixed sends at multicast-rate regardless of loss, for networks that are reserved for it.',
   },
   multicastRateBytesPerSec: {
     group: 'Multicast',
@@ -40,7 +40,7 @@ export const MULTICAST_SESSION_OPTIONS = {
     min: 16_384,
     zeroIsNone: true,
     summary: 'most bytes per second sent by multicast; with the mode fixed, the rate; 0 is no limit',
-    doc: 'The most that one multicast session sends, in bytes per second, or in bits with a unit such as 400mbit; in the mode fixed it is the rate itself, 100mbit where it is 0. In other modes 0 leaves it to what the network carries.',
+    doc: 'The most that one multicast session sends, in bytes per second, or in bits with a unit such as 400mbit. In the mode fixed it is the rate itself, and 0 means 100mbit. In other modes 0 is no limit.',
   },
   multicastDatagramBytes: {
     group: 'Multicast',
@@ -50,7 +50,7 @@ export const MULTICAST_SESSION_OPTIONS = {
     min: 512,
     max: 65_507,
     zeroIsNone: true,
-    summary: 'longest datagram of multicast sessions; 0 is what reaches all receivers',
-    doc: 'The longest datagram that sessions use, in bytes of UDP payload. What gets through to each receiver is measured, so that this is mostly left at 0; lower it where a switch or tunnel on the way drops long packets now and then. Short datagrams cost CPU and header bytes.',
+    summary: 'longest datagram of multicast sessions; 0 is the longest that reaches all receivers',
+    doc: 'The longest datagram that sessions use, in bytes of UDP payload. The size that reaches each receiver is measured, so this can usually stay 0. Set it where a switch or tunnel on the way drops long packets now and then. Short datagrams cost CPU and header bytes.',
   },
 } as const

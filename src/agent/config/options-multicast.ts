@@ -8,7 +8,7 @@ export const MULTICAST_OPTIONS = {
     kind: 'boolean',
     default: { computed: 'true unless bind is a loopback address' },
     summary: 'use multicast where the network carries it; --no-multicast for never',
-    doc: 'Whether this node finds out by small beacons who is reached by multicast, and uses that for what goes to several of them. Where multicast does not get through, everything goes by the swarm without anybody asking for it, so that there is seldom a reason to turn this off: do it where the beacons (about 50 small packets a second in a whole LAN) are unwanted. Polycast doctor tells what gets through.',
+    doc: 'Whether this node uses multicast for data that goes to several members. Small beacons find out which members multicast reaches. The others are served by the swarm automatically, so there is seldom a reason to turn this off. Do so where the beacons (about 50 small packets a second in a whole LAN) are unwanted. polycast doctor shows where multicast gets through.',
   },
   multicastPort: {
     group: 'Multicast',
@@ -28,6 +28,6 @@ export const MULTICAST_OPTIONS = {
     min: 1,
     max: 255,
     summary: 'how far multicast goes: 1 stays in the LAN, each router takes one off',
-    doc: 'The time to live of what is sent by multicast. With 1 it never leaves the LAN. Raise it where routers between your networks forward multicast and all of these networks are yours: what is sent then reaches every one of them.',
+    doc: 'The time to live of multicast packets. With 1 they never leave the LAN. Raise it where routers between your networks forward multicast and all of these networks are yours: the packets then reach every one of them.',
   },
 } as const

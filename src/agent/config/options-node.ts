@@ -20,7 +20,7 @@ export const NODE_OPTIONS = {
     default: { computed: '/var/lib/polycast for root, else polycast below $XDG_STATE_HOME (~/.local/state)' },
     placeholder: 'DIR',
     summary: 'directory for contents and state, used by this agent alone',
-    doc: 'Where the node keeps contents, its journal and, unless dest-roots says otherwise, what deliveries write. It is locked while the agent runs: a second agent on it refuses to start. Put it on the file system of the destinations, so that outputs can share blocks with the store (reflink) instead of being copied, and give it at least the space of the largest content in flight.',
+    doc: 'Where the node keeps contents, its journal and, unless dest-roots says otherwise, delivered files. It is locked while the agent runs: a second agent on it refuses to start. Put it on the file system of the destinations, so that outputs can share blocks with the store (reflink) instead of being copied, and give it at least the space of the largest content in flight.',
   },
   join: {
     group: 'Node',
@@ -39,7 +39,7 @@ export const NODE_OPTIONS = {
     default: false,
     isLive: true,
     summary: 'take the seed role: fetch from sources for others, cache, track',
-    doc: 'Gives this node the seed role: it fetches from sources on behalf of the cluster, caches what it fetched, and is the tracker of those contents. Where polycast init was run it is so unless this option says otherwise. It is the same as the tag role=seed, or seed=yes on a machine that has another role; agents before 0.2 know the first alone. Make seeds of the machines with the best uplink and the largest disk; a cluster without any works too, and then every node fetches for itself and for those that ask it.',
+    doc: 'Gives this node the seed role: it fetches from sources on behalf of the cluster, caches what it fetched, and is the tracker of those contents. It is on by default where polycast init was run. It is the same as the tag role=seed, or seed=yes on a machine that has another role; agents before 0.2 know only the first. Make seeds of the machines with the best uplink and the largest disk; a cluster without any works too, and then every node fetches for itself and for those that ask it.',
   },
   tags: {
     group: 'Node',
@@ -50,7 +50,7 @@ export const NODE_OPTIONS = {
     flag: 'tag',
     placeholder: 'KEY=VALUE',
     summary: 'a tag that selectors can match; may be repeated',
-    doc: 'What is known of this node beside its name, for selectors such as role=web,zone=eu. All tags of a node together may have 512 bytes, since every member knows them all. The tags zone and rack also tell the swarm which neighbours are near. polycast tags changes them while the agent runs, and for its next starts: of a command and the configuration, the later change of a tag counts.',
+    doc: 'Labels of this node, for selectors such as role=web,zone=eu. All tags of a node together may have 512 bytes, since every member knows them all. The tags zone and rack also tell the swarm which neighbours are near. polycast tags changes them while the agent runs, and for its next starts. If both a command and the configuration change a tag, the later change wins.',
   },
   isInsecure: {
     group: 'Node',
@@ -58,7 +58,7 @@ export const NODE_OPTIONS = {
     kind: 'boolean',
     default: false,
     summary: 'allow addresses that other machines can reach, without any encryption',
-    doc: 'Allows bind and advertise addresses beyond loopback to a node that is in no secured cluster; others need no such option. All traffic is then in the clear and nobody proves who he is: whoever reaches the ports can read every content, join as a member and order deliveries to it. Only for networks where that is acceptable.',
+    doc: 'Lets a node outside a secured cluster use bind and advertise addresses beyond loopback. Secured nodes do not need it. All traffic is then unencrypted and unauthenticated: anybody who reaches the ports can read every content, join as a member and order deliveries. Use it only in networks where that is acceptable.',
   },
 
   bind: {
@@ -77,7 +77,7 @@ export const NODE_OPTIONS = {
     default: { computed: 'bind, or an address of this machine, which is followed, where bind is 0.0.0.0 or ::' },
     placeholder: 'IP',
     summary: 'address that the other members are told to reach this node at',
-    doc: 'The address that the other members connect to. Where bind is every address, the agent tells one that members can reach, waits until the machine has one, and goes on with another when that changes; loopback and link-local addresses, and those that many machines have (10.0.2.15 behind the NAT of VirtualBox, bridges to own containers), are never told. Set it where the machine has several and the wrong one is taken, or where others see it at another one (address translation, with the same ports); what is set stays. docs/operating/agents.md tells more.',
+    doc: 'The address that the other members connect to. If bind is every address, the agent picks one that members can reach, waits until the machine has one, and follows it when it changes. It never picks loopback or link-local addresses, or those that many machines share (10.0.2.15 behind the NAT of VirtualBox, bridges to local containers). Set it where the machine has several and the wrong one is taken, or where others see it at another one (address translation, with the same ports). An address that is set never changes. docs/operating/agents.md tells more.',
   },
   gossipPort: {
     group: 'Addresses',
@@ -113,7 +113,7 @@ export const NODE_OPTIONS = {
     default: { computed: 'bind where that is a loopback address, else 127.0.0.1' },
     placeholder: 'IP',
     summary: 'address of the HTTP API; beyond loopback only in a secured cluster',
-    doc: 'The address that the HTTP API listens on. In a secured cluster (polycast init) it may be any: other machines are answered over TLS, at https://, and everybody has to show a token; programs of this machine may still use http://. Without that only loopback addresses are allowed, with insecure as well, since the API then asks nobody who he is, and whoever reaches it can read any file that the agent can. To reach it from elsewhere, forward the port with ssh -L.',
+    doc: 'The address that the HTTP API listens on. In a secured cluster (polycast init) it may be any: other machines are answered over TLS, at https://, and everybody has to show a token; programs of this machine may still use http://. Otherwise only loopback addresses are allowed, even with insecure: the API then has no authentication, and any caller can read any file that the agent can. To reach it from elsewhere, forward the port with ssh -L.',
   },
   metricsBind: {
     group: 'Addresses',
@@ -123,7 +123,7 @@ export const NODE_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'HOST:PORT',
     summary: 'address at which other machines may read metrics and checks',
-    doc: 'Where /metrics, /healthz and /readyz are answered, and nothing else: for a Prometheus or a load balancer on another machine, as the HTTP API itself stays on loopback. 0.0.0.0:7951 is port 7951 of every address of this machine. Whoever reaches it reads names and tags of nobody, but how much this node sends, receives and holds. Without it there is no such port.',
+    doc: 'Where /metrics, /healthz and /readyz are answered, and nothing else: for a Prometheus or a load balancer on another machine, as the HTTP API itself stays on loopback. 0.0.0.0:7951 is port 7951 of every address of this machine. It reveals how much this node sends, receives and holds, but no names or tags. Without it there is no such port.',
   },
 
   dialTimeoutMs: {
@@ -144,7 +144,7 @@ export const NODE_OPTIONS = {
     min: 100,
     max: 3_600_000,
     summary: 'longest pause between attempts to join an address that does not answer',
-    doc: 'Addresses of join that do not answer are tried again in growing, jittered pauses up to this one, and their names looked up anew, as long as the agent runs. Lowering it brings a cluster together sooner whose members are started at different times.',
+    doc: 'Addresses of join that do not answer are tried again in growing, jittered pauses up to this one, and their names looked up anew, as long as the agent runs. Lowering it forms a cluster sooner when its members are started at different times.',
   },
 
   logLevel: {
@@ -156,7 +156,7 @@ export const NODE_OPTIONS = {
     isLive: true,
     placeholder: 'LEVEL',
     summary: 'least severity that is logged',
-    doc: 'The least severity that is logged to standard error. info has a few lines per delivery; debug tells every decision about members and peers; trace is for a single transfer under a magnifying glass, and costs throughput.',
+    doc: 'The least severity that is logged to standard error. info has a few lines per delivery; debug tells every decision about members and peers; trace is for examining a single transfer, and costs throughput.',
   },
   logFormat: {
     group: 'Logs',

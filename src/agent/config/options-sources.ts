@@ -30,7 +30,7 @@ export const SOURCE_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'HOSTS',
     summary: 'hosts that are asked without a proxy, instead of those that the environment names',
-    doc: 'The hosts that no proxy is used for, with commas between them: names with all that is below them (example.com), addresses and networks (10.0.0.0/8), each with a port behind it where only that one is meant (example.com:8443), or * for all. Without it no_proxy and NO_PROXY of the environment say so. localhost, 127.0.0.1 and ::1 are never asked through a proxy, unless <-loopback> is in the list.',
+    doc: 'The hosts that are asked without a proxy, separated by commas: names with their subdomains (example.com), addresses and networks (10.0.0.0/8), or * for all. A port restricts an entry to that port (example.com:8443). Without this option, no_proxy and NO_PROXY of the environment apply. localhost, 127.0.0.1 and ::1 are never asked through a proxy, unless <-loopback> is in the list.',
   },
   caFile: {
     group: 'Sources',
@@ -40,7 +40,7 @@ export const SOURCE_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'FILE',
     summary: 'certificates of authorities that are trusted for https sources, beside those of the machine',
-    doc: "Certificates in PEM of authorities that https: sources and proxies may have theirs from. They are trusted beside those that Node brings and those of the machine's own store, where update-ca-certificates and update-ca-trust put a company's authority; SSL_CERT_FILE, SSL_CERT_DIR and NODE_EXTRA_CA_CERTS of the environment count as well. A file that changes is read again.",
+    doc: "Further authorities for https: sources and proxies, as certificates in PEM. They are trusted beside those that Node brings and those of the machine's own store, where update-ca-certificates and update-ca-trust put a company's authority; SSL_CERT_FILE, SSL_CERT_DIR and NODE_EXTRA_CA_CERTS of the environment count as well. A file that changes is read again.",
   },
   s3Endpoint: {
     group: 'Sources',
@@ -52,7 +52,7 @@ export const SOURCE_OPTIONS = {
     patternText: 'a URL such as https://s3.example.com:9000, without a user or a query',
     placeholder: 'URL',
     summary: 'store of s3:// sources whose order names none',
-    doc: "The store of s3:// sources whose order names none. Without it AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or the profile of the agent name it, else it is Amazon's. The agent signs with its own keys for this store alone. docs/operating/sources.md tells more.",
+    doc: "The store of s3:// sources whose order names none. Without it AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or the profile of the agent name it, else it is Amazon's. The agent signs with its own keys only for this store. docs/operating/sources.md tells more.",
   },
   s3Region: {
     group: 'Sources',
@@ -113,7 +113,7 @@ export const SOURCE_OPTIONS = {
     min: 100,
     max: 3_600_000,
     summary: 'time that a source may send nothing',
-    doc: 'How long a source may send nothing, before its first byte or between two, until the attempt counts as failed and is resumed. Raise it for servers that prepare what they send while the client waits.',
+    doc: 'How long a source may send nothing, before its first byte or between two, until the attempt counts as failed and is resumed. Raise it for servers that prepare their answer while the client waits.',
   },
   sourceRetries: {
     group: 'Sources',
@@ -122,7 +122,7 @@ export const SOURCE_OPTIONS = {
     default: 5,
     min: 0,
     max: 100,
-    summary: 'attempts after the first that fails without any progress',
+    summary: 'retries in a row without any progress',
     doc: 'How often a fetch is tried again after a 5xx answer, a reset or a timeout, in growing pauses, each from the byte where the last one ended; an attempt that brought data starts the count anew. Raising it rides out longer outages of a source; answers such as 404 and 403 are never repeated.',
   },
   sourceRetryPauseMs: {

@@ -11,7 +11,7 @@ export const TRANSFER_OPTIONS = {
     min: 1_048_576,
     zeroIsNone: true,
     summary: 'space that contents may take, as 20GiB or as a share of the disk; 0 is no limit',
-    doc: "The space that contents may take below the data directory, as a size or as a share of its disk such as 50%. When a new one needs more, older ones go: first the least recently used, and last the versions that deliveries have written here last, which make the next delivery quick. Pinned contents, those in use and those of deliveries under way stay, and delivered files are no part of it. If that isn't enough, a size refuses the transfer with quota-exceeded; a share lets it take what the disk has. Raising it keeps more for later deliveries to reuse. 0 is no limit but the disk.",
+    doc: "The space that contents may take below the data directory, as a size or as a share of its disk such as 50%. When a new one needs more, older ones go: first the least recently used, and last the latest delivered versions, which make the next delivery quick. Pinned contents, those in use and those of running deliveries stay. Delivered files do not count. If that isn't enough, a size refuses the transfer with quota-exceeded; a share lets it use the rest of the disk. Raising it keeps more for later deliveries to reuse. 0 is no limit but the disk.",
   },
   keepFreeBytes: {
     group: 'Store and destinations',
@@ -21,8 +21,8 @@ export const TRANSFER_OPTIONS = {
     isLive: true,
     min: 1_048_576,
     zeroIsNone: true,
-    summary: 'space on the disk that older contents make way for; 0 is none',
-    doc: 'When a new content comes and would leave less than this of the disk free, older ones go, in the order that quota describes, except for the last versions of deliveries. A size, or a share of the disk such as 10%, which is never more than 20GiB. No transfer is refused for it, except one of unknown length that takes more than what is left. Raising it leaves more room for the other programs of the machine. 0 leaves it to the quota.',
+    summary: 'free space on the disk that older contents are evicted to keep; 0 is none',
+    doc: 'When a new content comes and would leave less than this of the disk free, older ones go, in the order that quota describes, except for the last versions of deliveries. A size, or a share of the disk such as 10%, which is never more than 20GiB. No transfer is refused for it, except one of unknown length that takes more than the space left. Raising it leaves more room for the other programs of the machine. 0 leaves it to the quota.',
   },
   imageQuotaBytes: {
     group: 'Store and destinations',
@@ -33,7 +33,7 @@ export const TRANSFER_OPTIONS = {
     min: 1_048_576,
     zeroIsNone: true,
     summary: 'space that container images may take, as 20GiB or as a share of the disk; 0 is all that the disk can spare',
-    doc: 'The space that layers of container images may take below the data directory, as a size or as a share of its disk such as 10%. They make way before the disk is 80 % full in any case, for at 85 % kubelet begins to remove images and to evict pods. The least recently used go first, and last those that the next build of an image is made from. A layer that is being pulled stays until that is done, also where it is larger than this. What deliveries have brought is no part of it. Raising it has more pulls served without a registry.',
+    doc: 'The space that layers of container images may take below the data directory, as a size or as a share of its disk such as 10%. In any case they are evicted before the disk is 80 % full, because at 85 % kubelet begins to remove images and to evict pods. The least recently used go first, and last those that the next build of an image is made from. A layer that is being pulled stays until that is done, also where it is larger than this. Contents of deliveries do not count. Raising it lets more pulls be served without a registry.',
   },
   destRoots: {
     group: 'Store and destinations',
@@ -44,7 +44,7 @@ export const TRANSFER_OPTIONS = {
     flag: 'dest-root',
     placeholder: 'DIR',
     summary: 'directory that deliveries may write below; may be repeated',
-    doc: "The directories below which deliveries from any member may write on this machine; a destination that isn't absolute is taken below the first one. Everything else is refused with dest-outside-root, whatever links lie on the way. Each root added is a place where every member of the cluster can replace files with the rights of the agent.",
+    doc: "The directories below which deliveries from any member may write on this machine; a destination that isn't absolute is taken below the first one. Everything else is refused with dest-outside-root, also if it is reached through a link. Each root added is a place where every member of the cluster can replace files with the rights of the agent.",
   },
   allowHardLinks: {
     group: 'Store and destinations',
@@ -62,7 +62,7 @@ export const TRANSFER_OPTIONS = {
     min: 60_000,
     zeroIsNone: true,
     summary: 'how long the part of a content that never got complete is kept; 0 is for ever',
-    doc: 'Partly received contents are kept so that a repeated delivery or get fetches only the rest. After this time without a use they are the first to go when room is needed. Raising it costs disk for transfers that nobody repeats. 0 has them go after the complete ones.',
+    doc: 'Partly received contents are kept so that a repeated delivery or get fetches only the rest. After this time without a use they are the first to go when room is needed. Raising it costs disk for transfers that nobody repeats. With 0 they are evicted after the complete ones.',
   },
 
   swarmStripes: {
@@ -73,7 +73,7 @@ export const TRANSFER_OPTIONS = {
     min: 1,
     max: 32,
     summary: 'number of relay trees that a content is spread over',
-    doc: "Into how many stripes a content's runs are dealt, each relayed along its own tree through the receivers. Raising it makes the trees lower, one slow relay then holds back less, and links that lose packets are filled better; but more connections meet at each receiver's port, where they hold up each other: with 4 of them 16 receivers took 1.20 times what their links need, with 2 of them 1.08. Raise it to 4 for uneven or lossy networks.",
+    doc: "The number of stripes that a content's runs are divided into. Each is relayed along its own tree through the receivers. Raising it makes the trees lower, limits the harm of one slow relay, and fills lossy links better. But more connections then meet at each receiver's port and hold each other up: 16 receivers took 1.20 times the time that their links need with 4 stripes, and 1.08 with 2. Raise it to 4 for uneven or lossy networks.",
   },
   swarmMaxNeighbours: {
     group: 'Swarm',
@@ -93,7 +93,7 @@ export const TRANSFER_OPTIONS = {
     min: 65_536,
     max: 67_108_864,
     summary: 'bytes queued to one peer before it has to wait',
-    doc: 'How many bytes may wait in memory and in the kernel for one peer. Raise it to at least the bandwidth-delay product of long fast links (1 Gbit/s with 40 ms is 5 MB); raising it costs memory for each neighbour, and makes it later that a slow peer is noticed and routed around.',
+    doc: 'How many bytes may wait in memory and in the kernel for one peer. Raise it to at least the bandwidth-delay product of long fast links (1 Gbit/s with 40 ms is 5 MB); raising it costs memory for each neighbour, and a slow peer is noticed and routed around later.',
   },
   swarmRequestTimeoutMs: {
     group: 'Swarm',
@@ -112,7 +112,7 @@ export const TRANSFER_OPTIONS = {
     default: 60_000,
     min: 1000,
     summary: 'time without any live peer that has the rest until a transfer fails',
-    doc: 'How long a transfer waits for a peer that has what is missing before it fails with transfer-stalled. Raise it where the node that sent a content may be away for long and is expected back; what was received is kept in any case.',
+    doc: 'How long a transfer waits for a peer that has the missing chunks before it fails with transfer-stalled. Raise it where the node that sent a content may be away for long and is expected back; received chunks are kept in any case.',
   },
   uploadRateBytesPerSec: {
     group: 'Swarm',
@@ -144,7 +144,7 @@ export const TRANSFER_OPTIONS = {
     min: 1_048_576,
     max: 134_217_728,
     summary: "young generation of the data worker's heap",
-    doc: 'The size of each half of the young generation in the thread that moves data. Raising it makes garbage collections rarer and uses about three times as much memory more.',
+    doc: 'The size of each half of the young generation in the thread that moves data. Raising it makes garbage collections rarer and costs about three times the increase in memory.',
   },
 
   callTimeoutMs: {
@@ -165,8 +165,8 @@ export const TRANSFER_OPTIONS = {
     default: 'seeds',
     isLive: true,
     placeholder: 'WHOM',
-    summary: 'in a secured cluster, who may order something here by his own word: seeds, or every member',
-    doc: 'In a secured cluster (polycast init) this node looks itself at who has signed an order. It takes what was ordered at a seed, and what was ordered anywhere with a token whose role and limits allow it. With members it also takes what the operator of any other node orders there: then whoever captures one machine can write to this one, below dest-roots. Outside of secured clusters nobody signs, and every member may order.',
+    summary: 'in a secured cluster, the nodes whose own orders are taken here: seeds, or every member',
+    doc: "In a secured cluster (polycast init) this node checks the signature of each order itself. It takes orders that were given at a seed, and orders given anywhere with a token whose role and limits allow them. With members it also takes the orders of every other node's operator. An attacker who captures one machine can then write to this one, below dest-roots. Outside of secured clusters orders are not signed, and every member may order.",
   },
   hooks: {
     group: 'Deliveries',
@@ -198,7 +198,7 @@ export const TRANSFER_OPTIONS = {
     min: 100,
     zeroIsNone: true,
     summary: 'time that a delivery may take where the order gives none; 0 is no limit',
-    doc: "How long a delivery waits for its receipts where the order gives no --timeout. Members that don't have everything by then get a receipt with delivery-timeout; what arrived there is kept. 0 is no limit: a delivery then ends when each member has it or failed.",
+    doc: "How long a delivery waits for its receipts where the order gives no --timeout. Members that don't have everything by then get a receipt with delivery-timeout; the chunks that arrived there are kept. 0 is no limit: a delivery then ends when each member has it or failed.",
   },
   shutdownTimeoutMs: {
     group: 'Deliveries',
@@ -209,6 +209,6 @@ export const TRANSFER_OPTIONS = {
     min: 0,
     max: 600_000,
     summary: 'time that the agent takes to leave when it is told to stop',
-    doc: 'How long an agent that is told to stop (SIGTERM, Ctrl-C) lets writes in progress end and tells the members that it leaves. Keep it below what the service manager waits before it kills.',
+    doc: 'How long an agent that is told to stop (SIGTERM, Ctrl-C) lets writes in progress end and tells the members that it leaves. Keep it below the time after which the service manager kills the agent.',
   },
 } as const

@@ -13,15 +13,15 @@ const SCHEMA_PREFIX = '#/components/schemas/'
 const TAGS: Readonly<Record<Route['tag'], string>> = {
   deliveries: 'Bringing a content to many members, with a receipt from each.',
   gets: 'Bringing a content to this node.',
-  contents: 'What this node holds.',
+  contents: 'The contents that this node holds.',
   catalog: 'Names that stand for contents, pinned copies, export and import.',
   images: 'Container images that this node gives to the engine of its machine.',
-  cluster: 'Who is there, and what this node is among them.',
-  messages: 'What members tell each other by gossip: events, queries, state.',
+  cluster: 'The members of the cluster, and this node among them.',
+  messages: 'Messages by gossip: events, queries, state.',
   topics: 'Messages from one publisher to all who subscribe, in order.',
   streams: 'Live video and sound.',
-  trust: 'Who is let into a secured cluster, who is shut out, and by what members know each other.',
-  operation: 'For those who watch the agent.',
+  trust: 'Tokens, revocations and the authority of a secured cluster.',
+  operation: 'Monitoring of the agent.',
 }
 
 /** Codes that any route may answer with. */
@@ -40,7 +40,7 @@ export function openapiDocument(version: string): Json {
       version,
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
       description:
-        'The API of a Polycast agent. Where the cluster is secured (polycast init), each call but the checks of health shows a token: the first one of its security is the role that it takes, and admin may do what deliver may, deliver what read may. Other machines are answered over TLS, and only there. Errors are JSON with a stable code. Orders that go on answer with JSON lines (application/x-ndjson), each one of the events of the schema; while nothing happens, spaces come in front of the next line, so that the connection is not silent. HEAD is answered wherever GET is.',
+        'The API of a Polycast agent. Where the cluster is secured (polycast init), every call except the health checks needs a token. The security entry of an operation names the role that it needs: admin includes deliver, and deliver includes read. Other machines are answered only over TLS. Errors are JSON with a stable code. Orders that go on answer with JSON lines (application/x-ndjson), each one of the events of the schema; while nothing happens, spaces come in front of the next line, so that the connection is not silent. HEAD is answered wherever GET is.',
     },
     servers: [{ url: 'http://127.0.0.1:7948' }],
     tags: Object.entries(TAGS).map(([name, description]) => ({ name, description })),
@@ -52,7 +52,7 @@ export function openapiDocument(version: string): Json {
           type: 'http',
           scheme: 'bearer',
           description:
-            'That of the file api-token in the data directory has the role admin; polycast token create makes others. Agents outside of secured clusters ask for none.',
+            'The token in the file api-token of the data directory has the role admin; polycast token create makes others. Agents outside of secured clusters ask for none.',
         },
       },
     },

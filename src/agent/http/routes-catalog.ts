@@ -84,10 +84,10 @@ export const CATALOG_ROUTES: readonly Route[] = [
     method: 'PUT',
     operationId: 'pinCopies',
     role: 'admin',
-    summary: 'Have keepers fetch and pin a content',
+    summary: 'Make keepers fetch and pin a content',
     description: 'Answers when they have it. Copies that were made stay, also where there are too few.',
     body: copiesOrder,
-    responses: { 200: json('So many keepers have pinned it.', copies) },
+    responses: { 200: json('The requested number of keepers have pinned it.', copies) },
     errors: ['content-not-found', 'content-ambiguous', 'too-few-copies', 'seed-needed'],
     handle: async (request) => ({
       status: 200,

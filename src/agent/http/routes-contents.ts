@@ -19,7 +19,7 @@ export const CONTENT_ROUTES: readonly Route[] = [
     operationId: 'listContents',
     role: 'read',
     tag: 'contents',
-    summary: 'What this node holds',
+    summary: 'The contents that this node holds',
     responses: { 200: json('Complete and partial contents.', contentList) },
     errors: [],
     handle: async ({ parts }) => ({ status: 200, json: { contents: await parts.dataPlane.contents() } }),
@@ -59,10 +59,10 @@ export const CONTENT_ROUTES: readonly Route[] = [
     operationId: 'readContent',
     role: 'admin',
     tag: 'contents',
-    summary: "A content's bytes, those that are still coming as they come",
+    summary: "A content's bytes, streamed while they arrive",
     description:
       'The bytes as they are in the store: those of a directory begin with its encoded tree. The ETag is the id. While the content is on its way here, ' +
-      'what was read so far is verified, and the body goes on as more comes; it ends early where the transfer fails.',
+      'every byte sent is verified, and the body goes on as more comes; it ends early where the transfer fails.',
     pathParams: ID_PARAM,
     headers: { Range: 'one range of bytes', 'If-Range': 'an ETag: the range counts only if it is still that' },
     responses: {
@@ -114,7 +114,7 @@ export const CONTENT_ROUTES: readonly Route[] = [
     summary: "Read a content's bytes and check them against its manifest",
     description: 'Bad chunks are dropped, so that a get or a delivery fetches them again.',
     pathParams: ID_PARAM,
-    responses: { 200: json('What was found.', verifyResult) },
+    responses: { 200: json('The result of the verification.', verifyResult) },
     errors: ['content-not-found', 'content-ambiguous'],
     async handle({ parts, path }) {
       const { id } = await contentOf(parts, path['id'])
@@ -127,8 +127,8 @@ export const CONTENT_ROUTES: readonly Route[] = [
     operationId: 'collectGarbage',
     role: 'admin',
     tag: 'contents',
-    summary: 'Remove what is neither pinned nor in use',
-    responses: { 200: json('What was removed.', gcResult) },
+    summary: 'Remove all contents that are neither pinned nor in use',
+    responses: { 200: json('The number and size of the removed contents.', gcResult) },
     errors: [],
     handle: async ({ parts }) => ({ status: 200, json: await parts.dataPlane.gc(parts.deliveries.neededContents()) }),
   }),

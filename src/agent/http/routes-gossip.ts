@@ -52,8 +52,8 @@ export const GOSSIP_ROUTES: readonly Route[] = [
     operationId: 'explainMember',
     role: 'read',
     tag: 'cluster',
-    summary: 'How a member stands, and why',
-    description: 'The evidence where it is not alive: who probed it, by which ways, what came back, who else accused it.',
+    summary: "A member's status, with its evidence",
+    description: 'The evidence if it is not alive: the prober, the paths tried, their results, and the other accusers.',
     pathParams: NAME_PARAM,
     responses: { 200: json('Its status, and the verdict where there is one.', memberVerdict) },
     errors: ['member-not-found'],
@@ -110,7 +110,7 @@ export const GOSSIP_ROUTES: readonly Route[] = [
     role: 'admin',
     tag: 'cluster',
     summary: 'Leave the cluster and stop the agent',
-    responses: { 200: json('It is going to: the others are told, then the agent ends.', done) },
+    responses: { 200: json('It is about to leave: the others are told, then the agent ends.', done) },
     errors: [],
     handle({ parts, response }) {
       // Answer first, because leaving stops this server too.
@@ -169,7 +169,7 @@ export const GOSSIP_ROUTES: readonly Route[] = [
     description:
       'To change the key: install the new one, use it, remove the old one, each once all members have answered the step before without an error.',
     body: keyOrder,
-    responses: { 200: json('What the members answered; some may have failed.', keyReport) },
+    responses: { 200: json("The members' answers; some may have failed.", keyReport) },
     errors: ['gossip-not-encrypted'],
     async handle({ parts, body }) {
       const key = Buffer.from(body.key, 'base64')
@@ -188,7 +188,7 @@ export const GOSSIP_ROUTES: readonly Route[] = [
     description:
       'Tries to reach it by UDP, by TCP and by way of others, with packets of several sizes, tries the ports for deliveries from both sides, and names the cause and what to do. Takes some seconds.',
     body: doctorOrder,
-    responses: { 200: json('What was found; that nothing answers is a finding too.', doctorReport) },
+    responses: { 200: json('The findings. A target that does not answer is a finding too.', doctorReport) },
     errors: [],
     handle: async ({ parts, body }) => ({ status: 200, json: await parts.doctor(body.target) }),
   }),

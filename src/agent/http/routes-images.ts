@@ -47,11 +47,11 @@ export const IMAGE_ROUTES: readonly Route[] = [
     tag: 'images',
     summary: 'Bring an image to the stores of the members of a selector',
     description:
-      'Their container engines then pull it from the own disk. Answers as a delivery does, with a receipt from each member; see the query `reply`. The order goes on when the connection is closed: only DELETE ends it. It ends with the agent; given again, it costs nothing for what has come. The same `id` again joins the order.',
+      'Their container engines then pull it from the local disk. Answers as a delivery does, with a receipt from each member; see the query `reply`. The order goes on when the connection is closed: only DELETE ends it. It ends with the agent; given again, it reuses the bytes that have come. The same `id` again joins the order.',
     query: replyQuery,
     body: pullOrder,
     responses: {
-      200: lines('What happens, to the end; with reply=end the order.', deliveryEvent, deliveryInfo),
+      200: lines('The events, to the end; with reply=end the order.', deliveryEvent, deliveryInfo),
       202: json('With reply=start: the order as it began.', deliveryInfo),
     },
     errors: [
@@ -101,7 +101,7 @@ export const IMAGE_ROUTES: readonly Route[] = [
     role: 'admin',
     tag: 'images',
     summary: 'End an order to bring an image to members',
-    description: 'Members keep what has come. One that has ended stays as it is.',
+    description: 'Members keep the bytes that have come. One that has ended stays as it is.',
     pathParams: PULL_ID,
     responses: { 200: json('The order as it ended.', deliveryInfo) },
     errors: ['delivery-not-found'],

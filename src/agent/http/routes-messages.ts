@@ -42,7 +42,7 @@ const limit = z
   .string()
   .regex(/^[1-9]\d{0,8}$/)
   .optional()
-  .describe('end after so many lines, not counting the first; by default it goes on')
+  .describe('end after this many lines, not counting the first; by default it goes on')
 const eventsQuery = z.strictObject({
   filter: z
     .string()
@@ -52,8 +52,8 @@ const eventsQuery = z.strictObject({
   limit,
 })
 const watchQuery = z.strictObject({
-  watch: z.enum(['', 'true']).optional().describe('there is nothing else that this does: it may be left out'),
-  prefix: z.string().max(1024).optional().describe('only keys that begin so'),
+  watch: z.enum(['', 'true']).optional().describe('optional: this route always watches'),
+  prefix: z.string().max(1024).optional().describe('only keys with this prefix'),
   limit,
 })
 const queryQuery = z.strictObject({
@@ -98,10 +98,10 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     operationId: 'followEvents',
     role: 'read',
     tag: 'messages',
-    summary: 'What happens in the cluster, as it happens',
-    description: 'One JSON object per line: what becomes of members, events, and the queries that this node is asked.',
+    summary: 'The events of the cluster, as they happen',
+    description: 'One JSON object per line: changes of members, user events, and the queries that this node is asked.',
     query: eventsQuery,
-    responses: { 200: lines('What happens, until the client closes the connection.', clusterEvent) },
+    responses: { 200: lines('The events, until the client closes the connection.', clusterEvent) },
     errors: [],
     handle: (request) => followEvents(request, readFilter(request.query.filter ?? '*')),
   }),

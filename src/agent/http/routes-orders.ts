@@ -33,7 +33,7 @@ const LEFT = 'its client left before it was told the id'
 /** How long ago an order was given. It is a header, so that agents which do not know it ignore it. */
 const AGE_HEADER = {
   'polycast-age':
-    'how long ago the order was given, in milliseconds: what the source of a URL answered since then serves it, so that orders given together ask it once',
+    'how long ago the order was given, in milliseconds. An answer that the source of a URL gave since then serves the order, so orders given together ask the source once',
 }
 
 /** The rows for `/v1/deliveries` and `/v1/gets`. */
@@ -52,7 +52,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     headers: AGE_HEADER,
     body: sendOrder,
     responses: {
-      200: lines('What happens, to the end; with reply=end the delivery.', deliveryEvent, deliveryInfo),
+      200: lines('The events, to the end; with reply=end the delivery.', deliveryEvent, deliveryInfo),
       202: json('With reply=start: the delivery as it began.', deliveryInfo),
     },
     errors: [
@@ -104,7 +104,7 @@ export const ORDER_ROUTES: readonly Route[] = [
         .describe('node: those ordered here; cluster: those of all nodes, the same at each'),
     }),
     responses: {
-      200: json('All that run, and the last ones that ended; and what goes to or from other nodes at the moment.', deliveryList),
+      200: json('All that run, and the last ones that ended; and the current transfers to or from other nodes.', deliveryList),
     },
     errors: ['member-unreachable'],
     handle: async ({ parts, query }) => {
@@ -134,7 +134,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     tag: 'deliveries',
     summary: 'Follow a delivery to its end',
     pathParams: DELIVERY_ID,
-    responses: { 200: lines('How it stands, the receipts so far, and what happens from now on, to the end.', deliveryEvent) },
+    responses: { 200: lines('Its state, the receipts so far, and all later events.', deliveryEvent) },
     errors: ['delivery-not-found'],
     handle: async (request) => replyWith({ ...request, query: { reply: 'stream' } }, await deliveryOf(request), () => undefined),
   }),
@@ -146,7 +146,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     tag: 'deliveries',
     summary: 'Cancel a delivery',
     description:
-      'Members that have it keep it; the others are told to give up, and keep what arrived for a later delivery. One that has ended stays as it is. One whose source has not answered yet is forgotten. With the role deliver, only deliveries that were ordered with the same token.',
+      'Members that have it keep it; the others are told to give up, and keep the chunks that arrived for a later delivery. One that has ended stays as it is. One whose source has not answered yet is forgotten. With the role deliver, only deliveries that were ordered with the same token.',
     pathParams: DELIVERY_ID,
     responses: { 200: json('The delivery as it ended.', deliveryInfo) },
     errors: ['delivery-not-found', 'cancel-unconfirmed', 'order-refused'],
@@ -203,7 +203,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     query: replyQuery,
     body: undoOrder,
     responses: {
-      200: lines('What happens, to the end; with reply=end the undo.', deliveryEvent, deliveryInfo),
+      200: lines('The events, to the end; with reply=end the undo.', deliveryEvent, deliveryInfo),
       202: json('With reply=start: the undo as it began.', deliveryInfo),
     },
     errors: ['delivery-not-found', 'delivery-partial', 'order-refused', 'usage'],
@@ -240,7 +240,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     headers: AGE_HEADER,
     body: getOrder,
     responses: {
-      200: lines('What happens, to the end; with reply=end the get.', getEvent, getInfo),
+      200: lines('The events, to the end; with reply=end the get.', getEvent, getInfo),
       202: json('With reply=start: the get as it began.', getInfo),
     },
     errors: [
@@ -303,7 +303,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     role: 'admin',
     tag: 'gets',
     summary: 'Cancel a get',
-    description: 'What arrived is kept. One that has ended stays as it is.',
+    description: 'The chunks that arrived are kept. One that has ended stays as it is.',
     pathParams: { id: 'the id of a get of this node' },
     responses: { 200: json('The get as it ended.', getInfo) },
     errors: ['delivery-not-found'],

@@ -64,7 +64,7 @@ export const STREAM_ROUTES: readonly Route[] = [
     summary: 'Play a stream',
     pathParams: { file: 'NAME.ts: the stream, from a key frame on. NAME.m3u8: the same as HLS. channels.m3u: a list of all that are live' },
     // Players add parameters of their own.
-    query: z.object({ from: optional(z.string().describe('of NAME.ts: begin so long ago, such as 2m, or at a time as in RFC 3339')) }),
+    query: z.object({ from: optional(z.string().describe('for NAME.ts: begin this long ago, such as 2m, or at a time as in RFC 3339')) }),
     responses: { 200: { description: 'The stream, or a list.', contentType: TRANSPORT_STREAM } },
     errors: ['stream-invalid', 'stream-not-found', 'member-unreachable', 'not-open'],
     handle: (request) => play(request).then(() => undefined),

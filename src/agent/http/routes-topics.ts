@@ -26,9 +26,9 @@ const publishQuery = z.strictObject({
 
 const subscribeQuery = z.strictObject({
   also: optional(z.string().describe('another topic or pattern; may be repeated')),
-  last: optional(digits.describe('begin with so many of the last messages of each publisher and topic')),
+  last: optional(digits.describe('begin with this many of the last messages of each publisher and topic')),
   from: optional(digits.describe('begin at this sequence number; 0 is the oldest that is kept')),
-  since: optional(z.string().describe('begin so long ago, such as 10m, or at a time as in RFC 3339')),
+  since: optional(z.string().describe('begin this long ago, such as 10m, or at a time as in RFC 3339')),
   after: optional(
     z.string().describe('go on from a position: that of `ready`, then EPOCH:SEQ of the last messages, with commas between them'),
   ),
@@ -52,7 +52,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
     role: 'read',
     tag: 'topics',
     summary: 'The topics of the cluster, with their publishers and listeners',
-    query: z.strictObject({ pattern: optional(z.string().describe('only the topics that it means')) }),
+    query: z.strictObject({ pattern: optional(z.string().describe('only the topics that match it')) }),
     responses: { 200: json('By name.', topicList) },
     errors: ['topic-invalid'],
     handle: async ({ parts, query }) => ({ status: 200, json: await (await parts.live()).topics.list(query.pattern ?? '**') }),

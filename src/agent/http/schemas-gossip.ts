@@ -58,10 +58,10 @@ const listedMember: z.ZodType<ListedMember> = named<ListedMember>()(
     incarnation: z.int(),
     isSeed: z.boolean(),
     isSuspect: optional(z.boolean().describe('it does not answer, and has some time left to show that it lives')),
-    isPolycast: optional(z.boolean().describe('another Polycast node, not an agent of Serf alone')),
+    isPolycast: optional(z.boolean().describe('another Polycast node, not just an agent of Serf')),
     changedAt: optional(time),
     lastRttMs: optional(milliseconds.describe('the last round trip to it that was measured here')),
-    version: optional(text.describe('of Polycast; not there where the member does not tell it')),
+    version: optional(text.describe('its version of Polycast; absent if the member does not tell it')),
   }),
 )
 
@@ -104,7 +104,7 @@ const probePath: z.ZodType<ProbePath> = named<ProbePath>()(
 
 const probeEvidence: z.ZodType<ProbeEvidence> = named<ProbeEvidence>()(
   'ProbeEvidence',
-  'A probe, with all its ways and what became of them.',
+  'A probe, with all its paths and their results.',
   z.object({
     by: text,
     about: text,
@@ -129,12 +129,12 @@ const verdict: z.ZodType<Verdict> = named<Verdict>()(
     about: text,
     state: z.enum(['suspect', 'dead', 'left']),
     incarnation: z.int(),
-    from: text.describe('who says so; the member itself when it left'),
+    from: text.describe('the member that says so; the member itself when it left'),
     source: z.enum(['probe', 'time-out', 'packet', 'push-pull']),
     at: time,
     accusers: z.array(accusation),
     grounds: maybe(
-      z.enum(['gone', 'silent']).describe('gone: its process has ended, by what its host answered; silent: it did not answer'),
+      z.enum(['gone', 'silent']).describe("gone: its process has ended, according to its host's answer; silent: it did not answer"),
     ),
     timeoutMs: maybe(milliseconds.describe('how long it had to refute')),
     probe: maybe(probeEvidence),
@@ -143,7 +143,7 @@ const verdict: z.ZodType<Verdict> = named<Verdict>()(
 
 export const memberVerdict: z.ZodType<MemberVerdict> = named<MemberVerdict>()(
   'MemberVerdict',
-  'How a member stands, and the evidence where it is not well.',
+  "A member's status, and the evidence if it is not well.",
   z.object({
     name: text,
     status: z.enum(['alive', 'leaving', 'left', 'failed']),
@@ -191,7 +191,7 @@ const shown = {
 
 const memberOutcome: z.ZodType<MemberOutcome> = named<MemberOutcome>()(
   'MemberOutcome',
-  'What became of a question or an event at one member.',
+  'The outcome of a query or an event at one member.',
   z.object({
     name: text,
     outcome: z
@@ -211,7 +211,7 @@ export const eventOrder: z.ZodType<EventOrder> = named<EventOrder>()(
   z.strictObject({
     name,
     ...givenUpTo(MAX_EVENT_BODY_BYTES),
-    coalesce: optional(z.boolean().describe('of several with this name that come shortly after each other, handlers need the last alone')),
+    coalesce: optional(z.boolean().describe('of several events with this name in quick succession, handlers need only the last')),
     report: optional(z.boolean().describe('wait for the receipts of all nodes, and for their handlers')),
     to: optional(
       text.min(1).max(65_536).describe('only these members are told: tags and names, role=web,zone=eu; there is always a report then'),
@@ -222,7 +222,7 @@ export const eventOrder: z.ZodType<EventOrder> = named<EventOrder>()(
 
 export const eventSent: z.ZodType<EventSent> = named<EventSent>()(
   'EventSent',
-  'The event is on its way; with a report, who has got it.',
+  'The event is on its way; a report lists the members that have got it.',
   z.object({
     isSent: z.literal(true),
     report: optional(
@@ -230,7 +230,7 @@ export const eventSent: z.ZodType<EventSent> = named<EventSent>()(
         reached: z.int(),
         of: z.int(),
         missing: z.array(text),
-        members: optional(z.array(memberOutcome).describe('all that it was for, this node and those that are down with them')),
+        members: optional(z.array(memberOutcome).describe('all members that it was for, including this node and those that are down')),
       }),
     ),
   }),
@@ -238,7 +238,7 @@ export const eventSent: z.ZodType<EventSent> = named<EventSent>()(
 
 export const clusterEvent: z.ZodType<ClusterEvent> = named<ClusterEvent>()(
   'ClusterEvent',
-  'What happens in the cluster: one line of the stream. `started` is the first: nothing after it is missed.',
+  'An event of the cluster: one line of the stream. `started` is the first: nothing after it is missed.',
   z.discriminatedUnion('event', [
     z.object({ event: z.literal('started'), at: time }),
     z.object({ event: z.literal('member'), at: time, kind: text, member: gossipMember, verdict: optional(verdict) }),
@@ -264,14 +264,14 @@ export const queryOrder: z.ZodType<QueryOrder> = named<QueryOrder>()(
     ...given,
     to: optional(text.min(1).max(65_536).describe('all, or tags and names: role=web,zone=eu')),
     ack: optional(z.boolean().describe('every member that it is for acknowledges it; true by default')),
-    relayFactor: optional(z.int().min(0).max(255).describe('answers come by way of so many other members as well')),
-    timeoutMs: optional(z.int().min(1).max(86_400_000).describe('by default what the size of the cluster asks for')),
+    relayFactor: optional(z.int().min(0).max(255).describe('answers come by way of this many other members as well')),
+    timeoutMs: optional(z.int().min(1).max(86_400_000).describe('the default depends on the size of the cluster')),
   }),
 )
 
 const queryAnswer: z.ZodType<QueryAnswer> = named<QueryAnswer>()(
   'QueryAnswer',
-  'What one member answered.',
+  'The answer of one member.',
   z.object({ from: text, ...shown }),
 )
 
@@ -279,7 +279,7 @@ const queryCounts = {
   acks: z.int(),
   responses: z.int(),
   of: z.int().describe('live members that it was for'),
-  members: optional(z.array(memberOutcome).describe('with acknowledgements: all that it was for, those that are down with them')),
+  members: optional(z.array(memberOutcome).describe('with acknowledgements: all members that it was for, including those that are down')),
 }
 
 export const queryResult: z.ZodType<QueryResult> = named<QueryResult>()(
@@ -290,7 +290,7 @@ export const queryResult: z.ZodType<QueryResult> = named<QueryResult>()(
 
 export const queryEvent: z.ZodType<QueryEvent> = named<QueryEvent>()(
   'QueryEvent',
-  'What comes back for a query: one line of the stream. `done` or `error` is the last.',
+  'A reply to a query: one line of the stream. `done` or `error` is the last.',
   z.discriminatedUnion('event', [
     z.object({ event: z.literal('ack'), from: text }),
     z.object({ event: z.literal('response'), from: text, ...shown }),
@@ -340,13 +340,13 @@ export const keyOrder: z.ZodType<KeyOrder> = named<KeyOrder>()(
 
 export const keyReport: z.ZodType<KeyReport> = named<KeyReport>()(
   'KeyReport',
-  'What the members answered.',
+  'The answers of the members.',
   z.object({
     members: z.int(),
     responses: z.int(),
     errors: z.int(),
     absent: z.array(text).describe('members that are down and did not answer: they come back with the keys that they had'),
-    messages: z.record(text, text).describe('by member, what went wrong'),
+    messages: z.record(text, text).describe('the error message of each member that failed'),
     keys: z.record(text, z.int()).describe('by key, in base64: how many members have it'),
     primaryKeys: z.record(text, z.int()).describe('by key, in base64: on how many members it is the one that is sent with'),
   }),
@@ -360,7 +360,7 @@ export const rttEstimate: z.ZodType<RttEstimate> = named<RttEstimate>()(
 
 export const doctorOrder: z.ZodType<DoctorOrder> = named<DoctorOrder>()(
   'DoctorOrder',
-  'Whom to examine; this node and all members where nobody is named.',
+  'The target of an examination. Without one, this node and all members are examined.',
   z.strictObject({ target: optional(text.min(1).max(512).describe('the name of a member, or HOST:PORT')) }),
 )
 
@@ -410,7 +410,7 @@ const finding: z.ZodType<Finding> = named<Finding>()(
     code: z.enum(FINDING_CODES),
     severity: z.enum(['problem', 'warning']),
     sentence: text,
-    evidence: z.array(text).describe('what was observed'),
+    evidence: z.array(text).describe('the observations'),
     advice: text.describe('what to do'),
   }),
 )
@@ -444,8 +444,8 @@ const examination: z.ZodType<FullExamination> = named<FullExamination>()(
 )
 
 const matrixEntry: z.ZodType<MatrixEntry> = z.object({
-  by: text.describe('who hears'),
-  of: text.describe('whom'),
+  by: text.describe('the node that hears'),
+  of: text.describe('the node that is heard'),
   multicastBytes: z.int().min(0).describe('payload of the largest datagram to the group that arrives; 0 is none'),
   broadcast: z.boolean().describe('whether broadcasts arrive'),
   lossShare: z.number().describe('share of datagrams to the group that are lost, 0 to 1'),
@@ -453,7 +453,7 @@ const matrixEntry: z.ZodType<MatrixEntry> = z.object({
 
 const multicastReport: z.ZodType<MulticastReport> = named<MulticastReport>()(
   'MulticastReport',
-  'Who hears whom by multicast and broadcast, and what is wrong with it; of this node, and not there where multicast is off.',
+  'Which nodes hear each other by multicast and broadcast, with findings, as this node sees it. Absent where multicast is off.',
   z.object({
     port: z.int(),
     links: z.array(
@@ -475,9 +475,9 @@ const multicastReport: z.ZodType<MulticastReport> = named<MulticastReport>()(
 
 export const doctorReport: z.ZodType<FullReport> = named<FullReport>()(
   'DoctorReport',
-  'What was found.',
+  'The findings of an examination.',
   z.object({
-    node: text.describe('who looked'),
+    node: text.describe('the node that examined'),
     examined: z.array(examination),
     skipped: z.int().describe('members that were left out because there are so many'),
     multicast: maybe(multicastReport),
@@ -491,9 +491,9 @@ export const doctorReport: z.ZodType<FullReport> = named<FullReport>()(
           at: milliseconds.describe('when the last of it arrived, ms since 1970'),
         }),
       )
-      .describe('how fast links carried what members sent each other last, the slowest first; those with the target where one was named'),
+      .describe('the rates of the last transfers by link, the slowest first; with a target, only its links'),
     receivers: z
       .array(z.object({ name: text, bytesPerSec: z.int().min(0), bytes: z.int().min(0), members: z.int().min(1), at: milliseconds }))
-      .describe('the same by the machine that received, all its links together; what came by multicast is not in it'),
+      .describe('the same by the machine that received, all its links together; multicast is not included'),
   }),
 )

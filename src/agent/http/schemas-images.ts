@@ -17,7 +17,7 @@ const origins: z.ZodType<ImageOrigins> = named<ImageOrigins>()(
   z.object({
     registry: bytes,
     peers: bytes.describe('from other nodes'),
-    difference: bytes.describe('made of an older layer and what differs'),
+    difference: bytes.describe('made of an older layer and a difference'),
     disk: bytes.describe('the store of this node had them'),
   }),
 )
@@ -30,8 +30,8 @@ const shape = {
   digest: text.describe('of the manifest, or of the index of several platforms'),
   mediaType: text,
   platforms: z.array(text).describe('those that were pulled here'),
-  totalBytes: bytes.describe('config and layers of what was pulled'),
-  haveBytes: bytes.describe('of these, what the store of this node has'),
+  totalBytes: bytes.describe('config and layers of the pulled platforms'),
+  haveBytes: bytes.describe("the part of these that is in this node's store"),
   pulledAt: time,
   from: origins,
 }
@@ -57,7 +57,7 @@ const given: z.ZodType<BlobGiven> = named<BlobGiven>()(
 
 const blob: z.ZodType<ImageBlob> = named<ImageBlob>()(
   'ImageBlob',
-  'A config, a layer, or what else a manifest lists.',
+  'A config, a layer, or another blob that a manifest lists.',
   z.object({ digest: text, mediaType: text, totalBytes: bytes, isHere: z.boolean(), given: optional(given) }),
 )
 
@@ -72,7 +72,7 @@ export const pullOrder: z.ZodType<PullOrder> = named<PullOrder>()(
   'An order to bring an image to the stores of members.',
   z.strictObject({
     image: text.min(1).max(1024).describe('as docker takes it: nginx:1.27, ghcr.io/team/app@sha256:…'),
-    selector: text.min(1).max(65_536).describe('all, or tags and names: role=web,zone=eu; this node is meant as the others are'),
+    selector: text.min(1).max(65_536).describe('all, or tags and names: role=web,zone=eu; this node is included if it matches'),
     platforms: optional(
       z
         .array(z.string().regex(/^(?:all|[a-z0-9]+(?:\/[a-z0-9.]+){1,2})$/))
@@ -84,7 +84,7 @@ export const pullOrder: z.ZodType<PullOrder> = named<PullOrder>()(
     login: optional(
       z
         .strictObject({ user: text.min(1).max(4096), password: text.max(65_536) })
-        .describe('for a private image: shown to its registry by this node, told no other one, and never written down or logged'),
+        .describe('for a private image: shown to its registry by this node, never given to another node, and never written down or logged'),
     ),
     id: optional(orderId),
   }),

@@ -20,11 +20,11 @@ export const tokenOrder: z.ZodType<TokenOrder> = named<TokenOrder>()(
   'A token that is to be made.',
   z.strictObject({
     role: optional(role.describe('node and seed let machines in; admin, deliver and read are for orders by the API')),
-    name: optional(name.describe('whose it is: its machine, or whoever orders by it, has this name')),
+    name: optional(name.describe('the name of the machine or the user that holds it')),
     uses: optional(z.int().min(1).max(100_000).describe('how many machines it lets in; any number by default')),
     lifetimeMs: optional(z.int().min(1000).max(MAX_LIFETIME_MS).describe('milliseconds; a day by default')),
-    to: optional(text.min(1).max(1024).describe('for the role deliver: to members of this selector alone')),
-    destinations: optional(z.array(text.min(1).max(1024)).min(1).max(16).describe('for the role deliver: below these directories alone')),
+    to: optional(text.min(1).max(1024).describe('for the role deliver: only to members of this selector')),
+    destinations: optional(z.array(text.min(1).max(1024)).min(1).max(16).describe('for the role deliver: only below these directories')),
   }),
 )
 
@@ -35,7 +35,7 @@ export const newToken: z.ZodType<NewToken> = named<NewToken>()(
     id: text,
     token: text,
     expiresAt: time,
-    command: optional(text.describe('what to run on a machine that is to be a member')),
+    command: optional(text.describe('the command to run on a machine that is to be a member')),
     missing: optional(names.describe('the other seeds, where none of them could be told: until one is back, only this seed has the token')),
   }),
 )
@@ -51,17 +51,21 @@ const listedToken: z.ZodType<ListedToken> = named<ListedToken>()(
     createdAt: time,
     expiresAt: time,
     serial: optional(text.describe('of the certificate in a token for orders')),
-    usedBy: names.describe('machines that have come by it'),
+    usedBy: names.describe('machines that have joined with it'),
   }),
 )
 
 export const tokenList: z.ZodType<TokenList> = named<TokenList>()('TokenList', 'Tokens.', z.object({ tokens: z.array(listedToken) }))
 
-export const revokeOrder: z.ZodType<RevokeOrder> = named<RevokeOrder>()('RevokeOrder', 'Who is shut out.', z.strictObject({ name }))
+export const revokeOrder: z.ZodType<RevokeOrder> = named<RevokeOrder>()(
+  'RevokeOrder',
+  'The machine or user to shut out.',
+  z.strictObject({ name }),
+)
 
 export const revoked: z.ZodType<Revoked> = named<Revoked>()(
   'Revoked',
-  'What came of shutting somebody out.',
+  'The result of a revocation.',
   z.object({
     missing: names.describe('members that have not been told; they learn it from a seed when they are back'),
     serf: names.describe('agents of Serf among the members, which need the new key of gossip by hand'),
@@ -72,12 +76,12 @@ export const revoked: z.ZodType<Revoked> = named<Revoked>()(
 
 export const rotateOrder: z.ZodType<RotateOrder> = named<RotateOrder>()(
   'RotateOrder',
-  'What becomes of the authority.',
+  'A change of the authority.',
   z.strictObject({ forget: optional(z.boolean().describe('makes no new one, but ends the trust in all but the newest')) }),
 )
 
 export const rotated: z.ZodType<Rotated> = named<Rotated>()(
   'Rotated',
-  'Whom a change of the cluster has not reached.',
+  'The members that a change of the cluster has not reached.',
   z.object({ missing: names.describe('members that have not been told; they learn it from a seed when they are back') }),
 )

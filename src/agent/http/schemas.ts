@@ -70,8 +70,8 @@ export const errorBody: z.ZodType<ErrorBody> = named<ErrorBody>()(
   'Error',
   'An operation that failed. The codes are in docs/reference/errors.md.',
   z.object({
-    code: text.describe('what failed, in kebab-case: stable, for programs'),
-    message: text.describe('what failed and why, for people'),
+    code: text.describe('the kind of failure, in kebab-case: stable, for programs'),
+    message: text.describe('the failure and its cause, for people'),
     advice: text.describe('what to do about it'),
     exitCode: optional(z.int().describe('the exit code of the command line')),
     isRetryable: z.boolean().describe('whether the same call may succeed later without a change'),
@@ -104,7 +104,7 @@ export const agentInfo: z.ZodType<AgentInfo> = named<AgentInfo>()(
 
 export const contentInfo: z.ZodType<ContentInfo> = named<ContentInfo>()(
   'Content',
-  'What this node holds of one content.',
+  'One content, as far as this node holds it.',
   z.object({
     id: text.describe('content id, or growing id while it is not sealed'),
     state: z.enum(['complete', 'partial']),
@@ -120,7 +120,7 @@ export const contentInfo: z.ZodType<ContentInfo> = named<ContentInfo>()(
     kept: optional(
       z
         .enum(['pinned', 'in-use', 'last-version', 'former-version'])
-        .describe('why it stays when others have to make room; left out where nothing speaks for it but its last use'),
+        .describe('why it stays when others have to make room; absent if only its last use counts'),
     ),
     keptAt: optional(text.describe('the path of this machine at which it is the last version, or the one before')),
     isForImages: optional(z.boolean().describe('it came for a container image: a blob, or a difference between two')),
@@ -129,7 +129,7 @@ export const contentInfo: z.ZodType<ContentInfo> = named<ContentInfo>()(
 
 export const contentList: z.ZodType<ContentList> = named<ContentList>()(
   'ContentList',
-  'What this node holds.',
+  'The contents that this node holds.',
   z.object({ contents: z.array(contentInfo) }),
 )
 
@@ -153,10 +153,10 @@ const placing: z.ZodType<Placing> = named<Placing>()(
 
 const placedFiles: z.ZodType<PlacedFiles> = named<PlacedFiles>()(
   'PlacedFiles',
-  'What became of the files of a destination.',
+  'The changes to the files of a destination.',
   z.object({
     written: z.int().describe('new ones, and those that were replaced'),
-    unchanged: z.int().describe('not touched, for they were as the source has them'),
+    unchanged: z.int().describe('not touched, because they matched the source'),
     removed: z.int().describe('not in the source any more'),
     changedHere: z.int().describe('of those written: ones that somebody had changed on the machine since the last delivery'),
   }),
@@ -216,7 +216,7 @@ const memberState = z
 
 const deliveryMember: z.ZodType<DeliveryMember> = named<DeliveryMember>()(
   'DeliveryMember',
-  'What is known of one member of a delivery.',
+  'The state of one member of a delivery.',
   z.object({ name: text, state: memberState, haveBytes: bytes, receipt: optional(receipt) }),
 )
 
@@ -249,9 +249,12 @@ export const deliveryInfo: z.ZodType<DeliveryInfo> = named<DeliveryInfo>()(
     rateBytesPerSec: optional(
       z.number().describe('the most that any machine sends for it, bytes per second; left out where there is no limit'),
     ),
-    leftOut: optional(text.describe('the node that the order was given to, where the selector means it and `here` does not say so')),
+    leftOut: optional(text.describe('the node that the order was given to, if the selector matches it and `here` does not say so')),
     warnings: optional(
-      z.array(text).readonly().describe('what of the source was left out, or that its last known content was taken, and why'),
+      z
+        .array(text)
+        .readonly()
+        .describe('parts of the source that were left out, or that its last known content was taken, with the reasons'),
     ),
     error: optional(errorBody),
     members: z.array(deliveryMember),
@@ -268,10 +271,10 @@ const transferInfo: z.ZodType<TransferInfo> = named<TransferInfo>()(
         '`send`: for a delivery ordered here; `receive`: for one ordered elsewhere; `get`: somebody here wants it; `relay`: others get it from here',
       ),
     id: optional(text).describe('of the delivery'),
-    from: optional(text).describe('who ordered it, where that was elsewhere'),
+    from: optional(text).describe('the node that ordered it, if that was another one'),
     name: text,
     contentId: text,
-    haveBytes: bytes.describe('of it, here'),
+    haveBytes: bytes.describe('bytes of it on this node'),
     totalBytes: optional(bytes),
     sentBytesPerSec: bytes.describe('over the last seconds'),
     receivedBytesPerSec: bytes.describe('over the last seconds'),
@@ -281,7 +284,7 @@ const transferInfo: z.ZodType<TransferInfo> = named<TransferInfo>()(
 
 export const deliveryList: z.ZodType<DeliveryList> = named<DeliveryList>()(
   'DeliveryList',
-  'Deliveries, oldest first, and what is being transferred on this node.',
+  'Deliveries, oldest first, and the current transfers on this node.',
   z.object({ deliveries: z.array(deliveryInfo), transfers: z.array(transferInfo) }),
 )
 
@@ -293,7 +296,7 @@ export const deliveryApis: z.ZodType<{ apis: string[] }> = named<{ apis: string[
 
 export const deliveryEvent: z.ZodType<DeliveryEvent> = named<DeliveryEvent>()(
   'DeliveryEvent',
-  'What happens to a delivery: one line of the stream. `done` or `error` is the last.',
+  'An event of a delivery: one line of the stream. `done` or `error` is the last.',
   z.discriminatedUnion('event', [
     z.object({ event: z.literal('started'), delivery: deliveryInfo }),
     z.object({
@@ -321,12 +324,12 @@ const staleIfError = z
 const sourceKey = text
   .min(1)
   .max(8192)
-  .describe('what a URL stands for: all URLs of the same key are one source; by default the URL without what signs it')
+  .describe("the identity of a URL's source: all URLs with the same key are one source; by default the URL without its signature")
 const region = text.regex(/^[\w-]{1,64}$/)
 const s3Key = text.regex(/^[\x21-\x7e]+$/)
 const s3: z.ZodType<S3Access> = named<S3Access>()(
   'S3Access',
-  'The store of an s3:// source. The agent fills in what is left out from its own options, environment and files.',
+  'The store of an s3:// source. The agent fills in missing fields from its own options, environment and files.',
   z.strictObject({
     endpoint: optional(text.min(1).max(1024).describe("the URL of a store other than Amazon's")),
     region: optional(region),
@@ -372,7 +375,7 @@ export const orderId: z.ZodType<string> = z
 
 const batch = text.max(1024).describe('sizes of the batches in which members switch, such as 1,10%,100%; the last one repeats')
 const maxFailed = text.max(16).describe('with more failed members than this number or share, no further batch begins; 0 by default')
-const timeoutMs = z.int().min(0).max(Number.MAX_SAFE_INTEGER).describe('0 is no limit; by default what the agent is configured to')
+const timeoutMs = z.int().min(0).max(Number.MAX_SAFE_INTEGER).describe('0 is no limit; by default the option delivery-timeout')
 
 export const undoOrder: z.ZodType<UndoOrder> = named<UndoOrder>()(
   'UndoOrder',
@@ -390,14 +393,14 @@ export const sendOrder: z.ZodType<SendOrder> = named<SendOrder>()(
     createDirectories: optional(z.boolean().describe('create directories of the destination that are missing')),
     timeoutMs: optional(timeoutMs),
     rateBytesPerSec: optional(rateBytesPerSec),
-    name: optional(text.min(1).max(255).describe('what the content is called; by default its base name')),
+    name: optional(text.min(1).max(255).describe('the name of the content; by default its base name')),
     headers: optional(headers),
     fresh: optional(fresh),
     staleIfError: optional(staleIfError),
     sourceKey: optional(sourceKey),
     s3: optional(s3),
     placing: optional(placing),
-    here: optional(z.boolean().describe('this node is a receiver too where the selector means it')),
+    here: optional(z.boolean().describe('this node is a receiver too if the selector matches it')),
     release: optional(
       z.boolean().describe('each content gets a folder below `dest`/releases, and the link `dest`/current is switched to it'),
     ),
@@ -416,7 +419,7 @@ export const getOrder: z.ZodType<GetOrder> = named<GetOrder>()(
   z.strictObject({
     source: text.min(1).max(8192).describe('a URL, a content id or at least 8 digits of one, or name:NAME'),
     output: optional(text.min(1).max(4096).describe("absolute path on the agent's machine to write it to")),
-    overwrite: optional(z.boolean().describe('replace what is there; by default files are replaced and directories are not')),
+    overwrite: optional(z.boolean().describe('replace an existing path; by default files are replaced and directories are not')),
     digest: optional(text.max(200).describe('sha256:…, sha512:… or blake3:… of the bytes')),
     headers: optional(headers),
     fresh: optional(fresh),
@@ -429,7 +432,7 @@ export const getOrder: z.ZodType<GetOrder> = named<GetOrder>()(
 
 const getResult: z.ZodType<GetResult> = named<GetResult>()(
   'GetResult',
-  'What a get brought.',
+  'The result of a get.',
   z.object({
     contentId: text,
     name: text,
@@ -442,7 +445,7 @@ const getResult: z.ZodType<GetResult> = named<GetResult>()(
       z
         .array(text)
         .readonly()
-        .describe('what of the source was left out, or that this is the last known content of a source that could not be fetched'),
+        .describe('parts of the source that were left out, or that this is the last known content of a source that could not be fetched'),
     ),
     path: optional(text),
     method: optional(text.describe('reflink, move or copy')),
@@ -476,7 +479,7 @@ export const getList: z.ZodType<GetList> = named<GetList>()(
 
 export const getEvent: z.ZodType<GetEvent> = named<GetEvent>()(
   'GetEvent',
-  'What happens to a get: one line of the stream. `done` or `error` is the last.',
+  'An event of a get: one line of the stream. `done` or `error` is the last.',
   z.discriminatedUnion('event', [
     z.object({ event: z.literal('started'), get: getInfo }),
     z.object({
@@ -503,11 +506,15 @@ export const errorReply: z.ZodType<ErrorReply> = named<ErrorReply>()(
   }),
 )
 
-export const gcResult: z.ZodType<GcResult> = named<GcResult>()('GcResult', 'What was removed.', z.object({ removed: z.int(), bytes }))
+export const gcResult: z.ZodType<GcResult> = named<GcResult>()(
+  'GcResult',
+  'The number and size of the removed contents.',
+  z.object({ removed: z.int(), bytes }),
+)
 
 export const verifyResult: z.ZodType<VerifyResult> = named<VerifyResult>()(
   'VerifyResult',
-  'What a verification found.',
+  'The result of a verification.',
   z.object({ chunks: z.int(), bad: z.array(z.int()).describe('chunks that were dropped; a get fetches them again') }),
 )
 
@@ -523,7 +530,7 @@ export const rates: z.ZodType<Rates> = named<Rates>()(
 
 export const ratesChange: z.ZodType<RatesChange> = named<RatesChange>()(
   'RatesChange',
-  'Rates as their options take them, such as 20mbit, 10MB or 0; what is left out stays.',
+  'Rates as their options take them, such as 20mbit, 10MB or 0; an absent one stays unchanged.',
   z.strictObject({ upload: optional(text), download: optional(text) }),
 )
 
