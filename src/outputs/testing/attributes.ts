@@ -8,7 +8,9 @@ interface Attributes {
   get(path: string, name: string): Buffer
 }
 
-/** An access control list as `setfacl -m u:USER:r` makes it (acl(5), version 2 of the kernel's format), of a file that its group may read. */
+/**
+ * An access control list as `setfacl -m u:USER:r` makes it (acl(5), version 2 of the kernel's format), for a file that its group may read.
+ */
 export function readableBy(user: number): Buffer {
   const entries = [[1, 6, -1], [2, 4, user], [4, 0, -1], [16, 4, -1], [32, 0, -1]] // prettier-ignore
   const list = Buffer.alloc(4 + 8 * entries.length)
