@@ -1,19 +1,21 @@
 /**
- * Arithmetic of group addresses, and the choice of a group for a session.
+ * Arithmetic on group addresses, and the choice of a group for a session.
  *
- * An IPv4 group's Ethernet address is 01:00:5e and the low 23 bits of the group, so that 32 groups share each; an IPv6 group's is 33:33
- * and its low 32 bits. Network cards and many switches tell groups apart by the Ethernet address alone: two sessions that share one cost
- * every receiver of the one the traffic of the other. And whatever shares one with 224.0.0.0/24, every switch floods to all ports
- * (RFC 4541 §2.1.2). So a group is a hash of the session's id with the 24th bit 0, taken again where its Ethernet address is one that was
- * seen in use. RFC 4607 (232/8, ff3x::/32), RFC 2365 (239.192/14), RFC 3307 (identifiers from 0x8000_0000 on are free to take).
+ * An IPv4 group's Ethernet address is 01:00:5e plus the group's low 23 bits, so 32 groups share each one. An IPv6 group's is 33:33 plus its
+ * low 32 bits. Network cards and many switches tell groups apart by the Ethernet address alone. If two sessions share one, every receiver
+ * of either gets the traffic of both. Every switch floods a group to all ports if it shares its Ethernet address with 224.0.0.0/24 (RFC
+ * 4541 §2.1.2).
+ *
+ * So a session's group is a hash of its id with the 24th bit 0, and it is hashed again if the Ethernet address was seen in use. Ranges: RFC
+ * 4607 (232/8, ff3x::/32), RFC 2365 (239.192/14), RFC 3307 (identifiers from 0x8000_0000 on are free to take).
  */
 import { assert } from '../lib/assert.ts'
 import { hashUnits } from '../lib/text-hash.ts'
 
-/** Source-specific groups, where only the announced sender is heard, or groups of any source, for networks that know IGMPv2 alone. */
+/** `ssm`: source-specific, only the announced sender is heard. `asm`: any source, for networks that only have IGMPv2. */
 export type GroupKind = 'ssm' | 'asm'
 
-/** Hashes of one session until it gives up: with 1,000 groups in use, each of them is free with 99.99 %. */
+/** Limit for the hashes tried for one session. With 1,000 groups in use, each attempt succeeds with 99.99 %. */
 const MAX_ATTEMPTS = 64
 /** Below this, the low 23 bits name groups that are always flooded. */
 const FIRST_FREE_LOW_BITS = 256
@@ -24,17 +26,17 @@ export function ethernetAddress(group: string): string {
   return bytes.map((byte) => byte.toString(16).padStart(2, '0')).join(':')
 }
 
-/** Whether every switch sends it to all ports, joined or not. */
+/** Whether every switch sends the group to all ports, joined or not. */
 export function isAlwaysFlooded(group: string): boolean {
-  // ff02::1 is the one group of IPv6 that has no members' reports (RFC 3810 §6).
+  // ff02::1 is the only IPv6 group without membership reports (RFC 3810 §6).
   if (group.includes(':')) return ethernetAddress(group) === '33:33:00:00:00:01'
   const [high = 0, middle = 0] = low23(group)
   return high === 0 && middle === 0
 }
 
 /**
- * A group for a session, the same for the same id and the same groups in use; undefined where none was found. `observed` are the
- * addresses of groups that are known to be in use, of either family.
+ * Picks a group for a session; undefined if none was found. The same id and the same `observed` give the same group. `observed` are the
+ * addresses of groups known to be in use, of either family.
  */
 export function pickGroup(sessionId: string, kind: GroupKind, family: 4 | 6, observed: Iterable<string>): string | undefined {
   const used = new Set(Array.from(observed, ethernetAddress))
@@ -48,20 +50,20 @@ export function pickGroup(sessionId: string, kind: GroupKind, family: 4 | 6, obs
   return undefined
 }
 
-/** What a cluster's nodes meet in before they know each other. */
+/** The groups in which a cluster's nodes meet before they know each other. */
 export interface WellKnownGroups {
   /** 239.255.P.C: the local scope of RFC 2365. */
   readonly ipv4: string
-  /** ff02::, of one link: what comes on an interface is never taken for what comes on another. */
+  /** Link-local scope, so traffic on one interface is never confused with traffic on another. */
   readonly ipv6Link: string
   /** ff15::, which routers of a site may pass on. */
   readonly ipv6Site: string
 }
 
-/** The groups of a cluster, by its name: one for finding each other, one for the beacons of reachability. */
+/** The groups of a cluster, derived from its name. Discovery and the reach beacons have separate ones. */
 export function wellKnownGroups(cluster: string, purpose: 'discovery' | 'reach'): WellKnownGroups {
   const hash = hashUnits(`polycast ${cluster}`)
-  // 239.255.0.x and 239.255.255.x hold groups of others: DDS, SSDP, SLP.
+  // 239.255.0.x and 239.255.255.x hold the groups of other protocols: DDS, SSDP, SLP.
   const third = 1 + ((hash >>> 8) % 254)
   const last = ((hash & 0x7f) << 1) | (purpose === 'reach' ? 1 : 0)
   const low = `${(0x8000 | (hash >>> 17)).toString(16)}:${((third << 8) | last).toString(16)}`
@@ -83,7 +85,7 @@ function low23(group: string): number[] {
   return [octets[1]! & 0x7f, octets[2]!, octets[3]!]
 }
 
-/** The last two groups of digits; a dotted end does not occur in groups. */
+/** The last two 16-bit words as bytes. Group addresses never end in dotted form. */
 function low32(group: string): number[] {
   const [head = '', tail] = group.split('::')
   const last = (tail ?? head).split(':').filter((part) => part !== '')

@@ -1,17 +1,16 @@
 /**
- * Fills blocks with chunks and pieces of a manifest, in the order in which they are added: blocks are filled to their end, a chunk
- * that doesn't fit goes on in the next one, and several small ones share one (docs/specs/08-multicast-content.md §2).
+ * Packs chunks and manifest pieces into blocks, in the order in which they are added. Blocks are filled completely: a chunk that does not
+ * fit continues in the next block, and several small chunks share one (docs/specs/08-multicast-content.md §2).
  *
- * What is added is kept as a view until it is in a block, and copied once, into that block. How much waits is the matter of who adds:
- * `waitingBytes` tells.
+ * Added bytes are kept as views and copied once, into their block. The caller limits the backlog by watching `waitingBytes`.
  */
 import { assert } from '../lib/assert.ts'
 import { Writer } from '../wire/writer.ts'
 import { MAX_BLOCK_BYTES, MAX_BLOCK_CHUNKS, MAX_SEGMENTS, writeSegment, type ManifestPiece, type PieceKind } from './content-block.ts'
 
-/** A part is not begun for less than this: what is left of a block stays empty, a few hundredths of a percent of it. */
+/** No part is started in less room than this. The rest of the block stays empty, which wastes a few hundredths of a percent. */
 const LEAST_PART_BYTES = 64
-/** The most that stands before a part or the chunks' lengths: a type, a kind and five numbers. */
+/** The longest head before a part or the chunks' lengths: a type, a kind and five numbers. */
 const MAX_HEAD_BYTES = 32
 /** The smallest block: a head and a part worth beginning. */
 export const MIN_BLOCK_BYTES: number = 2 * (MAX_HEAD_BYTES + LEAST_PART_BYTES)
@@ -23,7 +22,7 @@ type Item =
 export class BlockBuilder {
   readonly #blockBytes: number
   readonly #items: Item[] = []
-  /** Of the first item: bytes that are in blocks, whole chunks of them, and bytes of the chunk after those. */
+  /** Progress in the first item: its bytes in blocks, its whole chunks in blocks, and the bytes of its next chunk in blocks. */
   #doneBytes = 0
   #doneChunks = 0
   #doneOfChunk = 0
@@ -33,7 +32,7 @@ export class BlockBuilder {
   #segments = 0
   #chunks = 0
 
-  /** @param blockBytes the payload of a block at the most */
+  /** @param blockBytes the largest payload of a block */
   constructor(blockBytes: number) {
     assert(blockBytes >= MIN_BLOCK_BYTES && blockBytes <= MAX_BLOCK_BYTES, 'a block of a size that there is')
     this.#blockBytes = blockBytes
@@ -50,14 +49,14 @@ export class BlockBuilder {
     return this.#items.length === 0 && this.#block.length === 0
   }
 
-  /** Adds a piece of the manifest; `bytes` must stay as they are until they are in a block. */
+  /** Adds a piece of the manifest. `bytes` must not change until they are in a block. */
   addManifest({ kind, index, bytes }: ManifestPiece): void {
     assert(bytes.length > 0, 'a piece with something in it')
     this.#items.push({ type: 'manifest', kind, index, piece: this.#pieces++, bytes })
     this.#waitingBytes += bytes.length
   }
 
-  /** Adds consecutive chunks of these lengths, one after the other in `bytes`, which must stay as they are until they are in a block. */
+  /** Adds consecutive chunks of these lengths. `bytes` holds them all, and must not change until they are in a block. */
   addChunks(firstChunk: number, lengths: readonly number[], bytes: Uint8Array): void {
     const total = lengths.reduce((sum, length) => sum + length, 0)
     assert(lengths.length > 0 && total === bytes.length, 'the bytes of these chunks')
@@ -65,7 +64,7 @@ export class BlockBuilder {
     this.#waitingBytes += bytes.length
   }
 
-  /** The next block, if there is enough for one, or for the rest with `isLast`: fewer bytes than a block has. */
+  /** The next full block, if there are enough bytes for one. With `isLast`, also the final, shorter block. */
   take(isLast: boolean = false): Uint8Array | undefined {
     let item = this.#items[0]
     while (item !== undefined) {
@@ -87,7 +86,7 @@ export class BlockBuilder {
     return block
   }
 
-  /** What fits after the head of one more segment. */
+  /** The room left after the head of one more segment. */
   #room(): number {
     if (this.#segments >= MAX_SEGMENTS) return 0
     return this.#blockBytes - this.#block.length - MAX_HEAD_BYTES
@@ -140,11 +139,11 @@ export class BlockBuilder {
     this.#doneChunks = end
   }
 
-  /** Puts what fits of the chunk that is next; @returns whether that was the rest of it. */
+  /** Writes as much of the next chunk as fits. Returns whether that completed the chunk. */
   #putChunkPart({ firstChunk, lengths, bytes }: Item & { type: 'chunks' }): boolean {
     const chunkBytes = lengths[this.#doneChunks] as number
     const left = chunkBytes - this.#doneOfChunk
-    // Where a whole chunk would fit but for a limit of counts, no part of it is what is wanted.
+    // A part must be shorter than its chunk. The whole chunk can fit here if only a limit of counts kept it out.
     const most = Math.min(left, chunkBytes - 1, this.#room())
     if (most < Math.min(left, LEAST_PART_BYTES)) return false
     const offset = this.#doneOfChunk

@@ -1,6 +1,6 @@
 /**
- * How a sealed block lies in its symbols: sealed bytes, then padding, and in the last byte how much padding that is. All symbols of a block have one
- * length, at most that of the session; a short block takes fewer and shorter ones, so that padding is never more than k − 1 bytes.
+ * The layout of a sealed block in its symbols: the sealed bytes, then padding, and the padding's length in the last byte. All symbols of a
+ * block have the same length, at most the session's. A short block has fewer and shorter symbols, so padding never exceeds k − 1 bytes.
  */
 import { assert } from '../lib/assert.ts'
 import { DATA_HEADER_BYTES } from './data-packet.ts'
@@ -16,7 +16,7 @@ export function maxSymbolBytes(parameters: SessionParameters): number {
   return parameters.symbolBytes ?? parameters.datagramBytes - DATA_HEADER_BYTES
 }
 
-/** How many blocks of a session may be under way at a time; 4 however long they are. */
+/** How many blocks of a session may be under way at a time; at least 4, however long they are. */
 export function windowBlocks(
   parameters: SessionParameters,
   limits: { readonly windowBlocks: number; readonly windowBytes: number },
@@ -25,7 +25,7 @@ export function windowBlocks(
   return Math.max(4, Math.min(limits.windowBlocks, Math.floor(limits.windowBytes / blockBytes)))
 }
 
-/** Payload bytes of a block, at the most. */
+/** The largest payload of a block. */
 export function maxPayloadBytes(parameters: SessionParameters, cipher: SessionCipher): number {
   const bytes = parameters.blockSymbols * maxSymbolBytes(parameters) - 1 - cipher.blockOverheadBytes
   assert(bytes > 0, 'symbols that are longer than what sealing adds')
@@ -42,13 +42,13 @@ export function layoutOf(sealedBytes: number, parameters: SessionParameters): Bl
   return { k, symbolBytes }
 }
 
-/** Writes a sealed block over `symbols`, whose length is that of all source symbols. */
+/** Copies a sealed block into `symbols`, which is as long as all source symbols together, and pads it. */
 export function fillSymbols(symbols: Uint8Array, sealed: Uint8Array): void {
   symbols.set(sealed)
   pad(symbols, sealed.length)
 }
 
-/** So many bytes of symbols that begin with a sealed block where it lies; undefined where its buffer has no room for the padding. */
+/** Pads a sealed block in its own buffer and returns the symbols as a view; undefined if the buffer has no room for the padding. */
 export function symbolsInPlace({ buffer, byteOffset, length }: Uint8Array, symbolsBytes: number): Uint8Array | undefined {
   if (byteOffset + symbolsBytes > buffer.byteLength) return undefined
   const symbols = new Uint8Array(buffer, byteOffset, symbolsBytes)
@@ -61,7 +61,7 @@ function pad(symbols: Uint8Array, sealedBytes: number): void {
   symbols[symbols.length - 1] = symbols.length - 1 - sealedBytes
 }
 
-/** The sealed block in its symbols, a view; undefined when the padding cannot be. */
+/** A view of the sealed block in its symbols; undefined if the padding is invalid. */
 export function sealedOf(symbols: Uint8Array): Uint8Array | undefined {
   const length = symbols.length - 1 - (symbols[symbols.length - 1] as number)
   return length < 0 ? undefined : symbols.subarray(0, length)

@@ -1,6 +1,6 @@
 /**
- * The blocks of a session on their way in: which are open, what they lack and since when, and what becomes of them. Each known block ends once: with
- * its payload, or given up, or skipped. docs/specs/07-multicast.md §5.
+ * The incoming blocks of a session. Tracks which blocks are open, which symbols they lack and since when, and decodes them. Each known
+ * block ends exactly once: delivered, given up or skipped. docs/specs/07-multicast.md §5.
  */
 import { maxSymbolBytes, windowBlocks } from './block-layout.ts'
 import { type DataHeader, TAGGED_FROM } from './data-packet.ts'
@@ -8,16 +8,16 @@ import type { LossMeter } from './loss-meter.ts'
 import { ReceivedBlock } from './received-block.ts'
 import type { ReceiverLimits, ReceiverOptions, ReceiverOutput } from './session-machine-types.ts'
 
-/** A sequence that is further from the last one than that is believed only with the right tag. */
+/** A packet whose sequence jumps further than this is accepted only after its tag is checked. */
 const PLAUSIBLE_JUMP = 1024
 
-/** Blocks that a status may make known at once, beyond which the receiver has slept too long to go on. */
+/** If a status reveals more missed blocks than this, the receiver has slept too long to go on. */
 const MAX_GAP_BLOCKS = 1 << 16
 
-/** What is left of the longest run after a shorter one. */
+/** A shorter run lowers the estimate of a run's duration by at most this factor. */
 const RUN_FADE = 0.9
 
-/** What became of a block that is to be told in its order: undefined for given up, null for skipped. */
+/** The outcome of a block: its payload, undefined if it was given up, or null if it was skipped. */
 type Fate = Uint8Array | undefined | null
 
 export class BlockReceiver {
@@ -43,7 +43,7 @@ export class BlockReceiver {
   #open: Map<number, ReceivedBlock> = new Map()
   /** One after the highest block that is known to have been sent; −1 as long as none is. */
   #known = -1
-  /** With `isOrdered`: what is to be told, and which is next. */
+  /** With `isOrdered`: outcomes that wait for earlier blocks, and the next block to report. */
   readonly #held: Map<number, Fate> = new Map()
   #nextTold = Infinity
   /** The first block that was heard of, if that was before the welcome. */
@@ -79,7 +79,7 @@ export class BlockReceiver {
     return Math.max(0, this.#known)
   }
 
-  /** How long a whole run lasts of late, ms. */
+  /** The recent duration of a whole run, ms. */
   get runMs(): number {
     return this.#runMs
   }
@@ -91,7 +91,7 @@ export class BlockReceiver {
     if (firstHeard === undefined) this.#known = firstBlock
     this.#nextTold = Math.min(firstBlock, firstHeard ?? firstBlock)
     if (firstHeard !== undefined && firstHeard > firstBlock) {
-      // It was welcomed before it heard anything: what it missed meanwhile is repaired like the rest.
+      // The welcome's first block is older than the first one heard. The blocks in between are repaired like any others.
       this.#open = new Map()
       for (let block = Math.max(firstBlock, firstHeard - this.#maxOpen); block < firstHeard; block++)
         this.#open.set(block, new ReceivedBlock(block, this.#loss.next))
@@ -102,7 +102,7 @@ export class BlockReceiver {
     this.#flush()
   }
 
-  /** A data packet came. True if it was authentic for certain, which only the first ones of a block are checked for. */
+  /** Handles a data packet. Returns true if its tag was checked and right. Normally only the first packet of a block is checked. */
   receive(header: DataHeader, packet: Uint8Array, now: number): boolean {
     const { counters } = this
     counters.receivedPackets++
@@ -131,7 +131,7 @@ export class BlockReceiver {
     if (!block.add(header, packet)) counters.duplicatePackets++
     const runEnd = sequence + 1 + header.remaining
     if (runEnd > block.runEnd) {
-      // Another run: the answer to some request. What it leaves open may be asked for as soon as it is over.
+      // A new run, which answers some request. Symbols still missing after it may be requested at once.
       block.runEnd = runEnd
       block.runs++
       block.holdUntil = -Infinity
@@ -141,7 +141,10 @@ export class BlockReceiver {
     return isDoubtful
   }
 
-  /** The sender's status: blocks before `firstBlock` are not repaired any more, those before `nextBlock` were sent. False if that cannot be. */
+  /**
+   * Takes the sender's status: blocks before `firstBlock` are no longer repaired, and those before `nextBlock` were sent. Returns false if
+   * the gap is too large to go on.
+   */
   learn(firstBlock: number, nextBlock: number): boolean {
     if (this.#known < 0) return true
     if (nextBlock - this.#known > MAX_GAP_BLOCKS) return false
@@ -160,24 +163,24 @@ export class BlockReceiver {
     for (const block of this.#open.keys()) this.#end(block, undefined)
   }
 
-  /** Notes which blocks lack something, now that their runs are over. */
+  /** Marks the open blocks whose runs are over as lacking. */
   check(now: number): void {
     const { next } = this.#loss
     for (const block of this.#open.values()) if (block.runEnd <= next && block.lackingSince === Infinity) block.lackingSince = now
   }
 
-  /** When packets came of which block: how long a run lasts. */
+  /** Called when packets of another block begin. Measures how long a run lasts. */
   #changeBlock(block: number, now: number): void {
-    // A pause after a run is no part of it: it would make requests wait where there is nothing to wait for.
+    // Exclude the pause after the run. It would make requests wait for nothing.
     const elapsedMs = this.#lastPacketAt - this.#lastChangeAt
-    // The long ones count: a repair is a short run, and waits for a whole block to end.
+    // Long runs count most: a repair is a short run, but it has to wait for a whole block to end.
     if (this.#lastBlock >= 0) this.#runMs = Math.min(this.#limits.maxHoldoffMs, Math.max(elapsedMs, RUN_FADE * this.#runMs))
     this.#lastBlock = block
     this.#lastChangeAt = now
     this.check(now)
   }
 
-  /** A block that was not known; undefined for one that has ended. */
+  /** Opens a new block, and any skipped before it. Returns undefined for a block that has ended or is too far ahead. */
   #meet(number: number, sequence: number): ReceivedBlock | undefined {
     if (this.#known < 0) {
       this.#known = number
@@ -218,7 +221,7 @@ export class BlockReceiver {
     this.counters.forgedPackets += forged
     this.#suspectUntil = now + this.#limits.suspectMs
     if (forged > 0) return
-    // All tags are right: without a key anybody can make them. Which packet is wrong cannot be told.
+    // All tags are right, yet the block is wrong. Without a key anybody can make tags, so the bad packet cannot be found.
     if (++block.spoiled > this.#limits.maxSpoiled) return this.#end(block.block, undefined)
     block.clear()
   }

@@ -1,9 +1,12 @@
 /**
- * The blocks of a session on their way out: which datagram is next, and what can still be repaired. docs/specs/07-multicast.md §6.
+ * The outgoing blocks of a session. Chooses the next datagram, and keeps the window of blocks that can still be repaired.
+ * docs/specs/07-multicast.md §6.
  *
- * Blocks are sent in runs: first all source symbols in order and some parity, later what is asked for; no other block's packets come between,
- * so that each packet tells by `remaining` where its run ends, and a receiver knows from any later packet that it must ask. Repairs go before new
- * blocks, up to a share of what is sent. Not here: who asks, when, and whether somebody may still lack a block.
+ * A block is sent in runs. Its first run has all source symbols in order and some parity, and later runs answer requests. Runs are never
+ * interleaved. So each packet's `remaining` tells where its run ends, and any later packet tells a receiver that it must ask for missing
+ * symbols. Repairs go before new blocks, up to a share of the traffic.
+ *
+ * `repair-desk.ts` takes the requests, and `stall-watch.ts` decides whether a receiver may still lack a block.
  */
 import { assert } from '../lib/assert.ts'
 import { type BlockLayout, fillSymbols, layoutOf, maxPayloadBytes, maxSymbolBytes, symbolsInPlace, windowBlocks } from './block-layout.ts'
@@ -16,26 +19,26 @@ import { sessionIdBytes } from './session-packets.ts'
 import type { StallWatch } from './stall-watch.ts'
 import { MAX_SYMBOLS } from './symbol-set.ts'
 
-/** Parity rows that are made at a time: enough for the kernel to work on several at once, few enough not to hold up the pacing. */
+/** Parity rows computed at a time: enough for the kernel to work on several at once, few enough not to hold up the pacing. */
 const PARITY_BATCH = 8
 
-/** Buffers of blocks that are kept for the next ones. */
+/** Buffers of released blocks that are kept for reuse. */
 const SPARE_BUFFERS = 4
 
-/** How long a full window waits before it is looked at again, ms. */
+/** How often a full window is checked again, ms. */
 const STALL_CHECK_MS = 2
 
 /**
- * Packets of repairs that may go for each packet of new blocks, while the window has a place for those: one receiver that loses nearly
- * all must not stop the others.
+ * Repair packets allowed per packet of new blocks, while the window has room for new blocks. One receiver that loses nearly everything must
+ * not stop the others.
  */
 const REPAIR_SHARE = 1 / 4
 
-/** The weight of the newest block in what is usually asked for, if it is more, and if it is less. */
+/** The weight of the newest block in `usualNeed`, when it raises the average and when it lowers it. */
 const RISE_SHARE = 1 / 2
 const FALL_SHARE = 1 / 8
 
-/** One of the datagrams that are given out in turn. */
+/** One of the datagram buffers, which are used in turn. */
 interface Slot {
   readonly bytes: Uint8Array
   readonly tagged: Uint8Array
@@ -49,14 +52,14 @@ interface Run {
 }
 
 export class BlockSender {
-  /** Payload bytes of a block, at the most. */
+  /** The largest payload of a block. */
   readonly maxPayloadBytes: number
   readonly counters = { payloadBytes: 0, sourcePackets: 0, proactivePackets: 0, repairPackets: 0, resentPackets: 0, sentBytes: 0 }
   readonly #options: SenderOptions
   readonly #limits: SenderLimits
   readonly #maxSymbols: number
   readonly #symbolBytes: number
-  /** Blocks that can be repaired at a time, at the most. */
+  /** The most blocks that can be repaired at a time. */
   readonly windowBlocks: number
   readonly #slots: readonly Slot[]
   readonly #parity: Uint8Array
@@ -67,23 +70,23 @@ export class BlockSender {
   #parityCount = 0
   #run: Run | undefined
   #sequence = 0
-  /** Blocks that are taken and have not begun, ascending. */
+  /** Blocks that were pushed and have not begun, ascending. */
   readonly #waiting: SenderBlock[] = []
   /** Blocks that have begun and can be repaired. */
   readonly #window: Map<number, SenderBlock> = new Map()
-  /** Those of them that somebody asks for. */
+  /** The blocks of the window that have pending requests. */
   readonly #asked: Set<SenderBlock> = new Set()
   readonly #spare: Uint8Array[] = []
   #taken = 0
   #begun = 0
   #firstBlock = 0
   #usualNeed = 0
-  /** How long requests of a block take to come, ms; 0 in small groups, which need no parity ahead of what was measured. */
+  /** How long the requests for a block take to arrive, ms. It is 0 in small groups, which only get parity for the measured loss. */
   requestsWithinMs = 0
-  /** In how many of the blocks nobody is to ask. */
+  /** The target share of blocks that need no request. */
   unaskedShare = 0
   readonly #ahead = new ParityAhead()
-  /** Blocks after their first run, until it is clear whether somebody asks. */
+  /** Blocks whose first run is over, until it is clear whether any receiver asks for them. */
   readonly #unsettled: SenderBlock[] = []
   /** How many packets of repairs may go before the next new block. */
   #repairShare = 0
@@ -120,7 +123,7 @@ export class BlockSender {
     return this.#run?.isFirst === true ? this.#begun - 1 : this.#begun
   }
 
-  /** Blocks that have begun: who joins now gets those from here on. */
+  /** The number of blocks that have begun. A receiver that joins now gets the blocks from here on. */
   get begunBlocks(): number {
     return this.#begun
   }
@@ -134,7 +137,7 @@ export class BlockSender {
     return this.#limits.aheadBlocks - this.#waiting.length
   }
 
-  /** Whether there is nothing to send, nor asked for. */
+  /** Whether there is nothing to send and no pending request. */
   get isIdle(): boolean {
     return this.#run === undefined && this.#waiting.length === 0 && this.#asked.size === 0
   }
@@ -144,7 +147,7 @@ export class BlockSender {
     return this.#asked
   }
 
-  /** What the first request for a block comes to, on average. */
+  /** The average number of symbols needed in a block's first round of requests. */
   get usualNeed(): number {
     return this.#usualNeed
   }
@@ -166,7 +169,7 @@ export class BlockSender {
     this.counters.payloadBytes += payload.length
   }
 
-  /** Requests of a block are to be answered from `at` on, unless that is so already. */
+  /** Schedules the repair of a block for `at`, unless it is due earlier. */
   ask(block: SenderBlock, at: number): void {
     this.#asked.add(block)
     block.repairAt = Math.min(block.repairAt, at)
@@ -180,7 +183,7 @@ export class BlockSender {
     return Math.max(at, this.#pacer.nextAt)
   }
 
-  /** The next datagram, if one may be sent now: valid until it was asked `datagramSlots` times more. */
+  /** The next datagram, if one may be sent now. Its buffer is reused after `datagramSlots` more datagrams. */
   nextDatagram(now: number): Uint8Array | undefined {
     if (now < this.#pacer.nextAt) return undefined
     const run = this.#run ?? this.#beginRun(now)
@@ -228,7 +231,7 @@ export class BlockSender {
     const repaired = this.#dueRepair(now)
     const share = this.#waiting.length === 0 ? MAX_SYMBOLS : this.#repairShare
     if (repaired !== undefined && share > 0) return this.#startRepair(repaired, share)
-    // A full window waits for its repairs, so that they may take all that there is.
+    // A full window is waiting for its repairs, so they may use the whole rate.
     if (this.#waiting.length === 0 || !this.#makeRoom(now)) return repaired && this.#startRepair(repaired, MAX_SYMBOLS)
     const block = this.#waiting.shift() as SenderBlock
     this.#repairShare = Math.ceil(REPAIR_SHARE * this.#options.parameters.blockSymbols)
@@ -241,7 +244,7 @@ export class BlockSender {
     return this.#startRun(block, ascending(0, block.usedSymbols), true)
   }
 
-  /** Blocks that nobody asked for in the time that it takes. */
+  /** Lowers the parity sent ahead for each block that got no request in time. */
   #settleAhead(now: number): void {
     const unsettled = this.#unsettled
     while (unsettled.length > 0 && unsettled[0]!.activeAt + this.requestsWithinMs < now) {
@@ -251,8 +254,8 @@ export class BlockSender {
   }
 
   /**
-   * The block whose requests are to be answered now: the oldest of those of which new parity serves somebody; after them, those for which
-   * symbols must be sent again, as these are asked for by few that lose much.
+   * The block to repair now. The oldest block for which fresh parity satisfies a receiver comes first. Blocks that need old symbols resent
+   * come after, because only a few receivers with heavy loss ask for those.
    */
   #dueRepair(now: number): SenderBlock | undefined {
     let due: SenderBlock | undefined
@@ -270,7 +273,7 @@ export class BlockSender {
   #startRepair(block: SenderBlock, most: number): Run | undefined {
     const indices = this.#repairOf(block, most)
     this.#repairShare -= indices.length
-    // Who says that it lacks symbols and has all of them gets none.
+    // A receiver that claims to lack symbols but holds them all gets none.
     return indices.length === 0 ? undefined : this.#startRun(block, indices, false)
   }
 
@@ -281,16 +284,16 @@ export class BlockSender {
     return this.#run
   }
 
-  /** At most so many of the symbols that answer the requests of a block, which are then over: who lacks more asks again. */
+  /** Chooses up to `most` symbols to answer a block's requests, and clears the requests. A receiver that needs more asks again. */
   #repairOf(block: SenderBlock, most: number): Uint8Array {
     const { need } = block.requests
-    // One that loses far more than others says nothing of what they need.
+    // A receiver that loses far more than the others says nothing about their needs.
     if (block.repairs === 0 && need <= block.k / 4) this.#ahead.asked(block.parityAhead + need, this.unaskedShare)
     if (block.repairs === 0) this.#usualNeed += (need - this.#usualNeed) * (need > this.#usualNeed ? RISE_SHARE : FALL_SHARE)
     const first = block.usedSymbols
     const unused = this.#maxSymbols - first
     const served = block.requests.needWithin(unused) || need
-    // What is sent to those who lost something gets lost as often.
+    // Send some extra, because repairs get lost as often as other packets.
     const wanted = served + Math.round(served * this.#options.rate.proactiveShare)
     const fresh = Math.min(most, wanted, unused)
     const chosen = served > unused ? block.requests.chooseSent(first, wanted - served - fresh).slice(0, most - fresh) : []
@@ -307,7 +310,7 @@ export class BlockSender {
     return indices
   }
 
-  /** The parity symbol of an index, made together with those of the run that come right after it. */
+  /** The parity symbol of an index. It is computed in a batch with the next ones of the run. */
   #parityOf(run: Run, index: number): Uint8Array {
     const { block, indices } = run
     const row = index - block.k
@@ -323,7 +326,7 @@ export class BlockSender {
     return this.#parity.subarray(at, at + block.symbolBytes)
   }
 
-  /** Whether the window has a place for another block, once what nobody needs has left it. */
+  /** Releases old blocks that no receiver needs, and returns whether the window has room for another block. */
   #makeRoom(now: number): boolean {
     while (this.#window.size >= this.windowBlocks) {
       const oldest = this.#window.get(this.#firstBlock) as SenderBlock

@@ -8,7 +8,7 @@ import { BlockBuilder } from './block-builder.ts'
 import { ContentAssembler, type AssembledContent, type AssemblerLimits, type AssemblerOutput } from './content-assembler.ts'
 import { writeSegment, type BlockSegment } from './content-block.ts'
 
-/** A receiver's content: lengths by heart, entries known up to some chunk, chunks that are here. */
+/** A receiver's content: all chunk lengths, the entries known so far, and the chunks that are here. */
 class Content implements AssembledContent {
   knownChunks: number
   readonly lengths: readonly number[]
@@ -28,7 +28,7 @@ class Content implements AssembledContent {
     return !this.here.has(chunk)
   }
 
-  /** Takes what came, and holds it against what it must be. */
+  /** Takes the outputs and checks them against the expected bytes. */
   take(outputs: readonly AssemblerOutput[]): void {
     for (const output of outputs) {
       if (output.type !== 'chunks') continue

@@ -1,32 +1,35 @@
 /**
- * What a receiver makes of the blocks of a session: whole chunks and whole pieces of the manifest (docs/specs/08-multicast-content.md §3). It
- * verifies nothing: whether a chunk's bytes are right, the manifest tells to whoever takes them from here.
+ * Turns the blocks of a session into whole chunks and whole manifest pieces (docs/specs/08-multicast-content.md §3). It verifies nothing:
+ * the caller checks the chunks against the manifest.
  *
- * Blocks come in any order, since one that is being repaired is overtaken by others. So a chunk may come before its entry of the manifest:
- * it is kept until the manifest has grown; and a piece of the manifest before those that the sender put in front of it: pieces are handed out in
- * the sender's order as long as nothing was given up. Chunks that nobody wants are passed over, so that duplicates cost nothing.
+ * Blocks arrive in any order, because later blocks overtake one that is being repaired. A chunk that arrives before its manifest entry is
+ * kept until the manifest has grown. Manifest pieces are handed out in the sender's order, as long as no block was given up. Chunks that
+ * are not missing are skipped, so duplicates cost nothing.
  */
 import { copyBytes } from '../lib/bytes.ts'
 import { isWireError, type WireError } from '../wire/wire-error.ts'
 import { decodeBlock, type BlockSegment, type ManifestPiece } from './content-block.ts'
 import { PartCollector } from './part-collector.ts'
 
-/** What the assembler asks about the content. */
+/** The assembler's view of the content. */
 export interface AssembledContent {
   /** Entries known, from chunk 0 on. */
   readonly knownChunks: number
   /** Length of a known chunk. */
   chunkBytes(chunk: number): number
-  /** Whether the chunk is still missing here; asked for unknown ones, too. */
+  /** Whether the chunk is still missing here. Also called for chunks whose entries are unknown. */
   isMissing(chunk: number): boolean
 }
 
 export interface AssemblerLimits {
-  /** Bytes of chunks of which a part is here. Beyond: the one that has had no part for longest is dropped. */
+  /** Limit for the bytes of partly received chunks. Beyond it, the chunk that has been idle longest is dropped. */
   readonly maxPartialBytes: number
-  /** Bytes of chunks whose entry is not known yet. Beyond: what comes is dropped. */
+  /** Limit for the bytes of chunks whose entries are not known yet. Beyond it, new ones are dropped. */
   readonly maxEarlyBytes: number
-  /** Bytes of pieces of the manifest, begun or waiting for one before them. Beyond: those that wait are handed out; the oldest begun is dropped. */
+  /**
+   * Limit for the bytes of partial manifest pieces, and of those that wait for an earlier one. Beyond it, the oldest partial piece is
+   * dropped, or the waiting ones are handed out.
+   */
   readonly maxManifestBytes: number
 }
 
@@ -37,18 +40,18 @@ export const DEFAULT_ASSEMBLER_LIMITS: AssemblerLimits = {
 }
 
 export type AssemblerOutput =
-  /** Consecutive chunks, all known and missing, one after the other in `bytes`: a view of a block where it can be. */
+  /** Consecutive chunks, all known and missing. `bytes` holds them all, as a view of a block where possible. */
   | { readonly type: 'chunks'; readonly firstChunk: number; readonly lengths: readonly number[]; readonly bytes: Uint8Array }
   | { readonly type: 'manifest'; readonly piece: ManifestPiece }
 
 export interface AssemblerStatus {
   readonly partialBytes: number
   readonly earlyBytes: number
-  /** Chunks that were begun and dropped, for lack of room mostly. */
+  /** Partial chunks that were dropped, mostly for lack of room. */
   readonly droppedPartial: number
   /** Chunks that came before their entries and found no room. */
   readonly droppedEarly: number
-  /** Chunks, or parts of such, that had another length than the manifest says. */
+  /** Chunks or parts whose stated length contradicted the manifest. */
   readonly contradicted: number
   /** Pieces of the manifest that were begun and dropped. */
   readonly droppedPieces: number
@@ -56,7 +59,7 @@ export interface AssemblerStatus {
 
 type Chunks = AssemblerOutput & { type: 'chunks' }
 
-/** What an early run costs beyond its bytes. */
+/** The memory overhead charged for an early run. */
 const RUN_BYTES = 256
 
 export class ContentAssembler {
@@ -66,7 +69,7 @@ export class ContentAssembler {
   readonly #pieces: PartCollector
   #early: Chunks[] = []
   #earlyBytes = 0
-  /** Whole pieces by their number that wait for one before them. */
+  /** Whole pieces that wait for an earlier one, by their number. */
   readonly #waiting = new Map<number, ManifestPiece>()
   #waitingBytes = 0
   /** The number of the piece to be handed out next. */
@@ -92,7 +95,7 @@ export class ContentAssembler {
     }
   }
 
-  /** Takes an opened block. Once the outputs are used as well, no view of it is kept. */
+  /** Takes a decrypted block. The outputs may be views of it, but the assembler keeps none. */
   addBlock(payload: Uint8Array): AssemblerOutput[] | WireError {
     const segments = decodeBlock(payload)
     if (isWireError(segments)) return segments
@@ -105,7 +108,7 @@ export class ContentAssembler {
     return outputs
   }
 
-  /** The manifest has grown, by whatever way: gives the chunks that waited for it. */
+  /** Called when the manifest has grown, by any route. Returns the chunks that waited for it. */
   manifestGrew(): AssemblerOutput[] {
     const outputs: AssemblerOutput[] = []
     const early = this.#early
@@ -115,7 +118,7 @@ export class ContentAssembler {
     return outputs
   }
 
-  /** A block was given up, or this receiver came late: pieces that wait for others are handed out without these. */
+  /** Hands out the waiting pieces despite gaps. Called when a block was given up, or this receiver joined late. */
   releasePieces(): AssemblerOutput[] {
     const outputs: AssemblerOutput[] = []
     this.#release(outputs)

@@ -1,14 +1,14 @@
 /**
- * What is in a block of a session: pieces of the manifest and chunks, each with what is needed to tell what it is, so that a block makes sense
- * whichever blocks came before it. A codec and nothing more: `BlockBuilder` fills blocks, `ContentAssembler` puts together what came over several.
+ * The payload of a block: manifest pieces and chunks. Each segment describes itself, so a block can be read without the earlier ones. This
+ * is only the codec. `BlockBuilder` fills blocks, and `ContentAssembler` joins parts that span several.
  *
  *   block    = segment*                                   to the end
  *   segment  = 1, u8 kind, varint index, varint piece, varint pieceBytes, varint offset, lengthBytes part      of a piece of the manifest
  *            | 2, varint firstChunk, varint count, count × varint chunkBytes, the bytes of the chunks          whole chunks
  *            | 3, varint chunk, varint chunkBytes, varint offset, lengthBytes part                             of a chunk
  *
- * The kinds of manifest pieces are those that peers of a swarm send each other (docs/specs/02-swarm.md §2). docs/specs/08-multicast-content.md §2 has
- * the rules; nothing in here is verified but against them.
+ * The kinds of manifest pieces are the same as in the swarm (docs/specs/02-swarm.md §2). The decoder checks the rules of
+ * docs/specs/08-multicast-content.md §2, and verifies nothing else.
  */
 import { MAX_AVERAGE_CHUNK_BYTES, MAX_CHUNK_FACTOR } from '../content/chunk-size.ts'
 import {
@@ -25,7 +25,7 @@ import type { Writer } from '../wire/writer.ts'
 
 /** The longest chunk that a manifest can list, bytes. */
 export const MAX_CHUNK_BYTES: number = MAX_AVERAGE_CHUNK_BYTES * MAX_CHUNK_FACTOR
-/** The longest block that is decoded, bytes: 256 symbols of jumbo frames, and to spare. */
+/** The longest block that is decoded, bytes: more than 256 symbols of jumbo frames. */
 export const MAX_BLOCK_BYTES: number = 4 * 1024 * 1024
 /** Segments of one block. */
 export const MAX_SEGMENTS = 1024
@@ -42,7 +42,7 @@ export interface ManifestPiece {
   readonly bytes: Uint8Array
 }
 
-/** One thing in a block; bytes are views into it. */
+/** One segment of a block. Its bytes are views into the block. */
 export type BlockSegment =
   /** Part of a piece of the manifest; `piece` counts the pieces that the sender put into the session. */
   | {
@@ -56,7 +56,7 @@ export type BlockSegment =
     }
   /** Consecutive whole chunks, one after the other in `bytes`. */
   | { readonly type: 'chunks'; readonly firstChunk: number; readonly lengths: readonly number[]; readonly bytes: Uint8Array }
-  /** Part of a chunk, and not all of it. */
+  /** Part of a chunk, never all of it. */
   | {
       readonly type: 'chunk-part'
       readonly chunk: number
@@ -103,10 +103,10 @@ export function writeSegment(out: Writer, segment: BlockSegment): void {
 }
 
 /**
- * The segments of a block, views into it.
+ * The segments of a block, as views into it.
  *
- * Never throws; what breaks the grammar or a limit is a WireError with disposition `disconnect`: whoever sealed this block doesn't speak
- * the protocol.
+ * Never throws. A block that breaks the grammar or a limit gives a WireError with disposition `disconnect`, because its sender does not
+ * speak the protocol.
  */
 export function decodeBlock(bytes: Uint8Array): BlockSegment[] | WireError {
   if (bytes.length > MAX_BLOCK_BYTES) return wireError('disconnect', `a block of ${bytes.length} bytes, ${MAX_BLOCK_BYTES} are allowed`)
@@ -123,12 +123,12 @@ export function decodeBlock(bytes: Uint8Array): BlockSegment[] | WireError {
     if (segments.length > MAX_SEGMENTS || chunks > MAX_BLOCK_CHUNKS)
       return wireError('disconnect', 'a block with too many segments or chunks')
   }
-  // A failed reader has nothing remaining either.
+  // A failed reader also has no bytes remaining, so the loop may have ended by a failure.
   if (input.failed) return wireError('disconnect', 'a block that ends before its fields do')
   return segments
 }
 
-/** Undefined for a type that does not exist; the reader fails for what breaks a rule. */
+/** Returns undefined, or fails the reader, for an unknown type or a broken rule. */
 function readSegment(input: Reader): BlockSegment | undefined {
   switch (input.u8()) {
     case SEGMENT_TYPES.manifest:
@@ -176,7 +176,7 @@ function readChunkPart(input: Reader): BlockSegment | undefined {
   const offset = input.varint()
   const part = input.lengthBytes(MAX_CHUNK_BYTES)
   if (chunk >= MAX_CHUNKS || chunkBytes > MAX_CHUNK_BYTES) return undefined
-  // A whole chunk has one encoding: the other type.
+  // A whole chunk must use the other segment type, so that it has only one encoding.
   if (part.length === 0 || part.length >= chunkBytes || offset + part.length > chunkBytes) return undefined
   return { type: 'chunk-part', chunk, chunkBytes, offset, part }
 }

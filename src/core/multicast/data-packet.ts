@@ -1,5 +1,5 @@
 /**
- * The header of data packets, read and written in place: what the hot path of both machines touches. docs/specs/07-multicast.md §3.
+ * The header of data packets, read and written in place on the hot path of both machines. docs/specs/07-multicast.md §3.
  *
  *   at  0  u64  session id
  *       8  u8   type: 1
@@ -17,10 +17,10 @@ import { assert } from '../lib/assert.ts'
 /** Bytes before the symbol. */
 export const DATA_HEADER_BYTES = 32
 
-/** Where the bytes begin that the tag covers. */
+/** The offset of the first byte that the tag covers. */
 export const TAGGED_FROM = 17
 
-/** What data packets have as their type. */
+/** The type byte of data packets. */
 export const DATA_TYPE = 1
 
 /** Bytes of the session id, with which each packet begins. */
@@ -28,7 +28,7 @@ export const SESSION_ID_BYTES = 8
 
 const TAG_AT = 9
 
-/** Whether a datagram is of the session: looked at before anything else in it. */
+/** Whether a datagram belongs to the session. This is checked before anything else. */
 export function isOfSession(bytes: Uint8Array, sessionId: Uint8Array): boolean {
   if (bytes.length <= SESSION_ID_BYTES) return false
   for (let i = 0; i < SESSION_ID_BYTES; i++) if (bytes[i] !== sessionId[i]) return false
@@ -74,7 +74,7 @@ export function writeTag(datagram: Uint8Array, high: number, low: number): void 
   writeU32(datagram, TAG_AT + 4, low)
 }
 
-/** The fields of a data packet, in an object that is used again for each. */
+/** The fields of a data packet. One object is reused for all packets. */
 export class DataHeader {
   tagHigh = 0
   tagLow = 0
@@ -86,7 +86,7 @@ export class DataHeader {
   block = 0
   symbolBytes = 0
 
-  /** Reads a packet of type 1; false when it is cut off or means nothing. */
+  /** Reads a packet of type 1. Returns false if it is cut off or invalid. */
   read(bytes: Uint8Array): boolean {
     this.symbolBytes = bytes.length - DATA_HEADER_BYTES
     if (this.symbolBytes < 1) return false
@@ -102,7 +102,7 @@ export class DataHeader {
   }
 }
 
-/** The value nearest to `reference` that is `wrapped` modulo 2^32; may be negative where the reference is small. */
+/** The value nearest to `reference` that equals `wrapped` modulo 2^32. It may be negative if the reference is small. */
 export function unwrapU32(wrapped: number, reference: number): number {
   assert(Number.isSafeInteger(reference), 'a reference in the range of integers')
   return reference + ((wrapped - reference) | 0)

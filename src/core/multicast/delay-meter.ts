@@ -1,18 +1,19 @@
 /**
- * The queue on the path: the one-way delay of packets above the least that was seen, by timestamps of two clocks that nobody has set. The least of some
- * packets that come one after the other counts, and of those the lower quartile: a burst that queues behind itself, or a process that is woken
- * late now and then, for whatever share of the time up to three quarters, is no queue on the path; one that stands is in all of them
- * (LEDBAT, RFC 6817, filters likewise).
+ * Estimates the queue on the path as the one-way delay of packets above the lowest delay seen. The two clocks need not be synchronised.
+ *
+ * It takes the minimum of each group of consecutive packets, and then the lower quartile of these minima. A standing queue shows in all of
+ * them. A burst that queues behind itself does not count, nor does a process that is woken late for up to three quarters of the time.
+ * LEDBAT (RFC 6817) filters in a similar way.
  */
 
-/** Packets of which the least delay counts. */
+/** Packets per minimum. */
 const FILTER = 16
-/** The last ones that are kept between two reports: at a gigabit those of 50 ms. */
+/** How many of the latest minima are kept between two reports. At a gigabit they cover 50 ms. */
 const KEPT = 256
-/** Of them, in order, the one that counts. */
+/** The quantile of the minima that is reported. */
 const QUANTILE = 0.25
 
-/** The least delay is forgotten after one to two of these, ms: clocks drift, routes change. */
+/** The lowest delay is forgotten after one to two of these periods, ms, because clocks drift and routes change. */
 const BASE_PERIOD_MS = 20_000
 
 export class DelayMeter {
@@ -26,7 +27,7 @@ export class DelayMeter {
   #count = 0
   #lastMs = 0
 
-  /** The queue by the last report, ms. */
+  /** The queue at the last report, ms. */
   get queueMs(): number {
     return this.#lastMs
   }
@@ -43,7 +44,7 @@ export class DelayMeter {
     if (++this.#filtered === FILTER) this.#takeLeast()
   }
 
-  /** The queue since the call before, ms. */
+  /** The queue since the previous call, ms. */
   take(): number {
     if (this.#filtered > 0 && this.#count === 0) this.#takeLeast()
     const leasts = this.#leasts.subarray(0, Math.min(this.#count, KEPT)).sort()

@@ -1,10 +1,10 @@
 /**
- * Keeps all feedback together near a number of bytes per second, by telling receivers to back off for longer: then more of them hear that
- * somebody has asked already, and those who ask put more blocks into one request.
+ * Keeps the total feedback near a target rate by stretching the receivers' back-off. With a longer back-off, more receivers hear that
+ * another has already asked, and each request covers more blocks.
  */
 const PERIOD_MS = 100
 
-/** Receivers up to which the back-off is not stretched from the start. */
+/** Up to this many receivers, the back-off starts unstretched. */
 const UNSTRETCHED = 100
 
 const MAX_STRETCH = 256
@@ -20,12 +20,12 @@ export class FeedbackBudget {
     this.#periodEndsAt = now + PERIOD_MS
   }
 
-  /** What the back-off is multiplied with, 1 to 256. */
+  /** The factor for the back-off, 1 to 256. */
   get stretch(): number {
     return this.#stretch
   }
 
-  /** What it begins with in a group of so many: what a large one needs would else be found out by its first storm. */
+  /** Sets the first stretch from the group's size, so that a large group does not begin with a storm of feedback. */
   begin(groupSize: number): void {
     this.#stretch = Math.min(MAX_STRETCH, Math.max(1, groupSize / UNSTRETCHED))
   }

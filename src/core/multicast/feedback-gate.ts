@@ -1,7 +1,7 @@
 /**
- * What of the incoming feedback is read at all. Opening a packet costs some ten microseconds, and anybody can send: so each address that an authentic
- * packet came from has a budget of its own, and all others share one. A storm of strangers costs the sender no more than that, and
- * takes nothing from those whom it knows.
+ * Limits how much incoming feedback is read. Opening a packet costs some ten microseconds, and anybody can send one. So each address that
+ * has sent an authentic packet has its own budget, and all other addresses share one. A flood from strangers costs the sender no more than
+ * that budget, and takes nothing from known receivers.
  */
 import { TokenBucket } from './token-bucket.ts'
 
@@ -17,12 +17,12 @@ export class FeedbackGate {
     this.#unknown = new TokenBucket(unknownTogether, unknownTogether, now)
   }
 
-  /** Whether a packet from there may be read. */
+  /** Whether a packet from this address may be read. */
   admits(from: string, now: number): boolean {
     return (this.#known.get(from) ?? this.#unknown).take(now)
   }
 
-  /** An authentic packet came from there. Without a place left, the address goes on sharing. */
+  /** An authentic packet came from this address. If the table is full, the address stays on the shared budget. */
   learn(from: string, now: number): void {
     if (this.#known.has(from) || this.#known.size >= this.#maxAddresses) return
     this.#known.set(from, new TokenBucket(this.#perReceiver, this.#perReceiver, now))

@@ -1,19 +1,19 @@
 /**
- * What the sender tells its group about when to speak: how large the group is, how long its round trip, how long to back off before asking, how often
- * to report. docs/specs/07-multicast.md §7.
+ * The figures with which the sender steers its group's feedback: the group's size and round trip, the back-off before a request, and the
+ * interval of reports. docs/specs/07-multicast.md §7.
  */
 import { FeedbackBudget } from './feedback-budget.ts'
 import { GroupSize } from './group-size.ts'
 import { Grtt } from './grtt.ts'
 import type { SenderLimits } from './session-machine-types.ts'
 
-/** Bytes of a report on the wire, for how often a large group may send one. */
+/** The size of a report on the wire, from which the report interval of a large group is computed. */
 const REPORT_WIRE_BYTES = 140
 
-/** Round trips beyond this are no measurement, ms. */
+/** Longer round trips are discarded as invalid, ms. */
 const MAX_RTT_MS = 10_000
 
-/** The share of blocks that nobody is to ask for: while feedback is not too much, and when it is. */
+/** The target share of blocks that need no request: normally, and when the back-off has reached its limit. */
 const FEW_UNASKED = 0.15
 const MANY_UNASKED = 0.7
 
@@ -44,20 +44,20 @@ export class FeedbackSteering {
     return Math.min(maxBackoffMs, Math.max(minBackoffMs, backoffFactor * this.grttMs) * this.#budget.stretch)
   }
 
-  /** How long requests are gathered, ms: for the others' to come while nobody backs off, else until most have drawn. */
+  /** How long requests are gathered, ms. Without back-off it only covers simultaneous requests; with it, most of the drawn delays. */
   get aggregateMs(): number {
     const { minAggregateMs, maxAggregateMs } = this.#limits
     const { backoffMs, grttMs } = this
     return Math.min(maxAggregateMs, Math.max(minAggregateMs, backoffMs > 0 ? grttMs + backoffMs / 2 : grttMs / 4))
   }
 
-  /** Time between two reports of a receiver, ms: all reports together take half of what feedback may take. */
+  /** Time between two reports of a receiver, ms. All reports together take half of the feedback budget. */
   get reportMs(): number {
     const { reportMs, feedbackBytesPerSec } = this.#limits
     return Math.max(reportMs, Math.ceil((this.#size.value * REPORT_WIRE_BYTES * 2000) / feedbackBytesPerSec))
   }
 
-  /** How long after the last request for a block in a large group nobody will ask for it any more, ms. */
+  /** In a large group, a block counts as done when it has had no request for this long, ms. */
   get quietMs(): number {
     return 4 * (this.backoffMs + this.grttMs + this.aggregateMs) + this.#limits.minStatusMs
   }
@@ -67,12 +67,12 @@ export class FeedbackSteering {
     return this.backoffMs === 0 ? 0 : 1.5 * (this.backoffMs + this.grttMs + this.aggregateMs)
   }
 
-  /** In how many of the blocks nobody is to ask, by parity that goes ahead. */
+  /** The share of blocks for which the parity sent ahead should make requests unnecessary. */
   get unaskedShare(): number {
     return this.backoffMs < this.#limits.maxBackoffMs ? FEW_UNASKED : MANY_UNASKED
   }
 
-  /** The session begins, with the members that there are. */
+  /** The session begins with its current members. */
   begin(): void {
     this.#budget.begin(this.#size.value)
   }
@@ -81,7 +81,7 @@ export class FeedbackSteering {
     this.#size.setMembers(count)
   }
 
-  /** Feedback came, of so many bytes of UDP payload. */
+  /** Counts a feedback packet with `bytes` of UDP payload. */
   count(bytes: number, now: number): void {
     this.#budget.add(bytes + this.#limits.packetOverheadBytes, now)
   }
@@ -91,7 +91,7 @@ export class FeedbackSteering {
     if (this.backoffMs > 0) this.#size.sampleFirst(backoff, this.#size.value)
   }
 
-  /** The round trip by a timestamp that was returned after a receiver had held it, ms; undefined when it cannot be. */
+  /** Measures a round trip from a timestamp that a receiver held and then echoed, ms. Undefined if the result is implausible. */
   sampleRtt(sentUs: number, heldUs: number, nowUs: number, now: number): number | undefined {
     const rttMs = ((nowUs - sentUs - heldUs) | 0) / 1000
     if (rttMs < 0 || rttMs > MAX_RTT_MS) return undefined

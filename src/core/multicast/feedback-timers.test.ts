@@ -4,7 +4,7 @@ import { Random } from '../lib/random.ts'
 import { backoffShare, drawBackoffMs } from './feedback-timers.ts'
 import { GroupSize } from './group-size.ts'
 
-/** How many of `count` receivers ask, if one falls silent `hearMs` after the first one asked. */
+/** How many of `count` receivers ask, if the others fall silent `hearMs` after the first request. */
 function countRequests(random: Random, count: number, longestMs: number, assumed: number, hearMs: number): number {
   const delays = Array.from({ length: count }, () => drawBackoffMs(random, longestMs, assumed))
   const first = Math.min(...delays)
@@ -48,7 +48,7 @@ test('the group size follows from how early the first ones ask', () => {
     const size = new GroupSize()
     size.setMembers(10)
     for (let i = 0; i < 16; i++) {
-      // What is assumed is what was told to them, as in a session.
+      // The receivers assume the size that they were told, as in a session.
       const assumed = size.value
       let first = 255
       for (let receiver = 0; receiver < count; receiver++) first = Math.min(first, Math.round(255 * drawBackoffMs(random, 1, assumed)))

@@ -1,6 +1,7 @@
 /**
- * When a receiver asks, so that few do: RFC 5401's (§3.2.2) random back-off with a truncated exponential distribution. Most receivers draw a delay
- * near the longest, few an early one; the first to ask makes the others fall silent. docs/specs/07-multicast.md §7.
+ * The delay before a receiver's request, chosen so that few receivers ask. It is the random back-off of RFC 5401 §3.2.2, with a truncated
+ * exponential distribution. Most receivers draw a delay near the longest, and few a short one. The first request then suppresses the
+ * others. docs/specs/07-multicast.md §7.
  *
  * With λ = ln(group size) + 1 the share of receivers whose delay is below t is F(t) = (e^(λt/T) − 1) / (e^λ − 1).
  */

@@ -1,18 +1,18 @@
 /**
- * The group's round trip: the longest that any receiver has, as the timers of all depend on it. After RFC 5401 §3.7.1 (peak
- * tracking: up at once, down slowly), without NORM's and UFTP's floor of ten milliseconds, that would cost a LAN most of its time.
+ * The group's round trip: the longest of any receiver, because all receivers' timers depend on it. It tracks peaks as in RFC 5401 §3.7.1:
+ * up at once, down slowly. It omits the floor of ten milliseconds that NORM and UFTP have, which would waste most of a LAN's time.
  *
- * A round trip is measured by the sender: a receiver returns the timestamp that it saw last, and for how long it held it.
+ * The sender measures each round trip. A receiver echoes the last timestamp that it saw, with the time for which it held it.
  */
 
-/** Nobody is given up before so many of the group's round trips: where queues are long or machines busy, all are late. */
+/** No member is given up before this many group round trips. With long queues or busy machines, all members are late. */
 export const PATIENT_ROUND_TRIPS = 4
 
-/** A period at whose end the value may fall, in round trips; and the least, ms. */
+/** The value may fall once per period. A period lasts this many round trips, but at least the minimum, ms. */
 const PERIOD_ROUND_TRIPS = 16
 const MIN_PERIOD_MS = 40
 
-/** How far it falls in a period at the most: the group's slowest may have been silent. */
+/** The value falls by at most this factor per period, because the slowest receiver may have been silent. */
 const FALL = 0.7
 
 export class Grtt {
@@ -35,7 +35,7 @@ export class Grtt {
 
   sample(rttMs: number, now: number): void {
     if (!this.#hasSamples) {
-      // What was assumed before gives way at once.
+      // The first sample replaces the initial guess.
       this.#hasSamples = true
       this.#valueMs = this.#bound(rttMs)
       this.#beginPeriod(now)

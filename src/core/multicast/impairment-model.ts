@@ -1,16 +1,18 @@
 /**
- * A bad network, as a pure decision: for each datagram, when its copies arrive, if at all. The agent's sockets use it in tests
- * (`agent/multicast/sockets/impairment.ts`), since not every kernel has netem, and the simulator may use it for its links.
+ * A model of a bad network: for each datagram it decides when its copies arrive, if at all. The agent's sockets use it in tests
+ * (`agent/multicast/sockets/impairment.ts`), because not every kernel has netem. The simulator may use it for its links.
  *
- * In this order, as on a real path: a rate limit with a queue that overflows; loss, independent and in bursts (two-state model of Gilbert
- * and Elliott: a good state without loss, a bad one with it); duplication; delay with jitter. Jitter reorders, as nothing holds a datagram
- * back until the one before it has come.
+ * The stages come in the order of a real path:
+ * - a rate limit, with a queue that overflows;
+ * - loss, both independent and in bursts (the two-state model of Gilbert and Elliott: a good state without loss, a bad one with it);
+ * - duplication;
+ * - delay with jitter. Jitter reorders datagrams, because none waits for the one before it.
  */
 import type { Random } from '../lib/random.ts'
 
-/** What is wrong with the path. All is optional: nothing given is a perfect one. */
+/** The faults of the path. All are optional; with none, the path is perfect. */
 export interface ImpairmentOptions {
-  /** Share of datagrams that are lost, each by itself, 0 to 1. */
+  /** Share of datagrams that are lost independently, 0 to 1. */
   readonly lossShare?: number
   /** Datagrams that are lost in a row, on average; 0 is none. */
   readonly burstPackets?: number
@@ -20,11 +22,11 @@ export interface ImpairmentOptions {
   readonly duplicateShare?: number
   /** Each datagram arrives so much later, ms. */
   readonly delayMs?: number
-  /** And up to so much later still, evenly, ms. */
+  /** An additional delay, uniform between 0 and this, ms. */
   readonly jitterMs?: number
   /** Bytes per second that get through; 0 is no limit. */
   readonly rateBytesPerSec?: number
-  /** Bytes that wait for that rate; what comes beyond is lost. */
+  /** Size of the queue before the rate limit. Datagrams that do not fit are lost. */
   readonly queueBytes?: number
 }
 
@@ -35,7 +37,7 @@ export class ImpairmentModel {
   readonly #options: Required<ImpairmentOptions>
   readonly #random: Random
   #isInBurst = false
-  /** When the rate limit has passed on all that it took. */
+  /** When the queue of the rate limit will be empty. */
   #busyUntil = 0
   /** Datagrams that were lost, and those that the queue had no room for, since the start. */
   readonly counters: { lost: number; overflowed: number; duplicated: number } = { lost: 0, overflowed: 0, duplicated: 0 }
@@ -55,7 +57,7 @@ export class ImpairmentModel {
     this.#random = random
   }
 
-  /** When the copies of a datagram of so many bytes that is sent now arrive: none where it is lost, two where it is duplicated. */
+  /** The arrival times of a datagram that is sent now: none if it is lost, two if it is duplicated. */
   arrivals(bytes: number, now: number): readonly number[] {
     const { rateBytesPerSec, queueBytes, lossShare, duplicateShare } = this.#options
     let leavesAt = now
@@ -68,7 +70,7 @@ export class ImpairmentModel {
       leavesAt = Math.max(now, this.#busyUntil) + (bytes * 1000) / rateBytesPerSec
       this.#busyUntil = leavesAt
     }
-    // Both are drawn, so that the one does not shift the other's numbers.
+    // Always draw both, so that one kind of loss does not shift the other's random numbers.
     const isInBurst = this.#step()
     if (this.#random.float() < lossShare || isInBurst) {
       this.counters.lost++
@@ -81,7 +83,7 @@ export class ImpairmentModel {
     return [leavesAt + this.#delay()]
   }
 
-  /** One step between the states; whether this datagram falls into a burst. */
+  /** Advances the two-state model. Returns whether this datagram falls into a burst. */
   #step(): boolean {
     const { burstPackets, burstLossShare } = this.#options
     if (burstPackets <= 0 || burstLossShare <= 0) return false
@@ -110,8 +112,8 @@ const KEYS: Readonly<Record<string, keyof ImpairmentOptions>> = {
 }
 
 /**
- * `loss=0.02,burst=50,burst-loss=0.01,duplicate=0.01,delay=5,jitter=3,rate=1e6,queue=65536,seed=7` as options and seed: shares from 0 to 1, ms
- * and bytes. Undefined for what cannot be read.
+ * Parses `loss=0.02,burst=50,burst-loss=0.01,duplicate=0.01,delay=5,jitter=3,rate=1e6,queue=65536,seed=7` into options and a seed. The
+ * values are shares from 0 to 1, ms and bytes. Returns undefined for invalid text.
  */
 export function parseImpairment(text: string): { readonly options: ImpairmentOptions; readonly seed: string } | undefined {
   const options: Partial<Record<keyof ImpairmentOptions, number>> = {}

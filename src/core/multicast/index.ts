@@ -1,6 +1,6 @@
 /**
- * `polycast/multicast`: what a reliable multicast session is made of. Time, random numbers, cipher and sockets are handed in; nothing here
- * does input or output.
+ * `polycast/multicast`: the parts of a reliable multicast session. The caller supplies time, random numbers, cipher and sockets. Nothing
+ * here does input or output.
  */
 export type * from './session-types.ts'
 export type * from './session-machine-types.ts'

@@ -1,10 +1,12 @@
 /**
- * What a receiver must know to join a session: travels over TCP, in a ticket or a message of the swarm. docs/specs/07-multicast.md §4.
+ * An invitation has all that a receiver needs to join a session. It travels over TCP, in a ticket or a message of the swarm.
+ * docs/specs/07-multicast.md §4.
  *
  *   invitation = u8 version (1) | u64 session id | text group | u16 group port | text sender | u16 control port | u16 datagramBytes
  *                | u8 blockSymbols | varint invited | lengthBytes salt | lengthBytes keyId | lengthBytes app       at most 512 bytes
  *
- * An invitation is data of a peer: who takes it checks that the group is a multicast address in use for sessions, and the sender the peer.
+ * An invitation comes from a peer and is untrusted. The caller must check that the group is a multicast address used for sessions, and that
+ * the sender is that peer.
  */
 import { assert } from '../lib/assert.ts'
 import { toHex, utf8Encode } from '../lib/bytes.ts'
@@ -15,10 +17,10 @@ import { SESSION_ID_BYTES } from './data-packet.ts'
 import { sessionIdBytes } from './session-packets.ts'
 import type { SessionParameters } from './session-types.ts'
 
-/** Bytes of an invitation at the most. */
+/** The longest invitation, bytes. */
 export const MAX_INVITATION_BYTES = 512
 
-/** Least and greatest `datagramBytes`: the least holds every control packet's fixed part, the greatest is UDP's. */
+/** Bounds of `datagramBytes`. The lower one holds the fixed part of every control packet, and the upper one is UDP's limit. */
 export const MIN_DATAGRAM_BYTES = 256
 export const MAX_DATAGRAM_BYTES = 65_507
 
@@ -32,16 +34,16 @@ export interface Invitation extends SessionParameters {
   /** The group's address, IPv4 or IPv6, as text. */
   readonly group: string
   readonly groupPort: number
-  /** The address that the sender sends from: the source of a source-specific group, and with the control port where feedback goes. */
+  /** The sender's source address. It selects the source of a source-specific group, and feedback goes to it at the control port. */
   readonly sender: string
   readonly controlPort: number
-  /** How many were invited. */
+  /** The number of invited receivers. */
   readonly invited: number
-  /** From it and the group key the session's keys are derived; empty without a key. At most 32 bytes. */
+  /** The session's keys are derived from this and the group key. Empty without a key. At most 32 bytes. */
   readonly salt: Uint8Array
-  /** Which group key; empty without. At most 32 bytes. */
+  /** Identifies the group key. Empty without a key. At most 32 bytes. */
   readonly keyId: Uint8Array
-  /** Of the layer above; at most 192 bytes. */
+  /** Opaque data for the layer above; at most 192 bytes. */
   readonly app: Uint8Array
 }
 

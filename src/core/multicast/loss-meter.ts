@@ -1,16 +1,16 @@
 /**
- * What the sequence numbers of data packets tell: how many came, how many did not and in how many runs, and how late a packet can be that was
- * overtaken. A gap counts as lost at once and is taken back when the packet comes after all.
+ * Measures loss from the sequence numbers of data packets: how many arrived, how many were lost and in how many bursts, and how late
+ * reordered packets come. A gap counts as lost at once, and the count is corrected if the packet arrives after all.
  */
 import { unwrapU32 } from './data-packet.ts'
 
-/** Sequences that are remembered, to tell late packets from doubled ones; a power of two. */
+/** How many sequences are remembered, to tell late packets from duplicates. A power of two. */
 const MEMORY = 2048
 
-/** A jump further than that is no loss: the receiver slept, or somebody made it up. */
+/** A longer jump does not count as loss: the receiver slept, or the number is forged. */
 const MAX_JUMP = 1 << 20
 
-/** What is left of the greatest lateness after a report. */
+/** `lateMs` is multiplied by this after each report. */
 const LATE_FADE = 0.9
 
 export class LossMeter {
@@ -21,9 +21,9 @@ export class LossMeter {
   lateMs = 0
   #next = -1
   #startedAt = 0
-  /** Bit of a sequence modulo `MEMORY`: it came. */
+  /** One bit per sequence modulo `MEMORY`, set if the packet arrived. */
   readonly #came: Uint32Array = new Uint32Array(MEMORY / 32)
-  /** When the newest gap was seen, and the sequence that came after it. */
+  /** When the newest gap was seen. */
   #gapAt = 0
 
   /** One after the highest sequence that came; −1 before the first. */
@@ -31,7 +31,7 @@ export class LossMeter {
     return this.#next
   }
 
-  /** A data packet came; its sequence in full. */
+  /** Records a data packet, and returns its unwrapped sequence. */
   add(wrapped: number, now: number): number {
     this.receivedPackets++
     if (this.#next < 0) {
@@ -47,10 +47,10 @@ export class LossMeter {
     return sequence
   }
 
-  /** The sender says that it has sent everything before `sequence`. */
+  /** The sender says that it has sent everything before this sequence. */
   reach(wrapped: number, now: number): void {
     if (this.#next < 0) {
-      // What went before that, nobody here can have lost: but what is asked for is asked for after it.
+      // Earlier packets do not count as lost here. But later requests need this sequence as their position.
       this.#next = wrapped
       this.#startedAt = wrapped
       return
@@ -62,7 +62,7 @@ export class LossMeter {
     this.#countGap(ahead, now)
   }
 
-  /** Counts since the call before, for a report. */
+  /** The counts since the previous call, for a report. */
   take(): { readonly received: number; readonly lost: number; readonly bursts: number } {
     const lost = Math.max(0, this.lostPackets)
     const counts = { received: this.receivedPackets, lost, bursts: Math.max(0, Math.min(lost, this.lossBursts)) }

@@ -10,23 +10,23 @@ export interface Member {
   readonly joinedAt: number
   readonly firstBlock: number
   heardAt: number
-  /** How often it asked again to join: it had not heard, or not read, that it has. */
+  /** How often it repeated its join, because it had not received or not yet read its welcome. */
   joinsAgain: number
-  /** When it heard the group last, by what it said itself: a port may pass what it sends, and nothing to it. */
+  /** When it last heard the group, by its own account. A switch port may pass its packets out while letting none in. */
   hearsAt: number
   /** When it was asked for a report that it has not answered yet; −Infinity before the first time. */
   polledAt: number
-  /** When it showed that it hears the group. */
+  /** It has shown that it hears the group. */
   isReached: boolean
   /** Blocks before this are there, or given up. */
   firstMissing: number
   isComplete: boolean
-  /** For how long the session has waited for it with a full window, ms; fades. */
+  /** How long the session has waited for it with a full window, ms. The value fades over time. */
   heldUpMs: number
   rttMs: number | undefined
   /** Set when it is no member any more. */
   gone: GoneReason | undefined
-  /** When it was last told so. */
+  /** When it was last told that it is out. */
   toldAt: number
 }
 
@@ -42,7 +42,7 @@ export class MemberTable {
     this.#maxMembers = maxMembers
   }
 
-  /** Those that are members now. */
+  /** The current members. */
   get active(): ReadonlyMap<number, Member> {
     return this.#members
   }
@@ -56,7 +56,7 @@ export class MemberTable {
     return this.#reached
   }
 
-  /** Who sends under that id, gone or not. */
+  /** The current or former member with this sender id. */
   ofId(senderId: number): Member | undefined {
     return this.#byId.get(senderId)
   }
@@ -66,10 +66,10 @@ export class MemberTable {
     return this.#byName.get(name)
   }
 
-  /** A new member; undefined without a place for it. */
+  /** Adds a member; undefined if the table is full. */
   add(senderId: number, name: string, firstBlock: number, now: number): Member | undefined {
     if (this.#members.size >= this.#maxMembers) return undefined
-    // The departed keep their places, so that they can be told, until these are needed.
+    // Former members stay until their places are needed, so that they can be told again that they are out.
     if (this.#byId.size >= 2 * this.#maxMembers) this.#forgetDeparted()
     const member: Member = {
       senderId,
@@ -96,7 +96,7 @@ export class MemberTable {
     return member
   }
 
-  /** True the first time. */
+  /** Marks a member as reached. Returns true the first time. */
   reach(member: Member): boolean {
     if (member.isReached) return false
     member.isReached = true

@@ -1,7 +1,17 @@
 /**
- * A receiver of a reliable multicast session: asks the sender by unicast for what it lacks, in a way that many can do. docs/specs/07-multicast.md.
+ * A receiver of a reliable multicast session. `multicast-sender.ts` explains the protocol, and docs/specs/07-multicast.md specifies it.
  *
- * Here: joining, the timers of requests and reports, the sender's status packets, and the end. Blocks are `block-receiver.ts`'s matter.
+ * The receiver listens to the group, and sends all its own packets to the sender by unicast. It repeats its join until a welcome names it.
+ * Its first report then proves that it hears the group.
+ *
+ * It collects the symbols of each block, and decodes the block as soon as it has any k of them. If a block's run ends with symbols missing,
+ * it requests that many. In a large group it waits for a random back-off first, and stays silent if the sender announces a repair that is
+ * large enough. It also reports its loss and queueing delay regularly, and these reports set the session's rate.
+ *
+ * When the end is known and every block is decoded or given up, the receiver is complete. It lingers briefly so that the sender hears of
+ * it. It also ends if it is expelled or refused, or if the group falls silent.
+ *
+ * This file has joining, the timers of requests and reports, the status packets and the end. `block-receiver.ts` handles the blocks.
  */
 import { assert } from '../lib/assert.ts'
 import { utf8Encode } from '../lib/bytes.ts'
@@ -38,21 +48,21 @@ import {
   sessionIdBytes,
 } from './session-packets.ts'
 
-/** Groups whose reports are thinner than this, ms, are large: nobody waits for a report in them. */
+/** A group whose report interval exceeds this, ms, is large. The sender does not wait for single reports there. */
 const PROMPT_REPORT_MS = 1000
 
-/** Of groups up to this size, a receiver that loses more than this share reports before its time, at most so often, ms. */
+/** In groups up to this size, a receiver that loses more than this share reports early, at most once per `PROMPT_MS`. */
 const PROMPT_GROUP = 64
 const PROMPT_LOSS = 0.1
 const PROMPT_MS = 20
 
-/** Invitations up to which joins are not spread. */
+/** Joins are not spread over time if at most this many receivers were invited. */
 const UNSPREAD_JOINS = 8
 
-/** A leave is said so often, as nothing answers it. */
+/** A leave is sent this many times, because nothing acknowledges it. */
 const FAREWELLS = 2
 
-/** How often `lingerMs` may begin anew. */
+/** How often the linger timer may restart. */
 const MAX_LINGERS = 8
 
 /** Deadlines by name, ms; Infinity for none. */
@@ -94,10 +104,10 @@ export class MulticastReceiver {
   #counter = 0
   #isHeard = false
   #joinPauseMs: number
-  /** Blocks of the session, once that is known. */
+  /** The session's number of blocks, once it is known. */
   #end = Infinity
   #lingers = 0
-  /** What the sender said last. */
+  /** The latest values from the sender. */
   #reportMs = 100
   #grttMs = 0
   #echoUs = 0
@@ -125,7 +135,7 @@ export class MulticastReceiver {
     this.#timers = { join: now + spreadMs, nack: Infinity, report: Infinity, silent: now + spreadMs + unreachedMs, linger: Infinity }
   }
 
-  /** Whether all blocks were sent once: what is still to come are repairs. */
+  /** Whether all blocks were sent once, so that only repairs remain. */
   get isEndKnown(): boolean {
     return this.#end < Infinity
   }
@@ -215,7 +225,7 @@ export class MulticastReceiver {
       blocks.check(now)
       this.#considerReport(now)
     }
-    // A run has ended, or a block: what is to be asked for may be another.
+    // A run or a block has begun or ended, so the next request may have changed.
     if (header.remaining === 0 || header.index === 0 || blocks.open.size !== openBefore) {
       this.#planNack(now)
       this.#considerEnd(now)
@@ -294,7 +304,7 @@ export class MulticastReceiver {
     this.#planNack(now)
   }
 
-  /** At once in a small group, else spread so that not all answer together. */
+  /** Reports at once in a small group. Otherwise it picks a random delay, so that not all receivers answer together. */
   #reportSoon(now: number): void {
     const { backoffMs } = this.#requests
     if (backoffMs === 0) return this.#report(now)
@@ -302,7 +312,7 @@ export class MulticastReceiver {
     this.#timers.report = Math.min(this.#timers.report, now + this.#random.float() * spreadMs)
   }
 
-  /** Who loses much says so soon, in a group where that is no flood: the rate, and whether the others wait for it, depend on it. */
+  /** Reports heavy loss early, if the group is small enough for that. The rate depends on it, and so does whether the others wait. */
   #considerReport(now: number): void {
     if (this.#requests.groupSize > PROMPT_GROUP || now - this.#reportedAt < PROMPT_MS) return
     const { receivedPackets, lostPackets } = this.#loss
@@ -345,9 +355,9 @@ export class MulticastReceiver {
 
   #join(now: number): void {
     this.#send({ type: 'join', name: this.#options.name, app: this.#options.app })
-    // No sooner than an answer can come: on a busy sender, more joins only make the queue longer in which the first one waits.
+    // Retry no sooner than an answer can come. At a busy sender, more joins only lengthen the queue in which the first one waits.
     this.#timers.join = now + Math.max(this.#joinPauseMs, this.#grttMs) * (0.75 + this.#random.float() / 2)
-    // Who hears the session and is not known there misses blocks meanwhile; many that did so would be a storm.
+    // A receiver that hears the session but has not joined misses blocks, so it retries fast. In a large group that would be a storm.
     const isUrgent = this.#isHeard && (this.#options.invited ?? 1) <= PROMPT_GROUP
     this.#joinPauseMs = Math.min(isUrgent ? this.#limits.joinRetryMs : this.#limits.maxJoinRetryMs, 1.5 * this.#joinPauseMs)
   }
@@ -361,11 +371,11 @@ export class MulticastReceiver {
     this.#reportSoon(now)
   }
 
-  /** The sender still says the end: it has not heard that this receiver is complete. */
+  /** The sender still announces the end, so it may not have heard that this receiver is complete. */
   #lingerOn(packet: StatusPacket, now: number): void {
     if (packet.isOver) return this.#finish('complete')
     if (this.#lingers++ < MAX_LINGERS) this.#timers.linger = now + this.#limits.lingerMs
-    // In a large group nobody waits for it; drawn again with each status, it would come much sooner than it should.
+    // In a large group the sender does not wait for this report. Redrawing its delay at each status would make it come far too soon.
     if (this.#reportMs <= PROMPT_REPORT_MS) this.#reportSoon(now)
   }
 

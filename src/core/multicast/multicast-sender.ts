@@ -1,9 +1,27 @@
 /**
- * The sender of a reliable multicast session: NORM's way of repairing (RFC 5740), with feedback by unicast and parity over large blocks.
- * docs/specs/07-multicast.md.
+ * The sender of a reliable multicast session. It repairs as NORM does (RFC 5740), but with feedback by unicast and parity over large
+ * blocks. docs/specs/07-multicast.md is the specification.
  *
- * Here: who takes part, what they say, the status packets that steer them, and when the session begins and ends. Blocks and datagrams are
- * `block-sender.ts`'s matter. Everything goes to the group; nothing is ever sent to an address that a packet claimed to come from.
+ * Joining. Receivers get an invitation over TCP and send a join. The sender answers with a welcome to the group, so a receiver that reacts
+ * to it has proved that multicast reaches it. Sending starts when all invited receivers are reached, or after a short wait.
+ *
+ * Sending. The data is a sequence of blocks. Each block is sealed and cut into k symbols, one per datagram. An erasure code adds parity
+ * symbols, and any k symbols of a block restore it.
+ *
+ * Repair. A receiver that lacks symbols of a block requests that many. The sender gathers the requests for a moment and sends fresh parity
+ * for the largest one. Each parity symbol helps every receiver, no matter which packets it lost. In a large group, receivers wait for a
+ * random back-off before they ask, and the sender announces its planned repairs so that most need not ask at all. Only a window of recent
+ * blocks can be repaired.
+ *
+ * Steering. Regular status packets tell the group how far the sender is, how long to back off and how often to report. The reports drive
+ * the rate (`rate-control.ts`). A receiver that is too slow, silent or unreached is expelled, so that it cannot hold up the others. It gets
+ * the rest of the content by another route.
+ *
+ * The end. After the last block, the status packets announce the end. The session is over when every member has reported completion, or
+ * when no request has come for a while.
+ *
+ * Everything is sent to the group, and never to the address that a packet claims to come from. This file has membership, feedback, status
+ * packets, and the start and end. `block-sender.ts` handles blocks and datagrams.
  */
 import { assert } from '../lib/assert.ts'
 import { isWireError } from '../wire/wire-error.ts'
@@ -40,27 +58,27 @@ import {
 import { StallWatch } from './stall-watch.ts'
 import { WelcomeDesk } from './welcome-desk.ts'
 
-/** How often the members are looked through, ms. */
+/** How often the members are checked for silence, ms. */
 const SWEEP_MS = 50
 
-/** A member that is put out is told so at most this often, ms. */
+/** An expelled member is reminded at most this often, ms. */
 const TELL_AGAIN_MS = 50
 
-/** A session that nobody has joined in the time that it waits for a first receiver waits so many times as long: on a busy machine they come late. */
+/** If no receiver has joined after `startTimeoutMs`, the session waits this many times as long. On a busy machine they come late. */
 const NOBODY_TIMES = 3
 
-/** Who has asked so often to join, after it was welcomed, does not hear the group; who was busy meanwhile asks once or twice. */
+/** A welcomed receiver that repeats its join this often does not hear the group. One that was merely busy repeats it once or twice. */
 const DEAF_JOINS = 4
 
-/** The over-status is said so often at once: who misses all of them goes by its own timers. */
+/** The final status is sent this many times at once. A receiver that misses them all ends by its own timers. */
 const FAREWELLS = 2
 
 /** Deadlines by name, ms; Infinity for none. */
 interface SenderTimers {
-  /** The end of waiting for those who were invited. */
+  /** The end of the wait for the invited receivers. */
   start: number
   status: number
-  /** Members are looked through. */
+  /** The next check of the members. */
   sweep: number
 }
 
@@ -94,7 +112,7 @@ export class MulticastSender {
   #phase: SenderStatus['phase'] = 'joining'
   #invited: ReadonlySet<string> = new Set()
   #counter = 0
-  /** Blocks that were asked for and have not come. */
+  /** Blocks that `want-blocks` asked for and that have not come yet. */
   #wanted = 0
   #isEnded = false
   #statusPauseMs: number
@@ -124,12 +142,12 @@ export class MulticastSender {
     }
   }
 
-  /** Payload bytes of a block, at the most. */
+  /** The largest payload of a block. */
   get maxPayloadBytes(): number {
     return this.#blocks.maxPayloadBytes
   }
 
-  /** What the rate control allows now, bytes per second on the wire. */
+  /** The current rate limit, bytes per second on the wire. */
   get rateBytesPerSec(): number {
     return this.#options.rate.rateBytesPerSec
   }
@@ -182,8 +200,8 @@ export class MulticastSender {
   }
 
   /**
-   * The next datagram to the group, when the rate allows one now; to be asked until it has none. The bytes are used again later
-   * (`limits.datagramSlots`). Outputs may come by it: drain after it.
+   * The next datagram for the group, if the rate allows one now. Call it until it returns undefined. The buffer is reused later
+   * (`limits.datagramSlots`). The call may produce outputs, so drain afterwards.
    */
   nextDatagram(now: number): Uint8Array | undefined {
     if (this.#phase === 'joining' || this.#phase === 'over') return undefined
@@ -233,7 +251,7 @@ export class MulticastSender {
     if (member.gone !== undefined) return this.#tellAgain(member, now)
     member.heardAt = now
     if (packet.type === 'leave') return this.#remove(member, 'left', now)
-    // That it hears the group, each says once: no longer back-off would spare it.
+    // A member's first packet is not counted. Each must send it once, so a longer back-off would not save it.
     if (member.isReached) this.#steering.count(bytes.length, now)
     this.#takePosition(member, packet, now)
     if (packet.type === 'nack') this.#takeNack(member, packet, now)
@@ -249,7 +267,7 @@ export class MulticastSender {
       known.joinsAgain++
       return this.#desk.welcome(known, now)
     }
-    // One life of a receiver follows on the other: the first one is over, whatever became of it.
+    // A join under a known name means that the receiver restarted. Its earlier membership is over.
     const before = this.#members.named(packet.name)
     if (before !== undefined) this.#remove(before, 'left', now, false)
     const member = this.#members.add(senderId, packet.name, this.#blocks.begunBlocks, now)
@@ -271,7 +289,7 @@ export class MulticastSender {
     this.#send({ type: 'welcome', timestampUs: toUs(now), groupSize, reportMs, members: this.#desk.take(now) }, now)
   }
 
-  /** What every feedback says of its receiver. */
+  /** Takes the position that every report and request carries. */
   #takePosition(member: Member, position: Position, now: number): void {
     if (this.#members.reach(member)) {
       this.#outputs.push({ type: 'reached', name: member.name, receiver: member.receiver })
@@ -311,13 +329,13 @@ export class MulticastSender {
     if (this.#members.count === 0) return this.#finish('nobody', now)
     this.#phase = 'sending'
     this.#steering.begin()
-    // How long to back off in a group of this size must be known before the first packet is lost.
+    // Receivers must know the back-off for this group size before the first packet is lost.
     this.#sendStatus(now)
     this.#wantBlocks()
     this.#considerEnd(now)
   }
 
-  /** A method, as every call in between may have changed it. */
+  /** A method rather than a comparison, because TypeScript does not see that calls change the phase. */
   #isOver(): boolean {
     return this.#phase === 'over'
   }
@@ -330,7 +348,7 @@ export class MulticastSender {
     this.#outputs.push({ type: 'want-blocks', count })
   }
 
-  /** Once every block was sent the end is known: whoever has all of them is done, while others still ask. */
+  /** Once every block was sent, the end is announced. Receivers that have all blocks finish while others still ask. */
   #considerEnd(now: number): void {
     const { sentBlocks, takenBlocks, isIdle } = this.#blocks
     if (!this.#isEnded || this.#phase !== 'sending' || sentBlocks < takenBlocks) return
@@ -339,7 +357,7 @@ export class MulticastSender {
     else this.#sendStatus(now)
   }
 
-  /** Nothing is left to send for now: say so at once, as those who lost the last packets hear of it by nothing else. */
+  /** Nothing is left to send for now. Send a status at once: it is the only way for receivers to notice that they lost the last packets. */
   #becomeIdle(now: number): void {
     if (this.#isEnded) this.#phase = 'ending'
     this.#statusPauseMs = this.#limits.minStatusMs
@@ -356,12 +374,12 @@ export class MulticastSender {
     this.#sendStatus(now, this.#isStarting() || this.#stall.isStalled || this.#isBehind(now))
   }
 
-  /** Whether the rate waits for reports, of a group in which all may speak at once. */
+  /** Whether the rate is waiting for reports, in a group small enough for all members to answer at once. */
   #isStarting(): boolean {
     return this.#phase === 'sending' && this.#options.rate.isStarting && this.#members.count <= this.#limits.smallGroup
   }
 
-  /** Whether a member is so far behind, by what it said last, that the window will soon wait for it. */
+  /** Whether a member's last known position is so far behind that the window will soon wait for it. */
   #isBehind(now: number): boolean {
     const { firstBlock, sentBlocks, windowBlocks } = this.#blocks
     return this.#phase === 'sending' && this.#stall.isBehind(firstBlock, sentBlocks, windowBlocks, now)
@@ -379,7 +397,7 @@ export class MulticastSender {
     }
     blocks.requestsWithinMs = this.#steering.requestsWithinMs
     blocks.unaskedShare = this.#steering.unaskedShare
-    // Where nobody waits for each, nobody is asked.
+    // A large group is not polled, because the sender does not wait for its single members.
     const asksAll = isPoll && this.#members.count <= this.#limits.exactGroup
     if (asksAll) this.#stall.polled(now)
     this.#sendState(now, asksAll, false, false)
@@ -420,11 +438,11 @@ export class MulticastSender {
     const silentMs = Math.max(receiverSilentMs, 4 * reportMs, patienceMs)
     this.#stall.forgive(SWEEP_MS)
     for (const member of this.#members.active.values()) {
-      // While the sender itself had no core, what members said lay unread in its socket.
+      // While the sender itself had no CPU, the members' packets lay unread in its socket.
       member.heardAt = Math.min(now, member.heardAt + lateMs)
       const { joinedAt, heardAt, joinsAgain, isReached } = member
       if (now - heardAt > silentMs) this.#expel(member, isReached ? 'silent' : 'unreached', now)
-      // It speaks and goes on asking to join: it does not hear the group. Who says little may be busy.
+      // A member that keeps repeating its join does not hear the group. One that just says little may be busy.
       else if (!isReached && joinsAgain >= DEAF_JOINS && now - joinedAt > Math.max(reachMs, 2 * reportMs, patienceMs))
         this.#expel(member, 'unreached', now)
     }
@@ -443,7 +461,7 @@ export class MulticastSender {
     this.#remove(member, reason, now)
   }
 
-  /** Somebody speaks that was put out: it may not have heard so. */
+  /** An expelled member is still sending, so it may have missed its expulsion. */
   #tellAgain(member: Member, now: number): void {
     const reason = member.gone
     if (now - member.toldAt < TELL_AGAIN_MS || (reason !== 'slow' && reason !== 'silent' && reason !== 'unreached')) return
@@ -451,7 +469,7 @@ export class MulticastSender {
     this.#send({ type: 'expel', members: [{ receiver: member.receiver, reason }] }, now)
   }
 
-  /** `mayFinish` is false where another one comes at once. */
+  /** `mayFinish` is false if another member is about to take its place. */
   #remove(member: Member, reason: GoneReason, now: number, mayFinish: boolean = true): void {
     this.#members.remove(member, reason)
     if (reason === 'complete') this.#hasCompleted = true
@@ -465,7 +483,7 @@ export class MulticastSender {
     if (this.#members.count > 0 || this.#phase !== 'joining')
       for (let i = 0; i < FAREWELLS; i++) this.#sendState(now, false, true, reason !== 'complete')
     this.#phase = 'over'
-    // In a large group that nobody asks for more is all that is ever known of most.
+    // In a large group, all that is ever known of most members is that they stopped asking.
     const isLarge = this.#members.count > this.#limits.exactGroup
     const gone = reason === 'stopped' ? 'left' : isLarge ? 'complete' : 'silent'
     for (const { name, receiver } of this.#members.active.values()) this.#outputs.push({ type: 'gone', name, receiver, reason: gone })

@@ -1,12 +1,13 @@
 /**
- * What a receiver says it holds when it joins a session, in at most 1100 bytes, so that it fits the datagram of its JOIN
- * (docs/specs/08-multicast-content.md §4).
+ * A receiver's list of the chunks that it holds, sent when it joins a session. It has at most 1100 bytes, so that it fits in the JOIN
+ * datagram (docs/specs/08-multicast-content.md §4).
  *
  *   needs = 0, varint ranges, per range varint gap since the last one's end, varint count
  *         | 1, varint units, varint chunks of a unit as a power of two, varint chunks in all, a bit for each unit held, lowest bit first
  *
- * Exact where that fits, by the shorter form. Else as much as fits: the longest ranges, or bits that stand for several chunks each and are
- * set where all of them are held; whichever says more. A receiver never claims what it doesn't hold: that would not be sent.
+ * The list is exact if the shorter form fits. Otherwise it is the better of two approximations: the longest ranges, or a bitmap whose bits
+ * each stand for several chunks and are set only if all are held. A receiver never claims a chunk that it lacks, because that chunk would
+ * not be sent.
  */
 import type { Bitfield } from '../lib/bitfield.ts'
 import { assert } from '../lib/assert.ts'
@@ -15,9 +16,9 @@ import { Reader } from '../wire/reader.ts'
 import { wireError, type WireError } from '../wire/wire-error.ts'
 import { Writer } from '../wire/writer.ts'
 
-/** Bytes of what a receiver says at the most: a bit for each of 8,192 chunks, about as many as a content has, and some more. */
+/** The longest list, bytes. It has room for a bit for each of 8,192 chunks, about as many as a content has, and some more. */
 export const MAX_NEEDS_BYTES = 1100
-/** What the head of the second form takes at the most: its type and three numbers. */
+/** The longest head of the bitmap form: its type and three numbers. */
 const MAP_HEAD_BYTES = 12
 const MAX_UNIT_POWER = 24
 
@@ -26,7 +27,7 @@ const FORMS = { ranges: 0, map: 1 } as const
 /** Chunks that a receiver holds, ascending and not touching: first, count, first, count, … */
 export type HeldRanges = readonly number[]
 
-/** Says what is held, as exactly as fits `maxBytes`: 14 to 1100. */
+/** Encodes the held chunks as exactly as fits in `maxBytes`, which is 14 to 1100. */
 export function encodeNeeds(held: Bitfield, maxBytes: number = MAX_NEEDS_BYTES): Uint8Array {
   assert(maxBytes > MAP_HEAD_BYTES + 1 && maxBytes <= MAX_NEEDS_BYTES, 'room that needs can have')
   const ranges = held.ranges()
@@ -42,10 +43,9 @@ export function encodeNeeds(held: Bitfield, maxBytes: number = MAX_NEEDS_BYTES):
 }
 
 /**
- * What a receiver holds.
+ * Decodes the chunks that a receiver holds. The input's length bounds the result's.
  *
- * Never throws; what breaks the grammar or a limit is a WireError with disposition `disconnect`. The list is bounded by the length of
- * the bytes.
+ * Never throws. Bytes that break the grammar or a limit give a WireError with disposition `disconnect`.
  */
 export function decodeNeeds(bytes: Uint8Array): HeldRanges | WireError {
   if (bytes.length > MAX_NEEDS_BYTES) return wireError('disconnect', `needs of ${bytes.length} bytes, ${MAX_NEEDS_BYTES} are allowed`)
@@ -119,7 +119,7 @@ function readRanges(input: Reader): HeldRanges | undefined {
   for (let i = 0; i < count && !input.failed; i++) {
     const gap = input.varint()
     const length = input.varint()
-    // Ranges that touch are one.
+    // Ranges that touch must have been merged.
     if (length === 0 || (gap === 0 && i > 0) || end + gap + length > MAX_CHUNKS) return undefined
     ranges.push(end + gap, length)
     end += gap + length

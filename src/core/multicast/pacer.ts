@@ -1,8 +1,9 @@
 /**
- * When the next datagram may go: the rate as a schedule, with a bounded catch-up.
+ * Schedules datagrams at a given rate, with a bounded catch-up.
  *
- * After a pause with nothing to send, little is caught up. A caller that had something to send and was woken late catches up more: on a busy
- * machine it is late every time, and would otherwise send a fraction of the rate, which the rate control then takes for all that receivers can read.
+ * After an idle pause, only a small burst is allowed. A caller that had data but was woken late may catch up more. On a busy machine it is
+ * late every time, and would otherwise send a fraction of the rate. The rate control would then take that fraction for the receivers'
+ * capacity.
  */
 import type { SenderLimits } from './session-machine-types.ts'
 

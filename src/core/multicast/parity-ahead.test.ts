@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Random } from '../lib/random.ts'
 import { ParityAhead } from './parity-ahead.ts'
 
-/** What the unluckiest of 100 receivers lacks of a block, more or less. */
+/** Roughly the symbols of a block that the unluckiest of 100 receivers lacks. */
 function needed(random: Random): number {
   return 8 + random.below(4)
 }

@@ -1,14 +1,16 @@
 /**
- * How much parity goes ahead of the requests of a large group, in symbols of a block. docs/specs/07-multicast.md §6.
+ * Decides how many parity symbols a large group gets with each block, ahead of any request. docs/specs/07-multicast.md §6.
  *
- * In a group of hundreds somebody loses more than the mean in every block, and what the unluckiest lacks is much the same from block to block.
- * Sent ahead, it costs what it would cost when asked for, and saves a round of requests. What is followed is a quantile of what is needed
- * in all: up by a step when a block was asked for, down by another one when it was not; the two steps' ratio is that of the quantile.
+ * In a group of hundreds, some receiver loses more than the mean in every block, and the worst loss is much the same from block to block.
+ * Parity for it costs the same whether it is sent ahead or on request, and sending it ahead saves a round of requests.
+ *
+ * The estimate tracks a quantile of the total need. It steps up when a block was requested and down when it was not. The ratio of the two
+ * steps sets the quantile.
  */
 
-/** Symbols by which the estimate moves, up and down together. */
+/** The sum of the upward and the downward step, in symbols. */
 const STEP = 0.5
-/** An estimate that is short by more than this many symbols rises by a share of what it is short by. */
+/** An estimate that is short by more than `FAR` symbols rises by a share of the shortfall. */
 const FAR = 4
 const RISE_SHARE = 0.25
 
@@ -20,7 +22,7 @@ export class ParityAhead {
     return Math.round(this.#symbols)
   }
 
-  /** Somebody asked: `needed` symbols of parity would have been enough. */
+  /** A block was requested. `needed` parity symbols in total would have been enough. */
   asked(needed: number, quantile: number): void {
     const short = needed - this.#symbols
     if (short > FAR) this.#symbols += RISE_SHARE * short
@@ -28,7 +30,7 @@ export class ParityAhead {
     else this.unasked(quantile)
   }
 
-  /** Nobody asked, in the time that requests take. */
+  /** A block got no request in time. */
   unasked(quantile: number): void {
     this.#symbols = Math.max(0, this.#symbols - STEP * (1 - quantile))
   }

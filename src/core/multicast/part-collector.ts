@@ -1,25 +1,25 @@
 /**
- * Puts things together whose parts come in any order, some of them twice: chunks and pieces of a manifest that went over several blocks.
+ * Reassembles chunks and manifest pieces that span several blocks. Their parts arrive in any order, and some twice.
  *
- * Bounded by the bytes of all things begun, each counted whole from its first part on, and by the gaps of each. Where there is no room
- * for a new one, the one that has had no part for longest is dropped: a block that would complete it has probably been given up.
+ * Two limits apply: the total bytes of all unfinished items, each counted in full from its first part on, and the gaps in each. If a new
+ * item has no room, the one that has been idle longest is dropped. The block that would complete it was probably given up.
  */
 import { assert } from '../lib/assert.ts'
 
-/** What one thing costs beyond its bytes: the entry, its arrays. */
+/** The memory overhead charged for one item: its entry and arrays. */
 const ENTRY_BYTES = 256
-/** Stretches that were received of one thing, with gaps between them. Parts come almost in order, a block or so each. */
+/** Limit for the separate received spans of one item. Parts come almost in order, about one per block. */
 const MAX_SPANS = 64
 
 interface Unfinished {
   readonly bytes: Uint8Array
-  /** Ends of what is here: first, end, first, end, …, ascending and not touching. */
+  /** The received spans: first, end, first, end, …, ascending and not touching. */
   spans: number[]
 }
 
 export class PartCollector {
   readonly #maxBytes: number
-  /** In the order of their last parts. */
+  /** Ordered by the arrival of their latest parts. */
   readonly #things = new Map<string, Unfinished>()
   #heldBytes = 0
   #dropped = 0
@@ -28,19 +28,19 @@ export class PartCollector {
     this.#maxBytes = maxBytes
   }
 
-  /** Memory of what is begun, bytes. */
+  /** Memory of the unfinished items, bytes. */
   get heldBytes(): number {
     return this.#heldBytes
   }
 
-  /** Things that were dropped unfinished for lack of room, or had too many gaps. */
+  /** Items dropped unfinished, for lack of room or for too many gaps. */
   get dropped(): number {
     return this.#dropped
   }
 
   /**
-   * Copies a part to its place; the whole thing once nothing is missing, which is then forgotten. A thing that was begun with another
-   * length begins anew.
+   * Copies a part to its place. Once the item is complete, it is returned and forgotten. An item that was begun with another length starts
+   * afresh.
    */
   add(name: string, totalBytes: number, offset: number, part: Uint8Array): Uint8Array | undefined {
     assert(offset + part.length <= totalBytes, 'a part inside of its thing')
@@ -59,7 +59,7 @@ export class PartCollector {
     return undefined
   }
 
-  /** Forgets a thing, if it was begun. */
+  /** Forgets an unfinished item, if there is one. */
   drop(name: string): void {
     const thing = this.#things.get(name)
     if (thing === undefined) return
@@ -67,7 +67,7 @@ export class PartCollector {
     this.#heldBytes -= thing.bytes.length + ENTRY_BYTES
   }
 
-  /** The thing, as the newest, with room made for it; undefined if there can be none. */
+  /** Finds or creates an item and marks it as the newest. Undefined if it can never fit. */
   #thing(name: string, totalBytes: number): Unfinished | undefined {
     const found = this.#things.get(name)
     if (found?.bytes.length === totalBytes) {
@@ -93,7 +93,7 @@ export class PartCollector {
   }
 }
 
-/** Spans with one more, joined with those it touches. */
+/** Adds a span, merging it with those that it touches. */
 function withSpan(spans: readonly number[], first: number, end: number): number[] {
   const joined: number[] = []
   let [from, to] = [first, end]

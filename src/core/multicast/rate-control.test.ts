@@ -8,7 +8,7 @@ import { BottleneckWorld, type BottleneckOptions, type LinkOptions, type Receive
 /** 1 Gbit/s. */
 const LINK = 125_000_000
 const MB = 1_000_000
-/** Of a switch with 1 MB, and with 20 ms. */
+/** Switch buffers of 1 MB and of 20 ms. */
 const BUFFERS = [MB, 2.5 * MB]
 
 interface Bed {
@@ -24,7 +24,7 @@ function bedOf(options: Partial<RateOptions>, receivers: readonly ReceiverOption
 
 const three = (one: ReceiverOptions = {}): ReceiverOptions[] => [one, one, one]
 
-/** Of the link, what arrived at the first receiver in this time. */
+/** The share of the link's capacity that arrives at the first receiver in this time. */
 function shareIn(world: BottleneckWorld, ms: number): number {
   return world.run(ms).session[0]! / (LINK * (ms / 1000))
 }

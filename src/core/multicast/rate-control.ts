@@ -1,19 +1,19 @@
 /**
- * How fast a session may send: a rate, moved by what the receivers report. docs/specs/07-multicast.md §11.
+ * The rate control of a session: one sending rate, driven by the receivers' reports. docs/specs/07-multicast.md §11.
  *
- * The machine of `RateControl` with the modes `fair`, `scavenger` and `fixed`; `ReceiverPath` tells a receiver's losses apart, and
- * `SlowReceivers` those whom nobody waits for.
+ * It implements `RateControl` with the modes `fair`, `scavenger` and `fixed`. `ReceiverPath` classifies a receiver's losses, and
+ * `SlowReceivers` finds the receivers that the session will not wait for.
  *
- * The start doubles the rate per round of reports until a queue or a loss speaks against it. From then on `fair` grows as a TCP flow
- * does, by packets per round trip, and `scavenger` by what its target for the queue leaves.
- * - A receiver whose own socket dropped packets holds the rate at what it read; that is no congestion.
- * - A queue longer than the mode's limit is yielded to before anything is lost. `fair` notices when yielding shortens nothing: a flow that
- *   fills each queue is beside it, and yielding to that one would end at nothing. It then goes by losses alone for a while.
- * - Loss beyond chance cuts the rate once, and the next reports judge the cut: loss that has not fallen with the rate does not come from
- *   the rate. The rate is given back, and that loss is the receiver's floor from then on. So random loss costs one trial, and not the
- *   rate (TFMCC, RFC 4654, would be left with 8 of 1,000 Mbit/s at 2 % and 10 ms).
+ * At the start the rate doubles with each round of reports, until a queue or a loss shows. After that, `fair` grows like a TCP flow, by
+ * packets per round trip. `scavenger` grows in proportion to the room below its target queue. Three signals lower the rate:
+ * - A receiver whose own socket dropped packets holds the rate at the speed that it reads. This is not congestion.
+ * - A queue above the mode's limit makes the rate yield before anything is lost. If yielding does not shorten the queue, a competing flow
+ *   is filling it, and further yielding would starve the session. `fair` then reacts only to losses for a while.
+ * - Loss beyond chance cuts the rate once, as a trial that the next reports judge. If the loss does not fall with the rate, the rate did
+ *   not cause it. The rate is then restored, and that loss becomes the receiver's floor. So random loss costs one trial and not the rate.
+ *   (TFMCC, RFC 4654, would be left with 8 of 1,000 Mbit/s at 2 % loss and 10 ms.)
  *
- * Departs from TFMCC and NORM-CC: no equation of loss and round trip; the limiting receiver is whoever's report cuts.
+ * Unlike TFMCC and NORM-CC, it uses no equation of loss and round trip, and elects no limiting receiver: any receiver's report can cut.
  */
 import { DEFAULT_RATE_OPTIONS, type RateOptions } from './rate-options.ts'
 import { ReceiverPath } from './receiver-path.ts'
@@ -25,23 +25,23 @@ import { SlowReceivers } from './slow-receivers.ts'
 interface Trial {
   readonly path: ReceiverPath
   readonly kind: 'loss' | 'queue'
-  /** Loss beyond the floor, or the queue in ms, that made the cut. */
+  /** The cause of the cut: the loss above the floor, or the queue in ms. */
   readonly before: number
   readonly floor: number
   readonly wasStarting: boolean
-  /** Only what was sent from here on counts. */
+  /** Only packets sent from this time on count. */
   readonly from: number
-  /** No sooner. */
+  /** The earliest time for the judgement. */
   readonly judgedAt: number
   packets: number
   lost: number
   reports: number
 }
 
-/** What happened to a session's rate, for diagnostics. */
+/** The state and history of a session's rate, for diagnostics. */
 export interface RateStatus {
   readonly isStarting: boolean
-  /** Loss is all that counts, since somebody else fills the queue. */
+  /** Only loss counts at present, because another flow fills the queue. */
   readonly isCompetitive: boolean
   readonly receivers: number
   readonly cuts: number
@@ -50,35 +50,35 @@ export interface RateStatus {
   /** Cuts that were taken back, since the loss did not come from the rate. */
   readonly trialsUndone: number
   readonly silences: number
-  /** Reports of receivers beyond `mostReceivers`. */
+  /** Reports that were ignored because of `mostReceivers`. */
   readonly reportsUnread: number
 }
 
-/** A receiver's reports are thought to be this far apart until there are two, ms. */
+/** The assumed interval of a receiver's reports until two have come, ms. */
 const FIRST_INTERVAL_MS = 50
-/** A cut is judged when so many packets would have been lost, or after so many reports. */
+/** A cut is judged once this many packets would have been lost at the old loss rate, or after this many reports. */
 const JUDGED_LOST = 8
 const JUDGED_REPORTS = 3
-/** Loss fell if this share of it, or less, is left. */
+/** A cut worked if at most this share of the loss remains. */
 const FALLEN_LOSS = 0.5
-/** A queue below this share of the limit is nobody else's: who fills queues never lets them drain. */
+/** A queue below this share of the limit shows that the competing flow is gone. Such a flow never lets a queue drain. */
 const DRAINED_SHARE = 0.25
-/** A receiver that could not read is asked for more after this time, ms. */
+/** After a receiver's overrun, the rate does not grow for this long, ms. */
 const OVERRUN_HOLD_MS = 1000
-/** A sender that sends less than this of its rate is not held by it: it does not grow. */
+/** The rate grows only while the sender uses at least this share of it. */
 const USED_SHARE = 0.75
-/** Reports that a doubling waits for, of as many receivers. */
+/** A doubling waits for reports from up to this many different receivers. */
 const MOST_QUORUM = 3
-/** So near to the rate at which the last trouble was, it grows by this share of what it does otherwise (as CUBIC does). */
+/** Within `NEAR_SHARE` of the rate of the last congestion, growth is slowed by `NEAR_GROWTH`, as in CUBIC. */
 const NEAR_SHARE = 0.08
 const NEAR_GROWTH = 0.25
-/** Cuts with a queue that loss does not fall by, until it is held for random. */
+/** With a queue, loss counts as random after this many cuts that did not reduce it. */
 const MOST_FUTILE_CUTS = 3
-/** `scavenger` keeps this much at the least when it yields. */
+/** One yield of `scavenger` keeps at least this share of the rate. */
 const LEAST_YIELD = 0.5
-/** An answer is expected to more than this: a sender that has nothing to send says so now and then. */
+/** Reports are expected only after this many bytes were sent. An idle sender still sends a few status packets. */
 const SILENT_BYTES = 65_536
-/** Time that one step of growth covers at the most, ms. */
+/** The longest time that one step of growth covers, ms. */
 const MOST_STEP_MS = 100
 const PROACTIVE_EVERY_MS = 50
 
@@ -87,14 +87,14 @@ export class SessionRate implements RateControl {
   readonly #paths: Map<number, ReceiverPath> = new Map()
   readonly #sent: SendMeter
   readonly #slow: SlowReceivers
-  /** Never faster than this; less than the options allow where `limit` says so. */
+  /** The upper bound of the rate: the option's, or a lower one set by `limit`. */
   #mostBytesPerSec: number
   #rate: number
   #proactive = 0
   #proactiveAt = -Infinity
   #isStarting: boolean
   #trial: Trial | undefined
-  /** Reports about what was sent before are not about this rate. */
+  /** When the rate was last set. Reports about earlier packets say nothing about the current rate. */
   #changedAt: number
   #grownAt: number
   /** Receivers that were heard since the last doubling. */
@@ -102,7 +102,7 @@ export class SessionRate implements RateControl {
   #futileYields = 0
   #futileCuts = 0
   #rateBeforeCuts = 0
-  /** The rate at which a queue or a loss spoke against it last. */
+  /** The rate at which a queue or a loss last appeared. */
   #troubleRate = 0
   #rateBeforeYields = 0
   #isCompetitive = false
@@ -110,7 +110,7 @@ export class SessionRate implements RateControl {
   #troubleAt = -Infinity
   #worstRoundTripMs = 0
   #silenceAt: number = Infinity
-  /** Sent until the last report. */
+  /** The bytes sent up to the last report. */
   #answeredBytes = 0
   #isSilent = false
   #counts = { cuts: 0, yields: 0, overrunCuts: 0, trialsUndone: 0, silences: 0, reportsUnread: 0 }
@@ -139,11 +139,11 @@ export class SessionRate implements RateControl {
     return this.#proactive
   }
 
-  /** Never faster than this from now on, whatever the options allow beyond it; Infinity for no such limit. */
+  /** Caps the rate from now on, below the options' own limit. Infinity removes the cap. */
   limit(bytesPerSec: number, now: number): void {
     const { mode, initialBytesPerSec, mostBytesPerSec } = this.#options
     this.#mostBytesPerSec = Math.min(mostBytesPerSec, bytesPerSec)
-    // Another rate is found by reports; that of `fixed` is as it was given.
+    // The other modes find their rate again through reports. `fixed` returns to its configured rate.
     const wanted = mode === 'fixed' ? initialBytesPerSec : this.#rate
     if (Math.min(wanted, this.#mostBytesPerSec) !== this.#rate) this.#set(wanted, now)
   }
@@ -199,7 +199,7 @@ export class SessionRate implements RateControl {
     if (this.#slow.isSlow(path, this.#paths, now) || this.#options.mode === 'fixed') return
     if (this.#isJudging(path, report, now)) return
     if (verdict === 'clean') return this.#clean(path, report, now)
-    // Nothing comes through to it at any rate: it is no reason to go slower.
+    // Nothing reaches this receiver at any rate, so it is no reason to slow down.
     if (verdict === 'cut') return
     this.#troubleAt = now
     if (!this.#isWhole(path)) return
@@ -208,7 +208,7 @@ export class SessionRate implements RateControl {
     this.#excess(path, now)
   }
 
-  // ---- what a report says ----
+  // ---- reacting to a report ----
 
   #clean(path: ReceiverPath, report: ReceiverReport, now: number): void {
     const { mode, fairQueueMs, scavengerQueueMs } = this.#options
@@ -224,7 +224,7 @@ export class SessionRate implements RateControl {
       if (this.#isStarting) return this.#slow.isQueueItsOwn(path, this.#paths, limitMs, now) ? undefined : this.#endStart(report, now)
       return mode === 'fair' ? this.#yield(path, now) : this.#scavengerYield(path, now)
     }
-    // In the start a report needs not be about this rate alone, as long as it is about it too: in large groups they are far between.
+    // During the start, a report that covers the current rate only in part is enough. In large groups reports are rare.
     if (this.#isStarting && now >= this.#overrunUntil) return this.#startRound(path, now)
     if (!isWhole || now < this.#overrunUntil) {
       this.#grownAt = now
@@ -235,7 +235,7 @@ export class SessionRate implements RateControl {
     if (this.#trial === undefined && this.#isUsed(now)) this.#grow(stepSec * this.#growth(path, now), now)
   }
 
-  /** Bytes per second that the rate grows by in a second. */
+  /** The growth of the rate per second, in bytes per second. */
   #growth(path: ReceiverPath, now: number): number {
     const { mode, tcpGrowth, tcpPacketBytes, leastRoundTripMs, scavengerBytesPerSec2, scavengerDoublingMs, scavengerQueueMs } =
       this.#options
@@ -248,7 +248,7 @@ export class SessionRate implements RateControl {
     return scavengerBytesPerSec2 * 2 ** doublings * (1 - path.queueMs / scavengerQueueMs)
   }
 
-  /** Doubles the rate once enough receivers have told of the doubling before. */
+  /** Doubles the rate once enough receivers have reported since the last doubling. */
   #startRound(path: ReceiverPath, now: number): void {
     if (now - this.#changedAt < this.#options.leastRoundMs + (path.rttMs ?? 0)) return
     this.#heard.add(path.receiver)
@@ -260,7 +260,7 @@ export class SessionRate implements RateControl {
     this.#set(2 * this.#rate, now)
   }
 
-  /** The start ends at a queue: at what came out of it. */
+  /** A queue ends the start. The new rate is based on the rate that came through the queue. */
   #endStart(report: ReceiverReport, now: number): void {
     this.#isStarting = false
     this.#counts.yields++
@@ -280,7 +280,7 @@ export class SessionRate implements RateControl {
     }
     this.#counts.yields++
     const { yieldFactor } = this.#options
-    // So long the queue takes to be a quarter shorter than it was, if it is this session's own.
+    // If the queue is this session's own, it takes this long to shrink by a quarter.
     this.#try(path, 'queue', path.queueMs, now, (0.75 * path.queueMs) / (1 - yieldFactor))
     this.#set(yieldFactor * this.#rate, now)
   }
@@ -312,7 +312,7 @@ export class SessionRate implements RateControl {
     const congested = mode === 'fair' ? congestionFactor : scavengerCongestionFactor
     const factor = isQueued ? congested : trialFactor
     const share = mode === 'fair' ? startExitShare : congested
-    // An interruption says nothing of how much would have come through.
+    // A burst of loss is an interruption. It says nothing about the path's capacity.
     const most = path.isInBursts && !this.#isStarting ? Infinity : share * arrived
     this.#set(Math.min(this.#isStarting ? this.#rate : factor * this.#rate, most), now)
     this.#isStarting = false
@@ -337,7 +337,7 @@ export class SessionRate implements RateControl {
     }
   }
 
-  /** Whether a report is part of a trial that is not over. */
+  /** Feeds a report to the running trial. Returns true if the report needs no further handling. */
   #isJudging(path: ReceiverPath, { receivedPackets, lostPackets, overrunPackets }: ReceiverReport, now: number): boolean {
     const trial = this.#trial
     if (trial === undefined) return false
@@ -352,7 +352,7 @@ export class SessionRate implements RateControl {
     trial.reports++
     if (now < trial.judgedAt) return true
     if (trial.kind === 'loss') return this.#judgeLoss(trial, now)
-    // Whether yielding shortened the queue is told by the next yield, if there is one before it has drained.
+    // If yielding did not shorten the queue, the next yield will come before it has drained, and will count as futile.
     this.#trial = undefined
     return false
   }
@@ -366,7 +366,7 @@ export class SessionRate implements RateControl {
       this.#futileCuts = 0
       return false
     }
-    // A queue that is still there: the cut may have been too small, and is made again.
+    // If the queue is still there, the cut may have been too small. It is then repeated.
     this.#futileCuts++
     if (path.queueMs >= this.#options.lossQueueMs && this.#futileCuts < MOST_FUTILE_CUTS) return false
     this.#futileCuts = 0
@@ -378,7 +378,7 @@ export class SessionRate implements RateControl {
     return true
   }
 
-  // ---- what all of that is made of ----
+  // ---- helpers ----
 
   #isWhole(path: ReceiverPath): boolean {
     return path.reportFrom >= this.#changedAt - 0.2 * path.intervalMs
@@ -422,7 +422,7 @@ export class SessionRate implements RateControl {
     this.#heard.delete(receiver)
   }
 
-  /** Parity for the loss of a receiver in the middle, and an end to paths that nobody reports on. */
+  /** Sets the proactive parity from the loss of a typical receiver, and forgets paths without recent reports. */
   #followLoss(now: number): void {
     this.#proactiveAt = now
     const { staleMs, proactiveQuantile, leastProactive, mostProactive } = this.#options

@@ -1,86 +1,116 @@
-/** The constants of the rate of a session, with what each is for. docs/specs/07-multicast.md §11. */
+/** The options of a session's rate control. docs/specs/07-multicast.md §11. */
 import type { RateMode } from './session-types.ts'
 
 export interface RateOptions {
   /**
-   * `fair` shares a link about equally with a TCP flow; `scavenger` leaves it to TCP and takes what nobody wants; `fixed` sends at
-   * `initialBytesPerSec` whatever is lost, for networks that are reserved for it.
+   * `fair` shares a link about equally with a TCP flow. `scavenger` gives way to TCP and uses only spare capacity. `fixed` sends at
+   * `initialBytesPerSec` regardless of loss, for networks that are reserved for it.
    */
   readonly mode: RateMode
   /**
-   * The rate at the start, bytes/s on the wire. Higher: short transfers are over sooner; too high for the slowest link: the first
-   * round is lost there. What an earlier session to the same receivers reached is a good value.
+   * The rate at the start, bytes/s on the wire. Higher: short transfers end sooner, but a link that is too slow loses the first round. The
+   * rate that an earlier session to the same receivers reached is a good value.
    */
   readonly initialBytesPerSec: number
-  /** Never faster, bytes/s on the wire. The speed of the sender's link, where it is known; what the operator allows, where that is less. */
+  /** The highest rate, bytes/s on the wire: the speed of the sender's link if known, or the operator's limit if that is lower. */
   readonly mostBytesPerSec: number
-  /** Never slower, bytes/s, but for a session that nobody answers. Whoever cannot keep up with this is given out as slow. */
+  /** The lowest rate, bytes/s, unless no receiver answers. A receiver that cannot keep up with it counts as slow. */
   readonly leastBytesPerSec: number
-  /** The start doubles at most this often, ms, and no sooner than a report tells of the doubling before. Shorter: steeper, and further beyond the link when it ends. */
+  /**
+   * The shortest time between two doublings of the start, ms. A doubling also waits for a report on the previous one. Shorter: a steeper
+   * start, which overshoots the link further.
+   */
   readonly leastRoundMs: number
-  /** Without a report for so long while packets go out, the rate is halved, and again after as long. Shorter: a pause of all receivers costs rate. */
+  /**
+   * The rate is halved each time that packets go out for this long without any report, ms. Shorter: a pause of all receivers costs rate.
+   */
   readonly silenceMs: number
-  /** A session that nobody answers falls to this, bytes/s: enough to find out that somebody does again. */
+  /** The rate that an unanswered session falls to, bytes/s. It is enough to notice when a receiver answers again. */
   readonly silentBytesPerSec: number
   /**
-   * Of the rate that is left after loss with a queue. 0.7 is CUBIC's, so that two flows that lose together stay as they are to each
-   * other; lower leaves more to others and takes longer to come again.
+   * The share of the rate that remains after loss with a queue. 0.7 is CUBIC's value, so two flows that lose together keep their ratio.
+   * Lower: more is left to others, and recovery takes longer.
    */
   readonly congestionFactor: number
-  /** Of the rate that is left after loss without a queue, until the next reports tell whether it was the rate's fault. Nearer to 1: cheaper when it was not, and less certain to find out. */
+  /**
+   * The share of the rate that remains after loss without a queue, until the next reports show whether the rate caused it. Nearer to 1:
+   * cheaper if it did not, but the result is less certain.
+   */
   readonly trialFactor: number
-  /** The start ends at this share of what arrived. Below 1, so that the queue that it left can drain. */
+  /** The start ends at this share of the rate that arrived. It is below 1 so that the queue built by the start can drain. */
   readonly startExitShare: number
-  /** Loss below this share in the start, without a queue, is held for random at once; the next doubling would show it if it was not. */
+  /** During the start, loss below this share without a queue counts as random at once. If it is not, the next doubling shows it. */
   readonly startTolerance: number
-  /** A queue of less than this, ms, with a loss says nothing. Higher than what a busy receiver's clock is off by; a switch with small buffers stays below it, and is found by trials. */
+  /**
+   * A loss counts as "with a queue" from this delay on, ms. It must exceed the timing error of a busy receiver. A switch with small buffers
+   * stays below it, and is found by trials.
+   */
   readonly lossQueueMs: number
-  /** `fair` yields at a queue longer than this, ms: before TCP loses a packet. Higher: holds its own better where queues are always long, and makes them longer. */
+  /**
+   * `fair` yields at a queue longer than this, ms, which is before TCP loses a packet. Higher: it competes better where queues are always
+   * long, and makes them longer.
+   */
   readonly fairQueueMs: number
   /**
-   * A queue of this length, ms, is in a receiver's own socket: its machine is busy, and the rate is what it reads. Longer than the queue of any switch of a
-   * LAN; shorter: a busy receiver has less to catch up with.
+   * A queue this long, ms, must be in the receiver's own socket: its machine is busy, and the rate follows its reading. The value exceeds
+   * the queue of any LAN switch. Shorter: a busy receiver has less to catch up with.
    */
   readonly busyQueueMs: number
-  /** What `scavenger` tries to keep the queue at, ms (LEDBAT's target). Higher: less timid where clocks are inexact; takes more from TCP. */
+  /** The target queue of `scavenger`, ms, as in LEDBAT. Higher: less timid where clocks are inexact, but it takes more from TCP. */
   readonly scavengerQueueMs: number
-  /** Of the rate that is left after yielding to a queue. */
+  /** The share of the rate that remains after yielding to a queue. */
   readonly yieldFactor: number
   /**
-   * So many yields in a row, and the queue has not drained to half of the limit: somebody else fills it, and yielding would end at nothing.
-   * `fair` goes by losses alone then, until it sees the queue drained. More: surer, and more rate lost until it knows.
+   * If the queue has not drained to half of the limit after this many yields in a row, another flow is filling it. `fair` then reacts only
+   * to losses until it sees the queue drained. More: a surer diagnosis, but more rate is lost until then.
    */
   readonly mostFutileYields: number
-  /** Bytes of a packet of the TCP flow whose growth `fair` has: `tcpGrowth` of them per round trip. */
+  /** The packet size of the TCP flow that `fair` imitates. The rate grows by `tcpGrowth` such packets per round trip. */
   readonly tcpPacketBytes: number
   /**
-   * Packets per round trip that the rate grows by, after the start. CUBIC's friendly region has 0.53 with a factor of 0.7 (RFC 9438 §4.3); a bit more makes up
-   * for yielding to queues now and then, which CUBIC does not. */
+   * The growth after the start, in packets per round trip. CUBIC's friendly region has 0.53 with a factor of 0.7 (RFC 9438 §4.3). A little
+   * more makes up for yielding to queues, which CUBIC does not do.
+   */
   readonly tcpGrowth: number
-  /** A round trip is counted as this long at the least, ms: growth has its square, and packets on a LAN are shorter under way than they wait in sockets. */
+  /**
+   * The shortest round trip assumed, ms. Growth depends on its inverse square, and on a LAN packets spend less time in flight than in
+   * sockets.
+   */
   readonly leastRoundTripMs: number
-  /** `scavenger` grows by this after the start, bytes/s in a second, and twice as fast for each `scavengerDoublingMs` that nothing speaks against it. */
+  /** The growth of `scavenger` after the start, bytes/s per second. It doubles for each `scavengerDoublingMs` without trouble. */
   readonly scavengerBytesPerSec2: number
   readonly scavengerDoublingMs: number
-  /** What `scavenger` has left after loss with a queue. */
+  /** The share of the rate that `scavenger` keeps after loss with a queue. */
   readonly scavengerCongestionFactor: number
-  /** A receiver whose own socket drops more than this share holds the rate at what it could read. Below: the repair is cheaper than going slower. */
+  /**
+   * A receiver whose own socket drops more than this share holds the rate at its reading speed. Below that share, repairs are cheaper than
+   * slowing down.
+   */
   readonly overrunTolerance: number
-  /** A receiver that would hold the rate below this share of what the median of the others can take is slow. Lower: more patience with slow ones, everybody waits for them. */
+  /**
+   * A receiver is slow if it would hold the rate below this share of the median capacity. Lower: more patience with slow receivers, and all
+   * others wait for them.
+   */
   readonly slowShare: number
-  /** For so long it must be slow before `takeSlow` gives it out, ms. Shorter: a pause of a receiver's process throws it out; longer: the others carry its repairs for longer. */
+  /**
+   * How long a receiver must be slow before `takeSlow` returns it, ms. Shorter: a pause of its process gets it expelled. Longer: the others
+   * are held up for longer.
+   */
   readonly slowHoldMs: number
-  /** What a receiver could once take counts for so long as what it can, ms, unless it lost since. */
+  /** How long a receiver's best throughput counts as its capacity, unless it has had losses since, ms. */
   readonly provenMs: number
   /** A receiver that has reported nothing for this long no longer counts, ms. */
   readonly staleMs: number
-  /** Receivers that are told apart; reports of others are not looked at, and counted. */
+  /** Limit for tracked receivers. Reports of further ones are counted and ignored. */
   readonly mostReceivers: number
-  /** Parity goes ahead for the loss of the receiver at this share of all, in order of loss. Higher: fewer rounds of repair; everybody carries it for few. */
+  /**
+   * Proactive parity covers the loss of the receiver at this quantile. Higher: fewer rounds of repair, but all receivers carry parity that
+   * few need.
+   */
   readonly proactiveQuantile: number
-  /** Below this loss no parity goes ahead. */
+  /** Below this loss no proactive parity is sent. */
   readonly leastProactive: number
-  /** More parity than this share of the source never goes ahead. */
+  /** Limit for proactive parity, as a share of the source symbols. */
   readonly mostProactive: number
 }
 

@@ -1,6 +1,6 @@
 /**
- * A block that is coming in: the source symbols at their places, as much parity as is needed beside them, and of each packet what its tag covers, so
- * that a block that does not open can be searched for forged ones. docs/specs/07-multicast.md §5.
+ * A block that is being received. It holds the source symbols in their places, and as much parity as is needed. It also keeps each packet's
+ * tag and header fields, so that a block that fails to open can be searched for forged packets. docs/specs/07-multicast.md §5.
  */
 import { assert } from '../lib/assert.ts'
 import { sealedOf } from './block-layout.ts'
@@ -16,7 +16,7 @@ const FIRST_PARITY_ROWS = 8
 
 export class ReceivedBlock {
   readonly block: number
-  /** 0 as long as no packet of it came: then it is only known that it was sent. */
+  /** 0 while no packet of the block has come, and it is only known to have been sent. */
   k = 0
   symbolBytes = 0
   /** Symbols that are there. */
@@ -26,15 +26,15 @@ export class ReceivedBlock {
   highestIndex = -1
   /** One after the last packet of the newest run that is known. */
   runEnd: number
-  /** Since when nothing more of it is to come without asking; Infinity while something is. */
+  /** Since when no more symbols will come without a request; Infinity while a run is still going. */
   lackingSince: number = Infinity
   /** No request before this. */
   holdUntil: number = -Infinity
-  /** Runs of which something came: the first one, and answers to requests. */
+  /** Runs of which a packet came: the first run, and repairs. */
   runs = 0
   /** Requests so far. */
   requests = 0
-  /** How often it was complete and did not open, without a forged packet in it. */
+  /** How often it was complete but failed to open, with no forged packet found. */
   spoiled = 0
   #symbols: Uint8Array = new Uint8Array(0)
   #parity: Uint8Array = new Uint8Array(0)
@@ -46,7 +46,7 @@ export class ReceivedBlock {
     this.runEnd = runEnd
   }
 
-  /** Symbols that it lacks; of a block that nothing came of, more than any has. */
+  /** The number of missing symbols. If no packet has come, the largest possible number. */
   get missing(): number {
     return this.k === 0 ? MAX_SYMBOLS - 1 : this.k - this.count
   }
@@ -55,7 +55,7 @@ export class ReceivedBlock {
     return this.k > 0 && this.count >= this.k
   }
 
-  /** Takes its shape from an authentic packet, and forgets what came with another one. */
+  /** Takes its shape from an authentic packet, and forgets the symbols that came with another shape. */
   shape(k: number, symbolBytes: number): void {
     this.k = k
     this.symbolBytes = symbolBytes
@@ -91,7 +91,7 @@ export class ReceivedBlock {
     return true
   }
 
-  /** Restores what is missing of a complete block. The sealed block, or undefined if it cannot be one; and how many symbols that took. */
+  /** Decodes a complete block. Returns the sealed block, undefined if its padding is invalid, and the number of restored symbols. */
   restore(code: ErasureCode): { readonly sealed: Uint8Array | undefined; readonly restored: number } {
     assert(this.isComplete, 'a block with enough symbols')
     const missing: number[] = []
@@ -104,7 +104,7 @@ export class ReceivedBlock {
     return { sealed: sealedOf(this.#symbols), restored: missing.length }
   }
 
-  /** Drops the packets whose tag is wrong; how many. */
+  /** Drops the packets whose tag is wrong, and returns their number. */
   dropForged(cipher: SessionCipher): number {
     const packet = new Uint8Array(DATA_HEADER_BYTES + this.symbolBytes)
     const covered = packet.subarray(TAGGED_FROM)

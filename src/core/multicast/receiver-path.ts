@@ -1,33 +1,33 @@
 /**
- * What the sender knows of one receiver's path: its loss, told apart by where it comes from, its queue, and what it can take.
+ * The sender's model of one receiver's path: its loss by cause, its queue, and its capacity.
  *
- * Loss has a floor: the share that was there whatever the rate was, which is random and no reason to go slower. A report whose loss is
- * more than chance makes of the floor is an excess. How far chance goes is reckoned from the number of bursts, not of packets, since
+ * Loss has a floor: the share that occurs at any rate. That loss is random and no reason to slow down. A report is an excess if its loss is
+ * above the floor by more than chance explains. The margin for chance is computed from the number of bursts rather than packets, because
  * losses come together.
  */
 import type { RateOptions } from './rate-options.ts'
 import type { ReceiverReport } from './session-types.ts'
 
-/** What a report says of the path. */
+/** The classification of a report. `cut` means that nothing reaches the receiver. */
 export type PathVerdict = 'clean' | 'excess' | 'overrun' | 'cut'
 
-/** Who heard nothing of this much hears nothing. */
+/** A receiver that got none of this many bytes is cut off. */
 const UNHEARD_BYTES = 131_072
-/** Bursts below which loss without a queue says nothing yet, unless it is as much as this share. */
+/** Without a queue, loss in fewer bursts than this is ignored, unless it reaches `MUCH_LOSS`. */
 const FEW_BURSTS = 4
 const MUCH_LOSS = 0.1
-/** Packets below which a report tells nothing of the path's own loss. */
+/** A report of fewer packets is too small to set the floor. */
 const FEW_PACKETS = 50
-/** Loss in a report that is chance without a queue. */
+/** Without a queue, this much extra loss in a report is put down to chance. */
 const LEAST_EXCESS = 0.005
-/** How quickly the floor and the loss on the whole follow a report of `FULL_PACKETS` and more. */
+/** The weights with which the floor and the mean loss follow a report of at least `FULL_PACKETS`. */
 const FLOOR_DOWN = 0.25
 const FLOOR_UP = 0.03
 const FOLLOW = 0.25
 const FULL_PACKETS = 200
-/** What the session counts as wire per byte of payload, where a receiver tells payload alone. */
+/** Converts the payload bytes that a receiver reports to the wire bytes that the session counts. */
 const WIRE_PER_PAYLOAD = 1.04
-/** The pace that a receiver is compared by is that of about the last so many ms: a process that waits for a core reads in leaps. */
+/** A receiver's pace is averaged over about this long, ms, because a process that waits for the CPU reads in bursts. */
 const PACE_MS = 1000
 
 export class ReceiverPath {
@@ -35,14 +35,14 @@ export class ReceiverPath {
   lastReportAt: number
   /** From one report to the next, ms. */
   intervalMs: number
-  /** When what the last report tells of began. */
+  /** The start of the period that the last report covers. */
   reportFrom: number
-  /** Of the last report: loss that its own socket has no part in, and loss on the whole. */
+  /** In the last report: the loss outside the receiver's own socket, and the total loss. */
   netLoss = 0
   totalLoss = 0
-  /** All loss, over the last reports: what parity must make good. */
+  /** The smoothed total loss, which parity must make up for. */
   meanLoss = 0
-  /** Loss that was there whatever the rate was. */
+  /** The loss that occurs at any rate. */
   floor = 0
   queueMs = 0
   /** Whether the losses of the last report came in few bursts, and without a queue. */
@@ -51,13 +51,13 @@ export class ReceiverPath {
   reports = 0
   /** Bytes per second that came through to it in the last second or so. */
   pace = 0
-  /** Whether its own machine does not read what comes in time: its socket dropped some, or has a queue that no switch of a LAN has. */
+  /** Whether the receiver's machine reads too slowly: its socket dropped packets, or its queue is longer than any LAN switch's. */
   isBusy = false
-  /** Since when each report had an excess or an overrun. */
+  /** Since when every report has had an excess or an overrun. */
   troubledSince: number | undefined = undefined
-  /** Since when each report told of a queue beyond the mode's limit. */
+  /** Since when every report has shown a queue above the mode's limit. */
   queuedSince: number | undefined = undefined
-  /** Since when it is held for slow. */
+  /** Since when it counts as slow. */
   slowSince: number | undefined = undefined
   #capacity = Infinity
   #capacityBefore = 0
@@ -76,9 +76,9 @@ export class ReceiverPath {
   }
 
   /**
-   * Takes a report in.
-   * @param sentBytes all that went out so far
-   * @param deviations how many standard deviations are still chance
+   * Takes a report and classifies it.
+   * @param sentBytes all bytes sent so far
+   * @param deviations how many standard deviations still count as chance
    */
   take(report: ReceiverReport, now: number, sentBytes: number, deviations: number, options: RateOptions): PathVerdict {
     this.reports++
@@ -94,7 +94,7 @@ export class ReceiverPath {
     this.rttMs = report.rttMs ?? this.rttMs
     const packets = report.receivedPackets + report.lostPackets
     if (packets === 0) return this.#takeNothing(unheardBytes, now)
-    // The socket's counter tells of drops at once, and the gap shows when all that lay before it has been read.
+    // The socket's counter shows a drop at once, but its gap shows only after all earlier packets are read. So carry a credit over.
     const credit = report.overrunPackets + this.#overrunCredit
     const overrun = Math.min(report.lostPackets, credit)
     this.#overrunCredit = (credit - overrun) * Math.exp(-this.intervalMs / (this.intervalMs + this.queueMs))
@@ -102,7 +102,7 @@ export class ReceiverPath {
     this.totalLoss = report.lostPackets / packets
     this.meanLoss = this.reports === 1 ? this.totalLoss : this.meanLoss + weightOf(packets, FOLLOW) * (this.totalLoss - this.meanLoss)
     const verdict = this.#verdict(report, packets, overrun / packets, deviations, options)
-    // What a queue still takes in has not arrived: the lesser of the two.
+    // Bytes that a growing queue absorbs have not arrived, so take the lower of the two estimates.
     const seen = report.receivedBytesPerSec > 0 ? WIRE_PER_PAYLOAD * report.receivedBytesPerSec : Infinity
     const arrived = Math.min(sentBytesPerSec * (1 - this.totalLoss), seen)
     this.#follow(arrived, now)
@@ -126,7 +126,7 @@ export class ReceiverPath {
     this.pace += weight * (arrived - this.pace)
   }
 
-  /** A report of nothing: the path is cut if there was something to hear, and says nothing else. */
+  /** Handles a report of no packets. The path is cut if enough was sent; otherwise the report says nothing. */
   #takeNothing(unheardBytes: number, now: number): PathVerdict {
     if (unheardBytes < UNHEARD_BYTES || this.reports === 1) return 'clean'
     this.totalLoss = 1
@@ -137,7 +137,10 @@ export class ReceiverPath {
     return 'cut'
   }
 
-  /** What it can take as far as was seen, bytes/s: what arrived while it lost (in one of two reports, as rates change in between), or the most that did of late. */
+  /**
+   * Estimated capacity, bytes/s. While packets are being lost it is the better of the last two reports, because the rate changes between
+   * them. Otherwise it is the best throughput seen lately.
+   */
   get potential(): number {
     return this.troubledSince === undefined ? this.#proven : Math.max(this.#capacity, this.#capacityBefore)
   }
@@ -145,14 +148,14 @@ export class ReceiverPath {
   #verdict(report: ReceiverReport, packets: number, overrunShare: number, deviations: number, options: RateOptions): PathVerdict {
     if (overrunShare > options.overrunTolerance) return 'overrun'
     const isQueued = this.queueMs >= options.lossQueueMs
-    // Before anything is known, what the first and slowest packets lose without a queue is the path's own loss.
+    // The first packets are the slowest. If they are lost without a queue, that is the path's own loss.
     if (!this.#hasFloor && packets >= FEW_PACKETS) {
       this.#hasFloor = true
       if (!isQueued) this.floor = this.netLoss
     }
     const burst = Math.max(1, report.lostPackets / Math.max(1, report.lossBursts))
     const expected = this.floor * packets
-    // Where there is a queue, a single packet counts, as it does for TCP: else TCP would yield alone.
+    // With a queue, a single lost packet counts, as it does for TCP. Otherwise only TCP would yield.
     const [least, margin] = isQueued ? [0, 0.5] : [1, LEAST_EXCESS * packets]
     const chance = expected + deviations * Math.sqrt(2 * burst * Math.max(expected, least)) + margin
     this.isInBursts = !isQueued && report.lossBursts < FEW_BURSTS

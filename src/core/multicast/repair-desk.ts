@@ -1,4 +1,4 @@
-/** Takes the requests of receivers, and says what the group is to be told of them. docs/specs/07-multicast.md §6, §7. */
+/** Takes the receivers' requests, and decides which repairs to announce to the group. docs/specs/07-multicast.md §6, §7. */
 import type { BlockSender } from './block-sender.ts'
 import { unwrapU32 } from './data-packet.ts'
 import type { FeedbackSteering } from './feedback-steering.ts'
@@ -18,12 +18,12 @@ export class RepairDesk {
     this.#steering = steering
   }
 
-  /** When the group is to be told of requests that it doesn't know; Infinity for none. */
+  /** When new requests are to be announced to the group; Infinity for none. */
   get announceAt(): number {
     return this.#announceAt
   }
 
-  /** A receiver asks. True if there is something to send for it. */
+  /** Takes a request. Returns true if something will be sent for it. */
   take(packet: NackPacket, now: number): boolean {
     const blocks = this.#blocks
     const sequence = unwrapU32(packet.sequence, blocks.sequence)
@@ -48,7 +48,7 @@ export class RepairDesk {
     return isAnswered
   }
 
-  /** What is going to be repaired, so that those who lack no more than that keep silent. In a small group nobody waits for it. */
+  /** The planned repairs. Receivers that lack no more than these need not ask. A small group has no back-off, and gets none. */
   announce(now: number): readonly AnnouncedRepair[] {
     this.#announceAt = Infinity
     this.#announcedAt = now

@@ -1,6 +1,7 @@
 /**
- * What receivers ask for in one block, gathered until it is repaired, and what to send for it: fresh parity for the most that anybody lacks, as each
- * new symbol serves all; symbols that were sent before only when parity is used up, first those that most lack. docs/specs/07-multicast.md §6.
+ * The requests for one block, gathered until it is repaired. The answer is fresh parity for the largest request, because each new symbol
+ * serves all receivers. Only when parity is used up are old symbols resent, first those that the most receivers lack.
+ * docs/specs/07-multicast.md §6.
  */
 import { hasSymbol, uniteSets } from './symbol-set.ts'
 
@@ -20,19 +21,19 @@ export class RepairRequests {
     this.#maxRequests = maxRequests
   }
 
-  /** The most that somebody lacks; 0 when nobody asks. */
+  /** The largest request, in symbols; 0 if there is none. */
   get need(): number {
     return this.#need
   }
 
-  /** The most that somebody lacks who lacks no more than `limit`; 0 without such a one. */
+  /** The largest request of at most `limit` symbols; 0 if there is none. */
   needWithin(limit: number): number {
     let most = 0
     for (const { missing } of this.#requests) if (missing <= limit && missing > most) most = missing
     return most
   }
 
-  /** A receiver lacks `missing` symbols, and has `held` (empty if it doesn't say). A later request of the same receiver counts instead. */
+  /** A receiver lacks `missing` symbols and has `held`, which may be empty. This replaces its earlier request. */
   add(receiver: number, missing: number, held: Uint8Array): void {
     this.#need = Math.max(this.#need, missing)
     const before = this.#requests.find((request) => request.receiver === receiver)
@@ -45,7 +46,7 @@ export class RepairRequests {
       this.#requests.push({ receiver, missing, held })
       return
     }
-    // No place: it shares that of the last one, by symbols that both lack. Who is not served by them asks again.
+    // The list is full, so merge it into the last request, keeping the symbols that both lack. A receiver left short asks again.
     const last = this.#requests[this.#maxRequests - 1] as Request
     last.missing = Math.max(last.missing, missing)
     last.held = uniteSets(last.held, held)
@@ -57,7 +58,7 @@ export class RepairRequests {
   }
 
   /**
-   * Symbols among the first `sent` that serve all requests: `extra` more than asked for each, if there are so many. Cost: requests × symbols.
+   * Chooses among the first `sent` symbols enough to serve all requests, with `extra` more for each if possible. Cost: requests × symbols.
    */
   chooseSent(sent: number, extra: number): number[] {
     const open = this.#requests.map(({ missing, held }) => ({ missing: missing + extra, held }))

@@ -1,11 +1,14 @@
-/** Which counters of one sender of control packets were seen: the newest 64, older ones count as seen. RFC 4303 §3.4.3's window. */
+/**
+ * The anti-replay window of RFC 4303 §3.4.3, for one sender's control packets. It tracks the newest 64 counters, and older ones count as
+ * seen.
+ */
 export class ReplayWindow {
   #highest = -1
-  /** Bit i: `highest − i` was seen; two halves, since a number has 32 bits here. */
+  /** Bit i is set if `highest − i` was seen. There are two halves because bit operations have 32 bits. */
   #low = 0
   #high = 0
 
-  /** Whether the counter is new and not too old; changes nothing, as the packet is not known to be authentic yet. */
+  /** Whether the counter is new and not too old. It changes nothing, because the packet is not yet known to be authentic. */
   isNew(counter: number): boolean {
     const age = this.#highest - counter
     if (age < 0) return true
@@ -13,7 +16,7 @@ export class ReplayWindow {
     return ((age < 32 ? this.#low >>> age : this.#high >>> (age - 32)) & 1) === 0
   }
 
-  /** The packet of that counter was authentic. */
+  /** Records the counter of an authentic packet. */
   add(counter: number): void {
     const ahead = counter - this.#highest
     if (ahead > 0) {

@@ -1,4 +1,4 @@
-/** When a receiver asks for what, by what the sender says of the group. docs/specs/07-multicast.md §6, §7. */
+/** Decides when a receiver requests which blocks, using the sender's figures for the group. docs/specs/07-multicast.md §6, §7. */
 import type { Random } from '../lib/random.ts'
 import type { BlockReceiver } from './block-receiver.ts'
 import { drawBackoffMs } from './feedback-timers.ts'
@@ -9,17 +9,20 @@ import { MAX_NACKED, type NackedBlock, type StatusPacket } from './session-packe
 import { MAX_SYMBOLS, trimSet } from './symbol-set.ts'
 import { TokenBucket } from './token-bucket.ts'
 
-/** Requests of one block after which it is said what is there, whatever the indices tell: the highest one may have got lost. */
+/**
+ * After this many requests for a block, a request lists the held symbols. The highest index may have been lost, so it cannot be relied on
+ * to show that parity remains.
+ */
 const PLAIN_REQUESTS = 2
 
-/** The part of the longest back-off by which each symbol less defers a request. */
+/** Each symbol below the usual need defers a request by this share of the longest back-off. */
 const DEFER_SHARE = 1 / 6
 
-/** Bytes of a NACK beside its blocks, and of a block beside what it holds: a gap, a count and a length. */
+/** Bytes of a NACK without its blocks, and of a block's entry without its held symbols: a gap, a count and a length. */
 const NACK_BYTES = 48
 const BLOCK_BYTES = 8
 
-/** What a nack says beside the receiver's position. */
+/** The fields of a NACK other than the receiver's position. */
 interface PlannedNack {
   readonly backoff: number
   readonly blocks: readonly NackedBlock[]
@@ -32,7 +35,7 @@ export class RequestPlan {
   readonly #blocks: BlockReceiver
   readonly #loss: LossMeter
   readonly #bucket: TokenBucket
-  /** What the sender said last. */
+  /** The latest values from the sender. */
   #grttMs = 5
   #backoffMs = 0
   #aggregateMs = 0.3
@@ -70,21 +73,21 @@ export class RequestPlan {
     this.#usualNeed = packet.usualNeed
   }
 
-  /** What is repaired for others anyway need not be asked for. */
+  /** Holds back the requests that an announced repair will satisfy anyway. */
   suppress({ repairs }: StatusPacket, now: number): void {
     for (const { block: number, symbols } of repairs) {
       const block = this.#blocks.open.get(number)
       if (block === undefined || block.missing > symbols) continue
       if (block.lackingSince !== Infinity && block.holdUntil <= now) {
         this.suppressed++
-        // The next request is drawn anew: with the old draws kept, the early ones would be used up, and the rest come all at once.
+        // Draw a new delay. If old draws were kept, the short ones would be used up and the rest would all come at once.
         this.#drawnMs = -1
       }
       block.holdUntil = Math.max(block.holdUntil, now + this.#holdoffMs())
     }
   }
 
-  /** When the first of the blocks that lack something may be asked for, after the drawn delay; Infinity if none does. */
+  /** When the next request is due, including the drawn delay; Infinity if no block lacks anything. */
   nextAt(now: number): number {
     const reorderMs = this.#reorderMs()
     let earliest = Infinity
@@ -97,7 +100,7 @@ export class RequestPlan {
     return Math.max(earliest + Math.min(this.#drawnMs, this.#backoffMs), this.#bucket.nextAt(now))
   }
 
-  /** What to ask for now, in a datagram that has `freeBytes` beside what sealing adds; undefined for nothing. */
+  /** The request to send now, or undefined. `freeBytes` is the room in a datagram after the overhead of sealing. */
   take(freeBytes: number, now: number): PlannedNack | undefined {
     if (this.#bucket.nextAt(now) > now) return undefined
     const reorderMs = this.#reorderMs()
@@ -120,7 +123,7 @@ export class RequestPlan {
     return { backoff: Math.max(0, backoff), blocks }
   }
 
-  /** How long an answer may take: to the sender and back, while it gathers, and until the runs before it are over. */
+  /** How long an answer may take: the round trip, the sender's gathering time, and the runs ahead of it. */
   #holdoffMs(): number {
     const ms = 1.5 * this.#grttMs + this.#aggregateMs + 1.5 * this.#blocks.runMs + this.#reorderMs()
     return Math.min(this.#limits.maxHoldoffMs, ms)
@@ -131,17 +134,16 @@ export class RequestPlan {
   }
 
   /**
-   * In a group that backs off: who lacks less than is usually asked for waits longer, by a part of the back-off for each symbol, since the
-   * answer to who lacks the most serves all.
+   * In a group with back-off, a receiver that lacks fewer symbols than usual waits longer. The answer to the largest request serves all.
    */
   #deferMs(block: ReceivedBlock): number {
-    // What an answer has left over is less than usual for everybody.
+    // After a repair, every receiver lacks less than usual, so none defers.
     if (this.#backoffMs === 0 || block.runs > 1) return 0
     return Math.min(1, Math.max(0, this.#usualNeed - block.missing) * DEFER_SHARE) * this.#backoffMs
   }
 }
 
-/** Which symbols are there, if that may matter: new ones serve whatever is missing, as long as there are any. */
+/** The held symbols, if they may matter. They do not while the sender has enough fresh parity, which fills any gap. */
 function heldOf(block: ReceivedBlock): Uint8Array {
   const isPlain = block.requests < PLAIN_REQUESTS && block.missing < MAX_SYMBOLS - 1 - block.highestIndex
   return isPlain ? new Uint8Array(0) : trimSet(block.held)

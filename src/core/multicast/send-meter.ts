@@ -1,10 +1,13 @@
-/** What went out of late, bytes per second: the most of the last windows, so that a pause of the source does not look like a slow sender. */
+/**
+ * The recent sending rate, bytes per second. It is the maximum of the last windows, so that a pause of the source does not look like a slow
+ * sender.
+ */
 
 const WINDOW_MS = 10
 const WINDOWS = 16
 
 export class SendMeter {
-  /** All so far. */
+  /** All bytes sent so far. */
   bytes = 0
   #windowAt: number
   #windowBytes = 0

@@ -114,7 +114,7 @@ test('who comes again lacks what it says now', () => {
 test('a content that grows: new chunks are lacked by all, and sent once they are available', () => {
   const plan = new SendPlan()
   plan.join('a', holding(0))
-  // It claims what is not known yet; that is passed over.
+  // It claims chunks that are not known yet. That claim is ignored.
   plan.join('b', holding(100, [0, 100]))
   assert.deepEqual(takeAll(plan), [])
   plan.grow(10)
@@ -148,7 +148,7 @@ test('needs that are none and receivers without number are refused, and change n
   assert.throws(() => new SendPlan({ minReceivers: 0 }), /nobody lacks/)
 })
 
-/** The same by lists of what each receiver lacks. */
+/** A reference model that keeps a list of each receiver's missing chunks. */
 class Model {
   readonly options = { minReceivers: 1, minLateReceivers: 2 }
   readonly lacks = new Map<string, Set<number>>()
@@ -162,7 +162,7 @@ class Model {
     return count
   }
 
-  /** What comes next, with whether it goes out a first time. */
+  /** The next chunk, and whether it goes out for the first time. */
   best(): { chunk: number; isFirst: boolean; lacking: number } | undefined {
     const pending = [...this.available]
       .map((chunk) => ({ chunk, isFirst: !this.sent.has(chunk), lacking: this.lacking(chunk) }))

@@ -1,14 +1,16 @@
 /**
- * What a session is to send, in what order: the union of what its receivers lack, what most of them lack first, and among equals from the
- * first chunk on, so that disks and progress go forward (docs/specs/08-multicast-content.md §4). Not how it is sent: chunks that were handed
- * out count as held by all that were there then, since the session repairs what gets lost; who gives up gets the rest by other ways.
+ * Decides which chunks a session sends, and in which order (docs/specs/08-multicast-content.md §4). It sends every chunk that some receiver
+ * lacks, first those that the most lack. Ties go in chunk order, so that disks and progress move forward.
  *
- * Kept per chunk: how many lack it that it was not handed out for, and the number of the last receiver that it was handed out for. So a
- * receiver that leaves is taken off again without a list of what it lacks. Chunks never handed out come first; those that only late receivers
- * lack come after them, and only if there are enough of those, as few are better served by their neighbours.
+ * A chunk that was handed out counts as held by all receivers present at the time, because the session repairs losses. A receiver that
+ * gives up gets the rest by other routes. Chunks never handed out come first. Chunks that only late receivers lack come after them, and
+ * only if enough receivers lack them: a few are better served by their neighbours.
  *
- * Joining and leaving cost a step per chunk, and the first chunk handed out after that one more. Handing out goes through the chunks once for each
- * count of receivers that occurs, with a cursor for each that goes forward until something changes behind it.
+ * Two numbers are kept per chunk: how many receivers still need it, and the number of the newest receiver when it was handed out. With
+ * these, a leaving receiver can be subtracted without a list of its missing chunks.
+ *
+ * Joining and leaving cost one step per chunk, and so does the next hand-out. Handing out passes over the chunks once for each distinct
+ * count of receivers. Each count has a cursor, which moves forward until something changes behind it.
  */
 import { MAX_CHUNKS } from '../content/limits.ts'
 import { assert } from '../lib/assert.ts'
@@ -17,11 +19,11 @@ import { isWireError, wireError, type WireError } from '../wire/wire-error.ts'
 import { decodeNeeds, type HeldRanges } from './needs.ts'
 
 export interface SendPlanOptions {
-  /** Receivers that must lack a chunk for it to be sent a first time. */
+  /** A chunk is sent for the first time if at least this many receivers lack it. */
   readonly minReceivers: number
-  /** Receivers that came after a chunk had been sent, and lack it, for it to be sent again; fewer get it by other ways. */
+  /** A chunk is sent again if at least this many receivers joined after it was sent and lack it. Fewer get it by other routes. */
   readonly minLateReceivers: number
-  /** Receivers at a time; more are refused. Each costs what it said, 1100 bytes at the most. */
+  /** Limit for concurrent receivers; more are refused. Each costs the size of its needs, at most 1100 bytes. */
   readonly maxReceivers: number
 }
 
@@ -37,22 +39,22 @@ export interface SendPlanStatus {
   readonly receivers: number
   /** Receivers that were refused because there were too many. */
   readonly refused: number
-  /** Chunks that will be handed out, as things are. */
+  /** Chunks that are currently due to be handed out. */
   readonly pending: number
-  /** Chunks handed out so far, those that were so again counted again. */
+  /** Chunks handed out so far, including repeats. */
   readonly handedOut: number
 }
 
 interface Receiver {
-  /** What it said, as it said it: decoded again when it leaves, for lists take many times the room. */
+  /** Its needs, still encoded. They are decoded again when it leaves, because the decoded list is many times larger. */
   readonly needs: Uint8Array
-  /** Chunks that were known when it came: what it claimed beyond them was passed over. */
+  /** The chunks known when it joined. Its claims beyond them were ignored. */
   readonly knownChunks: number
   /** Counts receivers in the order they came, from 1. */
   readonly number: number
 }
 
-/** Pending chunks that equally many lack. */
+/** The pending chunks that the same number of receivers lack. */
 interface Level {
   count: number
   /** None of them is before this one. */
@@ -62,15 +64,15 @@ interface Level {
 export class SendPlan {
   readonly #options: SendPlanOptions
   readonly #receivers = new Map<string, Receiver>()
-  /** Per chunk: receivers that lack it and that it was not handed out for. */
+  /** Per chunk: the receivers that lack it and were not present when it was handed out. */
   #lacking = new Uint32Array(0)
-  /** Per chunk: the number of the last receiver when it was handed out; 0 for never. */
+  /** Per chunk: the number of the newest receiver when it was handed out; 0 for never. */
   #handedAt = new Uint32Array(0)
   readonly #available = new Bitfield(0)
-  /** By how many lack them: chunks never handed out, and those that are to be again. */
+  /** Levels by the number of lacking receivers: for chunks never handed out, and for chunks to be sent again. */
   readonly #first = new Map<number, Level>()
   readonly #again = new Map<number, Level>()
-  /** Receivers came or went: the levels are to be counted anew before they are used. */
+  /** Receivers have joined or left, so the levels must be recounted before use. */
   #isStale = false
   #lastNumber = 0
   #refused = 0
@@ -92,7 +94,7 @@ export class SendPlan {
     return { receivers: this.#receivers.size, refused: this.#refused, pending: this.#pending, handedOut: this.#handedOut }
   }
 
-  /** The content is known to have that many chunks; all receivers lack the new ones. Never fewer than before. */
+  /** Raises the number of known chunks. All receivers lack the new ones. */
   grow(knownChunks: number): void {
     const before = this.knownChunks
     assert(knownChunks >= before && knownChunks <= MAX_CHUNKS, 'a content that grows, within limits')
@@ -121,9 +123,9 @@ export class SendPlan {
   }
 
   /**
-   * A receiver joins and says what it holds (`encodeNeeds`); one that is there already has come again and lacks what it says now.
+   * Adds a receiver with the chunks that it holds (`encodeNeeds`). If the name is already there, the new needs replace the old ones.
    *
-   * @returns what is wrong with what it says, or that there are too many
+   * @returns an error if the needs are invalid or there are too many receivers
    */
   join(name: string, needs: Uint8Array): WireError | undefined {
     const held = decodeNeeds(needs)
@@ -142,7 +144,7 @@ export class SendPlan {
     return undefined
   }
 
-  /** A receiver is gone: what it alone lacked is not sent any more. */
+  /** Removes a receiver. Chunks that only it lacked are no longer sent. */
   leave(name: string): void {
     const receiver = this.#receivers.get(name)
     if (receiver === undefined) return
@@ -155,7 +157,7 @@ export class SendPlan {
     this.#isStale = true
   }
 
-  /** Hands out the next chunks, `maxChunks` of them at the most; undefined if there is nothing to send now. */
+  /** Hands out up to `maxChunks` next chunks; undefined if there is nothing to send now. */
   next(maxChunks: number): PlannedRun | undefined {
     assert(maxChunks >= 1, 'a chunk at least')
     this.#countLevels()

@@ -1,4 +1,4 @@
-/** A block at the sender, from its first packet until it leaves the window: its symbols, what was sent of it, and what is asked for. */
+/** A block at the sender, until it leaves the window: its symbols, the runs sent, and the pending requests. */
 import type { BlockLayout } from './block-layout.ts'
 import { RepairRequests } from './repair-requests.ts'
 import { hasSymbol } from './symbol-set.ts'
@@ -10,7 +10,7 @@ interface SentRun {
   readonly indices: Uint8Array
 }
 
-/** Runs that are remembered to tell requests that they have been answered; what went before is taken to have come or got lost. */
+/** The latest runs are remembered to recognise requests that are already answered. Older ones count as arrived or lost. */
 const REMEMBERED_RUNS = 8
 
 export class SenderBlock {
@@ -28,9 +28,9 @@ export class SenderBlock {
   repairs = 0
   /** When the gathered requests are answered; Infinity while there are none. */
   repairAt: number = Infinity
-  /** Of the gathered requests, what the group was told. */
+  /** The number of repair symbols announced to the group for the gathered requests. */
   announced = 0
-  /** When somebody asked last, or a run ended. */
+  /** The time of the last request, or the end of the last run. */
   activeAt: number = -Infinity
   readonly #runs: SentRun[] = []
 
@@ -48,8 +48,8 @@ export class SenderBlock {
   }
 
   /**
-   * How many symbols that are of use to a receiver were sent at or after `sequence`, or are to come in the present run: what answers its request
-   * without anything more.
+   * Counts the symbols useful to a receiver that were sent at or after `sequence`, or will be in the current run. They answer its request
+   * without a further repair.
    */
   underWay(sequence: number, held: Uint8Array): number {
     let count = 0

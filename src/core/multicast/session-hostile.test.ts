@@ -1,4 +1,4 @@
-/** What outsiders and a broken network may send: nothing of it gets through, and nothing of it costs more than its limit. */
+/** Packets from outsiders and a broken network. None may get through, and none may cost more than its limit. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../lib/random.ts'
@@ -11,7 +11,7 @@ import { VirtualGroup, type VirtualReceiver } from './testing/virtual-group.ts'
 const WHOLE = { datagramBytes: 256, blockSymbols: 200 }
 const stranger = testCipher(loadKernel(), 99)
 
-/** Every so often while the session goes on. */
+/** Repeats an action at an interval while the session runs. */
 function every(group: VirtualGroup, intervalMs: number, action: (count: number) => void): void {
   let count = 0
   const again = (): void => {
@@ -60,7 +60,7 @@ test('two sessions on one group do not see each other', () => {
   assert.deepEqual([malformedPackets, forgedPackets], [0, 0])
 })
 
-/** A symbol that an outsider made up: of the session, and plausible in all that can be seen. */
+/** A forged symbol that has the session's id and looks plausible. */
 function forgedSymbol(group: VirtualGroup, block: number, index: number, sequence: number): Uint8Array {
   const packet = new Uint8Array(group.parameters.datagramBytes).fill(0x66)
   packet.set(sessionIdBytes(group.parameters.sessionId))
@@ -116,7 +116,7 @@ test('without a key a block that does not open is asked for again in whole, and 
   let spoiled = 0
   group.onDatagram = (bytes) => {
     if (bytes[8] !== 1 || bytes[31] !== 1) return
-    // Its tag is as right as any, without a key; and it comes before the true one.
+    // Without a key its tag is as valid as any, and it arrives before the true packet.
     spoiled++
     const forged = new Uint8Array(bytes)
     forged[40] = forged[40]! ^ 0xff
@@ -176,7 +176,7 @@ test('a storm of requests from a member costs no more than its share, and nothin
   assert.ok(limitedPackets > 1000)
   assert.ok(nacks < 1000)
   assert.equal(givenUpBlocks, 0)
-  // Asked for from the very beginning, what was sent since then answers each request.
+  // Each request names the very first sequence, so the packets sent since then already answer it.
   assert.ok(repairPackets <= sourcePackets / 10, `${repairPackets}`)
   group.assertDelivered([group.receivers[0]!, group.receivers[1]!])
 })

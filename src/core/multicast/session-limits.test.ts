@@ -91,7 +91,7 @@ test('the pacer keeps the rate, and catches up no more than its burst', () => {
 test('feedback beyond its budget stretches the back-off until it is within', () => {
   const budget = new FeedbackBudget(1000, 0)
   let now = 0
-  // What comes falls as the back-off grows.
+  // The feedback falls as the back-off grows.
   for (let i = 0; i < 400; i++) budget.add(100 / budget.stretch, (now += 10))
   assert.ok(budget.stretch > 5 && budget.stretch < 25, `${budget.stretch}`)
   for (let i = 0; i < 100; i++) budget.add(0, (now += 100))

@@ -7,7 +7,7 @@ import { type GroupOptions, VirtualGroup } from './testing/virtual-group.ts'
 /** Blocks as large as they are meant to be, of short symbols: what counts is how many. */
 const WHOLE = { datagramBytes: 256, blockSymbols: 200 }
 
-/** What must not decide these tests: whether a receiver that is hard to reach comes before the first block. */
+/** Waits long for all receivers, so that the result does not depend on whether a lossy one joins before the first block. */
 const PATIENT = { settleMs: 3000, startTimeoutMs: 3000 }
 
 function deliver(options: GroupOptions): VirtualGroup {
@@ -17,7 +17,7 @@ function deliver(options: GroupOptions): VirtualGroup {
   return group
 }
 
-/** Symbols sent for each of the source. */
+/** Symbols sent per source symbol. */
 function costOf(group: VirtualGroup): number {
   const { sourcePackets, proactivePackets, repairPackets } = group.sender.status()
   return (sourcePackets + proactivePackets + repairPackets) / sourcePackets
@@ -129,7 +129,7 @@ test('blocks in their order, if that is asked for', () => {
 })
 
 test('a repair takes milliseconds on a LAN, and so does the end', () => {
-  // The last block alone: whatever is lost of it is lost at the very end.
+  // Only one block, so every loss is at the very end of the session.
   const lossless = deliver({ blocks: 1, parameters: WHOLE, path: { delayMs: 0.1 } })
   for (let seed = 0; seed < 10; seed++) {
     const group = deliver({ seed: `end-${seed}`, blocks: 1, parameters: WHOLE, path: { delayMs: 0.1, loss: 0.05 } })
@@ -168,7 +168,7 @@ test('any mixture of faults', () => {
       group.run()
       assert.notEqual(group.finished, undefined)
       for (const receiver of group.receivers) {
-        // Whoever was told its first block has every one from there on, or was put out; nobody hangs.
+        // A receiver that was told its first block has every block from there on, or was expelled. None hangs.
         assert.notEqual(receiver.ended, undefined)
         if (receiver.ended !== 'complete' || receiver.firstBlock === undefined) continue
         for (let block = receiver.firstBlock; block < blocks; block++)

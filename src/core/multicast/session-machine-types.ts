@@ -1,61 +1,71 @@
 /**
- * What goes into and comes out of `MulticastSender` and `MulticastReceiver`, and what can be set. Times are ms of the caller's own
- * monotonic clock, fractions counted: on a LAN a round trip is a fifth of one.
+ * The inputs, outputs and options of `MulticastSender` and `MulticastReceiver`. Times are ms on the caller's monotonic clock. Fractions
+ * matter: a round trip on a LAN takes 0.2 ms.
  */
 import type { Random } from '../lib/random.ts'
 import type { ErasureCode, RateControl, SessionCipher, SessionParameters } from './session-types.ts'
 
 export type SenderInput =
-  /** These were sent an invitation: the session begins once all of them are there, and may begin without the last ones. */
+  /** These receivers were invited. The session begins once all of them are there, or after a wait without the last ones. */
   | { readonly type: 'invited'; readonly names: readonly string[] }
   /**
-   * The next block, of at most `sender.maxPayloadBytes` bytes; only as many as `want-blocks` asked for. May be empty. It is copied, unless `isGiven` says that
-   * the buffer, and what the cipher makes of it, belong to the machine from here on.
+   * The next block, of 0 to `sender.maxPayloadBytes` bytes. Pass only as many as `want-blocks` asked for. The payload is copied, unless
+   * `isGiven` hands its buffer, and the cipher's output, over to the machine.
    */
   | { readonly type: 'block'; readonly payload: Uint8Array; readonly isGiven?: boolean }
-  /** There is no other block. */
+  /** There are no more blocks. */
   | { readonly type: 'end' }
-  /** A datagram came to the control address. `from` tells apart who sends, for the limits: nothing is ever sent there. */
+  /** A datagram came to the control address. `from` only serves the rate limits; nothing is ever sent to it. */
   | { readonly type: 'packet'; readonly from: string; readonly bytes: Uint8Array }
   /** End now, and tell the group. */
   | { readonly type: 'stop' }
 
-/** Why a session is over for its sender: all was sent and nobody asks for more; `stop`; or there is nobody (left) to send to. */
+/** Why a session ended for its sender: all was sent and no request is left, it was stopped, or it has no receivers. */
 export type SenderEnd = 'complete' | 'stopped' | 'nobody'
 
 /**
- * Why a receiver is no member any more: it has everything; it went by itself; `rate.takeSlow` named it; nothing came from it for too long;
- * or it joined and multicast doesn't reach it, as it never said that it hears.
+ * Why a receiver is no longer a member:
+ * - `complete`: it has everything.
+ * - `left`: it left by itself.
+ * - `slow`: `rate.takeSlow` named it.
+ * - `silent`: nothing came from it for too long.
+ * - `unreached`: it joined but never showed that it hears the group.
  */
 export type GoneReason = 'complete' | 'left' | 'slow' | 'silent' | 'unreached'
 
 export type SenderOutput =
-  /** So many more blocks can be taken now. Comes first when the session begins, after the `joined` of those who are there. */
+  /** This many more blocks can be taken now. It first comes when the session begins, after `joined` for the receivers present. */
   | { readonly type: 'want-blocks'; readonly count: number }
-  /** A receiver has joined; `app` is what it says of its needs, `receiver` its index (that of the reports). */
+  /** A receiver has joined. `app` describes its needs, and `receiver` is the index used in its reports. */
   | { readonly type: 'joined'; readonly name: string; readonly receiver: number; readonly app: Uint8Array }
-  /** A receiver hears the group: proven, since it answered what came by it. */
+  /** A receiver has proved that it hears the group, by answering a packet sent there. */
   | { readonly type: 'reached'; readonly name: string; readonly receiver: number }
   /** A receiver is no member any more. */
   | { readonly type: 'gone'; readonly name: string; readonly receiver: number; readonly reason: GoneReason }
-  /** Send this datagram; it is an array of its own. */
+  /** Send this datagram. The caller owns the array. */
   | { readonly type: 'send'; readonly bytes: Uint8Array }
   /** The session is over; the machine does nothing more. */
   | { readonly type: 'finished'; readonly reason: SenderEnd }
 
 export type ReceiverInput =
-  /** A datagram came, to the group or to this socket; the bytes may be used again afterwards. */
+  /** A datagram came, to the group or to this socket. The caller may reuse the bytes afterwards. */
   | { readonly type: 'packet'; readonly bytes: Uint8Array }
-  /** This host's own socket has dropped so many datagrams since it was last said. */
+  /** This host's own socket has dropped this many datagrams since the last such input. */
   | { readonly type: 'overrun'; readonly packets: number }
-  /** This block is not needed any more: what it holds came another way. */
+  /** This block is no longer needed, because its data came by another route. */
   | { readonly type: 'skip'; readonly block: number }
   /** Go, and tell the sender. */
   | { readonly type: 'leave' }
 
 /**
- * Why a session is over for a receiver: all blocks were decoded or given up; it had joined, and nothing came for too long, or (`unreached`)
- * never anything; the sender put it out for being too slow (`expelled`) or had no place for it (`refused`); the sender stopped; or `leave`.
+ * Why a session ended for a receiver:
+ * - `complete`: all blocks were decoded or given up.
+ * - `silent`: nothing came for too long.
+ * - `unreached`: nothing ever came.
+ * - `expelled`: the sender removed it, usually for being too slow.
+ * - `refused`: the sender had no place for it.
+ * - `stopped`: the sender stopped.
+ * - `left`: the input `leave`.
  */
 export type ReceiverEnd = 'complete' | 'silent' | 'unreached' | 'expelled' | 'refused' | 'stopped' | 'left'
 
@@ -68,9 +78,9 @@ export type ReceiverOutput =
   | { readonly type: 'block'; readonly block: number; readonly payload: Uint8Array }
   /** A block will not come by this session any more. */
   | { readonly type: 'given-up'; readonly block: number }
-  /** The end is known, and all blocks up to it were told of. The machine stays a moment, so that the sender hears of it: `ended` follows. */
+  /** The end is known and all blocks were reported. The machine lingers so that the sender hears of it, and then emits `ended`. */
   | { readonly type: 'complete' }
-  /** Send this datagram to the sender's control address; it is an array of its own. */
+  /** Send this datagram to the sender's control address. The caller owns the array. */
   | { readonly type: 'send'; readonly bytes: Uint8Array }
   /** The session is over here; the machine does nothing more. */
   | { readonly type: 'ended'; readonly reason: ReceiverEnd }
@@ -87,47 +97,52 @@ export interface ReceiverOptions {
   readonly parameters: SessionParameters
   readonly cipher: SessionCipher
   readonly code: ErasureCode
-  /** Seeded anew for each life of a receiver: the identity under which it seals comes from it, and must not be used twice. */
+  /** Must have a new seed for each receiver instance. The id under which it seals packets is drawn from it, and must never be reused. */
   readonly random: Random
   /** The name that the sender invited. */
   readonly name: string
-  /** What the sender is to know of this receiver's needs; at most `MAX_APP_BYTES`. */
+  /** This receiver's needs, for the sender; at most `MAX_APP_BYTES`. */
   readonly app: Uint8Array
-  /** Receivers that were invited, by the invitation: joining is spread by it. */
+  /** The number of invited receivers, from the invitation. Joins are spread over time accordingly. */
   readonly invited?: number
-  /** Whether blocks are told of in their order; else as they come, which costs no memory. */
+  /** Whether blocks are reported in order. Otherwise they are reported as they complete, which costs no memory. */
   readonly isOrdered?: boolean
   readonly limits?: Partial<ReceiverLimits>
 }
 
 export interface SenderLimits {
-  /** Bytes that a datagram has on the wire beside its payload: Ethernet with checksum, IPv4, UDP. Counted into the rate. */
+  /** A datagram's overhead on the wire: Ethernet with checksum, IPv4 and UDP. It counts towards the rate. */
   readonly packetOverheadBytes: number
   /** The burst that may be sent after a pause, ms of the rate. Less spares queues. */
   readonly burstMs: number
   /** The same for a caller that had something to send and was woken late. More keeps the rate on a busier machine. */
   readonly lateBurstMs: number
-  /** Both, bytes at the most. */
+  /** An upper bound for both bursts, bytes. */
   readonly burstBytes: number
-  /** Datagrams that stay untouched after `nextDatagram` gave them out: the one given out so many calls ago is used again. */
+  /** The number of datagram buffers. A buffer that `nextDatagram` returned is reused this many datagrams later. */
   readonly datagramSlots: number
-  /** Blocks that are taken before they can be sent. */
+  /** Blocks that are queued ahead of sending. */
   readonly aheadBlocks: number
-  /** Blocks that can be repaired at a time, at the most; memory is this times the size of a block. */
+  /** Limit for the blocks that can be repaired at a time. Memory is this times the size of a block. */
   readonly windowBlocks: number
-  /** The same, bytes; at least 4 blocks whatever it says. */
+  /** The same limit in bytes. The window always has at least 4 blocks. */
   readonly windowBytes: number
-  /** How long one receiver may hold the session up at a full window, ms; beyond it, for a twentieth of the time: then blocks are given up. */
+  /**
+   * How long one receiver may hold up the session at a full window, ms, plus a twentieth of the elapsed time. Then its blocks are given up.
+   */
   readonly stallMs: number
   /** How long after the second receiver the session waits for the other invited ones, ms. */
   readonly settleMs: number
-  /** How long it waits for a second receiver, and at all for a first, ms; then it begins with one, or ends as `nobody`. */
+  /**
+   * How long the session waits for a second receiver before it begins with one, ms. Without any, it ends as `nobody` after three times as
+   * long.
+   */
   readonly startTimeoutMs: number
   /** Receivers at a time; more are refused. */
   readonly maxReceivers: number
   /** How long joins are collected for one WELCOME, ms. */
   readonly welcomeMs: number
-  /** How long a receiver may be silent, ms; longer in groups whose reports are thinner than that. */
+  /** How long a receiver may be silent, ms. It is longer in groups that report less often than this. */
   readonly receiverSilentMs: number
   /** How long a receiver that has joined may take to show that it hears the group, ms. */
   readonly reachMs: number
@@ -137,31 +152,36 @@ export interface SenderLimits {
   readonly maxGrttMs: number
   /** RFC 5401's K: the back-off lasts up to K times the group's round trip. */
   readonly backoffFactor: number
-  /** The longest back-off of a group that is not small, ms: least, and greatest, however much feedback comes. */
+  /** Bounds for the longest back-off of a group that is not small, ms. They hold however much feedback comes. */
   readonly minBackoffMs: number
   readonly maxBackoffMs: number
-  /** Receivers up to which nobody backs off. */
+  /** Groups up to this size do not back off. */
   readonly smallGroup: number
-  /** How long requests for one block are collected before it is repaired, ms: least and greatest. */
+  /** Bounds for how long the requests for one block are gathered before it is repaired, ms. */
   readonly minAggregateMs: number
   readonly maxAggregateMs: number
   /** Time between two status packets while data flows, ms. */
   readonly statusMs: number
-  /** The same in a small group while the rate doubles with each round of reports, ms: all are asked for one then. */
+  /** The same in a small group while the rate is doubling, ms. Each status then polls all receivers. */
   readonly startStatusMs: number
   /** The same while there is nothing to send, ms. */
   readonly heartbeatMs: number
-  /** The first pause between two status packets when there is nothing to send, ms; it doubles up to `heartbeatMs`, or grows up to `endMs`. */
+  /**
+   * The first pause between status packets when there is nothing to send, ms. It doubles up to `heartbeatMs`, or at the end grows up to
+   * `endMs`.
+   */
   readonly minStatusMs: number
-  /** The longest pause between two status packets that tell the end, ms: short, as everybody waits for them and a burst may lose many. */
+  /**
+   * The longest pause between status packets that announce the end, ms. It is short because all wait for them, and a burst may lose many.
+   */
   readonly endMs: number
-  /** How often the end is said, and nobody asks for anything, before the sender goes without having heard from all. */
+  /** The sender finishes without having heard from all members after announcing the end this many times without a request. */
   readonly endRepeats: number
-  /** Receivers up to which the sender waits for each by what it reports; in larger groups, until nobody asks any more. */
+  /** Up to this size the sender waits for each receiver, going by its reports. In larger groups it waits until requests stop. */
   readonly exactGroup: number
-  /** Repairs of one block; then it is given up. */
+  /** A block is given up after this many repairs. */
   readonly maxRepairs: number
-  /** All feedback together that the sender steers for, bytes per second, packet overhead counted. */
+  /** The target for all feedback together, bytes per second, including packet overhead. */
   readonly feedbackBytesPerSec: number
   /** Time between two reports of a receiver in a small group, ms. */
   readonly reportMs: number
@@ -169,7 +189,7 @@ export interface SenderLimits {
   readonly maxPacketsPerReceiver: number
   /** Packets per second from unknown addresses together; more are dropped unread. */
   readonly maxUnknownPackets: number
-  /** Requests of single receivers kept per block while it waits for repair; more are merged into one. */
+  /** Limit for separate requests kept per block. Further ones are merged into one. */
   readonly maxRequestsPerBlock: number
 }
 
@@ -215,20 +235,20 @@ export const DEFAULT_SENDER_LIMITS: SenderLimits = {
 }
 
 export interface ReceiverLimits {
-  /** Blocks under way, at the most; beyond it the oldest is given up. */
+  /** Limit for open blocks. Beyond it the oldest is given up. */
   readonly windowBlocks: number
-  /** The same, bytes; at least 4 blocks whatever it says. */
+  /** The same limit in bytes. The window always has at least 4 blocks. */
   readonly windowBytes: number
-  /** Time between two JOINs until a WELCOME comes, ms; it grows by a half each time, up to the second. Each is spread by a half. */
+  /** Time between two JOINs until a WELCOME comes, ms. It grows by half each time, up to the maximum, with a jitter of ±25 %. */
   readonly joinRetryMs: number
   readonly maxJoinRetryMs: number
-  /** First JOINs of so many invited are spread over this long for each of them, ms. */
+  /** The first JOINs are spread over this long per invited receiver, ms. */
   readonly joinSpreadMs: number
-  /** How long after the start nothing at all may come, ms. */
+  /** The timeout for the first packet of the session, ms. */
   readonly unreachedMs: number
-  /** How long nothing may come later, ms; longer where the group's round trip is long. */
+  /** The timeout for later packets, ms. It is longer if the group's round trip is long. */
   readonly silentMs: number
-  /** How long a missing packet counts as late rather than lost, ms: least, and greatest as observed lateness raises it. */
+  /** Bounds for how long a missing packet counts as late rather than lost, ms. Observed reordering raises it from the minimum. */
   readonly minReorderMs: number
   readonly maxReorderMs: number
   /** The longest wait for the answer to a NACK before it is sent again, ms. */
@@ -237,7 +257,7 @@ export interface ReceiverLimits {
   readonly maxNacksPerSec: number
   /** Blocks in one NACK. */
   readonly maxNackBlocks: number
-  /** How often a block that does not open is asked for again in whole before it is given up. */
+  /** How often a block that fails to open is requested again in full before it is given up. */
   readonly maxSpoiled: number
   /** For how long every packet is checked after a forged one was found, ms. */
   readonly suspectMs: number
@@ -263,7 +283,7 @@ export const DEFAULT_RECEIVER_LIMITS: ReceiverLimits = {
   lingerMs: 150,
 }
 
-/** What a sender has done so far; all counts since its start. */
+/** A sender's state, with counts since its start. */
 export interface SenderStatus {
   /** Waiting for receivers, sending, telling the end, over. */
   readonly phase: 'joining' | 'sending' | 'ending' | 'over'
@@ -276,25 +296,25 @@ export interface SenderStatus {
   readonly blocks: number
   readonly payloadBytes: number
   readonly sourcePackets: number
-  /** Parity that was sent before anybody asked. */
+  /** Parity that was sent without a request. */
   readonly proactivePackets: number
   readonly repairPackets: number
-  /** Of the repairs: symbols that were sent before. */
+  /** The repair packets that repeated an earlier symbol. */
   readonly resentPackets: number
-  /** Of data packets, UDP payload. */
+  /** UDP payload of all data packets. */
   readonly sentBytes: number
   readonly controlPackets: number
   readonly controlBytes: number
   readonly nacks: number
   readonly reports: number
   readonly joins: number
-  /** Of all feedback that was read, UDP payload. */
+  /** UDP payload of all feedback that was read. */
   readonly feedbackBytes: number
-  /** Blocks that left the window while somebody lacked them. */
+  /** Blocks that left the window while a receiver lacked them. */
   readonly givenUpBlocks: number
   /** How long a full window held the session up, ms. */
   readonly stalledMs: number
-  /** Dropped: of no such session, not readable, not authentic, seen before, beyond a limit. */
+  /** Dropped packets: of another session, malformed, not authentic, replayed, or beyond a rate limit. */
   readonly foreignPackets: number
   readonly malformedPackets: number
   readonly forgedPackets: number
@@ -303,7 +323,7 @@ export interface SenderStatus {
   readonly refusedReceivers: number
 }
 
-/** What a receiver has seen so far; all counts since its start. */
+/** A receiver's state, with counts since its start. */
 export interface ReceiverStatus {
   /** Not welcomed yet, receiving, the end is known, lingering after the last block, over. */
   readonly phase: 'joining' | 'receiving' | 'ending' | 'complete' | 'over'
@@ -316,7 +336,7 @@ export interface ReceiverStatus {
   readonly receivedBytes: number
   readonly lostPackets: number
   readonly overrunPackets: number
-  /** Symbols that were there, or not needed any more. */
+  /** Symbols that were already there or no longer needed. */
   readonly duplicatePackets: number
   readonly restoredSymbols: number
   readonly nacks: number

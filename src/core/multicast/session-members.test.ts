@@ -1,11 +1,11 @@
-/** Who takes part: coming early, late, twice and in thousands; going, dying, being put out. */
+/** Membership: receivers that join early, late, twice and in thousands, and that leave, die or are expelled. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { VirtualGroup } from './testing/virtual-group.ts'
 
 const WHOLE = { datagramBytes: 256, blockSymbols: 200 }
 
-/** When about a share of the blocks has been sent, in a group of 200-symbol blocks at the rate that is the default there. */
+/** The time at which about `share` of the blocks have been sent, with 200-symbol blocks at the test group's default rate. */
 function timeOf(share: number, blocks: number): number {
   return 1000 + 3 + (share * blocks * 200 * 302) / 10_000
 }
@@ -135,7 +135,7 @@ test('a receiver that is cut off in the middle ends, and the others go on', () =
   group.assertDelivered(group.receivers.slice(0, 2))
   assert.equal(group.receivers[2]?.ended, 'silent')
   assert.ok(group.receivers[2]?.endedAt - cutAt <= 1100)
-  // A receiver that lacks everything may hold a full window for as long as it says, no longer.
+  // A receiver that lacks everything may hold a full window for the configured time, and no longer.
   assert.ok(
     (group.receivers[0]?.completeAt as number) < timeOf(1, 200) + 400,
     `${(group.receivers[0]?.completeAt as number) - timeOf(1, 200)}`,

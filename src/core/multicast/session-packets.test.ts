@@ -21,7 +21,7 @@ import { testCipher } from './testing/test-cipher.ts'
 const SESSION = fromHex('0011223344556677') as Uint8Array
 const cipher = testCipher(loadKernel(), 1)
 
-/** Seals nothing: what is sent is the body, so that the bytes can be read and changed. */
+/** A cipher that seals nothing, so that the body's bytes can be read and changed. */
 const open: SessionCipher = {
   ...cipher,
   controlOverheadBytes: 0,
@@ -115,7 +115,7 @@ function senderOf(packet: ControlPacket): number {
   return packet.type === 'status' || packet.type === 'welcome' || packet.type === 'expel' ? SENDER_ID : 5_000_000_000
 }
 
-/** What a reader makes of bytes: the packet, or undefined for anything but one. */
+/** Decodes bytes to a packet; undefined if they are not one. */
 function read(by: SessionCipher, bytes: Uint8Array): ControlPacket | undefined {
   const header = decodeControlHeader(bytes)
   if (isWireError(header)) return undefined
@@ -263,7 +263,7 @@ test('the vectors of the specification', () => {
   )
 })
 
-/** With plain arrays for bytes: what is read are views, what was written are arrays of their own. */
+/** Converts bytes to plain arrays for comparing, because decoded packets hold views. */
 function plain(packet: ControlPacket): unknown {
   return JSON.parse(JSON.stringify(packet, (_, value: unknown) => (value instanceof Uint8Array ? [...value] : value)))
 }

@@ -1,5 +1,5 @@
 /**
- * Control packets of a session, and the invitation. docs/specs/07-multicast.md §3 and §4; data packets are in `data-packet.ts`.
+ * The control packets of a session. docs/specs/07-multicast.md §3; data packets are in `data-packet.ts`.
  *
  *   control    = header | body, sealed by the session's cipher
  *   header     = u64 session id | u8 type | u48 sender id | u32 counter          19 bytes, authenticated with the body
@@ -14,8 +14,10 @@
  *  19 leave    = u32 receiver
  *   position   = u32 receiver | u32 echo | u32 holdUs | u32 sequence | u32 firstMissing
  *
- * `nextBlock`: so many blocks were sent to the end of their first run. Sequence, of a status: that of the next data packet; of a position: one after the highest that came. Gap: from the block after the one before
- * (first: from firstMissing). `held` has a bit for each symbol that is there, low bits first; empty if it doesn't matter which ones.
+ * - `nextBlock` is the number of blocks whose first run is over.
+ * - `sequence` in a status is that of the next data packet. In a position it is one after the highest that came.
+ * - `gap` counts from the block after the previous entry, or for the first entry from `firstMissing`.
+ * - `held` has a bit for each symbol that is there, low bits first. It is empty if it does not matter which ones are.
  */
 import { assert } from '../lib/assert.ts'
 import { concatBytes, fromHex } from '../lib/bytes.ts'
@@ -28,7 +30,7 @@ import type { SessionCipher } from './session-types.ts'
 /** Bytes of a control packet that are not sealed. */
 export const CONTROL_HEADER_BYTES = 19
 
-/** Bytes that a receiver may say of its needs. */
+/** Limit for a receiver's description of its needs, bytes. */
 export const MAX_APP_BYTES = 1100
 
 /** UTF-8 bytes of a receiver's name. */
@@ -43,43 +45,43 @@ export const MAX_WELCOMED = 64
 /** Blocks of one nack. */
 export const MAX_NACKED = 64
 
-/** What the sender of a session has as its id; receivers draw one from 1 to 2^48 − 1. */
+/** The sender id of the session's sender. Receivers draw theirs from 1 to 2^48 − 1. */
 export const SENDER_ID = 0
 
-/** The index that says: no place. */
+/** The receiver index that means "no place for you". */
 export const REFUSED = 0xffffffff
 
 const MAX_US = 2 ** 32 - 1
 
-/** The sender's state, told to the group again and again. */
+/** The sender's state, sent to the group regularly. */
 export interface StatusPacket {
   readonly type: 'status'
   /** The sender's clock, µs modulo 2^32. */
   readonly timestampUs: number
   /** `nextBlock` is the number of blocks: no more come. */
   readonly isEnd: boolean
-  /** The sender goes: nothing is repaired any more. */
+  /** The sender is leaving, and nothing more is repaired. */
   readonly isOver: boolean
   /** Each receiver of a small group is to report at once. */
   readonly isPoll: boolean
-  /** It goes before everything was sent. */
+  /** The sender is leaving before everything was sent. */
   readonly isStopped: boolean
   /** Modulo 2^32. */
   readonly sequence: number
   readonly firstBlock: number
   readonly nextBlock: number
   readonly grttUs: number
-  /** 0: nobody backs off. */
+  /** 0 means no back-off. */
   readonly backoffUs: number
   readonly aggregateUs: number
   readonly reportMs: number
   readonly groupSize: number
-  /** The most symbols of a block that somebody lacked lately, on average: who lacks fewer waits longer before it asks. */
+  /** The recent average of the largest request per block. A receiver that lacks fewer symbols waits longer before it asks. */
   readonly usualNeed: number
   readonly repairs: readonly AnnouncedRepair[]
 }
 
-/** So many symbols of the block will be sent anew: who lacks no more than that need not ask. */
+/** This many more symbols of the block will be sent. A receiver that lacks no more than that need not ask. */
 export interface AnnouncedRepair {
   readonly block: number
   readonly symbols: number
@@ -103,7 +105,7 @@ export interface Welcomed {
 
 export type ExpelReason = 'slow' | 'silent' | 'unreached'
 
-/** These are no members any more. */
+/** These receivers are no longer members. */
 export interface ExpelPacket {
   readonly type: 'expel'
   readonly members: readonly { readonly receiver: number; readonly reason: ExpelReason }[]
@@ -115,7 +117,7 @@ export interface JoinPacket {
   readonly app: Uint8Array
 }
 
-/** How far a receiver is. */
+/** A receiver's progress. */
 export interface Position {
   readonly receiver: number
   /** The sender's timestamp that came last, and how long ago that was; 0 and 0 while none came. */
@@ -128,7 +130,7 @@ export interface Position {
 
 export interface NackPacket extends Position {
   readonly type: 'nack'
-  /** The drawn delay as a share of the longest, in 255ths: tells how many draw. */
+  /** The drawn delay as a share of the longest, in 255ths. The sender estimates the group's size from it. */
   readonly backoff: number
   /** Ascending blocks. */
   readonly blocks: readonly NackedBlock[]
@@ -185,7 +187,7 @@ export function encodeControl(
   return concatBytes([headerBytes, cipher.sealControl(senderId, counter, headerBytes, body.finish())])
 }
 
-/** What a control packet says of itself before it is opened; the caller has checked the session id. */
+/** The fields of a control packet that can be read before it is opened. The caller has checked the session id. */
 export interface ControlHeader {
   readonly senderId: number
   readonly counter: number

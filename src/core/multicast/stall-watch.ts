@@ -1,7 +1,9 @@
 /**
- * Whether the oldest block of a full window must stay, and who holds the session up by that. In a group of which each member counts, those who lack
- * it are known by what they say; in a large one, a block is done with when nobody has asked for it for a while. Nobody may hold the others
- * up for long: each receiver for `stallMs`, and beyond that for a small share of the time; then its block is given up, and comes to it another way.
+ * Decides whether the oldest block of a full window must stay, and tracks which receivers hold up the session.
+ *
+ * In a group of up to `exactGroup` members, their reports show which of them lack the block. In a larger group, a block is done when it has
+ * had no request for a while. No receiver may hold up the others for long: each gets `stallMs`, plus a small share of the elapsed time.
+ * After that its block is given up, and it gets the data by another route.
  */
 import type { FeedbackSteering } from './feedback-steering.ts'
 import type { Member, MemberTable } from './member-table.ts'
@@ -12,20 +14,20 @@ import type { RateControl } from './session-types.ts'
 /** The share of time for which a member may hold the session up in the long run. */
 const STALL_SHARE = 0.05
 
-/** Who has not answered for this long nobody waits for, ms: some polls and answers may have got lost. */
+/** The session does not wait for a member that has left a poll unanswered for this long, ms. That allows for some lost packets. */
 const ANSWER_MS = 60
 
-/** Time between two polls while nothing waits, ms. */
+/** Time between two polls while the session is not stalled, ms. */
 const POLL_EVERY_MS = 100
 
 export class StallWatch {
-  /** Blocks that left the window while somebody lacked them. */
+  /** Blocks that left the window while a receiver lacked them. */
   givenUpBlocks = 0
   stalledMs = 0
   readonly #limits: SenderLimits
   readonly #members: MemberTable
   readonly #steering: FeedbackSteering
-  /** Since when the present stall lasts, and until when it has been counted; Infinity without one. */
+  /** The start of the current stall, and how far it has been accounted for; Infinity without one. */
   #since = Infinity
   #countedAt = Infinity
   #isToPoll = false
@@ -43,7 +45,7 @@ export class StallWatch {
     return this.#since !== Infinity
   }
 
-  /** Judges the oldest block of a full window; to be asked whenever a new block could begin but for that. */
+  /** Whether the oldest block of a full window must stay. Call it whenever only the full window keeps a new block from starting. */
   isNeeded(block: SenderBlock, now: number): boolean {
     this.#count(block.block, now)
     const isNeeded = this.#members.count <= this.#limits.exactGroup ? this.#isLacked(block, now) : this.#isAskedFor(block, now)
@@ -61,7 +63,7 @@ export class StallWatch {
     this.#countedAt = Infinity
   }
 
-  /** Whether a stall has begun since the call before: whoever is behind is asked where it is, before the session waits for it. */
+  /** Whether a stall has begun since the previous call. The members are then polled, because their positions may be outdated. */
   takePoll(): boolean {
     const isToPoll = this.#isToPoll
     this.#isToPoll = false
@@ -74,7 +76,7 @@ export class StallWatch {
     for (const member of this.#members.active.values()) if (member.hearsAt >= member.polledAt) member.polledAt = now
   }
 
-  /** Whether a member is to be asked where it is before the window is full: it is behind by what it said last, which may be long ago. */
+  /** Whether to poll before the window is full, because a member's last known position is far behind. It may be outdated. */
   isBehind(firstBlock: number, sentBlocks: number, windowBlocks: number, now: number): boolean {
     if (this.#members.count > this.#limits.exactGroup || now - this.#polledAt < POLL_EVERY_MS) return false
     if (sentBlocks - firstBlock < windowBlocks / 2) return false
@@ -82,12 +84,12 @@ export class StallWatch {
     return false
   }
 
-  /** So much time has passed, stalled or not. */
+  /** Reduces each member's `heldUpMs` by its allowance for the elapsed time. */
   forgive(elapsedMs: number): void {
     for (const member of this.#members.active.values()) member.heldUpMs = Math.max(0, member.heldUpMs - STALL_SHARE * elapsedMs)
   }
 
-  /** Time has passed while the window was full, whether repairs were sent meanwhile or nothing. */
+  /** Charges the time spent with a full window to the members that lack the block, whether or not repairs were sent. */
   #count(block: number, now: number): void {
     if (this.#countedAt === Infinity) return
     const elapsedMs = now - this.#countedAt
@@ -107,7 +109,7 @@ export class StallWatch {
     return false
   }
 
-  /** Whether nobody waits for a member: it has not heard what it was asked, or is on its way out. */
+  /** Whether a member is not worth waiting for: it has not answered a poll, or it is about to be expelled. */
   #isDeaf({ hearsAt, polledAt, receiver }: Member, now: number): boolean {
     return (hearsAt < polledAt && now - polledAt > ANSWER_MS) || this.#rate.isSlow(receiver)
   }

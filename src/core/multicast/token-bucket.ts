@@ -1,4 +1,4 @@
-/** How often something may happen: so many per second, so many at once. */
+/** A token bucket: allows `perSec` events per second, and `burst` at once. */
 export class TokenBucket {
   readonly #perSec: number
   readonly #burst: number
@@ -12,7 +12,7 @@ export class TokenBucket {
     this.#at = now
   }
 
-  /** Takes one, if there is one. */
+  /** Takes a token, if there is one. */
   take(now: number): boolean {
     this.#refill(now)
     if (this.#tokens < 1) return false
@@ -20,7 +20,7 @@ export class TokenBucket {
     return true
   }
 
-  /** When there will be one. */
+  /** When a token will be available. */
   nextAt(now: number): number {
     this.#refill(now)
     return this.#tokens >= 1 ? now : now + ((1 - this.#tokens) * 1000) / this.#perSec

@@ -3,7 +3,7 @@ import type { Member } from './member-table.ts'
 import type { SenderLimits } from './session-machine-types.ts'
 import { MAX_WELCOMED, REFUSED, type Welcomed } from './session-packets.ts'
 
-/** Bytes of an entry, and of all else in a welcome, UDP payload. */
+/** UDP payload of one entry, and of the rest of a welcome. */
 const ENTRY_BYTES = 14
 const OTHER_BYTES = 48
 
@@ -13,7 +13,7 @@ export class WelcomeDesk {
   #entries: Map<number, Welcomed> = new Map()
   #dueAt = Infinity
 
-  /** `freeBytes` is what a datagram has room for beside what sealing adds. */
+  /** `freeBytes` is the room in a datagram after the overhead of sealing. */
   constructor(limits: SenderLimits, freeBytes: number) {
     this.#limits = limits
     this.#maxEntries = Math.max(1, Math.min(MAX_WELCOMED, Math.floor((freeBytes - OTHER_BYTES) / ENTRY_BYTES)))
@@ -32,12 +32,12 @@ export class WelcomeDesk {
     this.#add({ senderId, receiver: REFUSED, firstBlock: 0 }, now)
   }
 
-  /** Welcomes get lost too: in a group of which each counts, those who have not shown that they hear anything are told again, unasked. */
+  /** Welcomes get lost too. In a group that is tracked exactly, members not yet known to hear it are welcomed again unasked. */
   remind(members: Iterable<Member>, now: number): void {
     for (const member of members) if (!member.isReached && now - member.joinedAt > this.#limits.statusMs / 2) this.welcome(member, now)
   }
 
-  /** What fits one welcome, of those that are due. */
+  /** Takes as many pending entries as fit in one welcome. */
   take(now: number): readonly Welcomed[] {
     const entries = [...this.#entries.values()].slice(0, this.#maxEntries)
     for (const { senderId } of entries) this.#entries.delete(senderId)

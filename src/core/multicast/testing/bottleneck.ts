@@ -1,10 +1,9 @@
 /**
- * A link with a queue, for tests of the rate: a session's packets and a CUBIC flow share it, in steps of half a millisecond.
+ * A link with a queue, for tests of the rate. A session and a CUBIC flow share it, in steps of half a millisecond.
  *
- * What is modelled: a queue of so many bytes, first in first out, that drops of both what doesn't fit any more; CUBIC's window (RFC 9438, with its
- * friendly region and fast convergence) over a path without delay of its own but the queue; receivers with random loss, or with a socket
- * that reads no more than so much.
- * What is not: packets one by one.
+ * The queue is first in, first out, and drops the bytes of both flows that do not fit. CUBIC's window follows RFC 9438, with its friendly
+ * region and fast convergence, on a path with almost no delay but the queue. Receivers can have random loss, or a socket that is read at a
+ * limited rate. Single packets are not modelled.
  */
 import { Random } from '../../lib/random.ts'
 import type { RateControl, ReceiverReport } from '../session-types.ts'
@@ -75,10 +74,10 @@ export interface ReceiverOptions {
   /** Index of its link. */
   readonly link?: number
   readonly loss?: (now: number) => number
-  /** What its process reads, bytes/s, from a socket that holds `socketBytes`. */
+  /** Its process reads at this rate, bytes/s, from a socket that holds `socketBytes`. */
   readonly readsBytesPerSec?: number
   readonly socketBytes?: number
-  /** What its clock is off by at the most, ms: a busy host. */
+  /** The largest error of its timing, ms, as on a busy host. */
   readonly jitterMs?: number
   readonly isSilent?: (now: number) => boolean
 }
@@ -88,7 +87,7 @@ class Link {
   readonly tcp: CubicFlow | undefined
   #queue: { session: number; tcp: number }[] = []
   #queuedBytes = 0
-  /** What came out in the last step, and what was dropped, of the session's bytes. */
+  /** The session's bytes that came out in the last step, and those that were dropped. */
   out = 0
   dropped = 0
   delayMs = 0
@@ -215,11 +214,11 @@ export interface BottleneckOptions {
   readonly links: readonly LinkOptions[]
   readonly receivers: readonly ReceiverOptions[]
   readonly reportEveryMs?: number
-  /** What the sender's process can send, bytes/s. */
+  /** The most that the sender's process can send, bytes/s. */
   readonly sendsBytesPerSec?: number
 }
 
-/** One session over links, each with its receivers, and what came of it. */
+/** One session over some links, each with its receivers, and its results. */
 export class BottleneckWorld {
   now = 0
   readonly slow: number[] = []

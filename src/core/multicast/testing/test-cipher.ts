@@ -1,13 +1,13 @@
-/** A cipher for tests: nothing is hidden, all is authenticated, under a key that an outsider does not have. */
+/** A cipher for tests. It encrypts nothing, but authenticates everything under a key that an outsider does not have. */
 import type { Kernel } from '../fec/load-kernel.ts'
 import type { SessionCipher } from '../session-types.ts'
 
 const TAG_BYTES = 8
 
-/** Bytes that are hashed at a time: what the kernel takes. */
+/** The most bytes that the kernel hashes at a time. */
 const PART_BYTES = 65_536
 
-/** `key` tells one group from another. Without `isKeyed` everybody can make what is accepted, as in a cluster without a key. */
+/** `key` tells one group from another. Without `isKeyed` anybody can forge packets, as in a cluster without a key. */
 export function testCipher(kernel: Kernel, key: number, isKeyed: boolean = true): SessionCipher {
   const keyBytes = new Uint8Array(16).fill(isKeyed ? key : 0)
   const tagOf = (words: readonly number[], ...parts: readonly Uint8Array[]): Uint8Array => {

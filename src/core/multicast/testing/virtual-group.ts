@@ -1,6 +1,6 @@
 /**
- * One session in virtual time: a sender, receivers, and a network between them that loses, delays, overtakes and doubles packets as a seed says. Each
- * block's payload is made from its number, and every receiver's outputs are checked as they come.
+ * One session in virtual time: a sender, receivers, and a seeded network that loses, delays, reorders and duplicates packets. Each block's
+ * payload is derived from its number, and every receiver's outputs are checked as they come.
  */
 import { assert } from '../../lib/assert.ts'
 import { equalBytes } from '../../lib/bytes.ts'
@@ -16,11 +16,11 @@ import { testCipher } from './test-cipher.ts'
 
 const kernel: Kernel = loadKernel()
 
-/** What a network does to packets on their way. */
+/** The faults of the network on the way to one receiver. */
 export interface Path {
   /** One-way delay, ms. */
   readonly delayMs?: number
-  /** Added to it, up to so much, evenly. */
+  /** An additional delay, uniform between 0 and this. */
   readonly jitterMs?: number
   /** Share of packets to the receiver that get lost. */
   readonly loss?: number
@@ -47,7 +47,7 @@ export interface GroupOptions {
   readonly receiverLimits?: Partial<ReceiverLimits>
   readonly isOrdered?: boolean
   readonly isKeyed?: boolean
-  /** Whether the sender is told whom to wait for. */
+  /** Whether the sender is told which receivers to wait for. */
   readonly isInvited?: boolean
 }
 
@@ -57,7 +57,7 @@ interface Event {
   readonly from?: string
 }
 
-/** A receiver and all that came out of it. */
+/** A receiver and all its outputs. */
 export class VirtualReceiver {
   readonly name: string
   readonly path: Path
@@ -133,7 +133,7 @@ export class VirtualGroup {
     this.#serveSender()
   }
 
-  /** What the block's payload is. */
+  /** The payload of a block. */
   payloadOf(block: number): Uint8Array {
     const most = this.sender.maxPayloadBytes
     const length = this.#options.payloadBytes?.(block, most) ?? most
@@ -142,7 +142,7 @@ export class VirtualGroup {
     return payload
   }
 
-  /** A receiver comes, now. */
+  /** Adds a receiver now. */
   join(name: string, path?: Path): VirtualReceiver {
     const index = this.receivers.length
     const given = this.#options.path
@@ -172,18 +172,18 @@ export class VirtualGroup {
     this.#isSenderDead = true
   }
 
-  /** Calls at a time. */
+  /** Schedules an action. */
   at(time: number, action: () => void): void {
     this.#events.push(time, { to: action })
   }
 
-  /** Something from elsewhere reaches the sender. */
+  /** Delivers a packet from outside the session to the sender. */
   injectToSender(bytes: Uint8Array, from: string): void {
     this.sender.handle({ type: 'packet', from, bytes }, this.now)
     this.#serveSender()
   }
 
-  /** Something from elsewhere reaches a receiver. */
+  /** Delivers a packet from outside the session to a receiver. */
   injectTo(receiver: VirtualReceiver, bytes: Uint8Array): void {
     receiver.machine.handle({ type: 'packet', bytes }, this.now)
     this.#serveReceiver(receiver)
