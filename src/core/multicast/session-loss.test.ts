@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { type GroupOptions, VirtualGroup } from './testing/virtual-group.ts'
 
-/** Blocks as large as they are meant to be, of short symbols: what counts is how many. */
+/** Blocks with the usual number of symbols. The symbols are short, because only their number matters. */
 const WHOLE = { datagramBytes: 256, blockSymbols: 200 }
 
 /** Waits long for all receivers, so that the result does not depend on whether a lossy one joins before the first block. */

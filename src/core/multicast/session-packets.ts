@@ -6,7 +6,8 @@
  *   2 status   = u32 timestamp | u8 bits: 1 end is known, 2 over, 4 poll, 8 stopped | u32 sequence | u32 firstBlock | u32 nextBlock
  *                | varint grttUs | varint backoffUs | varint aggregateUs | varint reportMs | varint groupSize | u8 usualNeed
  *                | varint count | count × (varint block − firstBlock, varint symbols)
- *   3 welcome  = u32 timestamp | varint groupSize | varint reportMs | varint count | count × (u48 sender id | u32 receiver | u32 firstBlock)
+ *   3 welcome  = u32 timestamp | varint groupSize | varint reportMs
+ *                | varint count | count × (u48 sender id | u32 receiver | u32 firstBlock)
  *   4 expel    = varint count | count × (u32 receiver | u8 reason)
  *  16 join     = text name | lengthBytes app
  *  17 nack     = position | u8 backoff | varint count | count × (varint gap | u8 missing | u8 bytes | bytes held)

@@ -1,18 +1,18 @@
 /**
- * The beacon: one datagram by which a node says where it is to whoever hears a broadcast. docs/specs/09-discovery.md §4.
+ * The discovery beacon: one broadcast datagram in which a node gives its address. docs/specs/09-discovery.md §4.
  *
  *   beacon = "PCBN" u8 version (1) u8 form u32 hash of the cluster, body
- *   body   = form 0: content   |   form 1: the content, sealed with the cluster's key; what stands before it is authenticated with it
+ *   body   = form 0: content   |   form 1: the content, sealed with the cluster's key; the bytes before it are authenticated with it
  *   content = text cluster, 8 bytes id of this life of the node, text node, varint length (4 or 16), address, u16 port
  *
- * The hash lets beacons of other clusters be dropped before anything is decrypted. It is no secret and proves nothing.
+ * With the hash, beacons of other clusters are dropped before anything is decrypted. It is not secret and proves nothing.
  */
 import { concatBytes, copyBytes, toHex } from '../../lib/bytes.ts'
 import { Reader } from '../../wire/reader.ts'
 import { Writer } from '../../wire/writer.ts'
 import { MAX_NODE_BYTES, type ClusterIdentity, type Discovered, type Stranger } from './membership-proof.ts'
 
-/** What a node says of itself in its beacons. */
+/** A node's description of itself in its beacons. */
 export interface DiscoveryBeaconContent extends Discovered {
   /** Eight random bytes, in hex, new with each start. */
   readonly id: string
@@ -25,7 +25,7 @@ const HEADER_BYTES = 10
 const ID_BYTES = 8
 const MAX_CLUSTER_BYTES = 512
 
-/** `id` is 16 hexadecimal digits as bytes; each beacon names one endpoint. */
+/** Encodes a beacon, which names one endpoint. `id` has 8 bytes. */
 export function encodeDiscoveryBeacon(
   { node, id, address, port }: { node: string; id: Uint8Array; address: Uint8Array; port: number },
   { cluster, key }: ClusterIdentity,
@@ -41,7 +41,7 @@ export function encodeDiscoveryBeacon(
   return concatBytes([header, key === undefined ? content : key.seal(content, header)])
 }
 
-/** What a node of this cluster says; else why it is none. */
+/** The content of a beacon from this cluster, or the reason why it is refused. */
 export function decodeDiscoveryBeacon(bytes: Uint8Array, { cluster, key }: ClusterIdentity): DiscoveryBeaconContent | Stranger {
   if (bytes.length > MAX_DISCOVERY_BEACON_BYTES || bytes.length < HEADER_BYTES) return 'not understood'
   if (MAGIC.some((byte, index) => bytes[index] !== byte) || bytes[MAGIC.length] !== VERSION) return 'not understood'

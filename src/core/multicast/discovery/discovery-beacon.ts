@@ -1,12 +1,14 @@
 /**
- * When a node sends its beacon on one network, and what it makes of those that it hears: for networks that drop multicast and pass
- * broadcasts. docs/specs/09-discovery.md §4.
+ * Discovery by broadcast, for networks that drop multicast. It decides when a node sends its beacon on one network, and handles the beacons
+ * that it hears. docs/specs/09-discovery.md §4.
  *
- * It is Trickle (RFC 6206): time is cut into intervals that double from `FIRST_INTERVAL_MS` to `LAST_INTERVAL_MS`; in each, the node
- * sends at a random moment of the second half, unless it has heard `ENOUGH` beacons of its own members by then. So a network of a thousand
- * members carries about as many beacons as one of ten, and each of them leads whoever is new to all. A beacon of somebody who is no member
- * silences nobody, so two halves of a cluster hear of each other. Unlike Trickle, news don't shorten the interval: who hears of a stranger
- * joins it, which needs no answer. Where beacons of strangers alone are many (clusters that share a network), intervals grow further.
+ * The timing is Trickle (RFC 6206). Time is cut into intervals that double from `FIRST_INTERVAL_MS` to `LAST_INTERVAL_MS`. In each interval
+ * the node sends at a random moment of the second half, unless it has heard `ENOUGH` members of its cluster by then. So a network of a
+ * thousand members carries about as many beacons as one of ten, and any of them leads a newcomer to the whole cluster.
+ *
+ * Beacons of nodes that are not members suppress nothing, so two halves of a cluster hear of each other. Unlike in Trickle, news does not
+ * shorten the interval: a node that hears a newcomer joins it, which needs no answer. If other clusters on the same network send many
+ * beacons, the intervals grow further.
  */
 import { toHex } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
@@ -28,20 +30,20 @@ export interface DiscoveryBeaconOptions {
 export type DiscoveryBeaconInput = { readonly type: 'packet'; readonly bytes: Uint8Array }
 
 export type DiscoveryBeaconOutput =
-  /** To everybody on this network. */
+  /** Broadcast this on the network. */
   | { readonly type: 'send'; readonly bytes: Uint8Array }
   | { readonly type: 'found'; readonly found: Discovered }
-  /** Somebody sends beacons who does not belong to this cluster. */
+  /** A beacon came from a node that does not belong to this cluster. */
   | { readonly type: 'stranger'; readonly stranger: Stranger }
 
 const FIRST_DELAY_MS = 200
 const FIRST_INTERVAL_MS = 1000
 const LAST_INTERVAL_MS = 8000
 const ENOUGH = 3
-/** Beacons of strangers per second, beyond which intervals double further. */
+/** Above this many strangers' beacons per second, the intervals keep doubling. */
 const MANY_STRANGERS_PER_SEC = 20
 const LONGEST_INTERVAL_MS = 512_000
-/** Beacons that are looked at per second; the rest is dropped and counted. */
+/** Limit for beacons read per second. The rest are dropped and counted. */
 const MAX_PER_SEC = 500
 
 export class DiscoveryBeacon {
@@ -51,7 +53,7 @@ export class DiscoveryBeacon {
   #intervalMs = FIRST_INTERVAL_MS
   #sendAt: number
   #intervalEndsAt = Infinity
-  /** Members whose beacons came in this interval; each may come by several addresses. */
+  /** The members heard in this interval. One member may be heard at several addresses. */
   readonly #membersHeard: Set<string> = new Set()
   #strangersHeard = 0
   readonly #reading: PerSecondLimit = new PerSecondLimit(MAX_PER_SEC)
@@ -60,7 +62,7 @@ export class DiscoveryBeacon {
   constructor(options: DiscoveryBeaconOptions, now: number) {
     this.#options = options
     this.#ownId = toHex(options.id)
-    // The first one is sent whatever is heard: nobody knows this node yet.
+    // The first beacon is never suppressed, because no other node knows this one yet.
     this.#sendAt = now + options.random.float() * FIRST_DELAY_MS
   }
 

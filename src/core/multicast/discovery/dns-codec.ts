@@ -1,14 +1,16 @@
 /**
- * Reads and writes DNS messages (RFC 1035 §4.1, with the bits of RFC 6762 §18). Not for zones, EDNS or anything beyond mDNS: what is not
- * understood in a record is kept as bytes, other classes than IN are left out.
+ * Reads and writes DNS messages (RFC 1035 §4.1, with the bits of RFC 6762 §18). It covers only mDNS, not zones or EDNS. The data of unknown
+ * record types is kept as bytes, and classes other than IN are skipped.
  *
  *   message = u16 id, u16 flags, u16 × 4 counts, questions, records (answers, authorities, additionals)
  *   question = name, u16 type, u16 class          record = name, u16 type, u16 class, u32 ttl, u16 length, data
  *   name = { u8 length 1..63, bytes } 0  |  { label } u16 0xc000 + offset of the rest
  *
- * Whatever comes is read in bounded time: a pointer must point before the place where its name began, a name has at most 255 bytes,
- * and all names of a message together at most `MAX_LABELS` labels, so that pointers cannot multiply what was sent. The target of an SRV
- * record is never written compressed: resolvers of old may not read it (RFC 6762 §18.14), and one form is enough.
+ * Any input is read in bounded time. A pointer must point before the start of its own name, and a name has at most 255 bytes. All names of
+ * a message together have at most `MAX_LABELS` labels, so pointers cannot amplify the input.
+ *
+ * The target of an SRV record is never written compressed, because old resolvers may not read that (RFC 6762 §18.14), and one form is
+ * enough.
  */
 import { copyBytes, utf8Decode, utf8Encode } from '../../lib/bytes.ts'
 import { wireError, type WireError } from '../../wire/wire-error.ts'
@@ -22,7 +24,7 @@ const MAX_NAME_BYTES = 255
 export const MAX_LABEL_BYTES = 63
 const MAX_LABELS = 4096
 const HEADER_BYTES = 12
-/** Where a pointer can still point to. */
+/** The highest offset that a pointer can hold. */
 const MAX_POINTER = 0x3fff
 
 const RESPONSE_BIT = 0x8000
@@ -34,7 +36,7 @@ const CLASS_IN = 1
 const CLASS_ANY = 255
 const CLASS_TOP_BIT = 0x8000
 
-/** The message; what is no DNS query or response without an error is to be ignored. */
+/** Decodes a message. Anything but a plain DNS query or an error-free response gives `ignore`. */
 export function decodeDnsMessage(bytes: Uint8Array): DnsMessage | WireError {
   if (bytes.length > MAX_MESSAGE_BYTES) return wireError('ignore', 'a DNS message beyond 9000 bytes')
   const reader = new DnsReader(bytes)
@@ -60,7 +62,7 @@ export function decodeDnsMessage(bytes: Uint8Array): DnsMessage | WireError {
   return { id, isResponse, isTruncated: (flags & TRUNCATED_BIT) !== 0, questions, answers, authorities, additionals }
 }
 
-/** Reads forward; after the first thing that is wrong everything is 0 and empty, and `failed` is set. */
+/** Reads forward. After the first error, `failed` is set and every field reads as 0 or empty. */
 class DnsReader {
   failed = false
   readonly #bytes: Uint8Array
@@ -214,12 +216,12 @@ class DnsReader {
   }
 }
 
-/** What is not UTF-8 is somebody else's name: it is read so that it stays apart from others, and never written. */
+/** A label that is not UTF-8 belongs to another host. It is decoded to a distinct string, and never written. */
 function labelText(bytes: Uint8Array): string {
   return utf8Decode(bytes) ?? `\u{fffd}${String.fromCharCode(...bytes)}`
 }
 
-/** The bytes of a message. Labels of what is written have 1 to 63 bytes, names 255 at the most: else it is a bug. */
+/** Encodes a message. A label outside 1 to 63 bytes, or a name above 255 bytes, is a bug. */
 export function encodeDnsMessage(message: DnsMessage): Uint8Array {
   const writer = new DnsWriter()
   const { id, isResponse, isTruncated, questions, answers, authorities, additionals } = message
@@ -235,7 +237,7 @@ export function encodeDnsMessage(message: DnsMessage): Uint8Array {
   return writer.finish()
 }
 
-/** The data of a record without compression, by which two claims to a name are compared (RFC 6762 §8.2). */
+/** A record's data without compression. Two claims to a name are compared by these bytes (RFC 6762 §8.2). */
 export function recordDataBytes(data: RecordData): Uint8Array {
   const writer = new DnsWriter()
   writer.data(data, false)
@@ -244,7 +246,7 @@ export function recordDataBytes(data: RecordData): Uint8Array {
 
 class DnsWriter {
   readonly #writer: Writer = new Writer(512)
-  /** Where names and the ends of names stand. */
+  /** The offsets of the names written so far and of their suffixes, for compression. */
   readonly #offsets: Map<string, number> = new Map()
 
   u16(value: number): void {
@@ -260,7 +262,7 @@ class DnsWriter {
     this.#writer.u16(type)
     this.#writer.u16(CLASS_IN | (isFlush ? CLASS_TOP_BIT : 0))
     this.#writer.u32(ttlSec)
-    // The length stands before the data, whose names may point at what was written until now: it is tried, then written.
+    // The length comes before the data and depends on name compression, so it is computed first.
     const length = this.#lengthOf(data)
     this.#writer.u16(length)
     const start = this.#writer.length

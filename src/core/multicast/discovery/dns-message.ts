@@ -1,16 +1,16 @@
 /**
- * Messages of the DNS as mDNS uses them (RFC 1035 §4, RFC 6762 §18), as values: names, questions, records. `dns-codec.ts` reads and writes
+ * The types of DNS messages as mDNS uses them (RFC 1035 §4, RFC 6762 §18): names, questions and records. `dns-codec.ts` reads and writes
  * them.
  *
- * A name is a list of labels, the root's empty one left out. Labels are text and may hold dots and spaces, as the names of services do (RFC
- * 6763 §4.1.1); letters of ASCII count the same in both cases. Only class IN is known: the class's top bit is the question's wish
- * for a unicast answer, and the record's word that it replaces all others of its name and type.
+ * A name is a list of labels, without the root's empty one. Labels are text and may hold dots and spaces, as service names do (RFC 6763
+ * §4.1.1). ASCII letters compare without case. Only class IN is supported. In a question, the top bit of the class asks for a unicast
+ * answer. In a record, it says that the record replaces all others of its name and type.
  */
 import { toHex } from '../../lib/bytes.ts'
 
 export type DnsName = readonly string[]
 
-/** Types of records that are understood, and the two types of questions beside them. */
+/** The supported record types, and the question type ANY. */
 export const DNS_TYPES = { A: 1, PTR: 12, TXT: 16, AAAA: 28, SRV: 33, NSEC: 47, ANY: 255 } as const
 
 export type RecordData =
@@ -22,7 +22,7 @@ export type RecordData =
   | { readonly kind: 'texts'; readonly texts: readonly Uint8Array[] }
   /** NSEC: the types that a name has, ascending. */
   | { readonly kind: 'types'; readonly next: DnsName; readonly types: readonly number[] }
-  /** Of a type that is not understood. */
+  /** The data of an unsupported type. */
   | { readonly kind: 'other'; readonly bytes: Uint8Array }
 
 export interface DnsQuestion {
@@ -44,10 +44,10 @@ export interface DnsRecord {
 }
 
 export interface DnsMessage {
-  /** 0 in mDNS, but in answers to ordinary resolvers, who want their own back. */
+  /** 0 in mDNS. Answers to ordinary resolvers repeat the id of the query. */
   readonly id: number
   readonly isResponse: boolean
-  /** TC: in a query, that more known answers follow. */
+  /** TC: in a query, it means that more known answers follow. */
   readonly isTruncated: boolean
   readonly questions: readonly DnsQuestion[]
   readonly answers: readonly DnsRecord[]
@@ -55,19 +55,19 @@ export interface DnsMessage {
   readonly additionals: readonly DnsRecord[]
 }
 
-/** A query or a response with what is given; nothing else is in it. */
+/** A query or response that holds only the given parts. */
 export function dnsMessage(isResponse: boolean, parts: Partial<DnsMessage>): DnsMessage {
   return { id: 0, isTruncated: false, questions: [], answers: [], authorities: [], additionals: [], ...parts, isResponse }
 }
 
-/** Text that two names have in common when they are one. No label holds the byte that parts them here. */
+/** A key that is equal for equal names. No label contains the byte that separates the labels in it. */
 export function nameKey(name: DnsName): string {
   let key = ''
   for (const label of name) key += `${NOT_PLAIN.test(label) ? plainLabel(label) : label}\0`
   return key
 }
 
-/** Nearly all labels are lower case already, and there are many of them. */
+/** A fast path: there are many labels, and nearly all are lower case already. */
 const NOT_PLAIN = /[A-Z\0]/
 
 function plainLabel(label: string): string {
@@ -78,12 +78,12 @@ export function isSameName(a: DnsName, b: DnsName): boolean {
   return a.length === b.length && a.every((label, index) => label === b[index] || plainLabel(label) === plainLabel(b[index]!))
 }
 
-/** A name for people: dots within a label are written with a backslash before them. */
+/** A name for display. Dots within a label are escaped with a backslash. */
 export function nameText(name: DnsName): string {
   return name.map((label) => label.replaceAll(/[.\\]/g, '\\$&')).join('.')
 }
 
-/** Text that two records have in common that say the same, whatever their TTL. */
+/** A key that is equal for records with the same name, type and data, regardless of their TTL. */
 export function recordKey({ name, type, data }: DnsRecord): string {
   return `${nameKey(name)}\0/${type}/${dataKey(data)}`
 }

@@ -1,29 +1,29 @@
 /**
- * Those that were discovered and are no members yet: who of them is joined, and when. docs/specs/09-discovery.md §5.
+ * Tracks the discovered nodes that are not members yet, and decides which to join and when. docs/specs/09-discovery.md §5.
  *
- * One join brings two clusters together, so few are enough. Who hears of a stranger waits a random time that grows with its own cluster:
- * of a thousand that hear one beacon, the first joins within a tenth of a second, and nearly all others learn of the new member before
- * their turn comes. Those that don't answer are tried again in growing pauses until they are lost.
+ * One join merges two clusters, so few joins are enough. A node that hears of a stranger waits for a random time that grows with its own
+ * cluster. If a thousand nodes hear one beacon, the first joins within a tenth of a second, and nearly all others learn of the new member
+ * before their turn. A candidate that does not answer is retried with growing pauses until it is lost.
  */
 import type { Random } from '../../lib/random.ts'
 import type { Discovered, DiscoveredEndpoint } from './membership-proof.ts'
 
-/** How somebody was discovered. */
+/** How a node was discovered. */
 export type DiscoveredBy = 'dns-sd' | 'beacon' | 'serf'
 
 export interface JoinCandidatesOptions {
   readonly random: Random
   /** Whether it is a live member by this name, or at one of these addresses. */
   readonly isMember: (found: Discovered) => boolean
-  /** Members of this node's cluster that live, itself among them. */
+  /** The live members of this node's cluster, including itself. */
   readonly memberCount: () => number
 }
 
 export type CandidateInput =
   | { readonly type: 'found'; readonly by: DiscoveredBy; readonly found: Discovered }
-  /** It says no more that it is there. */
+  /** The node has withdrawn its announcement. */
   | { readonly type: 'lost'; readonly by: DiscoveredBy; readonly node: string }
-  /** How a join that was wanted has ended. */
+  /** The result of a join that this machine asked for. */
   | { readonly type: 'outcome'; readonly node: string; readonly isJoined: boolean }
 
 export type CandidateOutput = {
@@ -38,15 +38,15 @@ export type CandidateOutput = {
 const MAX_CANDIDATES = 1024
 const MAX_ENDPOINTS = 4
 const MAX_IN_FLIGHT = 4
-/** At least so long between two joins. */
+/** The shortest time between two joins. */
 const JOIN_INTERVAL_MS = 250
 const DELAY_PER_MEMBER_MS = 50
 const MAX_DELAY_MS = 60_000
 const RETRY_MIN_MS = 1000
 const RETRY_MAX_MS = 60_000
-/** One that let itself be joined and is no member yet: its name may be another one, or news are slow. */
+/** The pause before retrying a node that was joined but is still not a member. It may have another name, or gossip may be slow. */
 const RECHECK_MS = 30_000
-/** Who sends no beacon any more is forgotten after this: beacons have no word for going away. */
+/** A node whose beacons have stopped is forgotten after this long. Beacons have no goodbye. */
 const KEEP_MS = 600_000
 
 interface Candidate {
@@ -61,7 +61,7 @@ interface Candidate {
 }
 
 export class JoinCandidates {
-  /** Discovered nodes left out for want of room. */
+  /** Discovered nodes that were dropped for lack of room. */
   dropped = 0
   readonly #options: JoinCandidatesOptions
   readonly #candidates: Map<string, Candidate> = new Map()
@@ -133,7 +133,7 @@ export class JoinCandidates {
     const known = this.#candidates.get(found.node)
     if (known !== undefined) {
       known.heardAt = now
-      // One that DNS-SD has named is there until DNS-SD takes it back.
+      // A node that DNS-SD has named stays until DNS-SD withdraws it.
       if (known.by === 'beacon') known.by = by
       known.endpoints = endpoints
       return

@@ -1,10 +1,12 @@
 /**
- * Finds on one link who offers a service, and goes on looking (RFC 6762 §5.2, RFC 6763 §4): asks for the type's instances after 1, 2, 4 …
- * seconds and at least every hour, takes the place of its question for asked when another host asks the same, and names what it knows so
- * that nobody repeats it. Not the responder, and no bytes.
+ * The mDNS browser for one service type on one link (RFC 6762 §5.2, RFC 6763 §4). It works on decoded messages; `mdns-link.ts` has the
+ * bytes, and `mdns-responder.ts` answers questions.
  *
- * An instance is found once its host, port, texts and at least one address are known. Of those that nobody needs (they are members
- * already) the short-lived records may lapse unasked: on a link of a thousand hosts that is nearly all that there would be to ask.
+ * It asks for the type's instances after 1, 2, 4 … seconds, and then every hour. It skips its own question when another host has just asked
+ * the same. Each question lists the known answers, so that no host repeats them.
+ *
+ * An instance is found once its host, port, texts and at least one address are known. The short-lived records of instances that are not
+ * needed, because they are members already, lapse without a refresh. On a link of a thousand hosts that saves nearly all questions.
  */
 import type { Random } from '../../lib/random.ts'
 import { utf8Encode } from '../../lib/bytes.ts'
@@ -13,7 +15,7 @@ import type { DnsMessage, DnsName, DnsQuestion, DnsRecord } from './dns-message.
 import { RecordCache } from './record-cache.ts'
 import { serviceName } from './service-records.ts'
 
-/** An instance of a service that somebody on the link offers. */
+/** An instance of a service that a host on the link offers. */
 export interface FoundService {
   readonly instance: string
   readonly host: DnsName
@@ -29,7 +31,7 @@ export type BrowserInput =
 
 export type BrowserOutput =
   | { readonly type: 'query'; readonly message: DnsMessage }
-  /** New, or with other records than before. */
+  /** An instance is new, or its records have changed. */
   | { readonly type: 'found'; readonly service: FoundService }
   | { readonly type: 'lost'; readonly instance: string }
 
@@ -37,13 +39,13 @@ export interface BrowserOptions {
   /** Such as `['_polycast', '_tcp']`. */
   readonly type: DnsName
   readonly random: Random
-  /** Whether anybody wants to reach this instance; the others' addresses are not kept fresh. */
+  /** Whether this instance is to be reached. The addresses of other instances are not refreshed. */
   readonly isNeeded: (instance: string) => boolean
-  /** Whether this host says this itself. */
+  /** Whether this host publishes the record itself. */
   readonly isOurs: (record: DnsRecord) => boolean
   /**
-   * Asks as an ordinary resolver does, whose answers come to it alone, and every minute: for services whose responder knows no better. Such
-   * answers hold for a short time, which is prolonged to the next question.
+   * Asks every minute like an ordinary resolver, which gets its answers by unicast. This is for responders that support nothing else. Such
+   * answers have short TTLs, which are extended until after the next question.
    */
   readonly isLegacy: boolean
 }
@@ -53,15 +55,15 @@ const FIRST_INTERVAL_MS = 1000
 const MAX_INTERVAL_MS = 3_600_000
 const LEGACY_INTERVAL_MS = 60_000
 const LEGACY_TTL_SEC = 150
-/** What an answer did not bring with it is asked for after this, then after twice as long each time. */
+/** Records that an answer lacked are requested after this delay, and then with doubling pauses. */
 const RESOLVE_DELAY_MS = 150
 const MAX_RESOLVE_MS = 60_000
 const MAX_RECORDS = 8192
 const MAX_INSTANCES = 2048
 const MAX_QUESTIONS = 32
-/** The rest waits for a second: somebody may have named what is not there. */
+/** Further questions wait for a second, because a host may have named instances that do not exist. */
 const MAX_QUESTIONS_AT_ONCE = 64
-/** Known answers named in one query, in as many packets as that takes. */
+/** Limit for the known answers of one query, which may span several packets. */
 const MAX_KNOWN_ANSWERS = 512
 const PACKET_BYTES = 1300
 /** Bytes of a pointer record beside its label, with compressed names. */
@@ -69,7 +71,7 @@ const POINTER_BYTES = 16
 
 interface Instance {
   readonly name: DnsName
-  /** What was said of it last; empty while it is not found. */
+  /** The fingerprint of its last `found` output; empty while it is not found. */
   told: string
   askAt: number
   askIntervalMs: number
@@ -96,7 +98,7 @@ export class MdnsBrowser {
     this.#queryAt = now + FIRST_DELAY_MS[0] + random.float() * (FIRST_DELAY_MS[1] - FIRST_DELAY_MS[0])
   }
 
-  /** Records held, and left out for want of room. */
+  /** Records held, and records dropped for lack of room. */
   get counters(): { readonly records: number; readonly dropped: number } {
     return { records: this.#cache.size, dropped: this.#cache.dropped }
   }
@@ -156,7 +158,7 @@ export class MdnsBrowser {
     }
   }
 
-  /** Those that hold for at least half of their time, with what is left of it (§7.1). */
+  /** The pointers that have more than half of their TTL left, with the remaining TTL (§7.1). */
   #knownAnswers(now: number): DnsRecord[] {
     const answers: DnsRecord[] = []
     for (const { record, expiresAt } of this.#cache.records(this.#name, DNS_TYPES.PTR)) {
@@ -166,7 +168,7 @@ export class MdnsBrowser {
     return answers
   }
 
-  /** Ends what is over; what is needed and nearly over is asked for again. */
+  /** Removes expired records. Returns questions for needed records that are about to expire. */
   #sweep(now: number): DnsQuestion[] {
     const { ended, stale } = this.#cache.sweep(now)
     this.#review(ended, now)
@@ -185,14 +187,14 @@ export class MdnsBrowser {
   }
 
   /**
-   * What an instance is called: the labels before the service. It is one label, whatever is in it (RFC 6763 §4.1.1); Serf's responder makes
-   * several of a name with dots.
+   * The name of an instance: the labels before the service. By RFC 6763 §4.1.1 that is one label, even with dots in it. Serf's responder
+   * splits such a name into several.
    */
   #instanceOf(name: DnsName): string {
     return name.slice(0, Math.max(1, name.length - this.#name.length)).join('.')
   }
 
-  /** What is missing of instances that are needed. */
+  /** Questions for the missing records of needed instances. */
   #unresolved(now: number): DnsQuestion[] {
     const questions: DnsQuestion[] = []
     this.#resolveAt = Infinity
@@ -202,7 +204,7 @@ export class MdnsBrowser {
       } else if (now >= instance.askAt) {
         const missing = this.#isNeeded(instance) ? this.#missing(instance) : []
         questions.push(...missing)
-        // Somebody who is a member now may be none later: it is looked at again, and only then asked for.
+        // A member may stop being one, so an unresolved instance is checked again later. It is only asked for once it is needed.
         const isOpen = instance.told === ''
         instance.askAt = isOpen ? now + instance.askIntervalMs : Infinity
         instance.askIntervalMs = Math.min(MAX_RESOLVE_MS, instance.askIntervalMs * 2)
@@ -226,7 +228,7 @@ export class MdnsBrowser {
 
   // ---- hearing ----
 
-  /** Another host asks what this one is about to ask, and leaves out nothing that this one would want to hear (§7.3). */
+  /** Skips this host's next question if another host asks the same, and its known answers are all known here too (§7.3). */
   #heardQuery({ questions, answers, isTruncated }: DnsMessage, now: number): void {
     const isSame = ({ name, type, wantsUnicast }: DnsQuestion): boolean =>
       type === DNS_TYPES.PTR && !wantsUnicast && isSameName(name, this.#name)
@@ -234,7 +236,7 @@ export class MdnsBrowser {
     if (answers.every((record) => this.#cache.has(record) || this.#options.isOurs(record))) this.#planQuery(now)
   }
 
-  /** Each kind of record leads to the names of the next: only those are taken. */
+  /** Takes pointers, then the records of known instances, then the addresses of their hosts. Other records are ignored. */
   #heardResponse({ answers, additionals }: DnsMessage, now: number): void {
     const records = [...answers, ...additionals]
     const pointers = records.filter(({ name, data }) => data.kind === 'pointer' && data.target.length > 0 && isSameName(name, this.#name))
@@ -259,7 +261,7 @@ export class MdnsBrowser {
     this.#resolveAt = Math.min(this.#resolveAt, askAt)
   }
 
-  /** Notes the host of an instance; an empty one for none. */
+  /** Records the host of an instance. An empty key means none. */
   #moveTo(key: string, hostKey: string): void {
     const instance = this.#instances.get(key)!
     if (instance.hostKey === hostKey) return
@@ -273,7 +275,7 @@ export class MdnsBrowser {
     else on.add(key)
   }
 
-  /** Looks at the instances that these records, new or ended, are of. */
+  /** Re-evaluates the instances that these new or expired records belong to. */
   #review(changed: readonly DnsRecord[], now: number): void {
     if (changed.length === 0) return
     const keys = new Set(changed.flatMap(({ name }) => [nameKey(name), ...(this.#hosts.get(nameKey(name)) ?? [])]))
@@ -293,7 +295,7 @@ export class MdnsBrowser {
         instance.told = told
         continue
       }
-      // Whoever is not needed may lapse without a word; who is, did not answer any more.
+      // An instance that is not needed lapses silently. A needed one was asked for and did not answer, so it is lost.
       if (instance.told !== '' && (isGone || this.#isNeeded(instance)))
         this.#outputs.push({ type: 'lost', instance: this.#instanceOf(instance.name) })
       if (isGone || instance.told === '') continue

@@ -21,7 +21,7 @@ const textOf = (...texts: Uint8Array[]): DnsRecord => ({
 })
 const instancesOf = (host: { found: ReadonlyMap<string, unknown> }): string[] => [...host.found.keys()].sort()
 
-/** A link with hosts that know each other, and what was sent since then. */
+/** A link with hosts that already know each other, and a function that lists the packets sent since then. */
 function settled(seed: string, ...names: string[]): { link: VirtualLink; since: () => Sent[] } {
   const link = new VirtualLink(seed)
   names.forEach((name, index) => link.host(index + 1, name))
@@ -92,7 +92,7 @@ test('two halves that were joined with one name in both: one of them gives way',
   const b = link.host(2, 'same')
   link.runTo(12_000)
   a.isConnected = true
-  // Nothing is said of itself for long; a question brings the two together.
+  // Neither host would speak unasked for a long time. A question reveals the conflict.
   link.inject(query({ questions: [{ name: ['same', ...SERVICE], type: DNS_TYPES.SRV, wantsUnicast: false }] }), ASKER)
   link.runTo(30_000)
   const renamed = [a, b].flatMap(({ outputs }) => outputs).filter(({ type }) => type === 'renamed')

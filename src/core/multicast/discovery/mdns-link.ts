@@ -1,9 +1,9 @@
 /**
- * mDNS on one link: a responder for what this host offers, a browser for each type that it looks for, and the bytes between them and the
- * socket. docs/specs/09-discovery.md §2.
+ * mDNS on one link: a responder for this host's offer, a browser for each service type that it looks for, and the encoding between them and
+ * the socket. docs/specs/09-discovery.md §2.
  *
- * The socket hears what it sends itself, as other agents on the same host must. Such an echo is known by its bytes and left out: taken for
- * somebody else's, each question would count as asked twice.
+ * The socket hears its own packets, because other agents on the same host must hear them too. Such an echo is recognised by its bytes and
+ * dropped. Otherwise each question would count as asked twice.
  */
 import { equalBytes } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
@@ -15,13 +15,13 @@ import { MDNS_PORT, MdnsResponder, type MdnsPeer } from './mdns-responder.ts'
 import { PerSecondLimit } from './per-second-limit.ts'
 import type { Offer } from './service-records.ts'
 
-/** What a link looks for. */
+/** A service type that a link looks for. */
 export interface Browse {
   /** Such as `['_polycast', '_tcp']`. */
   readonly type: DnsName
   /** Asks from a port of its own; see `BrowserOptions`. */
   readonly isLegacy: boolean
-  /** Whether anybody wants to reach this instance. */
+  /** Whether this instance is to be reached. */
   readonly isNeeded: (instance: string) => boolean
 }
 
@@ -29,28 +29,28 @@ export interface MdnsLinkOptions {
   readonly offer: Offer
   readonly browses: readonly Browse[]
   readonly random: Random
-  /** Whether this host says this, on whichever link. */
+  /** Whether this host publishes the record, on any link. */
   readonly isOurs: (record: DnsRecord) => boolean
 }
 
 export type MdnsLinkInput =
-  /** Came to the group. */
+  /** A packet came to the group. */
   | { readonly type: 'packet'; readonly bytes: Uint8Array; readonly from: MdnsPeer }
-  /** Came to the port that `ask` was sent from. */
+  /** A packet came to the port that `ask` was sent from. */
   | { readonly type: 'answer'; readonly bytes: Uint8Array }
   | { readonly type: 'offer'; readonly offer: Offer }
   | { readonly type: 'stop' }
 
 export type MdnsLinkOutput =
-  /** From mDNS's own port, to the group unless there is a peer. */
+  /** Send from mDNS's own port, to the peer or else to the group. */
   | { readonly type: 'send'; readonly bytes: Uint8Array; readonly to: MdnsPeer | undefined }
-  /** To the group, from a port of its own where the answer is heard. */
+  /** Send to the group from a separate port, which receives the answer. */
   | { readonly type: 'ask'; readonly bytes: Uint8Array }
   | { readonly type: 'found'; readonly serviceType: string; readonly service: FoundService }
   | { readonly type: 'lost'; readonly serviceType: string; readonly instance: string }
   | { readonly type: 'renamed'; readonly from: string; readonly to: string }
 
-/** What is looked at per second; a thousand hosts that start at once send about as much. The rest is dropped and counted. */
+/** Limits for the input read per second. A thousand hosts that start at once send about this much. The rest is dropped and counted. */
 const MAX_PACKETS_PER_SEC = 5000
 const MAX_BYTES_PER_SEC = 4 * 1024 * 1024
 /** Datagrams whose echo may still come. */
@@ -75,12 +75,12 @@ export class MdnsLink {
     }))
   }
 
-  /** Everything that it says on this link. */
+  /** All records that it publishes on this link. */
   get records(): readonly DnsRecord[] {
     return this.#responder.records
   }
 
-  /** What it holds, and what it left out by its limits. */
+  /** Counts of cached records, and of everything dropped by a limit. */
   stats(): Record<string, number> {
     const stats = {
       records: 0,
@@ -106,7 +106,7 @@ export class MdnsLink {
         }
         if (!this.#mayRead(input.bytes, now)) return
         const message = this.#decode(input.bytes)
-        // RFC 6762 §6: responses come from mDNS's own port; anybody could send another one.
+        // RFC 6762 §6: responses must come from mDNS's own port. Anybody could send one from another port.
         if (message === undefined || (message.isResponse && input.from.port !== MDNS_PORT)) return
         this.#responder.handle({ type: 'message', message, from: input.from }, now)
         if (message.isResponse || input.from.port === MDNS_PORT) {
@@ -145,7 +145,7 @@ export class MdnsLink {
   }
 
   #mayRead({ length }: Uint8Array, now: number): boolean {
-    // Bytes first: where they don't fit, a smaller packet still may; once there are no packets left, bytes don't matter any more.
+    // Check bytes first, so that an oversized packet does not use up a packet's share and a smaller one may still pass.
     if (this.#bytes.take(length, now) && this.#packets.take(1, now)) return true
     this.#droppedPackets++
     return false

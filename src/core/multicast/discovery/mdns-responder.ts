@@ -1,15 +1,18 @@
 /**
- * Says on one link what this host offers (RFC 6762): claims its names, announces its records, answers questions, defends what it has, and
- * takes it back in the end. Not the browser, and no bytes: `mdns-link.ts` puts the two together.
+ * The mDNS responder on one link (RFC 6762). It claims this host's names, announces its records, answers questions, defends its names, and
+ * withdraws its records at the end. It works on decoded messages; `mdns-link.ts` combines it with the browsers and the codec.
  *
- * Names are claimed by three probes; whoever has a name already answers, and of two that probe at once the one with the later records
- * stays (`probe-contest.ts`). A name that is taken is claimed again as `name (2)`. Answers wait 20 to 120 ms where others may give the
- * same, go out together, leave out what the asker says it knows and what somebody else has just said, and none goes to the group twice
- * within a second. Questions from other ports than mDNS's own come from ordinary resolvers, which are answered directly, as ever.
+ * A name is claimed with three probes. A host that already has the name answers them. If two hosts probe at once, the one whose records
+ * sort later wins (`probe-contest.ts`). A name that is taken is claimed again as `name (2)`.
  *
- * Departures: probes ask for answers to the group, not to this host alone (§8.1 prefers the latter), since the socket of the group does
- * not hear unicast packets where it shares the port with another responder. All names are probed together: one that is lost has the others
- * probed again.
+ * Answers that other hosts may also give wait for 20 to 120 ms, and pending answers go out together. A record is left out if the asker
+ * lists it as known or another host has just sent it. No record goes to the group twice within a second. Questions from other ports than
+ * mDNS's own come from ordinary resolvers, which are answered directly.
+ *
+ * Departures from the RFC:
+ * - Probes ask for answers by multicast, although §8.1 prefers unicast. The group's socket does not hear unicast packets when it shares the
+ *   port with another responder.
+ * - All names are probed together, so losing one restarts the probes for the others.
  */
 import type { Random } from '../../lib/random.ts'
 import { PerSecondLimit } from './per-second-limit.ts'
@@ -26,13 +29,13 @@ export interface MdnsPeer {
 
 export type ResponderInput =
   | { readonly type: 'message'; readonly message: DnsMessage; readonly from: MdnsPeer }
-  /** What this host offers from now on. */
+  /** Replaces this host's offer. */
   | { readonly type: 'offer'; readonly offer: Offer }
-  /** Takes everything back; nothing is said after that. */
+  /** Withdraws all records. Nothing is sent after that. */
   | { readonly type: 'stop' }
 
 export type ResponderOutput =
-  /** To the group, unless there is a peer. */
+  /** Send to the peer, or else to the group. */
   | { readonly type: 'send'; readonly message: DnsMessage; readonly to: MdnsPeer | undefined }
   /** Another host of the link has the name. */
   | { readonly type: 'renamed'; readonly from: string; readonly to: string }
@@ -40,7 +43,7 @@ export type ResponderOutput =
 export interface ResponderOptions {
   readonly offer: Offer
   readonly random: Random
-  /** Whether this very host says this on another link: two of its interfaces may be on one network, and it is not in its own way. */
+  /** Whether this host itself publishes the record on another link. Two of its interfaces may share a network, and that is no conflict. */
   readonly isOurs: (record: DnsRecord) => boolean
 }
 
@@ -48,29 +51,29 @@ export const MDNS_PORT = 5353
 const PROBES = 3
 const PROBE_INTERVAL_MS = 250
 const LOST_CONTEST_MS = 1000
-/** Conflicts within the window, from which on each costs a pause (§8.1). */
+/** From this many conflicts within the window on, each conflict costs a pause (§8.1). */
 const MANY_CONFLICTS = 15
 const CONFLICT_WINDOW_MS = 10_000
 const CONFLICT_PAUSE_MS = 5000
-/** Announcements: the first one, and then after these. */
+/** The pauses after the first and the second announcement. */
 const ANNOUNCE_PAUSES_MS = [1000, 2000] as const
 const MIN_REPEAT_MS = 1000
-/** The same where a name is to be defended against a probe. */
+/** The shortest time between two sendings of a record, when it defends a name against a probe. */
 const MIN_DEFENCE_REPEAT_MS = 250
 const SHARED_DELAY_MS = [20, 120] as const
 const TRUNCATED_DELAY_MS = [400, 500] as const
 const LEGACY_TTL_SEC = 10
-/** Queries in several packets that are waited for; more are answered as they are. */
+/** Limit for multi-packet queries that are awaited. Further ones are answered at once. */
 const MAX_TRUNCATED = 64
-/** Known answers of one query in several packets; more are taken for unknown. */
+/** Limit for the known answers of a multi-packet query. Further ones count as unknown. */
 const MAX_KNOWN_ANSWERS = 2048
-/** Answers by unicast per second; beyond it they are left out, and whoever needs one asks again. */
+/** Limit for unicast answers per second. Further ones are dropped, and their askers will ask again. */
 const MAX_UNICAST_PER_SEC = 100
 
 interface Pending {
   readonly record: DnsRecord
   readonly dueAt: number
-  /** Not before, whatever else goes out: it was said a moment ago. */
+  /** The record must not go out before this, even with other answers, because it was sent a moment ago. */
   readonly earliestAt: number
 }
 
@@ -82,13 +85,13 @@ interface PartialQuery {
 }
 
 export class MdnsResponder {
-  /** Answers left out by a limit. */
+  /** Answers dropped by a limit. */
   droppedAnswers = 0
   readonly #random: Random
   readonly #isOurs: (record: DnsRecord) => boolean
   #offer: Offer
   #records: OfferRecords
-  /** By what is named, how often it had to be renamed. */
+  /** The number of the current claim for the host and for each service. It grows with each renaming. */
   readonly #claims: Map<string, number> = new Map()
   #phase: 'probing' | 'running' | 'stopped' = 'probing'
   #probesSent = 0
@@ -110,7 +113,7 @@ export class MdnsResponder {
     this.#probe(now + this.#random.float() * PROBE_INTERVAL_MS)
   }
 
-  /** Everything that it says, once its names are claimed. */
+  /** All records that it publishes once its names are claimed. */
   get records(): readonly DnsRecord[] {
     return [...this.#records.shared, ...this.#records.unique]
   }
@@ -184,7 +187,7 @@ export class MdnsResponder {
     if (this.records.length === before.length && before.every((record) => kept.has(recordKey(record)))) return
     this.#pending.clear()
     for (const key of this.#lastSaid.keys()) if (!kept.has(key)) this.#lastSaid.delete(key)
-    // What is said anew of a unique name and type replaces the rest by itself; everything else has to be taken back.
+    // A new record of a unique name and type replaces the old one by itself. All other old records must be withdrawn.
     const isReplaced = (old: DnsRecord): boolean =>
       old.isFlush && this.#records.unique.some(({ name, type }) => type === old.type && isSameName(name, old.name))
     if (wasAnnounced) {
@@ -216,7 +219,7 @@ export class MdnsResponder {
     this.#send(dnsMessage(false, { questions, authorities }))
   }
 
-  /** Somebody else has the name: it is called otherwise from now on. */
+  /** Another host has the name, so choose the next one and probe again. */
   #rename(name: DnsName, now: number): void {
     const before = this.#claimed(this.#offer)
     const claim = (what: string): void => void this.#claims.set(what, (this.#claims.get(what) ?? 1) + 1)
@@ -235,7 +238,7 @@ export class MdnsResponder {
     this.#probe(now + (this.#conflicts.length >= MANY_CONFLICTS ? CONFLICT_PAUSE_MS : this.#random.float() * PROBE_INTERVAL_MS))
   }
 
-  // ---- saying ----
+  // ---- sending ----
 
   #beginAnnouncing(now: number): void {
     this.#announcementsSent = 0
@@ -250,12 +253,12 @@ export class MdnsResponder {
   }
 
   #sayGoodbye(records: readonly DnsRecord[]): void {
-    // That there is such a type is not this host's to take back: others may offer it.
+    // Do not withdraw the service type itself, because other hosts may offer it.
     const ours = records.filter(({ name }) => name[0] !== '_services')
     if (ours.length > 0) this.#send(dnsMessage(true, { answers: ours.map((record) => ({ ...record, ttlSec: 0 })) }))
   }
 
-  /** Once one answer is due, all that wait go with it, but those that were said a moment ago. */
+  /** Once one answer is due, all pending answers go with it, except those that were sent a moment ago. */
   #sayDue(now: number): void {
     if (![...this.#pending.values()].some(({ dueAt }) => now >= dueAt)) return
     const ready = [...this.#pending].filter(([, { earliestAt }]) => now >= earliestAt)
@@ -315,7 +318,7 @@ export class MdnsResponder {
         const key = recordKey(record)
         if ((known.get(key) ?? -1) >= record.ttlSec / 2) continue
         const saidAt = this.#lastSaid.get(key) ?? -Infinity
-        // Who asks for unicast gets it as long as the others have heard it lately themselves (§5.4).
+        // A request for unicast is honoured if the record was multicast recently (§5.4).
         if (wantsUnicast && now < saidAt + (record.ttlSec * 1000) / 4) {
           unicast.push(record)
           continue
@@ -332,7 +335,7 @@ export class MdnsResponder {
     this.#sayDue(now)
   }
 
-  /** As an ordinary server answers (§6.7): directly, with the question, and to be kept for a short while. */
+  /** Answers like an ordinary server (§6.7): by unicast, with the question, and with a short TTL. */
   #answerLegacy({ id, questions }: DnsMessage, from: MdnsPeer, now: number): void {
     const answers = questions.flatMap((question) => answersTo(question, this.#records))
     if (answers.length === 0 || !this.#mayUnicast(now)) return
@@ -363,13 +366,13 @@ export class MdnsResponder {
       const own = this.#records.byKey.get(key)
       if (own === undefined) {
         if (!this.#isConflict(record)) continue
-        // One that is held already is claimed anew first: the other may be gone, or an echo of an earlier life.
+        // A name that is already held is probed again first. The other record may be stale, or an echo of this host's earlier run.
         if (this.#phase === 'probing') return this.#rename(record.name, now)
         return this.#probe(now + this.#random.float() * PROBE_INTERVAL_MS)
       }
       if (this.#phase !== 'running') continue
       if (record.ttlSec <= own.ttlSec / 2) {
-        // Others are told that it ends soon, which is not so (§6.6).
+        // Another host announced this record with too short a TTL. Correct that (§6.6).
         const earliestAt = Math.max(now, (this.#lastSaid.get(key) ?? -Infinity) + MIN_REPEAT_MS)
         if (!this.#pending.has(key)) this.#pending.set(key, { record: own, dueAt: earliestAt + this.#between(SHARED_DELAY_MS), earliestAt })
       } else if (record.ttlSec >= own.ttlSec) {

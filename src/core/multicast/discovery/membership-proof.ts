@@ -1,9 +1,9 @@
 /**
- * Who may be joined: agents of the same cluster name that hold the same key, if there is one. What an agent says of itself on the LAN, by
- * DNS-SD or by beacon, and how that is known for true. docs/specs/09-discovery.md §3.
+ * Decides which discovered nodes may be joined: agents with the same cluster name and, if there is a key, the same key. This file has an
+ * agent's description of itself on the LAN, and the proof that it is genuine. docs/specs/09-discovery.md §3.
  *
- * What is proved holds for ever (the name of a cluster, of a node, an address, a port), so that a proof needs no clock: one that is
- * replayed leads to the address that the holder of the key has named, and to nobody else.
+ * A proof covers only facts that stay true: the names of cluster and node, an address and a port. So it needs no clock. A replayed proof
+ * only leads to the address that the key's holder named.
  */
 import { equalBytes, fromHex, toHex, utf8Decode } from '../../lib/bytes.ts'
 import { Writer } from '../../wire/writer.ts'
@@ -22,46 +22,46 @@ export interface Discovered {
   readonly endpoints: readonly DiscoveredEndpoint[]
 }
 
-/** What the key of the cluster can do. None of these throws. */
+/** Operations with the cluster's key. None of them throws. */
 export interface DiscoveryKey {
-  /** Sixteen bytes that only a holder of the key can make of this. */
+  /** A 16-byte MAC of the message. */
   prove(message: Uint8Array): Uint8Array
-  /** The same with each key that is accepted, while keys are changed. */
+  /** Checks a MAC against every accepted key. There are several while keys are being changed. */
   check(message: Uint8Array, proof: Uint8Array): boolean
   seal(plaintext: Uint8Array, associated: Uint8Array): Uint8Array
-  /** Undefined where no accepted key has sealed it. */
+  /** Undefined if no accepted key sealed it. */
   open(sealed: Uint8Array, associated: Uint8Array): Uint8Array | undefined
-  /** A word in place of a name, always the same for it: strangers can tell two apart, and read neither. */
+  /** A fixed pseudonym for a name. Strangers can tell two pseudonyms apart, but cannot read them. */
   conceal(name: string): string
-  /** Undefined where no accepted key has made the word. */
+  /** The name behind a pseudonym; undefined if no accepted key made it. */
   reveal(word: string): string | undefined
 }
 
 /** The cluster that a node belongs to. */
 export interface ClusterIdentity {
-  /** Its name; with a label of gossip, `NAME/LABEL`. */
+  /** The cluster's name, or `NAME/LABEL` if gossip has a label. */
   readonly cluster: string
   /** Undefined in a cluster without encryption. */
   readonly key: DiscoveryKey | undefined
-  /** With a key, names are not said in the clear, by DNS-SD neither. */
+  /** With a key, names are never sent in the clear, not even by DNS-SD. */
   readonly isNameless?: boolean
 }
 
-/** Why somebody that was found is not joined. */
+/** Why a discovered node is not joined. */
 export type Stranger = 'another cluster' | 'another key' | 'not understood'
 
 export const POLYCAST_SERVICE: readonly string[] = ['_polycast', '_tcp']
-/** Of what is said in TXT records and beacons. */
+/** The version of the format of TXT records and beacons. */
 export const DISCOVERY_VERSION = 1
 export const MAX_NODE_BYTES = 255
 export const PROOF_BYTES = 16
 
-/** What a node is called where everybody hears it. */
+/** The name under which a node appears on the LAN. */
 export function spokenName(node: string, { key, isNameless = false }: ClusterIdentity): string {
   return isNameless && key !== undefined ? key.conceal(node) : node
 }
 
-/** The TXT record of a node: `txtvers`, `cluster`, `node`, and a proof for each of its addresses, of which one family has one. */
+/** The TXT record of a node: `txtvers`, `cluster`, `node`, and a proof for each address. There is one address per family. */
 export function describeNode(node: string, endpoints: readonly DiscoveredEndpoint[], identity: ClusterIdentity): string[] {
   const { cluster, key, isNameless = false } = identity
   const spokenCluster = isNameless && key !== undefined ? toHex(key.prove(clusterClaim(cluster))) : cluster
@@ -70,7 +70,7 @@ export function describeNode(node: string, endpoints: readonly DiscoveredEndpoin
   return [...texts, ...endpoints.map((endpoint) => `${proofName(endpoint)}=${toHex(key.prove(claim(cluster, node, endpoint)))}`)]
 }
 
-/** What a service that was found says of a node of this cluster. Addresses without a proof are left out. */
+/** Reads a found service as a node of this cluster. With a key, addresses without a valid proof are left out. */
 export function readNode(
   { txt, port, addresses }: FoundService,
   { cluster, key, isNameless = false }: ClusterIdentity,
@@ -78,7 +78,7 @@ export function readNode(
   const values = new Map<string, string>()
   for (const bytes of txt) {
     const [, name, value] = /^([^=]+)=(.*)$/s.exec(utf8Decode(bytes) ?? '') ?? []
-    // RFC 6763 §6.4: of several with one name, the first one counts; their case does not.
+    // RFC 6763 §6.4: keys ignore case, and the first of several equal keys counts.
     if (name !== undefined && !values.has(name.toLowerCase())) values.set(name.toLowerCase(), value!)
   }
   const spoken = values.get('node') ?? ''

@@ -1,6 +1,6 @@
 /**
- * How much may be done in each whole second of the clock: the first so much of it, and no more until the next one begins. Not a
- * `TokenBucket`, which spreads what it admits: here all of a second's share may go at once, as when many hosts start together.
+ * A quota for each whole second of the clock. Unlike a `TokenBucket`, it does not spread its admissions: a second's whole quota may be used
+ * at once, as when many hosts start together.
  */
 export class PerSecondLimit {
   readonly #perSec: number
@@ -11,7 +11,7 @@ export class PerSecondLimit {
     this.#perSec = perSec
   }
 
-  /** Takes so much of this second's share, if that much is left. */
+  /** Takes `amount` from this second's quota, if that much is left. */
   take(amount: number, now: number): boolean {
     const second = Math.floor(now / 1000)
     if (second !== this.#second) this.#taken = 0

@@ -1,11 +1,11 @@
 /**
- * Who of two hosts that probe for a name at once may have it (RFC 6762 §8.2): the one whose records come later, compared one after the
- * other, sorted, by class, type and the bytes of their data; if they are all the same, nobody is in the other's way.
+ * The tie-break between two hosts that probe for a name at once (RFC 6762 §8.2). Both lists of records are sorted and compared in turn, by
+ * class, type and data bytes. The host with the later records wins. Equal lists are no conflict.
  */
 import { recordDataBytes } from './dns-codec.ts'
 import type { DnsRecord } from './dns-message.ts'
 
-/** Below 0 where ours come earlier and lose, 0 where they are the same, above 0 where they win. Both are of one name. */
+/** Negative if our records sort earlier and lose, 0 if they are equal, positive if they win. All records have the same name. */
 export function contestProbe(ours: readonly DnsRecord[], theirs: readonly DnsRecord[]): number {
   const a = sorted(ours)
   const b = sorted(theirs)

@@ -1,18 +1,17 @@
 /**
- * What others have said on a link, for as long as they said that it holds (RFC 6762 §10): bounded, with the times at which a record that is
- * still wanted should be asked for again.
+ * A bounded cache of other hosts' records on a link, each kept for its TTL (RFC 6762 §10). It also tells when a record should be refreshed.
  *
- * A record with the cache-flush bit ends all others of its name and type that are older than a second, and one of TTL 0 ends itself, both
- * a second later, so that several hosts that share a set, or contradict, may still say so.
+ * A record with the cache-flush bit ends all others of its name and type that are older than a second. A record with TTL 0 ends itself.
+ * Both take effect a second later, so that hosts that share the set, or disagree, have time to say so.
  */
 import type { Random } from '../../lib/random.ts'
 import { nameKey, recordKey, type DnsName, type DnsRecord } from './dns-message.ts'
 
 export interface RecordCacheOptions {
   readonly random: Random
-  /** Records in all; beyond it new ones are left out and counted. */
+  /** Limit for all records. Beyond it new ones are dropped and counted. */
   readonly maxRecords: number
-  /** Records are kept for at least so long, whatever they say. */
+  /** Records are kept at least this long, even if their TTL is shorter. */
   readonly minTtlSec: number
 }
 
@@ -25,22 +24,22 @@ interface Entry {
   record: DnsRecord
   receivedAt: number
   expiresAt: number
-  /** How often it was asked for again since it came. */
+  /** How often it has been due for a refresh since it came. */
   refreshes: number
   refreshAt: number
 }
 
-/** Shares of the TTL after which it is asked for again, each with up to 2 % of it more (§5.2). */
+/** The shares of the TTL at which a record is refreshed, each with up to 2 % of jitter (§5.2). */
 const REFRESH_SHARES = [0.8, 0.85, 0.9, 0.95] as const
 const REFRESH_JITTER = 0.02
 const GRACE_MS = 1000
 const MAX_TTL_SEC = 86_400
 
 export class RecordCache {
-  /** Records left out for want of room. */
+  /** Records dropped for lack of room. */
   dropped = 0
   readonly #options: RecordCacheOptions
-  /** By name and type, then by what it says. */
+  /** Keyed by name and type, then by `recordKey`. */
   readonly #sets: Map<string, Map<string, Entry>> = new Map()
   #count = 0
   #sweepAt = Infinity
@@ -66,7 +65,7 @@ export class RecordCache {
     return this.#sets.get(setKey(record.name, record.type))?.has(recordKey(record)) === true
   }
 
-  /** Takes the records of one message; gives those that were not known. */
+  /** Takes the records of one message, and returns the new ones. */
   take(records: readonly DnsRecord[], now: number): DnsRecord[] {
     const added = records.filter((record) => this.#take(record, now))
     for (const { name, type, isFlush } of records) {
@@ -78,7 +77,7 @@ export class RecordCache {
     return added
   }
 
-  /** Ends what is over, and gives what is to be asked for again. */
+  /** Removes expired records. Returns them, and the records that are due for a refresh. */
   sweep(now: number): { readonly ended: readonly DnsRecord[]; readonly stale: readonly DnsRecord[] } {
     const ended: DnsRecord[] = []
     const stale: DnsRecord[] = []

@@ -1,7 +1,7 @@
 /**
  * The records by which a host offers services on a link (RFC 6763 §4, §6, §9), and which of them answer a question.
  *
- *   _services._dns-sd._udp.local  PTR  TYPE.local                  shared: others may say the same
+ *   _services._dns-sd._udp.local  PTR  TYPE.local                  shared: other hosts may have the same
  *   TYPE.local                    PTR  INSTANCE.TYPE.local         shared
  *   INSTANCE.TYPE.local           SRV  HOST.local, port; TXT       unique: this host alone
  *   HOST.local                    A, AAAA                          unique
@@ -23,7 +23,7 @@ export interface OfferedService {
   readonly txt: readonly string[]
 }
 
-/** What a host says on one link. */
+/** A host's offer on one link. */
 export interface Offer {
   /** The first label of the host's name. */
   readonly host: string
@@ -41,7 +41,7 @@ export interface OfferRecords {
   readonly byKey: ReadonlyMap<string, DnsRecord>
 }
 
-/** RFC 6762 §10: of what hangs on the host's name or address, and of the rest. */
+/** RFC 6762 §10: the TTL of records that depend on the host's name or address, and of all others. */
 export const HOST_TTL_SEC = 120
 export const OTHER_TTL_SEC = 4500
 const LOCAL = 'local'
@@ -52,7 +52,7 @@ export function serviceName(type: DnsName): DnsName {
   return [...type, LOCAL]
 }
 
-/** `name`, the `claim`-th of its kind: claim 1 as it is, then `name (2)` or, for hosts, `name-2` (RFC 6762 §9), cut to 63 bytes. */
+/** The label for attempt number `claim`: first `name`, then `name (2)` or, for hosts, `name-2` (RFC 6762 §9). Cut to 63 bytes. */
 export function claimedLabel(name: string, claim: number, isHost: boolean): string {
   const suffix = claim === 1 ? '' : isHost ? `-${claim}` : ` (${claim})`
   let base = name
@@ -100,7 +100,7 @@ export function answersTo(question: DnsQuestion, { shared, unique, names }: Offe
   return names.filter((name) => isSameName(name, question.name)).map((name) => absence(name, unique))
 }
 
-/** Records that who asked for these will ask for next (RFC 6763 §12, RFC 6762 §6.2). */
+/** The records that the asker of these answers will need next (RFC 6763 §12, RFC 6762 §6.2). */
 export function additionalsTo(answers: readonly DnsRecord[], { unique, names }: OfferRecords): DnsRecord[] {
   const added: DnsRecord[] = []
   const add = (name: DnsName, types: readonly number[]): void => {

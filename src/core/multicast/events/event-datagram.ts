@@ -1,11 +1,11 @@
 /**
- * A datagram that carries one event of the gossip layer to all that multicast reaches. docs/specs/06-broadcast.md §11.
+ * A datagram that carries one gossip event to all members that multicast reaches. docs/specs/06-broadcast.md §11.
  *
  *   event  = datagram of `reach/group-datagram.ts` with the magic 0xb8
  *   body   = u48 node, u48 run, u32 sequence, content
  *
- * It goes to the group of the beacons (docs/specs/10-reach.md §1) and is sealed as they are. `node`
- * is the sender's, `run` grows with each of its starts, `sequence` counts its datagrams from 0. What the content is, is not known here.
+ * It goes to the beacons' group (docs/specs/10-reach.md §1) and is sealed like them. `node` is the sender, `run` grows with each of its
+ * starts, and `sequence` counts its datagrams from 0. The content is opaque here.
  */
 import { Reader } from '../../wire/reader.ts'
 import { isWireError, wireError, type WireError } from '../../wire/wire-error.ts'
@@ -16,19 +16,19 @@ export interface EventDatagram {
   readonly node: number
   readonly run: number
   readonly sequence: number
-  /** A view into the datagram where it is not sealed. */
+  /** A view into the datagram, if that is not sealed. */
   readonly content: Uint8Array
 }
 
 const KIND: DatagramKind = { magic: 0xb8, noun: 'an event' }
 const FIXED_BYTES = 16
 
-/** Whether it is one, by its first byte alone. */
+/** Whether a datagram is an event, judging by its first byte alone. */
 export function isEventDatagram(datagram: Uint8Array): boolean {
   return datagram[0] === KIND.magic
 }
 
-/** What a datagram has beside its content. */
+/** The bytes of a datagram beyond its content. */
 export function eventOverheadBytes(cipher: BeaconCipher): number {
   return GROUP_HEADER_BYTES + FIXED_BYTES + cipher.overheadBytes
 }
@@ -42,7 +42,7 @@ export function encodeEventDatagram({ node, run, sequence, content }: EventDatag
   return sealDatagram(KIND, cluster, body.finish(), cipher)
 }
 
-/** What a datagram says. `ignore` for what is not of this cluster; never throws. */
+/** Decodes an event datagram. One of another cluster gives `ignore`. Never throws. */
 export function decodeEventDatagram(datagram: Uint8Array, cluster: number, cipher: BeaconCipher): EventDatagram | WireError {
   const body = openDatagram(KIND, datagram, cluster, cipher)
   if (isWireError(body)) return body

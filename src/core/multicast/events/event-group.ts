@@ -1,8 +1,8 @@
 /**
- * Events of the gossip layer in the group of the beacons: on which links an event has to go to reach how many members, what a datagram is
- * made of, and which of those that come are new. docs/specs/06-broadcast.md §11.
+ * Sends gossip events through the beacons' group. It chooses the links on which an event goes out, builds the datagram, and drops
+ * duplicates among those that arrive. docs/specs/06-broadcast.md §11.
  *
- * Not here: sockets, who gets an event by multicast at all, and what becomes of those that do not (`core/gossip/broadcast`).
+ * It has no sockets. `core/gossip/broadcast` decides which members get an event by multicast, and serves the others.
  */
 import { isWireError } from '../../wire/wire-error.ts'
 import { clusterHash, type BeaconCipher } from '../reach/group-datagram.ts'
@@ -14,7 +14,7 @@ import { decodeEventDatagram, encodeEventDatagram, eventOverheadBytes } from './
 export interface EventGroupOptions {
   /** This node's name. */
   readonly name: string
-  /** Its cluster's name: events of others are dropped unread. */
+  /** Its cluster's name. Events of other clusters are dropped unread. */
   readonly cluster: string
   /** Grows with each start of the node: the time in ms. */
   readonly run: number
@@ -23,29 +23,29 @@ export interface EventGroupOptions {
 }
 
 export interface EventGroupLimits {
-  /** Nodes of which it is remembered what came; of more, the one that was silent for the longest is forgotten. */
+  /** Limit for the senders whose sequences are remembered. Beyond it, the one that has been silent longest is forgotten. */
   readonly maxSenders: number
-  /** Members that get no larger datagrams than this do not count as reached: one small port is not to make all events small. */
+  /** A member that only gets datagrams smaller than this does not count as reached. One small port must not make all events small. */
   readonly minBytes: number
-  /** Members that lose a larger share of datagrams do not count as reached: the tree is surer. */
+  /** A member that loses more than this share does not count as reached. The tree is more reliable for it. */
   readonly maxLossShare: number
-  /** Members that a further link has to reach to be worth a further datagram. */
+  /** A link is used only if it reaches at least this many more members. */
   readonly minMembersPerLink: number
 }
 
 export const EVENT_GROUP_LIMITS: EventGroupLimits = { maxSenders: 4096, minBytes: 1200, maxLossShare: 0.5, minMembersPerLink: 2 }
 
-/** Whom events reach, and up to which size. */
+/** The members that events reach, and up to which size. */
 export interface ReachedMembers {
   readonly names: ReadonlySet<string>
-  /** Of an event's content, bytes; 0 where nobody is reached. */
+  /** The largest content of an event, bytes; 0 if no member is reached. */
   readonly maxBytes: number
 }
 
 export interface EventGroupCounters {
-  /** Datagrams that no key of this cluster has sealed, or that were none. */
+  /** Datagrams that were malformed or not sealed by a key of this cluster. */
   unreadable: number
-  /** Datagrams that came before, on another link or because somebody sent them again; or that are too old to tell. */
+  /** Datagrams that came before, on another link or as a replay, or that are too old to tell. */
   repeated: number
 }
 
@@ -77,7 +77,7 @@ export class EventGroup {
     return this.#links
   }
 
-  /** Chooses links by the table of reachability: as few as reach all, those that reach most first. */
+  /** Chooses links from the reach table, greedily: always the link that reaches the most remaining members. */
   follow(table: readonly ReachEntry[]): ReachedMembers {
     const { minBytes, maxLossShare, minMembersPerLink } = this.#limits
     const open = new Map<string, Map<string, number>>()
@@ -107,7 +107,7 @@ export class EventGroup {
     return { names, maxBytes: names.size === 0 ? 0 : datagramBytes - eventOverheadBytes(this.#options.cipher) }
   }
 
-  /** The datagram of an event of this node's own, the same for all links. */
+  /** The datagram for one of this node's events. It is the same for all links. */
   seal(content: Uint8Array): Uint8Array {
     const { run, cipher } = this.#options
     const sequence = this.#sequence
@@ -115,7 +115,7 @@ export class EventGroup {
     return encodeEventDatagram({ node: this.#node, run, sequence, content }, this.#cluster, cipher)
   }
 
-  /** The content of a datagram; undefined where it is not new, not readable, or this node's own. */
+  /** The content of a datagram; undefined if it is a duplicate, unreadable, or this node's own. */
   open(datagram: Uint8Array): Uint8Array | undefined {
     const event = decodeEventDatagram(datagram, this.#cluster, this.#options.cipher)
     if (isWireError(event)) {

@@ -1,18 +1,21 @@
 /**
- * The field that the erasure code computes in, and its matrix (docs/specs/08-multicast-content.md §5). Not the code itself.
+ * The field and the matrix of the erasure code (docs/specs/08-multicast-content.md §5). The kernels implement the code itself.
  *
- * GF(2⁸) with the polynomial x⁸ + x⁴ + x³ + x² + 1; adding is exclusive-or. Parity row r weighs source symbol c by
- * (255 + c) / ((255 − r) + c), with these numbers taken as elements of the field. That is Cauchy's matrix of x = 255 − r and y = c, each
- * column multiplied by what makes row 0 all ones. All x and y of one block differ as long as it has no more than 256 symbols, so that each
- * square part of a Cauchy matrix has an inverse, and a factor of a column changes nothing about that: any k of a block's symbols
- * give all of it. Unlike a Vandermonde matrix made systematic, an entry doesn't depend on k, the inverse of a part has a
- * formula, and one parity symbol, which is what is asked for most, is a plain sum.
+ * The field is GF(2⁸) with the polynomial x⁸ + x⁴ + x³ + x² + 1, and addition is XOR. Parity row r weighs source symbol c by (255 + c) /
+ * ((255 − r) + c), with these numbers taken as elements of the field. That is the Cauchy matrix of x = 255 − r and y = c, with each column
+ * scaled so that row 0 is all ones.
+ *
+ * All x and y of a block differ as long as it has at most 256 symbols. Every square submatrix of a Cauchy matrix is then invertible, and
+ * scaling a column does not change that. So any k of a block's symbols restore it.
+ *
+ * This has three advantages over a Vandermonde matrix made systematic. An entry does not depend on k. The inverse of a submatrix has a
+ * formula. And the first parity symbol, which is requested most often, is a plain sum.
  */
 import { MAX_SYMBOLS } from '../symbol-set.ts'
 import { assert } from '../../lib/assert.ts'
 
 const POLYNOMIAL = 0x11d
-/** Powers of 2, twice over, so that a sum of two logarithms needs no remainder. */
+/** The powers of 2, twice over, so that a sum of two logarithms needs no modulo. */
 const EXP: Uint8Array = new Uint8Array(512)
 const LOG: Uint8Array = new Uint8Array(256)
 
@@ -27,7 +30,7 @@ export function multiply(a: number, b: number): number {
   return a === 0 || b === 0 ? 0 : (EXP[(LOG[a] as number) + (LOG[b] as number)] as number)
 }
 
-/** What parity row `row` weighs source symbol `column` by; `row + column` < 255, as it is in any block. */
+/** The weight of source symbol `column` in parity row `row`. `row + column` < 255, as in any block. */
 export function parityCoefficient(row: number, column: number): number {
   const x = 255 - row
   assert(row >= 0 && column >= 0 && x > column, 'a place in the parity matrix')
@@ -35,10 +38,10 @@ export function parityCoefficient(row: number, column: number): number {
 }
 
 /**
- * The inverse of the part of the parity matrix where `rows` meet `columns`, as many of each, all different: entry `c` of row `r`, at
- * `r * rows.length + c`, is what the sum of row `rows[c]` counts for column `columns[r]`.
+ * Inverts the square submatrix of the parity matrix given by distinct `rows` and `columns`. The entry at `r * rows.length + c` is the
+ * weight of the sum of row `rows[c]` in the symbol `columns[r]`.
  *
- * By Cauchy's formula, in logarithms: O(n²).
+ * It uses Cauchy's formula, in logarithms: O(n²).
  */
 export function invertPart(rows: readonly number[], columns: readonly number[]): Uint8Array {
   const n = rows.length
@@ -63,10 +66,7 @@ function logOfRatio(element: number, others: readonly number[], own: readonly nu
   return log % 255
 }
 
-/**
- * Throws unless these are the arguments of `ErasureCode.encode` that its doc asks for. Whoever feeds numbers from the network has checked
- * them before.
- */
+/** Asserts that the arguments of `ErasureCode.encode` are as documented. The caller must check numbers from the network first. */
 export function checkEncode(
   source: Uint8Array,
   k: number,
@@ -80,7 +80,7 @@ export function checkEncode(
   assert(parity.length >= count * symbolBytes, 'room for the parity symbols')
 }
 
-/** Throws unless these are the arguments of `ErasureCode.decode` that its doc asks for. */
+/** Asserts that the arguments of `ErasureCode.decode` are as documented. */
 export function checkDecode(
   source: Uint8Array,
   k: number,

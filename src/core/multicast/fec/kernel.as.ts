@@ -1,21 +1,22 @@
 /**
- * The kernel of the erasure code and the authenticator, in AssemblyScript: the compiler of the project leaves this file alone, and
+ * The kernel of the erasure code and the authenticator, in AssemblyScript. The project's TypeScript build skips this file, and
  * `tools/kernel.ts` compiles it to WebAssembly with SIMD (`kernel-bytes.ts`). `simd-kernel.ts` fills its memory and calls it.
  *
- * A product of a constant and 16 bytes is two look-ups of 16 bytes each in tables of 16 entries, by the low and the high half of each
- * byte: i8x16.swizzle (Plank, Greenan, Miller, "Screaming Fast Galois Field Arithmetic Using Intel SIMD Instructions", FAST 2013). Four
- * rows of sums stay in registers while 32 columns of all symbols go by, so that each byte of the symbols is loaded and split
- * once for four rows, and sums are stored once. Nothing is allocated: who calls lays out the memory.
+ * Multiplying 16 bytes by a constant takes two lookups in tables of 16 entries, one by the low and one by the high half of each byte. Each
+ * lookup is one i8x16.swizzle (Plank, Greenan, Miller, "Screaming Fast Galois Field Arithmetic Using Intel SIMD Instructions", FAST 2013).
+ *
+ * Four rows of sums stay in registers while 32 columns of all symbols go by. So each byte of the symbols is loaded and split once for four
+ * rows, and the sums are stored once. Nothing is allocated: the caller lays out the memory.
  */
 
-/** Where the products lie: for each constant c 16 bytes c · (0 … 15), then 16 bytes c · (0x00, 0x10 … 0xf0). */
+/** The address of the product tables. For each constant c: 16 bytes c · (0 … 15), then 16 bytes c · (0x00, 0x10 … 0xf0). */
 const PRODUCTS: usize = 0
 
 /**
  * Adds four rows of products to four rows of sums: sums[r] += Σ matrix[r][s] · symbols[s].
  *
- * Symbols lie `symbolBytes` apart, rows of the matrix (a byte for each symbol) `matrixBytes`, sums `sumBytes`, which is a multiple of
- * 32. Up to 31 bytes after the last symbol are read; what they give lands in columns that nobody looks at.
+ * The strides are `symbolBytes` for symbols, `matrixBytes` for rows of the matrix (one byte per symbol), and `sumBytes`, a multiple of 32,
+ * for sums. Up to 31 bytes after the last symbol are read. Their products land in unused columns.
  */
 export function addProducts(
   symbols: usize,
@@ -110,7 +111,7 @@ export function sipHash(key: usize, message: usize, length: u32, result: usize):
   let v2 = key0 ^ 0x6c7967656e657261
   let v3 = key1 ^ 0x7465646279746573
   const end = message + <usize>(length & ~7)
-  // The last word: what is left of the message, and its length in the highest byte.
+  // The last word holds the rest of the message, and its length in the highest byte.
   let last = (<u64>length) << 56
   for (let i: u32 = 0; i < (length & 7); i++) last |= (<u64>load<u8>(end + i)) << (8 * i)
   let rounds = 2
@@ -119,7 +120,7 @@ export function sipHash(key: usize, message: usize, length: u32, result: usize):
     if (at < end) word = load<u64>(at)
     else if (at == end) word = last
     else {
-      // After the last word: four rounds that finish.
+      // After the last word come four finalisation rounds.
       v2 ^= 0xff
       rounds = 4
     }

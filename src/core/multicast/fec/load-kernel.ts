@@ -1,6 +1,6 @@
 /**
- * The front door of what is computed for each packet and block of a session: the erasure code and the packets' authenticator, as fast as
- * this engine can (docs/specs/08-multicast-content.md §5, §6).
+ * Loads the fastest kernel that this engine supports. The kernel does a session's work per packet and block: the erasure code and the
+ * packets' authenticator (docs/specs/08-multicast-content.md §5, §6).
  */
 import { instantiateHere, type Instantiate } from '../../lib/web-assembly.ts'
 import type { ErasureCode } from '../session-types.ts'
@@ -8,9 +8,9 @@ import { plainErasureCode } from './plain-kernel.ts'
 import { loadSimdKernel } from './simd-kernel.ts'
 import { plainSipHash } from './siphash.ts'
 
-/** What computes for sessions. It has memory of its own, about 1.2 MiB: one for each thread. */
+/** A session's kernel. It has about 1.2 MiB of memory, and each thread needs its own. */
 export interface Kernel {
-  /** `plain` where the engine has no WebAssembly with SIMD: the same bytes, some ten times slower. */
+  /** `plain` if the engine has no WebAssembly with SIMD. It gives the same bytes, about ten times slower. */
   readonly kind: 'simd' | 'plain'
   readonly code: ErasureCode
   /** SipHash-2-4 of up to 65,536 bytes under a key of 16 bytes: the halves of 64 bits, unsigned. */
@@ -18,9 +18,9 @@ export interface Kernel {
 }
 
 /**
- * Compiles the kernel, some milliseconds; the plain one where that is not possible.
+ * Compiles the SIMD kernel, which takes a few milliseconds. Falls back to the plain one if that fails.
  *
- * @param instantiate gives the exports of a WebAssembly module or throws; a test says with it what an engine lacks
+ * @param instantiate returns the exports of a WebAssembly module, or throws. Tests use it to imitate an engine without SIMD.
  */
 export function loadKernel(instantiate: Instantiate = instantiateHere): Kernel {
   const simd = loadSimdKernel(instantiate)

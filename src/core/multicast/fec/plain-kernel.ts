@@ -1,8 +1,8 @@
 /**
- * The erasure code in plain JavaScript, for where WebAssembly with SIMD is missing (docs/specs/08-multicast-content.md §5).
+ * The erasure code in plain JavaScript, for engines without WebAssembly SIMD (docs/specs/08-multicast-content.md §5).
  *
- * Four rows at a time: the products of the four constants with a byte are one 32-bit word of a table made for each symbol, so that a byte
- * costs one look-up for four rows.
+ * It works on four rows at a time. For each symbol it builds a table whose 32-bit words hold a byte's products with the four constants. So
+ * a byte costs one lookup for four rows.
  */
 import type { ErasureCode } from '../session-types.ts'
 import { checkDecode, checkEncode, invertPart, multiply, parityCoefficient } from './gf256.ts'
@@ -79,7 +79,7 @@ function fillProducts(products: Uint32Array, constant: (row: number) => number):
     let word = 0
     for (let row = 0; row < FUSED; row++) word |= multiply(constant(row), bit) << (8 * row)
     if (word !== 0) isZero = false
-    // Multiplying distributes over adding: a byte's products are those of its highest bit and those of the rest.
+    // Multiplication is distributive: a byte's product is the sum of the products of its highest bit and of the rest.
     for (let rest = 0; rest < bit; rest++) products[bit + rest] = word ^ (products[rest] as number)
   }
   return !isZero

@@ -1,12 +1,15 @@
 /**
- * The erasure code and the authenticator in WebAssembly with SIMD: fills the memory of `kernel.as.ts` and calls it.
+ * The erasure code and the authenticator in WebAssembly with SIMD. This file fills the memory of `kernel.as.ts` and calls it.
  *
- * Symbols are copied into the kernel's memory and sums out of it; that is part of every measured figure. Where a block and its sums
- * are more than the area that is there for them, it goes through in slices: the same columns of all symbols, then the next.
+ * Symbols are copied into the kernel's memory and sums out of it; every measured figure includes that. If a block and its sums do not fit
+ * in the work area, they are processed in slices of columns.
  *
- * The memory, from 0 on: the products of each constant (32 bytes each); the parity matrix, 256 bytes to a row, with three rows of zeros after
- * it; the rows that a decoding uses, without the columns that are missing; the inverse; and the area, which holds symbols and sums, or a key, a
- * message and its hash.
+ * The memory holds, from address 0 on:
+ * - the products of each constant, 32 bytes each;
+ * - the parity matrix, 256 bytes per row, followed by three rows of zeros;
+ * - the rows that a decoding uses, with the missing columns zeroed;
+ * - the inverse;
+ * - the work area, for symbols and sums, or for a key, a message and its hash.
  */
 import { fromHex } from '../../lib/bytes.ts'
 import { assert } from '../../lib/assert.ts'
@@ -17,7 +20,7 @@ import { MAX_SYMBOLS } from '../symbol-set.ts'
 import { KERNEL_HEX } from './kernel-bytes.ts'
 import { SIPHASH_KEY_BYTES } from './siphash.ts'
 
-/** What a compiled kernel gives. */
+/** The exports of the compiled kernel. */
 interface KernelExports {
   readonly memory: { readonly buffer: ArrayBuffer }
   addProducts(
@@ -38,7 +41,7 @@ export interface SimdKernel {
   readonly sipHash: (key: Uint8Array, bytes: Uint8Array) => readonly [high: number, low: number]
 }
 
-/** Rows that the kernel adds to at a time, and columns that it goes forward by. */
+/** The kernel handles this many rows at a time, and advances by this many columns. */
 const FUSED_ROWS = 4
 const COLUMN_BYTES = 32
 const PRODUCT_BYTES = 32
@@ -55,7 +58,7 @@ const PAGE_BYTES = 65536
 export const KERNEL_PAGES = 19
 const AREA_BYTES: number = KERNEL_PAGES * PAGE_BYTES - AREA - COLUMN_BYTES
 
-/** The longest message whose hash the kernel computes, bytes: beyond any datagram. */
+/** The longest message that the kernel hashes, bytes. It exceeds any datagram. */
 export const MAX_HASHED_BYTES = 65536
 
 /** The kernel; undefined where WebAssembly or its SIMD instructions are missing. */
@@ -64,7 +67,7 @@ export function loadSimdKernel(instantiate: Instantiate): SimdKernel | undefined
   try {
     kernel = instantiate(fromHex(KERNEL_HEX) as Uint8Array) as KernelExports
   } catch {
-    // Not compiled: no SIMD here, or no WebAssembly at all. There is no other way to ask, and the plain kernel gives the same bytes.
+    // The engine lacks SIMD or WebAssembly. Trying is the only way to find out, and the plain kernel gives the same bytes.
     return undefined
   }
   const memory = new Uint8Array(kernel.memory.buffer)
@@ -116,7 +119,7 @@ class SimdErasureCode implements ErasureCode {
       const sums = areaAfter(k * bytes)
       this.#memory.fill(0, sums, sums + rows * sumBytes)
       let row = 0
-      // The first row is a plain sum: that is cheaper where it would make one more round of four rows, as a single row does.
+      // Row 0 is a plain sum. Computing it separately pays when that saves a round of four rows, as it does for a single row.
       if (firstParity === 0 && count % FUSED_ROWS === 1) {
         this.#kernel.addSymbols(AREA, bytes, k, sums, sumBytes)
         row = 1
@@ -129,7 +132,7 @@ class SimdErasureCode implements ErasureCode {
     }
   }
 
-  /** Puts what came into the sums, which then lack the missing symbols alone, and those are what the inverse makes of them. */
+  /** Adds the received symbols to the parity, which leaves sums of the missing symbols alone. The inverse matrix then restores them. */
   decode(
     source: Uint8Array,
     k: number,
@@ -163,7 +166,7 @@ class SimdErasureCode implements ErasureCode {
     }
   }
 
-  /** A missing symbol's place holds anything, so its column is 0; so are rows beyond the last. */
+  /** Zeroes the columns of missing symbols, whose places hold garbage, and the rows beyond the last. */
   #fillDecoding(k: number, missing: readonly number[], parityRows: readonly number[]): void {
     const n = missing.length
     const inverse = invertPart(parityRows, missing)
@@ -179,7 +182,7 @@ class SimdErasureCode implements ErasureCode {
     for (let i = 0; i < n; i++) this.#memory.set(inverse.subarray(i * n, (i + 1) * n), INVERSE + i * ROW_BYTES)
   }
 
-  /** Copies columns of `count` symbols in, close together. */
+  /** Copies a slice of columns of `count` symbols into the kernel, without gaps. */
   #load(to: number, source: Uint8Array, count: number, symbolBytes: number, from: number, bytes: number): void {
     if (bytes === symbolBytes) this.#memory.set(source.subarray(0, count * symbolBytes), to)
     else {
@@ -198,9 +201,9 @@ class SimdErasureCode implements ErasureCode {
   }
 }
 
-/** Columns of the symbols that fit the area together, from the first to the last. */
+/** Cuts the columns into slices that fit in the work area. */
 function* slices(symbolBytes: number, symbols: number): Generator<{ readonly from: number; readonly bytes: number }> {
-  // The symbols lie close together, the sums at multiples of 32: up to 31 bytes more for each, and for where they begin.
+  // Symbols are packed, but sums are aligned to 32 bytes. Allow up to 31 more bytes for each sum, and for their start.
   const room = Math.floor(AREA_BYTES / symbols / COLUMN_BYTES - 2) * COLUMN_BYTES
   for (let from = 0; from < symbolBytes; from += room) yield { from, bytes: Math.min(room, symbolBytes - from) }
 }
@@ -213,7 +216,7 @@ function columnBytes(bytes: number): number {
   return Math.ceil(bytes / COLUMN_BYTES) * COLUMN_BYTES
 }
 
-/** Where sums begin after symbols of that many bytes: far enough for what is read beyond the last symbol not to be a sum that is written. */
+/** The address of the sums after `bytes` of symbols. The gap keeps reads past the last symbol away from the sums being written. */
 function areaAfter(bytes: number): number {
   return AREA + columnBytes(bytes) + COLUMN_BYTES
 }

@@ -1,6 +1,6 @@
 /**
- * SipHash-2-4 with 64 bits of result (Aumasson, Bernstein, "SipHash: a fast short-input PRF", 2012) in plain JavaScript: each 64-bit word
- * is two halves. What it authenticates is in docs/specs/08-multicast-content.md §6.
+ * SipHash-2-4 with a 64-bit result (Aumasson, Bernstein, "SipHash: a fast short-input PRF", 2012), in plain JavaScript. Each 64-bit word is
+ * held as two halves. docs/specs/08-multicast-content.md §6 says which bytes it authenticates.
  */
 import { assert } from '../../lib/assert.ts'
 
@@ -18,7 +18,7 @@ export function plainSipHash(key: Uint8Array, bytes: Uint8Array): readonly [high
   let l3 = wordAt(key, 8) ^ 0x79746573
   let h3 = wordAt(key, 12) ^ 0x74656462
   const end = bytes.length & ~7
-  // The last word: what is left, and the length in the highest byte.
+  // The last word holds the remaining bytes, and the length in the highest byte.
   const last = new Uint8Array(8)
   last.set(bytes.subarray(end))
   last[7] = bytes.length
@@ -72,7 +72,7 @@ function wordAt(bytes: Uint8Array, at: number): number {
   return (bytes[at] as number) | ((bytes[at + 1] as number) << 8) | ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24)
 }
 
-/** 1 if adding something to `before` went over 32 bits and gave `sum`. */
+/** The carry of a 32-bit addition to `before` that gave `sum`. */
 function carryOf(before: number, sum: number): number {
   return sum >>> 0 < before >>> 0 ? 1 : 0
 }

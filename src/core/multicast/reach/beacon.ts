@@ -1,6 +1,6 @@
 /**
- * A beacon: what one node sends on one link so that others know whether, how well and how large its datagrams arrive, and what it hears of
- * them. docs/specs/10-reach.md §2.
+ * The reach beacon. A node sends it on a link so that others learn whether its datagrams arrive, with how much loss, and up to which size.
+ * It also reports how the node hears the others. docs/specs/10-reach.md §2.
  *
  *   beacon  = datagram of `group-datagram.ts` with the magic 0xb7
  *   body    = u8 size, u8 flags, u48 node, u48 run, u32 sequence,
@@ -8,34 +8,36 @@
  *             varint count, count × report, zeros
  *   report  = u48 node, u16 bytes, u8 quality
  *
- * `size` counts the sizes that are sent to groups, from 0, the smallest; 255 is a broadcast, 254 a datagram to one node. Each has sequence
- * numbers of its own. Intervals are in units of 100 ms. `quality` is 128 for an arriving broadcast plus the share of lost datagrams in
- * hundredths. Zeros fill the datagram up to its size, which the receiver takes from the datagram itself.
+ * - `size` is the index of the size sent to the group, with 0 for the smallest. 255 marks a broadcast, and 254 a datagram to one node. Each
+ *   has its own sequence numbers.
+ * - Intervals are in units of 100 ms.
+ * - `quality` is the share of lost datagrams in hundredths, plus 128 if broadcasts arrive.
+ * - Zeros pad the datagram to its size, which the receiver takes from the datagram's length.
  */
 import { Reader } from '../../wire/reader.ts'
 import { isWireError, wireError, type WireError } from '../../wire/wire-error.ts'
 import { Writer } from '../../wire/writer.ts'
 import { GROUP_HEADER_BYTES, openDatagram, sealDatagram, type BeaconCipher, type DatagramKind } from './group-datagram.ts'
 
-/** What a node hears of another one on a link. */
+/** How one node hears another on a link. */
 export interface PeerReport {
   readonly node: number
   /** Payload of the largest datagram to the group that arrives; 0 is none. */
   readonly multicastBytes: number
   readonly isBroadcastHeard: boolean
-  /** Of the datagrams to the group, 0 to 1. */
+  /** The share of datagrams to the group that are lost, 0 to 1. */
   readonly lossShare: number
 }
 
-/** All of a beacon but its reports. */
+/** A beacon without its reports. */
 export interface BeaconHead {
-  /** Index of its size; `BROADCAST_SIZE`, `DIRECT_SIZE`. */
+  /** The index of its size, or `BROADCAST_SIZE` or `DIRECT_SIZE`. */
   readonly size: number
-  /** It beats fast, so that silence means something soon. */
+  /** The sender beats fast, so its silence is noticed soon. */
   readonly isFast: boolean
-  /** It hears no multicast on this link, though it did or should. */
+  /** The sender hears no multicast on this link, though it did or should. */
   readonly isDeaf: boolean
-  /** It wants to know soon who hears it. */
+  /** The sender wants to know soon which nodes hear it. */
   readonly wantsReports: boolean
   readonly node: number
   /** Grows with each start of the node, 48 bits. */
@@ -43,9 +45,9 @@ export interface BeaconHead {
   readonly sequence: number
   readonly smallIntervalMs: number
   readonly largeIntervalMs: number
-  /** Nodes that it hears on the link. */
+  /** The number of nodes that the sender hears on the link. */
   readonly peers: number
-  /** Payload of the largest datagrams that it sends to the group. */
+  /** Payload of the largest datagram that the sender sends to the group. */
   readonly maxBytes: number
 }
 
@@ -53,7 +55,7 @@ export interface Beacon extends BeaconHead {
   readonly reports: readonly PeerReport[]
 }
 
-/** A beacon that came. Its reports stay bytes, since a receiver needs only the one about itself. */
+/** A received beacon. Its reports stay encoded, because a receiver needs only the one about itself. */
 export interface HeardBeacon {
   readonly head: BeaconHead
   /** A view of the datagram, for `findReport` and `decodeReports`. */
@@ -74,14 +76,14 @@ const FLAG_WANTS_REPORTS = 4
 const QUALITY_BROADCAST = 128
 const MAX_VALUE = 0xffff
 
-/** How many reports fit a beacon of so many bytes. */
+/** How many reports fit in a beacon of this size. */
 export function reportRoom(datagramBytes: number, cipher: BeaconCipher): number {
   // Two bytes of the count are enough for 16,383.
   const room = datagramBytes - GROUP_HEADER_BYTES - FIXED_BYTES - 2 - cipher.overheadBytes
   return Math.max(0, Math.floor(room / REPORT_BYTES))
 }
 
-/** The datagram, of exactly `datagramBytes` where the reports leave room, and never more than that for reports that fit. */
+/** Encodes a beacon, padded to exactly `datagramBytes`. It is longer only if it has more reports than fit. */
 export function encodeBeacon(beacon: Beacon, cluster: number, datagramBytes: number, cipher: BeaconCipher): Uint8Array {
   const body = new Writer(datagramBytes)
   body.u8(beacon.size)
@@ -104,7 +106,7 @@ export function encodeBeacon(beacon: Beacon, cluster: number, datagramBytes: num
   return sealDatagram(KIND, cluster, body.finish(), cipher)
 }
 
-/** What a datagram says. `ignore` for what is not of this cluster; never throws. */
+/** Decodes a beacon. One of another cluster gives `ignore`. Never throws. */
 export function decodeBeacon(datagram: Uint8Array, cluster: number, cipher: BeaconCipher): HeardBeacon | WireError {
   const body = openDatagram(KIND, datagram, cluster, cipher)
   if (isWireError(body)) return body

@@ -1,18 +1,18 @@
-/** How many nodes a link has, as far as one of them hears, and which of them beat fast. docs/specs/10-reach.md §3. */
+/** Counts the nodes of a link as one node hears them, and finds those that should beat fast. docs/specs/10-reach.md §3. */
 import type { HeardPeer } from './heard-peer.ts'
 
 export interface Census {
-  /** Nodes that are heard, by whichever path. */
+  /** Nodes that are heard, by any path. */
   readonly count: number
-  /** The most that one of them says to hear. */
+  /** The highest count of peers that any of them reports. */
   readonly told: number
-  /** Of those with the lowest hashes, how many are lower than this node. */
+  /** How many of the nodes with the lowest hashes are lower than this node. */
   readonly lower: number
-  /** The last of those that should beat fast, this node left out; Infinity where all should. */
+  /** The highest hash among the other nodes that should beat fast; Infinity if all should. */
   readonly highestBeater: number
 }
 
-/** Counts those that were heard lately; goes over all of them once. */
+/** Counts the peers that were heard recently, in one pass. */
 export function takeCensus(peers: Iterable<HeardPeer>, node: number, fastNodes: number, now: number): Census {
   let count = 0
   let told = 0

@@ -1,11 +1,11 @@
 /**
- * To which single nodes of a link a report goes, and when: scattered, so that many who tell one node do not do so at once, and no more than
- * so many a second.
+ * Schedules reports to single nodes of a link. They are spread at random, so that many nodes do not report to one at the same time, and
+ * their rate is limited.
  */
 import type { Random } from '../../lib/random.ts'
 import { TokenBucket } from '../token-bucket.ts'
 
-/** How much a report waits for each node of the link. */
+/** Reports are spread over this long per node of the link, ms. */
 const SPREAD_MS = 5
 const MAX_SPREAD_MS = 5000
 
@@ -33,7 +33,7 @@ export class DirectReports {
     return now - (this.#toldAt.get(node) ?? -Infinity)
   }
 
-  /** A node is to be told, on a link of so many. */
+  /** Schedules a report to a node, on a link with `population` nodes. */
   schedule(node: number, population: number, now: number): void {
     if (this.#due.has(node)) return
     const at = now + this.#random.float() * Math.min(MAX_SPREAD_MS, SPREAD_MS * (population + 1))
@@ -46,7 +46,7 @@ export class DirectReports {
     this.#toldAt.delete(node)
   }
 
-  /** Those that are to be told now. */
+  /** Takes the nodes whose reports are due now. */
   takeDue(now: number): number[] {
     const taken: number[] = []
     this.#nextAt = Infinity
@@ -57,7 +57,8 @@ export class DirectReports {
         this.#toldAt.set(node, now)
         taken.push(node)
       } else {
-        // Not `nextAt` of the bucket: at that moment rounding may leave a hair less than a token, and the clock has to move on for more.
+        // Do not use the bucket's `nextAt`. Rounding may leave slightly less than a token at that moment, and the clock must advance to get
+        // more.
         this.#nextAt = Math.min(this.#nextAt, now + 1000 / this.#perSec)
       }
     }

@@ -1,9 +1,9 @@
 /**
- * What all datagrams to the group of the beacons have in common: who they are for, and their seal. docs/specs/10-reach.md §2, §6.
+ * The envelope of all datagrams to the beacons' group: their kind, their cluster and their seal. docs/specs/10-reach.md §2, §6.
  *
  *   datagram = u8 magic, u8 version = 1, u32 cluster, sealed body          cluster: hash of the cluster's name
  *
- * Without a key the body is as it is; with one it is what the sealing function makes of it, with the first six bytes as associated data.
+ * Without a key the body is plain. With a key it is sealed, with the first six bytes as associated data.
  */
 import { concatBytes } from '../../lib/bytes.ts'
 import { hashUnits } from '../../lib/text-hash.ts'
@@ -11,19 +11,19 @@ import { Reader } from '../../wire/reader.ts'
 import { wireError, type WireError } from '../../wire/wire-error.ts'
 import { Writer } from '../../wire/writer.ts'
 
-/** Seals what goes on the wire, or leaves it as it is. */
+/** Seals and opens the bodies of datagrams. Without a key it changes nothing. */
 export interface BeaconCipher {
   /** Bytes that sealing adds. */
   readonly overheadBytes: number
   seal(body: Uint8Array, header: Uint8Array): Uint8Array
-  /** Undefined where no key of this cluster has sealed it. */
+  /** Undefined if no key of this cluster sealed it. */
   open(sealed: Uint8Array, header: Uint8Array): Uint8Array | undefined
 }
 
 /** For clusters without a key. */
 export const PLAIN_BEACONS: BeaconCipher = { overheadBytes: 0, seal: (body) => body, open: (sealed) => sealed }
 
-/** A kind of datagram: its first byte, and what it is called where it is refused. */
+/** A kind of datagram: its first byte, and its name in error messages. */
 export interface DatagramKind {
   readonly magic: number
   readonly noun: string
@@ -34,7 +34,7 @@ export const GROUP_HEADER_BYTES = 6
 
 const VERSION = 1
 
-/** A cluster in datagrams: 32 bits of its name. */
+/** A cluster's id in datagrams: a 32-bit hash of its name. */
 export function clusterHash(name: string): number {
   return hashUnits(`polycast ${name}`)
 }
@@ -49,7 +49,7 @@ export function sealDatagram(kind: DatagramKind, cluster: number, body: Uint8Arr
   return concatBytes([header, cipher.seal(body, header)])
 }
 
-/** The body of a datagram, maybe a view of it. `ignore` for what is not of this kind and cluster; never throws. */
+/** The body of a datagram, possibly as a view. One of another kind or cluster gives `ignore`. Never throws. */
 export function openDatagram(kind: DatagramKind, datagram: Uint8Array, cluster: number, cipher: BeaconCipher): Uint8Array | WireError {
   const { magic, noun } = kind
   const header = datagram.subarray(0, GROUP_HEADER_BYTES)

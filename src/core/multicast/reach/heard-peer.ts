@@ -1,23 +1,23 @@
 /**
- * One node as it is heard on one link: which sizes of datagrams arrive, how many are lost, and what it says that it hears of this node.
- * Decides when silence means something; docs/specs/10-reach.md §4.
+ * One node as it is heard on one link: which sizes of its datagrams arrive, how many are lost, and how it reports hearing this node. It
+ * also decides when the node's silence is significant. docs/specs/10-reach.md §4.
  */
 import { BROADCAST_SIZE, DIRECT_SIZE, type BeaconHead, type PeerReport } from './beacon.ts'
 import type { ReachPath } from './reach-types.ts'
 import type { ReportLog } from './report-log.ts'
 import { SequenceWindow } from './sequence-window.ts'
 
-/** Sizes to the group that a node may have; more is not honest. */
+/** Limit for the sizes that a node sends to the group. No correct node has more. */
 const MAX_SIZES = 8
-/** An arriving datagram is missed by chance as often as this before its size counts as one that does not arrive. */
+/** A size counts as not arriving once random loss would explain its silence with a chance of only 0.1 %. */
 const CHANCE = Math.log(0.001)
 const MIN_MISSES = 3
 const MAX_MISSES = 10
-/** What a node said holds for so many of its rounds, and for so long at the least. */
+/** A node's reports stay valid for this many of its rounds, but at least for the minimum. */
 const REPORT_ROUNDS = 3.5
 const MIN_REPORT_MS = 3000
 
-/** Silence of a start of a node after which an earlier one is believed. */
+/** An earlier run of a node is accepted once the later run has been silent for this long. */
 const OLD_RUN_MS = 30_000
 
 interface HeardSize {
@@ -29,23 +29,23 @@ interface HeardSize {
 
 export class HeardPeer {
   readonly node: number
-  /** Its last beacon, by whichever path. */
+  /** Its last beacon, by any path. */
   beacon: BeaconHead
   from: string
   heardAt: number
-  /** When multicast of it came last; −Infinity for never. */
+  /** When its multicast last came; −Infinity for never. */
   multicastAt: number = -Infinity
-  /** What it hears of this node; undefined before it said so. */
+  /** How it hears this node; undefined until it has reported that. */
   report: PeerReport | undefined
-  /** Its last reports about all; undefined where none are kept. */
+  /** Its latest reports about all nodes; undefined if they are not kept. */
   reports: ReportLog | undefined
-  /** What was told of it last, as one number, to see whether that is still so; undefined before anything was. */
+  /** How this node last reported hearing it, as one number for detecting changes; undefined before the first report. */
   told: number | undefined
-  /** What the table said of it last, likewise. */
+  /** Its last entry in the table, likewise as one number. */
   shown: number | undefined
-  /** Share of its datagrams to the group that do not arrive, of the smallest ones, which are the most. */
+  /** The share of its datagrams to the group that are lost. It is measured on the smallest ones, which are the most frequent. */
   lossShare = 0
-  /** Intervals that a size may be silent for: as many as loss by chance explains. */
+  /** The number of intervals that a size may be silent: as many as random loss explains. */
   #silentIntervals = silentIntervals(0)
   readonly #sizes: Map<number, HeardSize> = new Map()
 
@@ -56,7 +56,7 @@ export class HeardPeer {
     this.heardAt = now
   }
 
-  /** Takes a beacon in; false where it is a repeated one, of an earlier start of its node, or came by a way that its size does not go. */
+  /** Takes a beacon. Returns false if it is a repeat, is from an earlier run, or came by the wrong path for its size. */
   accept(beacon: BeaconHead, path: ReachPath, from: string, datagramBytes: number, silenceMs: number, now: number): boolean {
     const { size } = beacon
     const belongsTo = size === BROADCAST_SIZE ? 'broadcast' : size === DIRECT_SIZE ? 'direct' : 'group'
@@ -86,7 +86,10 @@ export class HeardPeer {
     this.#silentIntervals = silentIntervals(share)
   }
 
-  /** Whether it is of an earlier start. A node whose clock was set back, so that its new start looks like an earlier one, is let in once the other is silent. */
+  /**
+   * Whether a beacon is from an earlier run. After a node's clock is set back, its new run looks like an earlier one, and is accepted once
+   * the old run is silent.
+   */
   #isBefore(beacon: BeaconHead, now: number): boolean {
     return beacon.run < this.beacon.run && now - this.heardAt < OLD_RUN_MS
   }
@@ -111,23 +114,23 @@ export class HeardPeer {
     return Math.max(silenceMs, this.#silentIntervals * intervalMs)
   }
 
-  /** Whether it was heard, by whichever path, as lately as its interval lets expect. */
+  /** Whether it was heard, by any path, as recently as its interval suggests. */
   isFresh(now: number): boolean {
     return now - this.heardAt <= Math.max(MIN_REPORT_MS, REPORT_ROUNDS * this.beacon.largeIntervalMs)
   }
 
-  /** The time in which nothing could be heard of anybody does not count. */
+  /** Discounts a time in which this node could hear no peer at all. */
   forgiveSilence(ms: number, now: number): void {
     for (const heard of this.#sizes.values()) heard.at = Math.min(now, heard.at + ms)
     this.multicastAt = Math.min(now, this.multicastAt + ms)
   }
 
-  /** What did not come until now was not lost by chance. */
+  /** Keeps the datagrams missed until now from counting as random loss. */
   forgiveGaps(): void {
     for (const [size, { window }] of this.#sizes) if (size < MAX_SIZES) window.forgiveGap()
   }
 
-  /** What this node says of it. */
+  /** This node's report about the peer. */
   reportOf(now: number, silenceMs: number, isDeaf: boolean): PeerReport {
     return {
       node: this.node,

@@ -1,12 +1,16 @@
 /**
- * Reachability on one link: beats, listens, and tells who is heard. docs/specs/10-reach.md §3 to §5.
+ * The reach protocol on one link. It finds out which nodes hear each other's multicast and broadcast. docs/specs/10-reach.md §3 to §5.
  *
- * The few nodes of the link with the lowest hashes beat fast, so that everybody notices within seconds when nothing comes any more; all
- * others beat the slower the more they are. What each hears it tells in its beacons, what has changed first; those that beat fast, and
- * those that ask for it, are told directly as well.
+ * Every node sends rounds of beacons: one of each size to the group, and one as a broadcast. A receiver notes the largest size that arrives
+ * from each peer, and the loss. It reports this in its own beacons, changes first. So each node learns which peers it reaches. Nodes that
+ * beat fast or ask for reports also get them by unicast.
  *
- * All keep to one beat. Those that beat fast do so together, and rounds and looks at the peers wait for that moment. A node is then woken
- * once for all of it, and waking costs an idle node more than the work does.
+ * The few nodes with the lowest hashes beat fast: they send a small beacon at short intervals. So every node notices within seconds when
+ * multicast stops arriving. It then leaves and rejoins the group, and counts the path as blocked if that does not help. All other nodes
+ * send less often the more of them there are.
+ *
+ * All nodes keep to one beat. The fast nodes send together, and rounds and checks of the peers wait for that moment. A node is then woken
+ * once for all of it. Waking costs an idle node more than the work does.
  */
 import type { Random } from '../../lib/random.ts'
 import {
@@ -34,7 +38,7 @@ import {
 } from './reach-types.ts'
 import { ReportLog } from './report-log.ts'
 
-/** What all links of a node share. */
+/** The context that all links of a node share. */
 export interface LinkContext {
   readonly node: number
   readonly run: number
@@ -44,38 +48,38 @@ export interface LinkContext {
   readonly times: ReachTimes
   readonly random: Random
   readonly emit: (output: ReachOutput) => void
-  /** Whether it is another member that is alive. */
+  /** Whether a node is another live member. */
   readonly isMember: (node: number) => boolean
   readonly memberCount: () => number
 }
 
-/** Payloads of datagrams to the group, as far as the link takes them; the largest one is what the link takes. */
+/** Payload sizes of datagrams to the group, as far as the link allows. The link's own maximum is added as the largest. */
 const SIZES: readonly number[] = [200, 1200]
-/** Times that a change is told before it has to wait for its turn. */
+/** A change is reported this many times before it waits for its normal turn. */
 const REPEATS = 3
 const MIN_GAP_MS = 150
-/** Nodes of a link up to which each change is told at once. */
+/** On links with up to this many nodes, each change is reported at once. */
 const MAX_EAGER_NODES = 50
-/** Between two looks at all peers while multicast does not come. */
+/** Time between two sweeps while multicast does not arrive. */
 const SWEEP_MS = 200
 const LARGE_SWEEP_MS = 500
-/** While it comes, they are looked at with each beat. Without a beat the look comes after so long; in a calm, or alone, after the second time. */
+/** While multicast arrives, each beat brings a sweep. These are the longest waits without a beat: normally, and when calm or alone. */
 const MAX_SWEEP_MS = 1000
 const MAX_CALM_SWEEP_MS = 2500
-/** A look at all peers that is later than this means that the process did not get to run. */
+/** A sweep that is later than this means that the process was stalled. */
 const HELD_UP_MS = 500
-/** Single peers are looked at less often the more there are, ms: their rounds are that much longer, too. */
+/** The more peers there are, the less often each is checked, ms. Their rounds are longer in the same proportion. */
 const LOOK_MS_PER_PEER = 40
 const MAX_LOOK_MS = 2000
 const MANY_PEERS = 100
-/** Who asks again for reports within this time gets one for both. */
+/** A node that asks for reports again within this time gets no second one. */
 const DIRECT_AGAIN_MS = 3000
 const JITTER = 0.1
-/** Small beacons of those that beat fast that must come in a row for a link to count as losing nothing. At 5 % loss, one run in 27 is so long. */
+/** A link counts as lossless after this many fast beacons in a row have arrived. At 5 % loss, one run in 27 is this long. */
 const LOSSLESS_BEATS = 64
-/** Peers that one look examines for whether they hear this node. */
+/** How many peers one sweep checks for whether they hear this node. */
 const EARS_PER_SWEEP = 20
-/** Reports of a peer that are kept for each node of the matrix: small beacons repeat some before all had their turn. */
+/** A peer's reports kept per node of the matrix. Small beacons repeat some reports before all have had their turn. */
 const REPORTS_PER_NODE = 3
 
 export class LinkMachine {
@@ -91,9 +95,9 @@ export class LinkMachine {
   readonly #startedAt: number
   readonly #sequences: Map<number, number> = new Map()
   #joinedAt: number
-  /** Multicast of anybody. */
+  /** When multicast last came from any peer. */
   #multicastAt = -Infinity
-  /** Anything of anybody. */
+  /** When any peer was last heard, by any path. */
   #heardAt = -Infinity
   #firstOtherwiseAt = Infinity
   #attempts = 0
@@ -104,11 +108,11 @@ export class LinkMachine {
   #lastRoundAt = -Infinity
   #ring: number[] = []
   #cursor = 0
-  /** What is to be told soon, and how often still. */
+  /** The nodes whose changes are to be reported soon, with the number of repeats left. */
   readonly #changes: Map<number, number> = new Map()
   readonly #direct: DirectReports
   #muteCursor = 0
-  /** Small beacons of those that beat fast since the last one that was missed. */
+  /** The fast nodes' small beacons received since the last missed one. */
   #wholeBeats = 0
   readonly #deadlines: Record<'round' | 'small' | 'early' | 'earlyBroadcast' | 'rejoin' | 'sweep', number>
 
@@ -117,7 +121,7 @@ export class LinkMachine {
     this.#context = context
     const { times, limits, random } = context
     const largest = Math.min(MAX_BEACON_BYTES, link.maxBytes)
-    // What Ethernet takes without large frames is a size of its own, since that is where links differ.
+    // Ethernet's standard payload is a size of its own, because that is where links differ.
     const ethernet = link.family === 4 ? 1472 : 1452
     this.#sizes = [...new Set([...SIZES, ethernet, largest])].filter((bytes) => bytes <= largest).toSorted((a, b) => a - b)
     this.stateAt = now
@@ -148,12 +152,14 @@ export class LinkMachine {
     return this.#pace.isFast
   }
 
-  /** Whether multicast does not come, though it did or should. */
+  /** Whether multicast does not arrive, though it did or should. */
   get isDeaf(): boolean {
     return this.state === 'rejoining' || this.state === 'blocked'
   }
 
-  /** Whether multicast to this node has lost nothing of late. The shares in reports would not do: those of slow nodes stay for minutes. */
+  /**
+   * Whether multicast to this node has lost nothing recently. The peers' loss shares are no use here: for slow nodes they last for minutes.
+   */
   get isLossless(): boolean {
     return this.#wholeBeats >= LOSSLESS_BEATS
   }
@@ -163,14 +169,14 @@ export class LinkMachine {
     return Math.min(round, small, early, earlyBroadcast, rejoin, sweep, this.#direct.nextDeadline())
   }
 
-  /** Beats fast for a while and asks who hears it. */
+  /** Beats fast for a while, and asks the peers for reports. */
   wanted(now: number): void {
     this.#pace.wanted(now)
     this.#lastLookAt = -Infinity
     if (this.link.isSending && now - this.#lastRoundAt > MIN_GAP_MS) this.#deadlines.round = now
   }
 
-  // ---- what comes ----
+  // ---- receiving ----
 
   handleBeacon({ head: beacon, reportBytes }: HeardBeacon, path: ReachPath, from: string, datagramBytes: number, now: number): void {
     const { times } = this.#context
@@ -185,7 +191,7 @@ export class LinkMachine {
       return
     }
     if (isNew) this.#add(peer, now)
-    // Who asks, or hears nothing any more, waits for beacons.
+    // A peer that asks for reports, or has gone deaf, is waiting for beacons.
     if (beacon.wantsReports || beacon.isDeaf !== wasDeaf) this.#changed(now)
     this.#heardAt = now
     if (path === 'group') this.#multicastCame(now)
@@ -197,7 +203,7 @@ export class LinkMachine {
       this.#countBeat(peer.lossShare <= lostBefore)
       this.beat(now)
     }
-    // An answer is never longer than the question.
+    // An answer must never be longer than its question.
     if (datagramBytes < this.#sizes[0]!) return
     const wasTold = this.#direct.toldAgoMs(peer.node, now) < DIRECT_AGAIN_MS
     if ((beacon.wantsReports && !wasTold) || (isNew && this.#isBeater(peer) && path !== 'direct')) this.#tellDirectly(peer.node, now)
@@ -215,7 +221,7 @@ export class LinkMachine {
     return this.#deadlines.small <= now
   }
 
-  /** A node that beats fast has just done so. Everything that is nearer to this beat than to the next one is done now. */
+  /** A fast node has just sent its beacon. Do now all work that is nearer to this beat than to the next. */
   beat(now: number): void {
     const { beatMs } = this.#pace
     if (now - this.#lastSweepAt >= beatMs / 2) this.#sweep(now)
@@ -224,12 +230,12 @@ export class LinkMachine {
     if (this.#deadlines.small - now < beatMs / 2) this.#small(now)
   }
 
-  /** How long a round waits beyond its time for a beat. */
+  /** How long a round may wait for a beat after it is due. */
   get #roundSlackMs(): number {
     return this.state === 'open' ? this.#pace.beatMs / 2 : 0
   }
 
-  /** Its node is no member any more. */
+  /** Forgets a node that is no longer a member. */
   forget(node: number): void {
     if (!this.peers.delete(node)) return
     this.#ring = this.#ring.filter((one) => one !== node)
@@ -294,7 +300,7 @@ export class LinkMachine {
     if (this.#direct.nextDeadline() <= now) for (const node of this.#direct.takeDue(now)) this.#sendTo(node, now)
   }
 
-  /** Looks over all peers: who is silent, who beats fast, whether the path is dead. */
+  /** Checks all peers: which are silent, which beat fast, and whether the path is dead. */
   #sweep(now: number): void {
     const { times } = this.#context
     const lateMs = now - this.#deadlines.sweep
@@ -309,7 +315,7 @@ export class LinkMachine {
         this.#deadlines.rejoin = now
       } else if (deadline === Infinity && now - this.#multicastAt > 2 * times.silenceMs) this.#enter('listening', 0, now)
     } else if (this.state === 'listening' && now - this.#firstOtherwiseAt > 2 * times.silenceMs) {
-      // Others are heard, and not by multicast.
+      // Peers are heard, but not by multicast.
       this.#enter('blocked', now - this.#startedAt, now)
       this.#deadlines.rejoin = now
     } else if (this.isDeaf && this.peers.size === 0) {
@@ -339,7 +345,7 @@ export class LinkMachine {
     }
   }
 
-  /** This node did not get to run, and heard nobody for that: it says nothing about the others, nor about the path. */
+  /** Discounts a stall of this process. The silence during it says nothing about the peers or the path. */
   #forgive(ms: number, now: number): void {
     this.#multicastAt = Math.min(now, this.#multicastAt + ms)
     for (const peer of this.peers.values()) {
@@ -349,12 +355,12 @@ export class LinkMachine {
     }
   }
 
-  /** When the silence of those that beat fast, or of all if none does, says that nothing comes any more; Infinity where nobody is expected. */
+  /** When the path counts as dead: once all fast nodes are silent, or all nodes if none is fast. Infinity if no beacon is expected. */
   #pathDeadline(): number {
     return this.#silentAt(true) ?? this.#silentAt(false) ?? Infinity
   }
 
-  /** When all members that beat fast, or all that do not, count as silent; undefined where none of them was heard. */
+  /** When all fast members, or all slow ones, count as silent; undefined if none of them was heard. */
   #silentAt(isFast: boolean): number | undefined {
     const { times, isMember } = this.#context
     let latest: number | undefined
@@ -381,9 +387,9 @@ export class LinkMachine {
     this.#context.emit({ type: 'path', link: this.link, state, silentMs: Math.round(silentMs) })
   }
 
-  // ---- how fast ----
+  // ---- pace ----
 
-  /** How many there are, and with that whether this node is one of those that beat fast, and how long its rounds are. */
+  /** Recounts the nodes. That decides whether this node beats fast, and how long its rounds are. */
   #count(now: number): void {
     const wasFast = this.isFast
     const pace = this.#pace
@@ -396,17 +402,17 @@ export class LinkMachine {
     this.#deadlines.round = Math.max(Math.min(this.#deadlines.round, latest), now)
   }
 
-  /** Something is otherwise than before: in a calm, all beat as they do without one, so that each soon knows how it stands. */
+  /** Something has changed. That ends a calm, so that all nodes soon learn the new state. */
   #changed(now: number): void {
     if (this.#pace.changed(now)) this.#count(now)
   }
 
-  /** Whether it beats fast and will go on with that: at the start of many nodes, each does until it hears the others. */
+  /** Whether a peer beats fast and will keep doing so. When many nodes start, each beats fast until it hears the others. */
   #isBeater(peer: HeardPeer): boolean {
     return peer.beacon.isFast && peer.node <= this.#pace.highestBeater
   }
 
-  // ---- what goes ----
+  // ---- sending ----
 
   #round(now: number): void {
     // The smallest comes last: once it is there, the others have come or are lost.
@@ -452,7 +458,7 @@ export class LinkMachine {
     return encodeBeacon(beacon, cluster, datagramBytes, cipher)
   }
 
-  /** As many as there is room for: the first one, what has changed, then all others in turn. */
+  /** Chooses as many reports as fit: `first`, then the changes, then all others in turn. */
   #reports(room: number, first: number | undefined, countsAsTold: boolean, now: number): PeerReport[] {
     const { silenceMs } = this.#context.times
     const chosen = new Set<number>()
@@ -476,7 +482,7 @@ export class LinkMachine {
     return reports
   }
 
-  /** Holds what is heard of a peer against what was told of it. */
+  /** Compares how a peer is heard now with the last report about it, and schedules reports if that has changed. */
   #compare(peer: HeardPeer, now: number): void {
     const { silenceMs } = this.#context.times
     const current = hearingOf(peer.heardBytes(now, silenceMs), peer.hearsBroadcast(now, silenceMs))
@@ -488,7 +494,7 @@ export class LinkMachine {
     if (this.#isBeater(peer) || peer.beacon.wantsReports) this.#tellDirectly(peer.node, now)
   }
 
-  /** A beacon out of turn. */
+  /** Schedules a beacon out of turn. */
   #early(now: number, isOfPath: boolean): void {
     if (!this.link.isSending) return
     const spread = isOfPath ? Math.min(500, 2 * this.#pace.population) : 10 * this.#pace.population
@@ -510,7 +516,7 @@ export class LinkMachine {
     this.#context.emit({ type: 'send', link: this.link.id, path: 'direct', to: peer.from, bytes })
   }
 
-  /** Who is heard and does not hear this node, as far as is known, is told by way of a datagram of its own: one at each look. */
+  /** Sends a unicast report to a peer that is heard but does not seem to hear this node. At most one per sweep. */
   #tellDeafEars(now: number): void {
     if (!this.link.isSending || now - this.#startedAt < 3 * this.#pace.roundMs || this.#ring.length === 0) return
     for (let steps = 0; steps < Math.min(EARS_PER_SWEEP, this.#ring.length); steps++) {
@@ -525,16 +531,16 @@ export class LinkMachine {
     }
   }
 
-  // ---- what the table says ----
+  // ---- the table ----
 
-  /** What of this node's datagrams a peer gets; undefined where that is not known, or too old. */
+  /** How a peer hears this node; undefined if that is unknown or too old. */
   reachOf(peer: HeardPeer, now: number): PeerReport | undefined {
     const { report } = peer
     if (report === undefined || !peer.isFresh(now)) return undefined
     return peer.beacon.isDeaf ? { ...report, multicastBytes: 0 } : report
   }
 
-  /** Tells that the table has changed if it has, loss in steps of 5 %. */
+  /** Emits `changed` if the peer's entry in the table has changed. Loss counts in steps of 5 %. */
   show(peer: HeardPeer, now: number): void {
     const reach = this.reachOf(peer, now)
     const shown = reach && 32 * hearingOf(reach.multicastBytes, reach.isBroadcastHeard) + Math.round(20 * reach.lossShare)

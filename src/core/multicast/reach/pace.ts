@@ -1,6 +1,6 @@
 /**
- * How often a node beats on a link: by how many nodes it has, by whether this one is among those that beat fast, and by how long ago something has
- * changed. docs/specs/10-reach.md §3.
+ * Decides how often a node beats on a link. That depends on the number of nodes, on whether this one beats fast, and on the time since the
+ * last change. docs/specs/10-reach.md §3.
  */
 import { takeCensus } from './census.ts'
 import type { HeardPeer } from './heard-peer.ts'
@@ -17,9 +17,9 @@ export interface PaceOptions {
   readonly memberCount: () => number
 }
 
-/** A node that hears nobody takes the link to have so many nodes at the most. */
+/** A node that hears no peer assumes at most this many nodes on the link. */
 const MAX_ASSUMED_NODES = 250
-/** A node that hears nobody beats fast for so long after its start. */
+/** A node that hears no peer beats fast for this long after its start. */
 const FIRST_MS = 10_000
 /** The longest time between two rounds: a beacon can name no more than 6,553 s. */
 const MAX_ROUND_MS = 3_600_000
@@ -27,13 +27,13 @@ const MAX_ROUND_MS = 3_600_000
 export class Pace {
   /** Whether it beats fast. */
   isFast = true
-  /** Nothing has changed for a while: all beat more slowly. */
+  /** Nothing has changed for a while, so all nodes beat more slowly. */
   isCalm = false
-  /** Until the next round. */
+  /** Time between two rounds. */
   roundMs: number
   /** Nodes that are heard. */
   population = 0
-  /** The last one of the nodes that should beat fast. */
+  /** The highest hash among the nodes that should beat fast. */
   highestBeater: number = Infinity
   readonly #options: PaceOptions
   readonly #startedAt: number
@@ -47,24 +47,24 @@ export class Pace {
     this.roundMs = options.times.roundMs
   }
 
-  /** Between two small beacons of those that beat fast. */
+  /** Time between two small beacons of a fast node. */
   get beatMs(): number {
     const { fastMs, calmMs } = this.#options.times
     return this.isCalm ? calmMs : fastMs
   }
 
-  /** Between two small beacons of this node. */
+  /** Time between two small beacons of this node. */
   get smallMs(): number {
     return this.isFast ? this.beatMs : this.roundMs
   }
 
-  /** Somebody came, or is heard in another way than before: true where that ends a calm. */
+  /** A peer has appeared or is heard differently. Returns true if that ends a calm. */
   changed(now: number): boolean {
     this.#changedAt = now
     return this.isCalm
   }
 
-  /** It is to beat fast for a while. */
+  /** Makes this node beat fast for a while. */
   wanted(now: number): void {
     this.#wantedUntil = now + this.#options.times.wantedMs
     this.#changedAt = now
@@ -74,7 +74,7 @@ export class Pace {
     return now < this.#wantedUntil
   }
 
-  /** Counts who is there; `heardAt` is when anybody was heard last. */
+  /** Counts the peers and sets the pace. `heardAt` is when any peer was last heard. */
   count(peers: Iterable<HeardPeer>, heardAt: number, now: number): void {
     const { node, isSending, datagrams, limits, times, memberCount } = this.#options
     const { count, told, lower, highestBeater } = takeCensus(peers, node, limits.fastNodes, now)

@@ -35,7 +35,7 @@ class Lan {
   readonly rejoins: Map<string, number[]> = new Map()
   readonly #wakes: Map<string, number> = new Map()
   readonly #wokenAt: Map<string, number> = new Map()
-  /** How often a machine had something to do, all together; within a millisecond, it is woken once. */
+  /** How often machines were woken in total. Work within one millisecond counts as one waking. */
   woken = 0
   readonly #frozen: Map<string, number> = new Map()
   now = 0
@@ -136,7 +136,7 @@ class Lan {
     this.now = untilMs
   }
 
-  /** Its process is stopped until then: what comes meanwhile is lost. */
+  /** Stops its process until `untilMs`. Datagrams that come meanwhile are lost. */
   freeze(name: string, untilMs: number): void {
     this.#frozen.set(name, untilMs)
   }
@@ -151,7 +151,7 @@ class Lan {
     )
   }
 
-  /** What all know of all: `from>to`, largest multicast, broadcast. */
+  /** All nodes' tables: `from>to`, largest multicast, broadcast. */
   matrix(): Record<string, string> {
     const all: Record<string, string> = {}
     for (const name of this.machines.keys()) {
@@ -405,7 +405,7 @@ test('a port that swallows multicast after a quiet hour is noticed within 10 s b
 test('of 1,000 nodes, each sends its share, and what a node remembers is bounded', () => {
   const lan = new Lan({ nodes: 1, limits: { maxPeers: 900 } })
   lan.run(1000)
-  // A thousand others that never hear anything, so that they cost little: what they beat is made here.
+  // A thousand other nodes that never receive, so that they cost little. The test makes their beacons.
   const names = Array.from({ length: 1000 }, (_, index) => `o${index}`)
   lan.machines.get('n0')!.handle({ type: 'members', names }, lan.now)
   for (let round = 0; round < 2; round++) {
@@ -477,7 +477,7 @@ test('beacons of another cluster, with another key, or repeated are not taken', 
   assert.deepEqual([...lan.table('n0').keys()], ['n1'])
   const [report] = lan.machines.get('n0')!.report(lan.now)
   assert.ok(report!.unreadable > 0)
-  // A restart has numbers of its own; what was sent before it is then refused.
+  // A restarted node has its own sequence numbers. Beacons from before the restart are then refused.
   const taken: Uint8Array[] = []
   const machine = lan.machines.get('n0')!
   const spare = new ReachMachine({ name: 'n1', cluster: 'test', run: 0, cipher: sealed(1) }, new Random('spare'))

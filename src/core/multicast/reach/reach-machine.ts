@@ -1,9 +1,9 @@
 /**
- * Who is reached by multicast and broadcast from this node, on which of its links, up to which size and with how much loss: known by
- * beacons, watched for ever, and told as a table. docs/specs/10-reach.md.
+ * The reach machine: finds out which members this node reaches by multicast and broadcast, on which links, up to which size and with how
+ * much loss. It measures this continuously with beacons, and presents it as a table. docs/specs/10-reach.md.
  *
- * Not here: sockets and interfaces (`agent/multicast/reach`), what a session makes of the table, and why something does not arrive
- * (`agent/multicast/reach/diagnosis.ts`). The machine puts the links together; `link-machine.ts` has the protocol.
+ * This file combines the links, and `link-machine.ts` has the protocol. Sockets, interfaces and the diagnosis of why something does not
+ * arrive are in `agent/multicast/reach`. The table's users decide how to send.
  */
 import type { Random } from '../../lib/random.ts'
 import { isWireError } from '../../wire/wire-error.ts'
@@ -25,7 +25,7 @@ import {
   type ReachOutput,
 } from './reach-types.ts'
 
-/** A node in beacons: 48 bits of its name. */
+/** A node's id in beacons: a 48-bit hash of its name. */
 export function nodeOf(name: string): number {
   return (hashUnits(`${name} node`) & 0xffff) * 0x1_0000_0000 + hashUnits(name)
 }
@@ -41,7 +41,7 @@ export class ReachMachine {
   #names: ReadonlyMap<number, string> = new Map()
   #outputs: ReachOutput[] = []
   #isChangeTold = false
-  /** Beacons for links that are not there. */
+  /** Beacons that came for unknown links. */
   #strayed = 0
 
   constructor(options: ReachOptions, random: Random) {
@@ -79,7 +79,7 @@ export class ReachMachine {
 
   handleTimeout(now: number): void {
     const links = [...this.#links.values()]
-    // One beat for all links: the families of an interface mostly have the same nodes.
+    // All links share one beat, because the families of an interface mostly have the same nodes.
     if (links.some((link) => link.isBeatDue(now))) for (const link of links) link.beat(now)
     for (const link of links) if (link.nextDeadline() <= now) link.handleTimeout(now)
   }
@@ -97,7 +97,7 @@ export class ReachMachine {
     return outputs
   }
 
-  /** How each member is reached, one entry per link on which it tells. Members that tell nothing are in none. */
+  /** How each member is reached, with one entry per link on which it reports. A member that reports nothing has no entry. */
   table(now: number): ReachEntry[] {
     const entries: ReachEntry[] = []
     for (const machine of this.#links.values()) {
@@ -113,7 +113,7 @@ export class ReachMachine {
     return entries
   }
 
-  /** Whether multicast to this node has lost nothing of late on a link. */
+  /** Whether multicast to this node has lost nothing recently on a link. */
   isLossless(link: string): boolean {
     return this.#links.get(link)?.isLossless === true
   }
@@ -123,7 +123,7 @@ export class ReachMachine {
     return [...this.#links.values()].map((machine) => this.#reportOf(machine, now))
   }
 
-  /** Beacons that were not taken (nobody's, none that a key opens, repeated, for links that are gone), and nodes forgotten for others. */
+  /** Counts of refused beacons (malformed, under no known key, repeated, or for removed links), and of nodes evicted for others. */
   get counters(): { readonly refused: number; readonly forgotten: number } {
     const of = [...this.#links.values()].map(({ counters }) => counters)
     return {

@@ -1,7 +1,7 @@
-/** What goes into and comes out of the machine of reachability, its limits and its times. docs/specs/10-reach.md */
+/** The inputs, outputs, limits and times of the reach machine. docs/specs/10-reach.md */
 import type { BeaconCipher } from './group-datagram.ts'
 
-/** One family on one interface: where datagrams to a group go as far as the switches let them. */
+/** One address family on one interface. Datagrams to a group go as far on it as the switches allow. */
 export interface ReachLink {
   /** Unique in this node. */
   readonly id: string
@@ -10,39 +10,42 @@ export interface ReachLink {
   /** Payload of a datagram that fits a packet of the interface. */
   readonly maxBytes: number
   readonly hasBroadcast: boolean
-  /** False for one that is only listened at. */
+  /** False for a link on which the node only listens. */
   readonly isSending: boolean
 }
 
-/** Beyond this, receivers of a datagram lose it whole for each fragment of it: no Ethernet has larger packets. */
+/** The largest beacon. No Ethernet has larger packets, and a fragmented datagram is lost whole if any fragment is. */
 export const MAX_BEACON_BYTES = 8972
 
-/** By which way a beacon came or goes: to the group, to everybody, to one node. */
+/** The path of a beacon: to the group, as a broadcast, or to one node. */
 export type ReachPath = 'group' | 'broadcast' | 'direct'
 
 export type ReachInput =
-  /** All links that there are now; those that are not in it are gone. */
+  /** The current links. Links not listed are gone. */
   | { readonly type: 'links'; readonly links: readonly ReachLink[] }
   /** All other members that are alive, by name. */
   | { readonly type: 'members'; readonly names: readonly string[] }
-  /** A datagram; `from` is where a datagram to its sender goes, opaque to the machine. */
+  /** A datagram came. `from` is the address for replies to its sender, and is opaque to the machine. */
   | { readonly type: 'packet'; readonly link: string; readonly path: ReachPath; readonly from: string; readonly bytes: Uint8Array }
-  /** Somebody will soon send to many: who is reached is to be known as well as can be. */
+  /** This node will soon send to many, so the table should be brought up to date. */
   | { readonly type: 'wanted' }
 
 export type ReachOutput =
   | { readonly type: 'send'; readonly link: string; readonly path: 'group' | 'broadcast'; readonly bytes: Uint8Array }
   | { readonly type: 'send'; readonly link: string; readonly path: 'direct'; readonly to: string; readonly bytes: Uint8Array }
-  /** Leave the group and join it again: nothing comes any more. */
+  /** Leave the group and join it again, because nothing arrives any more. */
   | { readonly type: 'rejoin'; readonly link: string }
-  /** How the path of multicast to this node stands has changed; for the log. */
+  /** The state of the multicast path to this node has changed. For the log. */
   | { readonly type: 'path'; readonly link: ReachLink; readonly state: PathState; readonly silentMs: number }
-  /** `table()` or `isLossless()` says something else now. */
+  /** The result of `table()` or `isLossless()` has changed. */
   | { readonly type: 'changed' }
 
 /**
- * Of the multicast that comes to this node on a link: nothing was heard yet; it comes; it stopped and the group is being joined again;
- * that did not help, and is tried on slowly.
+ * The state of the multicast path to this node on a link:
+ * - `listening`: nothing was heard yet.
+ * - `open`: multicast arrives.
+ * - `rejoining`: it stopped, and the group is being joined again.
+ * - `blocked`: that did not help, and is retried slowly.
  */
 export type PathState = 'listening' | 'open' | 'rejoining' | 'blocked'
 
@@ -52,7 +55,7 @@ export interface ReachEntry {
   readonly link: string
   readonly interface: string
   readonly family: 4 | 6
-  /** Payload of the largest datagram to a group of this node that arrives there, bytes; 0 is none. */
+  /** Payload of this node's largest multicast datagram that arrives there, bytes; 0 for none. */
   readonly multicastBytes: number
   readonly broadcast: boolean
   /** Share of datagrams to the group that do not arrive, 0 to 1. */
@@ -62,7 +65,7 @@ export interface ReachEntry {
 export interface ReachOptions {
   /** This node's name. */
   readonly name: string
-  /** Its cluster's name: beacons of others are dropped unread. */
+  /** Its cluster's name. Beacons of other clusters are dropped unread. */
   readonly cluster: string
   /** Grows with each start of the node, 48 bits: the time in ms since 1970. */
   readonly run: number
@@ -71,13 +74,13 @@ export interface ReachOptions {
 }
 
 export interface ReachLimits {
-  /** Links that are watched; of more, the first ones in the list are. */
+  /** Limit for watched links. Beyond it, the first ones in the list are used. */
   readonly maxLinks: number
-  /** Nodes of one link that are remembered; of more, the one that was silent for the longest is forgotten. */
+  /** Limit for remembered nodes per link. Beyond it, the one that has been silent longest is forgotten. */
   readonly maxPeers: number
-  /** Nodes of a link up to which everything that they say of each other is kept, for the matrix of the doctor. */
+  /** On links with up to this many nodes, all their reports about each other are kept for the doctor's matrix. */
   readonly maxMatrixPeers: number
-  /** Beacons per second that the nodes of a link that do not beat fast send together, as far as they know of each other. */
+  /** Beacons per second that all slow nodes of a link send together, as far as they know of each other. */
   readonly slowPacketsPerSec: number
   /** The same while nothing changes. */
   readonly calmPacketsPerSec: number
@@ -98,19 +101,19 @@ export const REACH_LIMITS: ReachLimits = {
 }
 
 export interface ReachTimes {
-  /** Between two small beacons of a node that beats fast. */
+  /** Time between two small beacons of a fast node. */
   readonly fastMs: number
-  /** The same while nothing changes, and how long nothing has to have changed for that. */
+  /** The same during a calm, and how long nothing must have changed for a calm to begin. */
   readonly calmMs: number
   readonly calmAfterMs: number
-  /** Between two rounds of the larger ones of a node that beats fast, and between two rounds of any other one at the least. */
+  /** Time between two rounds of a fast node. For other nodes it is the minimum. */
   readonly roundMs: number
-  /** Silence of all that beat fast after which the path counts as dead. */
+  /** The path counts as dead when all fast nodes have been silent for this long. */
   readonly silenceMs: number
-  /** Between attempts to join again, and how many there are before the path counts as blocked. */
+  /** Time between attempts to rejoin, and the number of attempts before the path counts as blocked. */
   readonly rejoinMs: number
   readonly rejoinAttempts: number
-  /** Between attempts after that. */
+  /** Time between attempts once the path is blocked. */
   readonly blockedRejoinMs: number
   /** How long `wanted` makes a node beat fast. */
   readonly wantedMs: number
@@ -128,9 +131,9 @@ export const REACH_TIMES: ReachTimes = {
   wantedMs: 5000,
 }
 
-/** What one node said that it hears of another one. */
+/** One node's report on how it hears another. */
 export interface MatrixEntry {
-  /** Who hears, by name where it is known, and whom. */
+  /** The hearing node and the heard one, by name if known. */
   readonly by: string
   readonly of: string
   readonly multicastBytes: number
@@ -144,33 +147,33 @@ export interface LinkReport {
   readonly state: PathState
   /** For how long it has been in that state, ms. */
   readonly sinceMs: number
-  /** How long multicast had come when it last stopped, since the group was joined or joined again; undefined where it never stopped. */
+  /** How long multicast had arrived since the last join when it last stopped; undefined if it never stopped. */
   readonly livedMs: number | undefined
   /** How often it came back as soon as the group was joined again. */
   readonly revivals: number
   readonly isFast: boolean
   readonly peers: readonly PeerView[]
-  /** Beacons that no key of this cluster has sealed, or that were no beacons. */
+  /** Datagrams that were malformed or not sealed by a key of this cluster. */
   readonly unreadable: number
   readonly replayed: number
-  /** What the nodes of this link say of each other, this node's own view among it; empty where they are too many. */
+  /** All nodes' reports about each other, including this node's own. Empty if the link has too many nodes. */
   readonly matrix: readonly MatrixEntry[]
 }
 
-/** One node as it is heard here, and what it says of this node. */
+/** How one node is heard here, and how it hears this node. */
 export interface PeerView {
   /** Undefined for one whose name is not known. */
   readonly member: string | undefined
   /** Where its last beacon came from. */
   readonly from: string
   readonly heardBytes: number
-  /** The largest that it sends. */
+  /** The largest datagram that it sends. */
   readonly sentBytes: number
   readonly isBroadcastHeard: boolean
   readonly lossShare: number
   /** It says that it hears no multicast at all. */
   readonly isDeaf: boolean
-  /** What it hears of this node; undefined where it said nothing yet. */
+  /** How it hears this node; undefined if it has not reported yet. */
   readonly hearsBytes: number | undefined
   readonly hearsBroadcast: boolean
   readonly hearsLossShare: number

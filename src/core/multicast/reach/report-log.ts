@@ -1,6 +1,6 @@
 /**
- * The last reports of one node about others, kept as the bytes that came. Only the doctor reads them. On a link of N nodes each beacon
- * brings up to N reports to N receivers, so decoding them on arrival would cost N² for each beacon.
+ * One node's latest reports about others, kept encoded. Only the doctor reads them. On a link of N nodes each beacon brings up to N reports
+ * to N receivers, so decoding them on arrival would cost N² per beacon.
  */
 import { decodeReports, REPORT_BYTES, type PeerReport } from './beacon.ts'
 
@@ -14,7 +14,7 @@ export class ReportLog {
     this.#bytes = new Uint8Array(maxReports * REPORT_BYTES)
   }
 
-  /** Copies the reports of a beacon; the first ones where there are more than the log holds. */
+  /** Copies the reports of a beacon. If they exceed the log's size, only the first ones are kept. */
   add(reportBytes: Uint8Array): void {
     const size = this.#bytes.length
     const room = size - this.#at

@@ -1,9 +1,9 @@
-/** Sequence numbers of one stream of datagrams: which ones came, so that none counts twice, and how many did not. */
+/** Tracks the sequence numbers of one stream of datagrams, to refuse duplicates and to measure loss. */
 
 const WINDOW = 32
-/** What one datagram more weighs in the share of those that are lost: the memory is about this many datagrams long. */
+/** The loss share is a moving average over about this many datagrams. */
 const MEMORY = 24
-/** A gap that is longer than this says that the numbers began anew, or nothing. */
+/** A gap counts as at most this many losses. A longer one suggests that the numbers restarted, and tells nothing. */
 const MAX_GAP = 64
 
 export class SequenceWindow {
@@ -19,12 +19,12 @@ export class SequenceWindow {
     return this.#lossShare
   }
 
-  /** What did not come until the next one is not counted as lost: nothing could come. */
+  /** The gap before the next datagram will not count as loss, because nothing could arrive. */
   forgiveGap(): void {
     this.#isGapForgiven = true
   }
 
-  /** Takes note of a number; false for one that came before, or is too old to tell. */
+  /** Records a number. Returns false if it came before, or is too old to tell. */
   accept(sequence: number): boolean {
     const ahead = sequence - this.#highest
     if (this.#highest < 0) {
@@ -44,7 +44,7 @@ export class SequenceWindow {
     const bit = -ahead
     if (bit >= WINDOW || ((this.#seen >>> bit) & 1) === 1) return false
     this.#seen = (this.#seen | (1 << bit)) >>> 0
-    // It was counted as lost, and was late.
+    // It was counted as lost, but was only late.
     this.#lossShare = Math.max(0, this.#lossShare - 1 / Math.min(MEMORY, Math.max(1, this.#count)))
     return true
   }

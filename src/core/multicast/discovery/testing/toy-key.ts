@@ -1,4 +1,4 @@
-/** A key for tests: its proofs and seals tell holders from others, and would stop nobody. */
+/** A key for tests. Its proofs and seals tell holders from others, but are not secure. */
 import { concatBytes, equalBytes, fromHex, toHex, utf8Decode, utf8Encode } from '../../../lib/bytes.ts'
 import type { DiscoveryKey } from '../membership-proof.ts'
 

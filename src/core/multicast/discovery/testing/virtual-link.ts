@@ -1,4 +1,4 @@
-/** A link with hosts that speak mDNS, in virtual time: what one sends to the group, all hear a moment later, itself too. */
+/** A link with mDNS hosts, in virtual time. All hosts, including the sender, hear a packet to the group a moment later. */
 import { Random } from '../../../lib/random.ts'
 import { EventQueue } from '../../../lib/event-queue.ts'
 import { isWireError } from '../../../wire/wire-error.ts'
@@ -28,7 +28,7 @@ export class VirtualHost {
   readonly found: Map<string, Extract<MdnsLinkOutput, { type: 'found' }>['service']> = new Map()
   readonly outputs: MdnsLinkOutput[] = []
   isConnected = true
-  /** Of its link, as of the last time that anything happened to it. */
+  /** The next deadline of its link, as of its last input or timeout. */
   deadline: number = Infinity
 
   constructor(address: string, link: MdnsLink) {
@@ -90,7 +90,7 @@ export class VirtualLink {
     this.now = at
   }
 
-  /** Something that no machine sent, to all. */
+  /** Delivers a made-up packet to all hosts. */
   inject(bytes: Uint8Array, from: MdnsPeer): void {
     for (const host of this.hosts) this.#deliver(host, bytes, from)
   }
