@@ -12,7 +12,7 @@ import type { OrderedRights, Rights } from './rights.ts'
 
 /** The memory of a long-running writer, such as the agent. A command that writes one file needs none of it. */
 export interface OutputHost {
-  /** Remembers a path from before it is made until it has been renamed or removed, so that the next start removes what a crash left. */
+  /** Remembers a path from before it is made until it is renamed or removed, so that the next start can clean up after a crash. */
   begin(path: string): Promise<void>
   end(path: string): Promise<void>
   /** Whether a name in a directory (its real path) is one that outputs must not touch. */

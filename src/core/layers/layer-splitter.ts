@@ -114,7 +114,7 @@ export class LayerSplitter {
     return 'go'
   }
 
-  /** Stores CRC and length in one record with the next member's header, if any. So many members cost little more than one. */
+  /** Stores CRC and length in one record with the next member's header, if any. Then many members cost little more than one. */
   #takeTrailer(): Step {
     const at = this.#kernel.run.nextByteAt()
     const left = this.#end - at

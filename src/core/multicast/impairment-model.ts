@@ -20,7 +20,7 @@ export interface ImpairmentOptions {
   readonly burstLossShare?: number
   /** Share of datagrams that arrive twice, 0 to 1. */
   readonly duplicateShare?: number
-  /** Each datagram arrives so much later, ms. */
+  /** Each datagram arrives this much later, ms. */
   readonly delayMs?: number
   /** An additional delay, uniform between 0 and this, ms. */
   readonly jitterMs?: number

@@ -80,7 +80,7 @@ export class Neighbour {
   snubbedUntil = 0
   /** When it last sent chunks, ms. */
   receivedAt: number = -Infinity
-  /** When it last sent anything but announcements of what it has, ms. */
+  /** When it last sent anything but announcements of its chunks, ms. */
   activeAt = 0
   /** When it last named other peers, ms. */
   namedPeersAt: number = -Infinity

@@ -1,4 +1,4 @@
-/** The bound on what all links of a node have under way, with links that are simulated here. */
+/** The limit for the data under way on all links of a node, tested with simulated links. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Uplink, type UplinkUser } from './uplink.ts'
