@@ -10,7 +10,7 @@ export const MAX_AVERAGE_CHUNK_BYTES: number = 4 * 1024 * 1024
 /** A chunk holds at most this many times the average. */
 export const MAX_CHUNK_FACTOR = 4
 
-const LEAST_AVERAGE = 16 * 1024
+const MIN_CHOSEN_AVERAGE = 16 * 1024
 const UNKNOWN_SIZE_AVERAGE = 64 * 1024
 const AIMED_CHUNKS = 8 * 1024
 
@@ -20,7 +20,7 @@ const AIMED_CHUNKS = 8 * 1024
  */
 export function averageChunkBytes(totalBytes: number | undefined): number {
   if (totalBytes === undefined) return UNKNOWN_SIZE_AVERAGE
-  let average = LEAST_AVERAGE
+  let average = MIN_CHOSEN_AVERAGE
   while (average < MAX_AVERAGE_CHUNK_BYTES && average * AIMED_CHUNKS < totalBytes) average *= 2
   return average
 }

@@ -50,7 +50,7 @@ export const MAX_NAME_BYTES = 255
 const KINDS: readonly TreeEntry['kind'][] = ['file', 'directory', 'symlink']
 /** Added to the kind of an entry that has a time. */
 const HAS_TIME = 4
-const LEAST_ENTRY_BYTES = 5
+const MIN_ENTRY_BYTES = 5
 const LONE_SURROGATE = /\p{Surrogate}/u
 const IS_ASCII = /^[\0-\x7f]*$/
 
@@ -96,7 +96,7 @@ export function decodeTree(bytes: Uint8Array): TreeEntry[] | WireError {
   const reader = new Reader(bytes)
   readPrefix(reader, KIND.tree)
   const count = reader.varint()
-  if (count > MAX_TREE_ENTRIES || count * LEAST_ENTRY_BYTES > reader.remaining) reader.fail()
+  if (count > MAX_TREE_ENTRIES || count * MIN_ENTRY_BYTES > reader.remaining) reader.fail()
   const entries: TreeEntry[] = []
   while (entries.length < count && !reader.failed) entries.push(readEntry(reader))
   if (!reader.done()) return wireError('disconnect', 'a tree is malformed')

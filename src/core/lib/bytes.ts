@@ -105,7 +105,7 @@ export function utf8Decode(bytes: Uint8Array): string | undefined {
         if ((byte & 0xc0) !== 0x80) return undefined
         point = (point << 6) | (byte & 0x3f)
       }
-      if (point < (LEAST_POINT[more] as number) || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff)) return undefined
+      if (point < (MIN_POINT[more] as number) || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff)) return undefined
       if (point < 0x10000) units.push(point)
       else units.push(0xd800 + ((point - 0x10000) >> 10), 0xdc00 + ((point - 0x10000) & 0x3ff))
     }
@@ -118,7 +118,7 @@ export function utf8Decode(bytes: Uint8Array): string | undefined {
 }
 
 /** The smallest valid code point, indexed by the number of continuation bytes. */
-const LEAST_POINT: readonly number[] = [0, 0x80, 0x800, 0x10000]
+const MIN_POINT: readonly number[] = [0, 0x80, 0x800, 0x10000]
 
 function hexDigit(code: number): number {
   if (code >= 0x30 && code <= 0x39) return code - 0x30

@@ -9,11 +9,11 @@ import { Writer } from '../wire/writer.ts'
 import { MAX_BLOCK_BYTES, MAX_BLOCK_CHUNKS, MAX_SEGMENTS, writeSegment, type ManifestPiece, type PieceKind } from './content-block.ts'
 
 /** No part is started in less room than this. The rest of the block stays empty, which wastes a few hundredths of a percent. */
-const LEAST_PART_BYTES = 64
+const MIN_PART_BYTES = 64
 /** The longest head before a part or the chunks' lengths: a type, a kind and five numbers. */
 const MAX_HEAD_BYTES = 32
 /** The smallest block: a head and a part worth beginning. */
-export const MIN_BLOCK_BYTES: number = 2 * (MAX_HEAD_BYTES + LEAST_PART_BYTES)
+export const MIN_BLOCK_BYTES: number = 2 * (MAX_HEAD_BYTES + MIN_PART_BYTES)
 
 type Item =
   | { readonly type: 'manifest'; readonly kind: PieceKind; readonly index: number; readonly piece: number; readonly bytes: Uint8Array }
@@ -96,7 +96,7 @@ export class BlockBuilder {
   #putPiece({ kind, index, piece, bytes }: Item & { type: 'manifest' }): boolean {
     const room = this.#room()
     const left = bytes.length - this.#doneBytes
-    if (room < Math.min(left, LEAST_PART_BYTES)) return false
+    if (room < Math.min(left, MIN_PART_BYTES)) return false
     const offset = this.#doneBytes
     const part = this.#cut(bytes, Math.min(left, room))
     writeSegment(this.#block, { type: 'manifest', kind, index, piece, pieceBytes: bytes.length, offset, part })
@@ -145,7 +145,7 @@ export class BlockBuilder {
     const left = chunkBytes - this.#doneOfChunk
     // A part must be shorter than its chunk. The whole chunk can fit here if only a limit of counts kept it out.
     const most = Math.min(left, chunkBytes - 1, this.#room())
-    if (most < Math.min(left, LEAST_PART_BYTES)) return false
+    if (most < Math.min(left, MIN_PART_BYTES)) return false
     const offset = this.#doneOfChunk
     const part = this.#cut(bytes, most)
     writeSegment(this.#block, { type: 'chunk-part', chunk: firstChunk + this.#doneChunks, chunkBytes, offset, part })

@@ -68,18 +68,18 @@ const OVERRUN_HOLD_MS = 1000
 /** The rate grows only while the sender uses at least this share of it. */
 const USED_SHARE = 0.75
 /** A doubling waits for reports from up to this many different receivers. */
-const MOST_QUORUM = 3
+const MAX_QUORUM = 3
 /** Within `NEAR_SHARE` of the rate of the last congestion, growth is slowed by `NEAR_GROWTH`, as in CUBIC. */
 const NEAR_SHARE = 0.08
 const NEAR_GROWTH = 0.25
 /** With a queue, loss counts as random after this many cuts that did not reduce it. */
-const MOST_FUTILE_CUTS = 3
+const MAX_FUTILE_CUTS = 3
 /** One yield of `scavenger` keeps at least this share of the rate. */
-const LEAST_YIELD = 0.5
+const MIN_YIELD = 0.5
 /** Reports are expected only after this many bytes were sent. An idle sender still sends a few status packets. */
 const SILENT_BYTES = 65_536
 /** The longest time that one step of growth covers, ms. */
-const MOST_STEP_MS = 100
+const MAX_STEP_MS = 100
 const PROACTIVE_EVERY_MS = 50
 
 export class SessionRate implements RateControl {
@@ -230,7 +230,7 @@ export class SessionRate implements RateControl {
       this.#grownAt = now
       return
     }
-    const stepSec = Math.min(now - this.#grownAt, MOST_STEP_MS) / 1000
+    const stepSec = Math.min(now - this.#grownAt, MAX_STEP_MS) / 1000
     this.#grownAt = now
     if (this.#trial === undefined && this.#isUsed(now)) this.#grow(stepSec * this.#growth(path, now), now)
   }
@@ -252,7 +252,7 @@ export class SessionRate implements RateControl {
   #startRound(path: ReceiverPath, now: number): void {
     if (now - this.#changedAt < this.#options.leastRoundMs + (path.rttMs ?? 0)) return
     this.#heard.add(path.receiver)
-    if (this.#heard.size < Math.min(MOST_QUORUM, Math.ceil(this.#paths.size / 2)) || !this.#isUsed(now)) return
+    if (this.#heard.size < Math.min(MAX_QUORUM, Math.ceil(this.#paths.size / 2)) || !this.#isUsed(now)) return
     if (this.#rate >= this.#mostBytesPerSec) {
       this.#isStarting = false
       return
@@ -288,7 +288,7 @@ export class SessionRate implements RateControl {
   #scavengerYield(path: ReceiverPath, now: number): void {
     const { scavengerQueueMs } = this.#options
     this.#counts.yields++
-    this.#set(this.#rate * Math.max(LEAST_YIELD, 1 - (0.5 * (path.queueMs - scavengerQueueMs)) / scavengerQueueMs), now)
+    this.#set(this.#rate * Math.max(MIN_YIELD, 1 - (0.5 * (path.queueMs - scavengerQueueMs)) / scavengerQueueMs), now)
   }
 
   #overrun(path: ReceiverPath, now: number): void {
@@ -368,7 +368,7 @@ export class SessionRate implements RateControl {
     }
     // If the queue is still there, the cut may have been too small. It is then repeated.
     this.#futileCuts++
-    if (path.queueMs >= this.#options.lossQueueMs && this.#futileCuts < MOST_FUTILE_CUTS) return false
+    if (path.queueMs >= this.#options.lossQueueMs && this.#futileCuts < MAX_FUTILE_CUTS) return false
     this.#futileCuts = 0
     path.floor = loss
     path.troubledSince = undefined

@@ -19,7 +19,7 @@ const MUCH_LOSS = 0.1
 /** A report of fewer packets is too small to set the floor. */
 const FEW_PACKETS = 50
 /** Without a queue, this much extra loss in a report is put down to chance. */
-const LEAST_EXCESS = 0.005
+const MIN_EXCESS = 0.005
 /** The weights with which the floor and the mean loss follow a report of at least `FULL_PACKETS`. */
 const FLOOR_DOWN = 0.25
 const FLOOR_UP = 0.03
@@ -156,7 +156,7 @@ export class ReceiverPath {
     const burst = Math.max(1, report.lostPackets / Math.max(1, report.lossBursts))
     const expected = this.floor * packets
     // With a queue, a single lost packet counts, as it does for TCP. Otherwise only TCP would yield.
-    const [least, margin] = isQueued ? [0, 0.5] : [1, LEAST_EXCESS * packets]
+    const [least, margin] = isQueued ? [0, 0.5] : [1, MIN_EXCESS * packets]
     const chance = expected + deviations * Math.sqrt(2 * burst * Math.max(expected, least)) + margin
     this.isInBursts = !isQueued && report.lossBursts < FEW_BURSTS
     if (this.netLoss * packets > chance && !(this.isInBursts && this.netLoss < MUCH_LOSS)) return 'excess'

@@ -5,13 +5,13 @@
 
 /** After a dial times out, the next timeout grows by this factor, because the link may be full. The second factor caps the growth. */
 const PATIENCE = 1.5
-const MOST_PATIENCE = 3
+const MAX_PATIENCE = 3
 /** After a successful dial, the next timeout is this many times its duration. */
 const DIAL_TRIPS = 4
 
 const REDIAL_FIRST_MS = 250
 /** Hundreds of peers that dial every 5 s fill a 200 kbit/s link with handshakes, so that no connection succeeds. */
-const REDIAL_MOST_MS = 15_000
+const MAX_REDIAL_MS = 15_000
 /** Beyond this limit the oldest addresses are forgotten. */
 const MAX_ADDRESSES = 16
 
@@ -42,7 +42,7 @@ export class DialPatience {
   }
 
   #set(limitMs: number): void {
-    this.#limitMs = Math.min(MOST_PATIENCE * this.#leastMs, Math.max(this.#leastMs, limitMs))
+    this.#limitMs = Math.min(MAX_PATIENCE * this.#leastMs, Math.max(this.#leastMs, limitMs))
   }
 }
 
@@ -91,7 +91,7 @@ export class TrackerDials {
   lost(now: number): void {
     if (this.#state === 'is-over') return
     this.#state = 'waits'
-    const pauseMs = Math.min(REDIAL_MOST_MS, REDIAL_FIRST_MS * 2 ** Math.min(this.#tries, 8))
+    const pauseMs = Math.min(MAX_REDIAL_MS, REDIAL_FIRST_MS * 2 ** Math.min(this.#tries, 8))
     this.#dialAt = now + pauseMs * (1 + this.#random() / 2)
   }
 

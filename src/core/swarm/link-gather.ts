@@ -12,9 +12,9 @@
  * Bounds of a wait, ms. A shorter wait is skipped. The upper bound is needed because two frames that arrive side by side, or a sender that
  * waits for the CPU, distort the measurement.
  */
-const LEAST_MS = 40
-const MOST_MS = 400
-const LEAST_MISSING_BYTES = 2048
+const MIN_WAIT_MS = 40
+const MAX_WAIT_MS = 400
+const MIN_MISSING_BYTES = 2048
 /** Links faster than this get no waits, bytes per ms. For them, `wakeBytes` is enough. */
 const SLOW_LINK_RATE = 150
 /**
@@ -22,7 +22,7 @@ const SLOW_LINK_RATE = 150
  * notices in time that the other side is alive.
  */
 const WOKEN_AFTER_MS = 100
-const LEAST_WOKEN_BYTES = 2048
+const MIN_WOKEN_BYTES = 2048
 /** The weight of a measurement below the current estimate. It is small because slow data may just have been sent slowly. */
 const FALL = 1 / 4
 
@@ -43,15 +43,15 @@ export class LinkGather {
     if (this.#emptyAt !== undefined) this.#measure(now - this.#emptyAt)
     this.#emptyAt = missingBytes > 0 ? now : undefined
     this.#bytesSince = 0
-    if (this.#rate === 0 || this.#rate > SLOW_LINK_RATE || missingBytes < LEAST_MISSING_BYTES) return 0
-    const waitMs = Math.min(MOST_MS, missingBytes / this.#rate)
-    return waitMs < LEAST_MS ? 0 : waitMs
+    if (this.#rate === 0 || this.#rate > SLOW_LINK_RATE || missingBytes < MIN_MISSING_BYTES) return 0
+    const waitMs = Math.min(MAX_WAIT_MS, missingBytes / this.#rate)
+    return waitMs < MIN_WAIT_MS ? 0 : waitMs
   }
 
   /** How many bytes should gather before the process is woken, when the current frame lacks `missingBytes`. 1 means any byte. */
   wakeBytes(missingBytes: number): number {
     const bytes = Math.min(missingBytes, Math.floor(this.#rate * WOKEN_AFTER_MS))
-    return bytes < LEAST_WOKEN_BYTES ? 1 : bytes
+    return bytes < MIN_WOKEN_BYTES ? 1 : bytes
   }
 
   #measure(elapsedMs: number): void {

@@ -19,8 +19,8 @@ import type { Uplink } from './uplink.ts'
  * because the sender's window is still small. Later they should be rare, because each costs both sides as much as 64 KiB of data.
  */
 const ACK_SHARE = 1 / 8
-const ACK_LEAST_BYTES = 64 * 1024
-const ACK_MOST_BYTES = 1024 * 1024
+const MIN_ACK_BYTES = 64 * 1024
+const MAX_ACK_BYTES = 1024 * 1024
 const TOKEN = new Uint8Array(8)
 
 /** The driver's side of a link: it sends the link's messages and receives its events. */
@@ -120,7 +120,7 @@ export class LinkMachine {
     if (this.#unackedBytes === 0) this.#shared.awaitsAcknowledgement(this, now)
     this.#receivedDataBytes += bytes
     this.#unackedBytes += bytes
-    const isMuch = this.#unackedBytes >= Math.min(ACK_MOST_BYTES, Math.max(ACK_LEAST_BYTES, this.#receivedDataBytes * ACK_SHARE))
+    const isMuch = this.#unackedBytes >= Math.min(MAX_ACK_BYTES, Math.max(MIN_ACK_BYTES, this.#receivedDataBytes * ACK_SHARE))
     if (isMuch) this.acknowledge()
   }
 

@@ -17,9 +17,9 @@ const PING_AGAIN_MS = 5000
 /** Generous, because on a slow link that has just filled, a hello waits behind other data. */
 const HELLO_WITHIN_MS = 15_000
 /** The silence that ends a link: `SILENT_TRIPS` times the last round trip of a ping, within these bounds, ms. */
-const LEAST_SILENCE_MS = 8000
+const MIN_SILENCE_MS = 8000
 const SILENT_TRIPS = 4
-const MOST_SILENCE_MS = 30_000
+const MAX_SILENCE_MS = 30_000
 
 /** The result of a check: do nothing, ping, or end the link for a reason. */
 export type Finding = 'nothing' | 'ask' | { readonly reason: string }
@@ -73,7 +73,7 @@ export class LinkSilence {
     // A peer that falls silent in the middle of a transfer is not idle.
     const isIdle = this.heardAt - this.#usedAt > IDLE_MS && isEmpty
     const moreMs = isIdle ? IDLE_PING_AFTER_MS - PING_AFTER_MS : 0
-    const patienceMs = Math.min(MOST_SILENCE_MS, Math.max(LEAST_SILENCE_MS, SILENT_TRIPS * this.#tripMs)) + moreMs
+    const patienceMs = Math.min(MAX_SILENCE_MS, Math.max(MIN_SILENCE_MS, SILENT_TRIPS * this.#tripMs)) + moreMs
     if (silentMs > patienceMs) return { reason: `nothing was heard for ${Math.round(silentMs / 1000)} s` }
     return silentMs > PING_AFTER_MS + moreMs && now - this.#pingedAt > PING_AGAIN_MS ? 'ask' : 'nothing'
   }

@@ -13,14 +13,14 @@ const START_WINDOW_BYTES = 128 * 1024
  * above it the window shrinks. A queue on one link delays all peers below it. But a queue that runs empty while a process waits for the CPU
  * costs them more.
  */
-const MOST_WAIT_MS = 250
+const MAX_WAIT_MS = 250
 /**
  * No path has a round trip this long without queueing, ms. The cap is needed because in a queue that never empties, even the quickest
  * acknowledgement has waited. A window neither grows beyond the bytes acknowledged in this time nor shrinks below them. When processes wait
  * for the CPU, small windows are acknowledged slowly too, and would otherwise keep shrinking.
  */
-const MOST_TRIP_MS = 1000
-const LEAST_WINDOW_BYTES = 32 * 1024
+const MAX_TRIP_MS = 1000
+const MIN_WINDOW_BYTES = 32 * 1024
 /** The period over which the acknowledgement rate is measured, ms. */
 const RATE_PERIOD_MS = 500
 /** After this long the quickest round trip is measured afresh, ms. */
@@ -128,9 +128,9 @@ export class LinkWindow implements UplinkUser {
       this.#quickestMs = tripMs
       this.#quickestAt = now
     }
-    if (tripMs > Math.min(MOST_TRIP_MS, this.#quickestMs + MOST_WAIT_MS))
+    if (tripMs > Math.min(MAX_TRIP_MS, this.#quickestMs + MAX_WAIT_MS))
       this.#windowBytes = Math.max(this.#leastWindowBytes(), this.#windowBytes - ackedBytes / 2)
-    else if (this.#wasFull && this.#windowBytes < this.#ackRate * MOST_TRIP_MS)
+    else if (this.#wasFull && this.#windowBytes < this.#ackRate * MAX_TRIP_MS)
       this.#windowBytes = Math.min(this.#limits.maxWindowBytes, this.#windowBytes + ackedBytes)
   }
 
@@ -146,7 +146,7 @@ export class LinkWindow implements UplinkUser {
 
   /** Enough to bridge a wait for the CPU. On a slow link that is little, and a larger window would delay the peers below by seconds. */
   #leastWindowBytes(): number {
-    return Math.min(this.#limits.minWindowBytes, this.#windowBytes, Math.max(LEAST_WINDOW_BYTES, this.#ackRate * MOST_TRIP_MS))
+    return Math.min(this.#limits.minWindowBytes, this.#windowBytes, Math.max(MIN_WINDOW_BYTES, this.#ackRate * MAX_TRIP_MS))
   }
 
   /** Measures only while data is under way. An idle link would look slow. */

@@ -22,7 +22,7 @@ const START_PATIENCE = 8
 /** The weight of one run in the moving average. */
 const WEIGHT = 1 / 8
 /** A single gap counts as at most this many times the average. */
-const MOST_GAPS = 8
+const MAX_GAPS = 8
 
 export class Pace {
   readonly #arrivals: Gap = new Gap()
@@ -84,7 +84,7 @@ class Gap {
 
   note(runs: number, now: number): void {
     if (this.#lastAt !== undefined) {
-      const gapMs = Math.min((now - this.#lastAt) / runs, MOST_GAPS * Math.max(this.ms, BRISK_GAP_MS))
+      const gapMs = Math.min((now - this.#lastAt) / runs, MAX_GAPS * Math.max(this.ms, BRISK_GAP_MS))
       this.ms += (gapMs - this.ms) * (1 - (1 - WEIGHT) ** runs)
     }
     this.#lastAt = now

@@ -15,7 +15,7 @@
  */
 const START_BYTES = 256 * 1024
 const UNDER_WAY_MS = 2000
-const LEAST_BYTES = 64 * 1024
+const MIN_UNDER_WAY_BYTES = 64 * 1024
 /** A measurement covers this much time with data under way, ms. */
 const PERIOD_MS = 500
 /** A lower measurement keeps at least this share of the previous rate, because a period may have had little to send. */
@@ -54,7 +54,7 @@ export class Uplink<User extends UplinkUser> {
   /** The current limit for data under way, bytes. */
   get limitBytes(): number {
     if (this.#rate === undefined) return START_BYTES + this.#ackedBytes
-    return Math.max(LEAST_BYTES, this.#rate * UNDER_WAY_MS)
+    return Math.max(MIN_UNDER_WAY_BYTES, this.#rate * UNDER_WAY_MS)
   }
 
   /** Whether a link may send now; if not, its turn comes. */
