@@ -11,7 +11,6 @@ import path from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 
 const ROOT = path.dirname(path.dirname(fileURLToPath(import.meta.url)))
-const TESTBED = path.resolve(ROOT, '../shared/testbed/testbed')
 const MINIMUM_NODE = { major: 20, minor: 20 }
 
 /** Commands of programs that tests get along with, and the Debian packages that bring them, with services. */
@@ -104,9 +103,8 @@ function installDependencies() {
 }
 
 /**
- * Installs the packages that tests need, on Debian and as root, and those of the testbed if it is beside the project.
- * A package with a service is installed only where nothing starts services (containers say so with policy-rc.d), because a user who runs
- * tests has not asked for one.
+ * Installs the programs that tests need, if this is Debian and we are root. A package with a service is installed only where nothing
+ * starts services (containers say so with policy-rc.d), because running tests should not leave a daemon behind.
  */
 function installDebianPackages() {
   if (process.getuid?.() !== 0 || !isCommand('apt-get')) return
@@ -114,7 +112,7 @@ function installDebianPackages() {
   const wanted = {
     ...COMPRESSORS,
     ...(mayHaveServices ? { ...PEER_COMMANDS, ...PLAYERS } : {}),
-    ...(existsSync(TESTBED) ? TESTBED_COMMANDS : {}),
+    ...TESTBED_COMMANDS,
   }
   const missing = new Set(Object.entries(wanted).flatMap(([command, name]) => (isCommand(command) ? [] : name.split(' '))))
   if (missing.size === 0) return
@@ -177,7 +175,7 @@ async function runChecks(args) {
     return 1
   }
   const checks = await import(pathToFileURL(main).href)
-  return checks.runChecks({ root: ROOT, testbed: TESTBED, args, types })
+  return checks.runChecks({ root: ROOT, args, types })
 }
 
 /**

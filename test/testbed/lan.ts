@@ -2,10 +2,10 @@
  * One LAN of hosts in network namespaces, with all that a switch, a router or an administrator can do to multicast: for tests of this
  * folder and for bench/multicast.
  *
- * The testbed beside the project (`TESTBED`, by default ../shared/testbed/testbed) makes hosts, a switch and shaped links, and takes all
- * of it down, with the processes that still run in it. This adds what that has no command for. Nothing outside of the namespaces
- * `tb-PREFIX-…` is touched. lan.test.ts checks the effect of each setting on the Linux bridge. That bridge is kinder than many switches of
- * metal: without a querier it floods, where those may drop (`multicastFlood` makes it unkind).
+ * The script `testbed` in this folder makes the hosts, a switch and shaped links, and takes them down with the processes that still run in
+ * them. This module adds the settings that the script has no command for, all inside the namespaces `tb-PREFIX-…`. lan.test.ts checks how
+ * the Linux bridge behaves with each setting. The bridge is kinder than many hardware switches: without a querier it floods, where those
+ * may drop. `multicastFlood` makes it drop, too.
  */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
@@ -13,7 +13,8 @@ import { once } from 'node:events'
 import path from 'node:path'
 import { text } from 'node:stream/consumers'
 
-const TESTBED = process.env['TESTBED'] ?? path.resolve(import.meta.dirname, '../../../../shared/testbed/testbed')
+/** The compiled tests run in dist/, and the script stays in the source tree. */
+const TESTBED = path.resolve(import.meta.dirname, '../../../test/testbed/testbed')
 const CENTISECONDS_PER_SEC = 100
 
 /** The options of a LAN. */

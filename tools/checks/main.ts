@@ -26,7 +26,6 @@ const DELIVERY_TEST = 'test/deliver.test.ts'
 
 export interface ChecksInput {
   readonly root: string
-  readonly testbed: string
   /** Names of parts, and `--files TEXT`. */
   readonly args: readonly string[]
   /** How the build went that came before. */
@@ -80,7 +79,7 @@ export async function runChecks(input: ChecksInput): Promise<number> {
     process.stderr.write(`polycast: there is no part called ${unknown}. Parts: ${PARTS.map((part) => part.name).join(' ')}\n`)
     return 2
   }
-  const context: Context = { root: input.root, testbed: input.testbed, filter, deadline: startedAt + TOTAL_LIMIT_MS }
+  const context: Context = { root: input.root, filter, deadline: startedAt + TOTAL_LIMIT_MS }
   const results: PartResult[] = [verdict(input.types.status === 0)]
   report('types', results[0]!, input.types.ms)
   const isAskedFor = ({ name }: Part): boolean => names.length === 0 || names.includes(name)

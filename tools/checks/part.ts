@@ -4,8 +4,6 @@
 export interface Context {
   /** The project's folder, absolute. */
   readonly root: string
-  /** The network testbed's command, absolute; it may not exist. */
-  readonly testbed: string
   /** Only test files whose path contains this text. */
   readonly filter: string | undefined
   /** When the whole run must be over, in milliseconds of performance.now(). */

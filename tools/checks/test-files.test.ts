@@ -19,7 +19,7 @@ async function project(t: TestContext, files: Readonly<Record<string, string>>, 
   }
   // The output of these runs would be read as the outcome of this very run.
   t.mock.method(process.stdout, 'write', () => true)
-  return { root, testbed: '', filter: undefined, deadline: Infinity, ...overrides }
+  return { root, filter: undefined, deadline: Infinity, ...overrides }
 }
 
 function counts({ passed, failed, skipped }: PartResult): number[] {
