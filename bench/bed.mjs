@@ -1,7 +1,6 @@
 /**
- * Helpers for the benches on emulated hosts: the testbed's commands, processes on a host and their usage, agents, and the comparison of
- * copies.
- * TESTBED is the testbed's command (by default beside the project). TESTBED_PREFIX keeps two benches apart.
+ * Helpers for the benches on emulated hosts (test/testbed/README.md): they run the testbed's commands, start processes and agents on hosts,
+ * measure their use of CPU and memory, and compare copies. TESTBED_PREFIX keeps two benches apart.
  */
 import { execFileSync, spawn } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
@@ -13,6 +12,7 @@ import {
   mkdtempSync,
   openSync,
   readFileSync,
+  readlinkSync,
   rmSync,
   writeFileSync,
   writeSync,
@@ -23,7 +23,7 @@ import { fileURLToPath } from 'node:url'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const root = join(here, '..')
-export const testbed = process.env.TESTBED ?? join(root, '../shared/testbed/testbed')
+const testbed = join(root, 'test/testbed/testbed')
 export const prefix = process.env.TESTBED_PREFIX ?? 'bench'
 export const cli = join(root, 'dist/cli/main.js')
 
@@ -78,6 +78,19 @@ export function onHost(k, argv, options = {}) {
 /** The same, to its end; gives its output. */
 export function runOnHost(k, ...argv) {
   return execFileSync('nsenter', [`--net=/run/netns/tb-${prefix}-h${k}`, ...argv], { encoding: 'utf8', timeout: READY_LIMIT_MS })
+}
+
+/** Resolves once the host of a process listens on a TCP port. Rejects if the process ends first. */
+export async function listening(child, port) {
+  const entry = `:${port.toString(16).toUpperCase().padStart(4, '0')} 00000000:0000 0A`
+  const ownNamespace = readlinkSync('/proc/self/ns/net')
+  for (const endsAt = performance.now() + READY_LIMIT_MS; performance.now() < endsAt && child.exitCode === null;) {
+    // For its first moments the process is still in this machine's own namespace.
+    const isOnHost = readlinkSync(`/proc/${child.pid}/ns/net`) !== ownNamespace
+    if (isOnHost && readFileSync(`/proc/${child.pid}/net/tcp`, 'utf8').includes(entry)) return
+    await new Promise((resolve) => setTimeout(resolve, 20))
+  }
+  throw new Error(`nothing listens on port ${port}: ${child.spawnargs.join(' ')}`)
 }
 
 /** Bytes that each host has sent (`tx`) and got (`rx`). */
@@ -291,6 +304,13 @@ export async function* reader(stream) {
     text = lines.pop()
     yield* lines
   }
+}
+
+/** Gives the result of a promise, or undefined if it takes too long. */
+export async function before(limitMs, promise) {
+  let timer
+  const limit = new Promise((resolve) => (timer = setTimeout(resolve, limitMs)))
+  return await Promise.race([promise, limit]).finally(() => clearTimeout(timer))
 }
 
 /** Rejects when it takes too long. */

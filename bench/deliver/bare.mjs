@@ -1,16 +1,15 @@
 /**
- * Runs the bare relay of the peers' directory (PEERS), which only receives, hashes, writes and passes on. It shows the lowest cost of a
- * byte in Node, with the counts of run.mjs. Prints a JSON line per run.
+ * Measures a chain of bare relays (bench/peers/relay.mjs), with the counts of run.mjs. Prints a JSON line per run.
  *
  *   node bench/deliver/bare.mjs N F RATE [--reps R]
  */
-import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import {
   addressesOfHosts,
   cpuOf,
+  listening,
   makeFile,
   onBed,
   onHost,
@@ -25,18 +24,14 @@ import {
 import { countedIn, countsOf, perMegabyte } from '../counts.mjs'
 
 const here = dirname(fileURLToPath(import.meta.url))
-const relay = join(process.env.PEERS ?? join(here, '../../../shared/peers/run'), '../relay.mjs')
+const relay = join(here, '../peers/relay.mjs')
 const PORT = 9000
 const LIMIT_MS = 240_000
-/** Keeps the relay from exiting, so that its counts can be read. */
-const STAY = `data:text/javascript,process.exit = () => { process.stdout.write('done\\n'); setInterval(() => {}, 1e6) }`
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { reps: { type: 'string', default: '1' } } })
 const [count, size, rate] = positionals
-if (rate === undefined || !existsSync(relay)) {
-  process.stderr.write(
-    rate === undefined ? 'usage: bare.mjs N F RATE [--reps R]; F as 64M, RATE as 50mbit or none\n' : `there is no ${relay}\n`,
-  )
+if (rate === undefined) {
+  process.stderr.write('usage: bare.mjs N F RATE [--reps R]; F as 64M, RATE as 50mbit or none\n')
   process.exit(2)
 }
 const n = Number(count)
@@ -48,18 +43,19 @@ for (let rep = 0; rep < Number(values.reps); rep++) process.stdout.write(`${JSON
 
 async function measure({ directory, processes }) {
   const countsDirectory = join(directory, 'counts')
-  const env = { ...countedIn(countsDirectory), SLAB: bitsPerSec === 0 ? '1048576' : '262144' }
+  const env = countedIn(countsDirectory)
+  const slabBytes = bitsPerSec === 0 ? 1 << 20 : 1 << 18
   const source = makeFile(join(directory, 'payload.bin'), bytes)
   const addresses = addressesOfHosts()
   const copies = Array.from({ length: n }, (_, i) => join(directory, `h${i + 1}`))
   const ends = []
   for (let k = n; k > 0; k--) {
     const next = k < n ? [addresses.get(`h${k + 1}`)] : []
-    const argv = [`--import=${STAY}`, relay, addresses.get(`h${k}`), PORT, copies[k - 1], bytes, ...next].map(String)
+    const argv = [relay, addresses.get(`h${k}`), PORT, copies[k - 1], bytes, slabBytes, ...next].map(String)
     const child = onHost(k, [process.execPath, ...argv], { env })
     processes.push({ child })
     ends.push(reader(child.stdout))
-    await within(LIMIT_MS, 'a relay did not listen', listens(child.pid))
+    await listening(child, PORT)
   }
   touchMemory(directory, n * bytes)
   const pids = processes.map(({ child }) => child.pid)
@@ -80,10 +76,4 @@ async function measure({ directory, processes }) {
     failures: (await wrongCopies(source, copies)).length,
     settings: {},
   }
-}
-
-/** Resolves once a process listens on its host. */
-async function listens(pid) {
-  const isListening = () => readFileSync(`/proc/${pid}/net/tcp`, 'utf8').includes(`:${PORT.toString(16).toUpperCase()} 00000000:0000 0A`)
-  while (!isListening()) await new Promise((resolve) => setTimeout(resolve, 20))
 }

@@ -1,6 +1,6 @@
 /**
  * One measured delivery of a file from h0 to h1..hN with real agents on the testbed; prints a JSON line per run, with the
- * fields of the peers' bench (README.md beside this file).
+ * fields that bench/peers/README.md lists.
  *
  *   node bench/deliver/run.mjs N F RATE [--reps R] [--loss PCT] [--tree FILES] [--warm] [--dir DIR] [--node BINARY] [--set FLAG]
  *     [--origin-nice=N] [--secured] [--counts]

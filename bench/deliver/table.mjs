@@ -8,7 +8,7 @@ const HEAD = [
 ]
 
 function labelOf({ tool, settings }) {
-  const shown = ['loss', 'tree', 'warm', 'piece', 'share'].filter((key) => ![undefined, false, '0'].includes(settings[key]))
+  const shown = ['loss', 'tree', 'warm'].filter((key) => ![undefined, false, '0'].includes(settings[key]))
   return [tool, ...shown.map((key) => `${key}=${settings[key]}`)].join(' ')
 }
 

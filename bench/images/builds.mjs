@@ -4,24 +4,22 @@ import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, write
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { makeWebLayers } from './web-layers.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
 /**
- * The folder with a web application's image, whose second build has new time stamps everywhere and five edited classes.
- * It is `given`, or made once by `make-images`. Without either, `notMeasured` gets the reason and the result is undefined.
+ * The layers of a web application as tar archives: `{ folder, builds }`, with a list of three paths for each build, the war's layer last.
+ * They are made once, in `given` or in the temporary directory.
  */
-export function webApplication(given, notMeasured) {
-  const maker = join(root, '../shared/images/make-images')
+export function webApplication(given) {
   const folder = given ?? join(tmpdir(), 'polycast-images')
-  if (existsSync(join(folder, 'facts.json'))) return folder
-  if (!existsSync(maker)) {
-    notMeasured(`there are no images in ${folder}, and no ${maker}`)
-    return undefined
+  const builds = [1, 2].map((build) => ['base', 'jre', `war-${build}`].map((name) => join(folder, `${name}.tar`)))
+  if (!builds.flat().every((tar) => existsSync(tar))) {
+    process.stderr.write(`making images in ${folder}, some minutes once\n`)
+    makeWebLayers(folder)
   }
-  process.stderr.write(`making images in ${folder}, some minutes once\n`)
-  execFileSync(maker, ['--layer', 'tar', folder], { stdio: ['ignore', 'ignore', 'inherit'] })
-  return folder
+  return { folder, builds }
 }
 
 /**

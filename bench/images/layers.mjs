@@ -50,14 +50,8 @@ function givenPairs() {
 }
 
 function* warPairs() {
-  const folder = webApplication(values.images, (why) => notMeasured('layers of a web application', why))
-  if (folder === undefined) return
-  const { builds } = JSON.parse(readFileSync(join(folder, 'facts.json'), 'utf8'))
-  const tars = builds.map(({ layers }) => layers.find(({ name }) => name === 'war')).map(({ digest }) => digest.replace('sha256:', ''))
-  yield* compressed(
-    'web application',
-    tars.map((name) => join(folder, 'oci/blobs/sha256', name)),
-  )
+  const tars = webApplication(values.images).builds.map((layers) => layers.at(-1))
+  yield* compressed('web application', tars)
 }
 
 function* nodePairs() {

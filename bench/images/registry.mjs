@@ -12,31 +12,27 @@ export const REGISTRY_PORT = 5000
 export const ACCEPT = `Accept: ${OCI}.manifest.v1+json`
 
 /**
- * A folder with two builds of each application, `web` and `node`, tagged `build-1` and `build-2`. It is made once, beside the images of
- * `make-images`. Layers are gzip, and the changes between builds do not depend on the compressor.
+ * A folder with two builds of each application, `web` and `node`, tagged `build-1` and `build-2`: made once, beside the web application's layers. Layers
+ * are gzip; what differs between builds does not depend on the compressor.
  */
 export function applications(given) {
-  const images = webApplication(given, (why) => {
-    throw new Error(why)
-  })
+  const { folder: images, builds } = webApplication(given)
   const folder = join(images, 'registry')
   if (existsSync(folder)) return folder
   process.stderr.write(`making a registry's folder in ${folder}, a minute once\n`)
   const making = `${folder}.${process.pid}`
   mkdirSync(making)
-  const blob = (digest) => join(images, 'oci/blobs/sha256', digest.replace('sha256:', ''))
   const packed = (tar) => {
     const layer = join(making, 'layer.gz')
     compress(['gzip', '-6n'], tar, layer)
     return layer
   }
-  const { builds } = JSON.parse(readFileSync(join(images, 'facts.json'), 'utf8'))
-  for (const [at, { layers }] of builds.entries())
+  for (const [at, layers] of builds.entries())
     addImage(
       making,
       'web',
       `build-${at + 1}`,
-      layers.map(({ digest }) => ({ tar: blob(digest), layer: packed })),
+      layers.map((tar) => ({ tar, layer: packed })),
     )
   const tars = nodeApplication(making, (why) => {
     throw new Error(why)

@@ -10,15 +10,16 @@
  *   blocked   the switch keeps multicast from h1 in mid-transfer, and lets it through again later
  *   slow      h1 is on a port of a tenth of the rate
  */
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Lan } from '../../dist/test/testbed/lan.js'
 import { Meter } from '../../dist/test/testbed/meter.js'
 import { machineCpu, machineShare, makeFile, parseBits, parseBytes, prefix, round, within, wrongCopies } from '../bed.mjs'
+import { missingPrograms } from '../peers/peer.mjs'
 import { BESIDE, TCP_PORT } from './beside.mjs'
-import { NEEDS, toolOf } from './tools.mjs'
+import { TOOLS } from './tools.mjs'
 
 /** The time that a run may take beside the transfer: agents start and get acquainted, copies are compared. */
 const SETUP_LIMIT_MS = 120_000
@@ -44,9 +45,9 @@ const { values, positionals } = parseArgs({
   },
 })
 const [tool] = positionals
-if (!(tool in NEEDS) || !(values.case in BESIDE)) {
+if (!(tool in TOOLS) || !(values.case in BESIDE)) {
   process.stderr.write(
-    `usage: run.mjs ${Object.keys(NEEDS).join('|')} [--case ${Object.keys(BESIDE).join('|')}] …; README.md has the options\n`,
+    `usage: run.mjs ${Object.keys(TOOLS).join('|')} [--case ${Object.keys(BESIDE).join('|')}] …; README.md has the options\n`,
   )
   process.exit(2)
 }
@@ -102,7 +103,7 @@ function cleanUp() {
 }
 
 async function measure() {
-  const missing = NEEDS[tool].filter((command) => !(process.env.PATH ?? '').split(':').some((folder) => existsSync(join(folder, command))))
+  const missing = missingPrograms(TOOLS[tool])
   if (missing.length > 0) throw new Error(`not installed: ${missing.join(', ')}`)
   const directory = mkdtempSync(join(values.dir, 'polycast-bench-'))
   undo.push(() => rmSync(directory, { recursive: true, force: true }))
@@ -119,9 +120,9 @@ async function measure() {
   const meters = receivers.map((_, i) => new Meter(lan, i + 1, TCP_PORT))
   const source = makeFile(join(directory, 'payload.bin'), bytes)
   const addresses = new Map(Array.from({ length: n + 1 }, (_, k) => [`h${k}`, lan.address(k)]))
-  const driver = toolOf(tool, {
+  const driver = new TOOLS[tool]({
     ...{ n, receivers, addresses, directory, source, bitsPerSec, limitMs, mtu: Number(values.mtu) },
-    ...{ mode: values.mode, flags: values.set, isWarm: values.warm },
+    ...{ mode: values.mode, flags: values.set, isWarm: values.warm, hashCommand: 'sha256sum' },
   })
   undo.push(() => driver.end())
   await driver.prepare()
