@@ -2,7 +2,7 @@
  * Hosts files, `DIRECTORY/HOST/hosts.toml`. They tell containerd, and docker with containerd's image store, where to ask for images.
  *
  * For a registry, the first existing directory counts: `HOST_PORT_`, `HOST:PORT`, then `_default`, in each of containerd's directories in
- * turn (its core/remotes/docker/config, docs/hosts.md). So an entry in `_default` does not reach a registry with its own directory, which
+ * turn (its core/remotes/docker/config and hosts.md). So an entry in `_default` does not reach a registry with its own directory, which
  * needs its own entry. The files are read at each pull. The registry itself is asked after all hosts of its file.
  */
 import type { Draft } from './draft.ts'

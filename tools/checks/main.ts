@@ -6,7 +6,7 @@ import { checkDocs, checkSameTraces, checkSimulator } from './built.ts'
 import { killChildren } from './child.ts'
 import { NEWER_NODES, newerNode } from './newer-node.ts'
 import { addResults, notRun, verdict, type Context, type Part, type PartResult } from './part.ts'
-import { checkFormat, checkImports, checkLint, checkUnused } from './static.ts'
+import { checkFormat, checkImports, checkLinks, checkLint, checkUnused } from './static.ts'
 import { findTestFiles, runEach, runPure } from './test-files.ts'
 import { whyNoTestbed } from './testbed.ts'
 
@@ -40,6 +40,7 @@ const STATIC: Lane = [
   { name: 'lint', title: 'lint rules', run: checkLint },
   { name: 'rooms', title: 'direction of imports', run: checkImports },
   { name: 'unused', title: 'unused code and dependencies', run: checkUnused },
+  { name: 'links', title: 'links and paths in the docs', run: async (context) => checkLinks(context) },
   { name: 'docs', title: 'generated docs', run: checkDocs },
 ]
 const IN_ONE_PROCESS: Lane = [

@@ -1,7 +1,8 @@
-/** Checks that run no code of the project: formatting, lint rules, direction of imports, unused exports and dependencies. */
+/** Checks that run no code of the project: formatting, lint rules, direction of imports, unused code, links in the docs. */
 import path from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
 import { runChild } from './child.ts'
+import { brokenLinks, readTexts } from './doc-links.ts'
 import { verdict, type Context, type PartResult } from './part.ts'
 import { checkRooms } from './rooms.ts'
 
@@ -23,6 +24,12 @@ export async function checkUnused(context: Context): Promise<PartResult> {
 
 export async function checkImports(context: Context): Promise<PartResult> {
   const complaints = await checkRooms(context.root)
+  for (const complaint of complaints) process.stdout.write(`  ${complaint}\n`)
+  return verdict(complaints.length === 0)
+}
+
+export function checkLinks(context: Context): PartResult {
+  const complaints = brokenLinks(readTexts(context.root))
   for (const complaint of complaints) process.stdout.write(`  ${complaint}\n`)
   return verdict(complaints.length === 0)
 }
