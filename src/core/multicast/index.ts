@@ -2,6 +2,7 @@
  * `polycast/multicast`: the parts of a reliable multicast session. The caller supplies time, random numbers, cipher and sockets. Nothing
  * here does input or output.
  */
+export { Random } from '../lib/random.ts'
 export type * from './session-types.ts'
 export type * from './session-machine-types.ts'
 export { DATA_HEADER_BYTES } from './data-packet.ts'

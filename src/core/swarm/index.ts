@@ -1,4 +1,6 @@
 /** The swarm protocol as a library: peer and tracker machines, and the frames between them. See docs/specs/02-swarm.md. */
+export { Bitfield } from '../lib/bitfield.ts'
+export { Random } from '../lib/random.ts'
 export * from './content-view.ts'
 export * from './frames.ts'
 export { runChunksFor } from './geometry.ts'
