@@ -455,6 +455,13 @@ export const METRICS = {
     labels: [],
     stat: 'source.receivedBytes',
   },
+  registryReceivedBytes: {
+    name: 'polycast_registry_received_bytes_total',
+    type: 'counter',
+    help: 'Bytes of blobs received from registries. They count as received from sources, too.',
+    labels: [],
+    stat: 'source.registryBytes',
+  },
   sourceRetries: {
     name: 'polycast_source_retries_total',
     type: 'counter',

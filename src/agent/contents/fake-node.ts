@@ -255,6 +255,10 @@ export class FakeNode implements DataPlane {
   /** The swarms that `underWay` reports; set by the test. */
   swarms: SwarmUnderWay[] = []
 
+  swarmDetail(): Promise<undefined> {
+    return Promise.resolve(undefined)
+  }
+
   underWay(): Promise<SwarmUnderWay[]> {
     return Promise.resolve(this.swarms)
   }

@@ -20,6 +20,7 @@ import type {
   ReachedNode,
   ProgressListener,
   SwarmPeerProgress,
+  SwarmDetail,
   SwarmUnderWay,
   Ticket,
   Transfer,
@@ -217,6 +218,10 @@ class WorkerDataPlane implements AgentDataPlane {
 
   contents(): Promise<ContentInfo[]> {
     return this.#thread.call('contents', null)
+  }
+
+  swarmDetail(swarmId: string): Promise<SwarmDetail | undefined> {
+    return this.#thread.call('swarmDetail', { swarmId })
   }
 
   underWay(): Promise<SwarmUnderWay[]> {

@@ -36,6 +36,7 @@ import { Supplying } from './supplying.ts'
 import { Session, type SessionHost } from './session.ts'
 import type { Slab } from './slabs.ts'
 import { SwarmPasses } from './swarm-passes.ts'
+import { SwarmDetails } from './swarm-details.ts'
 import { UnderWay } from './under-way.ts'
 import type {
   CompletedTransfer,
@@ -120,6 +121,7 @@ export class DataNode {
     isBusy: () => this.#transfers.size + this.#watches.size + this.#sessions.size > 0,
   })
   readonly #underWay: UnderWay = new UnderWay()
+  readonly #details: SwarmDetails = new SwarmDetails()
   #ended = { sentBytes: 0, receivedBytes: 0, duplicateBytes: 0, badBytes: 0, reusedBytes: 0 }
   #droppedPeers = 0
   /** Since the log told of them last, and the last one. */
@@ -254,6 +256,7 @@ export class DataNode {
     output: (p) => this.#output(p.contentId, p.dest, p.request),
     contents: async () => this.store.contents(),
     underWay: async () => [...this.#sessions.values()].flatMap((session) => this.#underWay.of(session, now()) ?? []),
+    swarmDetail: async (p) => this.#details.of(p.swarmId, this.#sessions.get(p.swarmId)),
     content: (p) => this.#content(p.id),
     read: (p) => (p.callId === undefined ? this.#read(p) : this.#cancellable(p.callId, ({ signal }) => this.#read(p, signal))),
     pin: (p) => this.store.pin(p.id),
@@ -451,6 +454,7 @@ export class DataNode {
 
   #sessionEnded(session: Session): void {
     this.#sessions.delete(session.swarmId)
+    this.#details.keep(session)
     this.#deliveryRates.forget(session.swarmId)
     this.#pump.sessionEnded(session)
     const status = session.peer.status()
@@ -766,6 +770,7 @@ export class DataNode {
       'store.evictedContents': this.#evictedContents,
       'source.fetches': this.#publishing.figures.fetches,
       'source.receivedBytes': this.#publishing.figures.receivedBytes,
+      'source.registryBytes': this.#publishing.figures.registryBytes,
       'source.retries': this.#publishing.figures.retries,
     }
   }

@@ -185,6 +185,27 @@ export interface LinkRate {
   readonly at: number
 }
 
+/** Bytes of chunks that this node has got from a peer, and given to it. */
+export interface PeerExchange {
+  readonly name: string
+  readonly receivedBytes: number
+  readonly sentBytes: number
+}
+
+/** This node's part in the swarm of one content. */
+export interface SwarmDetail {
+  /** The chunks that the manifest has so far. */
+  readonly chunkCount: number
+  readonly haveChunks: number
+  /** The chunks in equal parts, a digit each: 0 if none of the part is here, 9 if all of it is. */
+  readonly parts: string
+  readonly multicastBytes: number
+  readonly reusedBytes: number
+  /** The peers with the most bytes. */
+  readonly peers: readonly PeerExchange[]
+  readonly unlistedPeers: number
+}
+
 export interface CallOptions {
   readonly timeoutMs: number
   readonly signal?: AbortSignal
@@ -231,6 +252,8 @@ export interface DataPlane {
   contents(): Promise<ContentInfo[]>
   /** What goes to or from other nodes at the moment. */
   underWay(): Promise<SwarmUnderWay[]>
+  /** This node's part in a swarm that runs, or in one of the last that have ended. */
+  swarmDetail(swarmId: string): Promise<SwarmDetail | undefined>
   /** Finds by content id, growing id, or a unique prefix of at least 8 hex digits. */
   content(id: string): Promise<ContentInfo | undefined>
   pin(id: string): Promise<void>

@@ -55,11 +55,13 @@ const UNWANTED_MS = 10_000
 export interface SourceFigures {
   fetches: number
   receivedBytes: number
+  /** Of these, the bytes of images. */
+  registryBytes: number
   retries: number
 }
 
 export class Publishing {
-  readonly figures: SourceFigures = { fetches: 0, receivedBytes: 0, retries: 0 }
+  readonly figures: SourceFigures = { fetches: 0, receivedBytes: 0, registryBytes: 0, retries: 0 }
   readonly feeds: Feeds = new Feeds()
   readonly #host: PublishingHost
   /** By the id in the store. */
@@ -96,7 +98,7 @@ export class Publishing {
     receivers,
   }: WorkerMethods['publish']['params']): Promise<WorkerMethods['publish']['result']> {
     const abort = new AbortController()
-    const opening = this.#open(input, held, abort.signal)
+    const opening = this.#open(input, held, abort.signal, isForImages === true)
     opening.catch(() => abort.abort())
     const opened = await opening
     if (opened === undefined) {
@@ -151,8 +153,9 @@ export class Publishing {
     input: WorkerMethods['publish']['params']['input'],
     held: string | undefined,
     signal: AbortSignal,
+    isForImages: boolean,
   ): Promise<OpenedInput | undefined> {
-    if ('url' in input) return this.#openUrl(input, held, signal)
+    if ('url' in input) return this.#openUrl(input, held, signal, isForImages)
     if ('path' in input) return this.#openPath(input, held, signal)
     const chunks = this.feeds.open(input.feedId, signal)
     const stream = {
@@ -190,7 +193,7 @@ export class Publishing {
   }
 
   /** Undefined where the source still has the version that is held. */
-  async #openUrl(input: UrlInput, held: string | undefined, signal: AbortSignal): Promise<OpenedInput | undefined> {
+  async #openUrl(input: UrlInput, held: string | undefined, signal: AbortSignal, isForImages: boolean): Promise<OpenedInput | undefined> {
     this.figures.fetches++
     const http = { ...this.#host.settings, onRetry: () => this.figures.retries++ }
     if (input.prefix !== undefined) return this.#openPrefix(input.url, input.prefix, held, http, signal)
@@ -202,10 +205,10 @@ export class Publishing {
         }),
       ...(input.headers === undefined ? {} : { headers: input.headers }),
     })
-    if (input.digest !== undefined) return { stream: await this.#openProven(source, input, signal), location: source.location }
+    if (input.digest !== undefined) return { stream: await this.#openProven(source, input, signal, isForImages), location: source.location }
     const opened = held === undefined ? await source.open({ signal }) : await source.openIfChanged(held, { signal })
     if (opened === undefined) return undefined
-    const chunks = this.#metered(opened.chunks)
+    const chunks = this.#metered(opened.chunks, isForImages)
     return { stream: { ...opened, chunks, treeBytes: 0 }, location: source.location, version: () => opened.validator }
   }
 
@@ -238,7 +241,12 @@ export class Publishing {
   }
 
   /** One whose digest is known: of whatever version, and without what is here already. */
-  async #openProven(source: Source, { digest, bytes, parts = [] }: UrlInput, signal: AbortSignal): Promise<IngestStream> {
+  async #openProven(
+    source: Source,
+    { digest, bytes, parts = [] }: UrlInput,
+    signal: AbortSignal,
+    isForImages: boolean,
+  ): Promise<IngestStream> {
     const open = async (offset: number, end?: number): Promise<SourceStream> => {
       const stream = source.openPart === undefined ? await source.open({ signal }) : await source.openPart({ signal, offset, end })
       if (bytes === undefined || stream.totalBytes === undefined || stream.totalBytes === bytes) return stream
@@ -249,9 +257,9 @@ export class Publishing {
     const totalBytes = bytes ?? first?.stored.info().totalBytes
     if (first === undefined || totalBytes === undefined) {
       const opened = await open(0)
-      return { ...opened, totalBytes: opened.totalBytes ?? bytes, chunks: this.#metered(opened.chunks), treeBytes: 0, digest }
+      return { ...opened, totalBytes: opened.totalBytes ?? bytes, chunks: this.#metered(opened.chunks, isForImages), treeBytes: 0, digest }
     }
-    const metered = (chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> => this.#metered(chunks)
+    const metered = (chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> => this.#metered(chunks, isForImages)
     async function* rest(offset: number, end: number): AsyncGenerator<Uint8Array, void> {
       yield* metered((await open(offset, end)).chunks)
     }
@@ -277,9 +285,10 @@ export class Publishing {
     return parts.toSorted((a, b) => b.stored.info().haveBytes - a.stored.info().haveBytes)
   }
 
-  async *#metered(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  async *#metered(chunks: AsyncIterable<Uint8Array>, isForImages: boolean = false): AsyncGenerator<Uint8Array> {
     for await (const chunk of chunks) {
       this.figures.receivedBytes += chunk.length
+      if (isForImages) this.figures.registryBytes += chunk.length
       yield chunk
       await this.#host.downloadLimit.taken(chunk.length)
     }

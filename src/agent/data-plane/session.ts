@@ -20,6 +20,7 @@ import { ContentMulticast, type MulticastPart } from './content-multicast.ts'
 import type { RateLimit } from './rate-limit.ts'
 import { Payload, Slab } from './slabs.ts'
 import { SuppliedBytes } from './supplied-bytes.ts'
+import { PeerBytes } from './swarm-details.ts'
 import { TrackerContact } from './tracker-contact.ts'
 import { WakeTimer } from './wake-timer.ts'
 
@@ -90,6 +91,7 @@ export class Session {
   tracker: SwarmTracker | undefined
   /** Bytes of chunks sent to peers, and all bytes sent by multicast. */
   sentBytes = 0
+  readonly peerBytes: PeerBytes = new PeerBytes()
   readonly multicast: ContentMulticast | undefined
   /** Who reads the content here while it comes. */
   readonly arrivals: Arrivals
@@ -405,6 +407,7 @@ export class Session {
     const cached = this.#io.cached(firstChunk, count)
     const bytes = this.#view.rangeBytes(firstChunk, count)
     this.sentBytes += bytes
+    this.peerBytes.add(link.name, 'sentBytes', bytes)
     if (cached !== undefined) link.sendData(this.swarmId, firstChunk, count, cached)
     else void this.#readAndSend(link, firstChunk, count, bytes)
     return bytes
@@ -499,6 +502,7 @@ export class Session {
 
   #data(link: Link, message: Extract<SwarmMessage, { type: 'data' }>, slab: Slab, now: number): void {
     this.#neighbour(link, now)
+    this.peerBytes.add(link.name, 'receivedBytes', message.payload.length)
     slab.retain()
     this.#pendingPayload = new Payload(message.payload, slab)
     this.peer.handle({ type: 'message', from: link.name, message }, now)

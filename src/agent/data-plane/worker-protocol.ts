@@ -16,6 +16,7 @@ import type {
   PublishInput,
   PublishOptions,
   ReachedNode,
+  SwarmDetail,
   SwarmPeerProgress,
   SwarmUnderWay,
   Ticket,
@@ -131,6 +132,7 @@ export interface WorkerMethods {
   read: { params: { contentId: string; offset: number; length: number; callId?: number; isEager?: boolean }; result: Uint8Array }
   contents: { params: null; result: ContentInfo[] }
   underWay: { params: null; result: SwarmUnderWay[] }
+  swarmDetail: { params: { swarmId: string }; result: SwarmDetail | undefined }
   content: { params: { id: string }; result: ContentInfo | undefined }
   pin: { params: { id: string }; result: void }
   unpin: { params: { id: string }; result: void }
