@@ -273,6 +273,11 @@ export class Deliveries {
     })
   }
 
+  /** The swarm in which this node gets or gives the content of a delivery. */
+  swarmOf(id: string): string | undefined {
+    return (this.#catalog.inbounds.get(id) ?? this.#catalog.orders.get(id))?.ticket.swarmId
+  }
+
   /** Contents that deliveries under way still need here, whether anybody is being given them at the moment or not. */
   neededContents(): string[] {
     const orders = this.#outbounds.running()

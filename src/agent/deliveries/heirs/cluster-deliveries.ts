@@ -14,7 +14,7 @@ import { Heirs } from './heirs.ts'
 import type { HeirsParts } from './heirs.ts'
 import { subjectOf } from './lead.ts'
 import { apiResult } from './lead-messages.ts'
-import type { ApiPlace, Command } from './lead-messages.ts'
+import type { ApiPlace, Command, Listed } from './lead-messages.ts'
 import { Lookup } from './lookup.ts'
 import { Showing } from './showing.ts'
 import { WatchedDelivery } from './watched-delivery.ts'
@@ -55,6 +55,17 @@ export class ClusterDeliveries {
     // Orders of version 0.1 have no copies.
     const alone = [...this.#parts.catalog.orders.values()].filter(({ id, lead }) => lead === undefined && !ids.has(id))
     return [...alone.flatMap(({ id }) => this.#here(id) ?? []), ...listed].toSorted((a, b) => a.createdAt - b.createdAt)
+  }
+
+  /** The ids and stamps of the deliveries of `list`, which are far cheaper to get than their members. Errors: member-unreachable. */
+  async index(): Promise<Pick<Listed, 'id' | 'isRunning' | 'orderStamp' | 'stamp'>[]> {
+    const listed = await this.#lookup.index()
+    const ids = new Set(listed.map(({ id }) => id))
+    const alone = [...this.#parts.catalog.orders.values()].filter(({ id, lead }) => lead === undefined && !ids.has(id))
+    return [
+      ...alone.map(({ id, ended, createdAt }) => ({ id, isRunning: ended === undefined, orderStamp: createdAt, stamp: 0 })),
+      ...listed,
+    ]
   }
 
   /** Errors: member-unreachable. */

@@ -47,6 +47,11 @@ export class Lookup {
     return this.#read(found)
   }
 
+  /** The deliveries of `list`, without reading them. Errors: as `list`. */
+  async index(): Promise<Found[]> {
+    return latest(await this.#index(undefined))
+  }
+
   /** Errors: as `list`. */
   async find(id: string): Promise<Found | undefined> {
     return (await this.#index(id)).find((found) => found.id === id)

@@ -62,7 +62,7 @@ export function allowedFailures({ maxFailed, accepted }: Rollout, members: numbe
 }
 
 /** Shares are rounded down. */
-function amountOf(text: string, members: number): number {
+export function amountOf(text: string, members: number): number {
   // In whole numbers: 29 % of 100 is 29, and 0.29 × 100 is not.
   return text.endsWith('%') ? Math.floor((Math.round(parseFloat(text) * 1000) * members) / 100_000) : Number(text)
 }
