@@ -8,11 +8,11 @@ import { connect, createServer as createTcpServer, type AddressInfo, type Server
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { chromium, type Browser } from 'playwright-core'
 import { WebSocket } from 'ws'
 import type { AgentInfo } from '#src/agent/http/api.js'
+import { openBrowser } from './chromium.ts'
 import { Cluster, MIB, until, type Agent } from './cluster.ts'
-import { needs, pathOf, startShell } from './shell.ts'
+import { needs, startShell } from './shell.ts'
 import { publish } from './topic-lines.ts'
 import { makeVideo, sendForEver } from './video.ts'
 
@@ -20,13 +20,6 @@ async function listen(t: TestContext, server: Server): Promise<string> {
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.after(() => server.close())
   return `127.0.0.1:${(server.address() as AddressInfo).port}`
-}
-
-async function openBrowser(t: TestContext): Promise<Browser> {
-  const args = ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']
-  const browser = await chromium.launch({ executablePath: pathOf('chromium'), args })
-  t.after(() => browser.close())
-  return browser
 }
 
 /** A way to an address that can be cut, as the network of a laptop is. */

@@ -9,6 +9,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { buildPage } from './build-page.mjs'
 
 const ROOT = path.dirname(path.dirname(fileURLToPath(import.meta.url)))
 const MINIMUM_NODE = { major: 20, minor: 20 }
@@ -39,10 +40,11 @@ const TESTBED_COMMANDS = { ip: 'iproute2', tc: 'iproute2', nft: 'nftables', nsen
 const COMMANDS = {
   test: { help: 'all checks; `-- PART …` only these parts, `--files TEXT` only test files with TEXT in their path', run: test },
   demo: { help: 'one seed and 8 agents on this machine, and a file delivered to them; `-- PATH|URL` to choose the file', run: demo },
-  build: { help: 'compile everything into dist/', run: () => build().status },
+  build: { help: 'compile everything into dist/', run: async () => (await build()).status },
   lint: { help: 'formatting, lint rules and the direction of imports', run: (args) => runChecks(['format', 'lint', 'rooms', ...args]) },
   format: { help: 'format the sources in place; `-- PATH …` only these', run: (args) => tool('oxfmt/bin/oxfmt', args) },
   docs: { help: 'write anew what is generated: the pages of docs/reference, the kernels', run: docs },
+  screenshots: { help: "make the dashboard's pictures in docs/images anew", run: screenshots },
   bench: { help: 'the questions in bench/; `-- QUESTION [arguments]` measures one', run: bench },
 }
 
@@ -144,16 +146,16 @@ function isCommand(name) {
   return (process.env.PATH ?? '').split(':').some((folder) => existsSync(path.join(folder, name)))
 }
 
-/** @returns {{status: number, ms: number}} */
-function build() {
+/** @returns {Promise<{status: number, ms: number}>} */
+async function build() {
   const startedAt = performance.now()
-  const status = tool('typescript/bin/tsc', ['-b'])
+  const status = tool('typescript/bin/tsc', ['-b']) || (await buildPage(ROOT))
   return { status, ms: performance.now() - startedAt }
 }
 
 /** Builds, and goes on only when that worked. */
-function requireBuild() {
-  if (build().status === 0) return
+async function requireBuild() {
+  if ((await build()).status === 0) return
   complain('the build failed (see above).')
   process.exit(1)
 }
@@ -167,7 +169,7 @@ function test(args) {
 
 /** @param {readonly string[]} args @returns {Promise<number>} exit code */
 async function runChecks(args) {
-  const types = build()
+  const types = await build()
   const main = path.join(ROOT, 'dist/tools/checks/main.js')
   if (!existsSync(main)) {
     complain('the checks themselves could not be built (see above): NOTHING ELSE RAN')
@@ -183,8 +185,8 @@ async function runChecks(args) {
  * @param {readonly string[]} args
  * @returns {Promise<number>} exit code
  */
-function demo(args) {
-  requireBuild()
+async function demo(args) {
+  await requireBuild()
   const child = spawn(process.execPath, [path.join(ROOT, 'dist/tools/demo.js'), ...args], { cwd: ROOT, stdio: 'inherit' })
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => child.kill(signal))
   return new Promise((resolve) => {
@@ -193,14 +195,19 @@ function demo(args) {
 }
 
 /** @param {readonly string[]} args */
-function docs(args) {
-  requireBuild()
+async function docs(args) {
+  await requireBuild()
   const statuses = ['docs', 'kernel'].map((name) => run(process.execPath, [path.join(ROOT, `dist/tools/${name}.js`), ...args]))
   return Math.max(...statuses)
 }
 
+async function screenshots() {
+  await requireBuild()
+  return run(process.execPath, [path.join(ROOT, 'dist/tools/screenshots.js')])
+}
+
 /** @param {readonly string[]} args */
-function bench(args) {
+async function bench(args) {
   const folder = path.join(ROOT, 'bench')
   const questions = readdirSync(folder).filter((name) => isFile(path.join(folder, name, 'run')))
   const [question, ...rest] = args
@@ -209,7 +216,7 @@ function bench(args) {
     process.stdout.write(`Usage: npm run bench -- QUESTION [arguments]\n${questions.map((name) => `  ${name}\n`).join('')}`)
     return question === undefined ? 0 : 2
   }
-  requireBuild()
+  await requireBuild()
   return run(path.join(folder, question, 'run'), rest)
 }
 
@@ -222,7 +229,7 @@ async function main() {
   const [name, ...args] = process.argv.slice(2)
   const command = Object.entries(COMMANDS).find(([key]) => key === name)?.[1]
   if (command === undefined) {
-    const lines = Object.entries(COMMANDS).map(([key, { help }]) => `  ${key.padEnd(8)}${help}`)
+    const lines = Object.entries(COMMANDS).map(([key, { help }]) => `  ${key.padEnd(13)}${help}`)
     process.stdout.write(`Usage: npm run COMMAND [-- arguments]\n${lines.join('\n')}\n`)
     process.exitCode = name === undefined ? 0 : 2
     return

@@ -13,6 +13,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { AgentAccess } from './access/agent-access.ts'
 import { apiTokenFile, makeApiToken } from './access/api-token.ts'
 import { formatAddress, isLoopback, isUnspecified, parseListenAddress } from './addresses.ts'
+import { BoardService } from './board/board-service.ts'
 import { systemClock } from './clock.ts'
 import type { AgentConfig } from './config/options.ts'
 import { systemUptime } from './contents/steady-time.ts'
@@ -142,6 +143,7 @@ class RunningAgent implements Agent {
   #http: HttpServer | undefined
   #monitoring: HttpServer | undefined
   #live: LiveService | undefined
+  #board: BoardService | undefined
   #play: { readonly host: string; readonly server: HttpServer } | undefined
   #reachRelay: ReachRelay | undefined
   #readiness: Readiness = { status: 'not-ready', reason: 'it is starting' }
@@ -211,6 +213,7 @@ class RunningAgent implements Agent {
     const deliveries = await this.#openDeliveries(dataPlane, gossip, relay)
     this.#images = await this.#startImages(dataPlane, gossip, deliveries)
     this.#live = this.#createLive(dataPlane, gossip, deliveries)
+    this.#board = this.#createBoard(dataPlane, deliveries)
     this.#http = await this.#startHttp(dataPlane, gossip, deliveries, { host: config.httpBind, port: config.httpPort })
     await this.#startMonitoring(dataPlane, gossip, deliveries)
     await this.#startPlay(dataPlane, gossip, deliveries)
@@ -503,6 +506,11 @@ class RunningAgent implements Agent {
     return new LiveService(dataPlane, { ...node, dataDirectory, topicKeepMs, keepBytes, boot: systemUptime.boot })
   }
 
+  #createBoard(dataPlane: DataPlane, deliveries: Deliveries): BoardService {
+    const lazyParts = { images: () => this.#images!.images(), live: () => this.#live!.open() }
+    return new BoardService({ version: this.#options.version, clock: systemClock, dataPlane, deliveries, ...lazyParts })
+  }
+
   async #startPlay(dataPlane: DataPlane, gossip: GossipClient, deliveries: Deliveries): Promise<void> {
     const { playBind, playTopics: topics, playStreams: streams, playOrigins: origins } = this.#config
     const address = parseListenAddress(playBind)
@@ -529,6 +537,7 @@ class RunningAgent implements Agent {
         gossip,
         deliveries,
         catalog: { node: deliveries, clock: systemClock, decisions: this.#decisions, lacksSeedRole: this.#lacksSeedRole },
+        board: this.#board!,
         images: () => this.#images!.images(),
         live: () => this.#live!.open(),
         trust: () => this.#trustOffice(gossip, dataPlane.swarmPort),
@@ -574,7 +583,10 @@ class RunningAgent implements Agent {
       log: this.#log('images'),
       observer: {
         answered: (kind, status) => metrics.count(({ mirrorRequests }) => mirrorRequests.inc({ kind, code: String(status) })),
-        gave: (from, bytes) => metrics.count(({ mirrorBytes }) => mirrorBytes.inc({ from }, bytes)),
+        gave: (from, bytes) => {
+          this.#board?.countEngineBytes(bytes)
+          metrics.count(({ mirrorBytes }) => mirrorBytes.inc({ from }, bytes))
+        },
         gaveBlob: (firstMs, lastMs) =>
           metrics.count(({ mirrorFirstByte, mirrorLastByte }) => {
             mirrorFirstByte.observe(firstMs / 1000)

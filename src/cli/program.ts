@@ -29,6 +29,7 @@ export async function createProgram(exit: Exit, withAgent: boolean): Promise<Com
   addSend(program, exit)
   addContent(program, exit)
   addDeliveries(program, exit)
+  addTop(program, exit)
   addNames(program, exit)
   addCatalog(program, exit)
   addImages(program, exit)
@@ -176,6 +177,18 @@ function addContent(program: Command, exit: Exit): void {
       exit(await verifyContents(ids, options))
     },
   )
+}
+
+function addTop(program: Command, exit: Exit): void {
+  common(
+    program.command('top [delivery]').description('show the dashboard in the terminal: deliveries, failures, nodes, streams and topics'),
+  )
+    .option('--node <name>', 'show this node with its receipt, its peers and its chunks')
+    .option('--once', 'print it once and end, as without a terminal or with --json')
+    .addHelpText('after', '\nWithout an id it shows the newest delivery that runs. A browser shows the same at the address of the API.')
+    .action(async (delivery: string | undefined, options: object) => {
+      exit(await (await import('./top.ts')).top(delivery, options))
+    })
 }
 
 function addSim(program: Command, exit: Exit): void {

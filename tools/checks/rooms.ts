@@ -58,11 +58,12 @@ export const ROOMS: readonly Room[] = [
   { folder: 'src/agent', mayImport: [CORE, 'src/outputs'], mayUsePackages: true },
   {
     folder: 'src/cli',
-    mayImport: ['src/core/lib', 'src/core/live', 'src/outputs', 'src/engines', 'src/sim'],
+    mayImport: ['src/core/lib', 'src/core/live', 'src/outputs', 'src/engines', 'src/sim', 'src/dashboard/model'],
     mayImportTypesOf: ['src/agent'],
     mayUsePackages: true,
   },
-  { folder: 'src/dashboard', mayImport: [], mayImportTypesOf: ['src/agent'], mayUsePackages: true },
+  { folder: 'src/dashboard/model', mayImport: ['src/core/lib'], mayImportTypesOf: ['src/agent'], mayUsePackages: false },
+  { folder: 'src/dashboard', mayImport: ['src/core/lib'], mayImportTypesOf: ['src/agent'], mayUsePackages: true },
 ]
 
 export interface Import {
@@ -119,7 +120,7 @@ function roomOf(file: string): Room | undefined {
 export async function checkRooms(root: string): Promise<string[]> {
   const entries = await readdir(path.join(root, 'src'), { recursive: true, withFileTypes: true })
   const files = entries
-    .filter((entry) => entry.isFile() && entry.name.endsWith('.ts'))
+    .filter((entry) => entry.isFile() && /\.tsx?$/.test(entry.name))
     .map((entry) => path.join(entry.parentPath, entry.name))
   const complaints = await Promise.all(
     files.map(async (file) => {

@@ -1,9 +1,9 @@
 /**
- * Restricts the API to programs and keeps web pages out. Without tokens, only programs of this machine may call it.
+ * Restricts the API to programs and to the dashboard, and keeps other pages out. Without tokens, only programs of this machine may call it.
  *
  * A page of any site can make a browser send requests here: with that site's Origin or, after DNS rebinding, with that site's name as the
  * Host. So the Host must be a loopback address or `localhost`, and an Origin must be exactly the host that was asked. Where tokens are
- * required, any Host is allowed, because no page has a token.
+ * required, any Host is allowed, because no other page has a token.
  */
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'

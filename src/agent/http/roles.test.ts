@@ -16,8 +16,8 @@ interface Operation {
   readonly security: readonly { readonly token: readonly string[] }[]
 }
 
-/** The only routes that may be open. They say nothing but that the agent is well. */
-const OPEN = ['checkHealth', 'checkReadiness']
+/** The only routes that may be open. They say that the agent is well, or give a file of the page, which has no data. */
+const OPEN = ['checkHealth', 'checkReadiness', 'showDashboard', 'showDashboardFile']
 
 test('no route of the document answers without a token, nor to a role that is too small', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'polycast-roles-'))

@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { z } from 'zod'
 import type { ApiCaller, ApiRole } from '../access/api-access.ts'
+import type { BoardService } from '../board/board-service.ts'
 import type { CatalogParts } from '../catalog/catalog-parts.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import type { Deliveries } from '../deliveries/deliveries.ts'
@@ -20,6 +21,7 @@ export interface ApiParts {
   readonly gossip: Gossip
   readonly deliveries: Deliveries
   readonly catalog: CatalogParts
+  readonly board: Pick<BoardService, 'update'>
   /** Loaded on first use. */
   images(): Promise<Pick<Images, 'views' | 'preheats'>>
   /** Topics and streams. Loaded on first use. */

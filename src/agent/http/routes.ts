@@ -2,6 +2,7 @@
 import type { Route } from './route.ts'
 import { CATALOG_ROUTES } from './routes-catalog.ts'
 import { CONTENT_ROUTES } from './routes-contents.ts'
+import { DASHBOARD_ROUTES } from './routes-dashboard.ts'
 import { GOSSIP_ROUTES } from './routes-gossip.ts'
 import { IMAGE_ROUTES } from './routes-images.ts'
 import { MESSAGE_ROUTES } from './routes-messages.ts'
@@ -23,4 +24,5 @@ export const ROUTES: readonly Route[] = [
   ...STREAM_ROUTES,
   ...TRUST_ROUTES,
   ...NODE_ROUTES,
+  ...DASHBOARD_ROUTES,
 ]

@@ -1,0 +1,25 @@
+/** The two calls by which one node's board asks other nodes. Neither changes anything. */
+import { z } from 'zod'
+import { bytes, nodeName } from '../contents/messages.ts'
+import type { SwarmDetail } from '../data-plane/data-plane.ts'
+import { deliveryId } from '../deliveries/messages.ts'
+import type { RegistryBytes } from './board-data.ts'
+
+/** `board.swarm`: the called node's part in the swarm of a delivery, if it knows of one. */
+export const swarmParams: z.ZodType<{ delivery: string }> = z.object({ delivery: deliveryId })
+export const swarmResult: z.ZodType<{ swarm?: SwarmDetail }> = z.object({
+  swarm: z.exactOptional(
+    z.object({
+      chunkCount: bytes,
+      haveChunks: bytes,
+      parts: z.string().regex(/^\d{0,1024}$/),
+      multicastBytes: bytes,
+      reusedBytes: bytes,
+      peers: z.array(z.object({ name: nodeName, receivedBytes: bytes, sentBytes: bytes })).max(256),
+      unlistedPeers: bytes,
+    }),
+  ),
+})
+
+/** `board.registry`: the called node's bytes of images. */
+export const registryResult: z.ZodType<RegistryBytes> = z.object({ engineBytes: bytes, registryBytes: bytes })

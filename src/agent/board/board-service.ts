@@ -1,0 +1,54 @@
+/**
+ * The part of the dashboard that every agent runs: one counter, and the answers to two calls of other nodes' boards.
+ *
+ * The board itself is loaded when a viewer asks for it, and dropped when nobody has asked for a while. An agent that nobody looks at has
+ * no timer and no data for it.
+ */
+import { checked, nothing } from '../contents/messages.ts'
+import type { BoardFocus, BoardUpdate, RegistryBytes } from './board-data.ts'
+import type { BoardParts } from './board-sources.ts'
+import type { ClusterBoard } from './cluster-board.ts'
+
+/** The board is dropped when no viewer has asked for so long. */
+const UNWATCHED_MS = 60_000
+
+export class BoardService {
+  readonly #parts: BoardParts
+  #engineBytes = 0
+  #board: Promise<ClusterBoard> | undefined
+  #cancelDrop: () => void = () => undefined
+
+  constructor(parts: BoardParts) {
+    this.#parts = parts
+    const { dataPlane, deliveries } = parts
+    deliveries.calls.handle('board.registry', nothing, () => this.#registryBytes())
+    dataPlane.onCall('board.swarm', async (params) => {
+      const { swarmParams } = await import('./board-calls.ts')
+      const swarmId = deliveries.swarmOf(checked(swarmParams, params).delivery)
+      return { swarm: swarmId === undefined ? undefined : await dataPlane.swarmDetail(swarmId) }
+    })
+  }
+
+  /** Counts bytes that the mirror has given to a container engine. */
+  countEngineBytes(bytes: number): void {
+    this.#engineBytes += bytes
+  }
+
+  /** As `ClusterBoard.update`. */
+  async update(focus: BoardFocus, cursor: string | undefined): Promise<BoardUpdate> {
+    this.#cancelDrop()
+    this.#cancelDrop = this.#parts.clock.schedule(UNWATCHED_MS, () => (this.#board = undefined))
+    this.#board ??= this.#open()
+    return (await this.#board).update(focus, cursor)
+  }
+
+  async #open(): Promise<ClusterBoard> {
+    const [{ ClusterBoard }, { agentSources }] = await Promise.all([import('./cluster-board.ts'), import('./board-sources.ts')])
+    return new ClusterBoard(agentSources(this.#parts))
+  }
+
+  async #registryBytes(): Promise<RegistryBytes> {
+    const stats = await this.#parts.dataPlane.stats()
+    return { engineBytes: this.#engineBytes, registryBytes: stats['source.registryBytes'] ?? 0 }
+  }
+}

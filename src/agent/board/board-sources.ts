@@ -1,0 +1,93 @@
+/** Everything that the board reads, as one interface, and how an agent provides it. Tests provide it for a simulated cluster. */
+import type { ChainInfo } from '../chains/overview.ts'
+import type { Clock } from '../clock.ts'
+import { isUnknownCall } from '../contents/calls.ts'
+import type { DataPlane, SwarmDetail } from '../data-plane/data-plane.ts'
+import type { Deliveries } from '../deliveries/deliveries.ts'
+import type { DeliveryInfo } from '../deliveries/delivery-info.ts'
+import type { Images } from '../images/images.ts'
+import type { Member } from '../membership/member.ts'
+import type { Streams } from '../streams/streams.ts'
+import type { Topics } from '../topics/topics.ts'
+import { registryResult, swarmResult } from './board-calls.ts'
+import type { Board, RegistryBytes } from './board-data.ts'
+
+export interface BoardSources {
+  readonly clock: Clock
+  readonly agent: Board['agent']
+  /** This node is one of them. */
+  members(): Member[]
+  /** Infinity for a member that this node has not seen alive. */
+  goneForMs(name: string): number
+  /** Undefined for agents of Serf and of version 0.1. */
+  versionOf(name: string): string | undefined
+  index(): Promise<IndexedDelivery[]>
+  delivery(id: string): Promise<DeliveryInfo | undefined>
+  /** Gives a sentence where the node has nothing to tell. */
+  swarm(node: string, delivery: string): Promise<SwarmDetail | string>
+  registryBytes(node: string): Promise<RegistryBytes>
+  chains(): Promise<{ streams: ChainInfo[]; topics: ChainInfo[] }>
+}
+
+/** A delivery without its members, which make it expensive to read. */
+export interface IndexedDelivery {
+  readonly id: string
+  readonly isRunning: boolean
+  /** Higher for a newer delivery. */
+  readonly orderStamp: number
+  /** Changes with each receipt. */
+  readonly stamp: number
+}
+
+/** The parts of an agent that the board reads. */
+export interface BoardParts {
+  readonly version: string
+  readonly clock: Clock
+  readonly dataPlane: DataPlane
+  readonly deliveries: Deliveries
+  images(): Promise<Pick<Images, 'preheats'>>
+  live(): Promise<{ readonly streams: Streams; readonly topics: Topics }>
+}
+
+const CALL_OPTIONS = { timeoutMs: 3000 }
+
+export function agentSources(parts: BoardParts): BoardSources {
+  const { calls, cluster } = parts.deliveries
+  const pulls = async (): Promise<{ id: string; info(): DeliveryInfo }[]> => (await parts.images()).preheats.list()
+  const pullOf = async (id: string): Promise<DeliveryInfo | undefined> => (await pulls()).find((pull) => pull.id === id)?.info()
+  // An order to pull an image has no stamps of its own.
+  const endedPulls = new WeakMap<object, IndexedDelivery>()
+  const indexPull = (pull: { info(): DeliveryInfo }): IndexedDelivery => {
+    const known = endedPulls.get(pull)
+    if (known !== undefined) return known
+    const { id, createdAt, endedAt, members } = pull.info()
+    const indexed = { id, isRunning: endedAt === undefined, orderStamp: createdAt, stamp: members.filter((one) => one.receipt).length }
+    if (!indexed.isRunning) endedPulls.set(pull, indexed)
+    return indexed
+  }
+  return {
+    clock: parts.clock,
+    agent: { name: calls.selfName, version: parts.version },
+    members: () => [calls.self, ...calls.others()],
+    goneForMs: (name) => calls.goneForMs(name),
+    versionOf: (name) => (name === calls.selfName ? parts.version : calls.agentVersion(name)),
+    index: async () => [...(await cluster.index()), ...(await pulls()).map(indexPull)],
+    delivery: async (id) => (await pullOf(id)) ?? cluster.find(id),
+    async swarm(name, delivery) {
+      if ((await pullOf(delivery)) !== undefined) return 'Each layer of an image has a swarm of its own. See: polycast image why'
+      try {
+        const { swarm } = await calls.call({ name }, 'board.swarm', { delivery }, swarmResult, CALL_OPTIONS)
+        return swarm ?? 'It has no record of exchanging chunks of this delivery.'
+      } catch (error) {
+        if (isUnknownCall(error, 'board.swarm')) return 'Its agent is too old to tell its peers and chunks.'
+        throw error
+      }
+    },
+    registryBytes: (name) => calls.call({ name }, 'board.registry', {}, registryResult, CALL_OPTIONS),
+    async chains() {
+      const live = await parts.live()
+      const [{ streams }, { topics }] = await Promise.all([live.streams.list(), live.topics.list('**')])
+      return { streams, topics }
+    },
+  }
+}

@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { deliveryBeside, findNode, nextInTrouble, viewOf } from './board-view.ts'
+import { sampleBoard } from './testing/sample-board.ts'
+
+test('squares are by zone and in the order in which people count, each with its own state', () => {
+  const { zones, silent, census } = viewOf(sampleBoard())
+  assert.deepEqual(
+    zones.map(({ name, summary, squares }) => [name, summary, squares.map((one) => `${one.name} ${one.state} ${one.percent}`)]),
+    [
+      ['eu', '0 of 3 done, 1 failed, 1 silent', ['gone silent 0', 'web2 receiving 63', 'web10 failed 50']],
+      ['no zone', '1 node', ['db alive 0']],
+    ],
+  )
+  assert.deepEqual(silent, { count: 1, nodes: [{ name: 'gone', why: 'down for 1 min 0 s' }] })
+  assert.equal(census, '3 of 4 nodes alive')
+})
+
+test('the delivery, its batches, the savings and the node are put into words', () => {
+  const { delivery, savings, node } = viewOf(sampleBoard())
+  assert.deepEqual(delivery?.facts[0], ['Time left for bytes', '4 s'])
+  assert.equal(delivery.batches?.summary, 'Batch 1 of 2, 1 failed (limit 0), paused by its failures')
+  assert.deepEqual(
+    delivery.batches.steps.map(({ state }) => state),
+    ['over', 'paused'],
+  )
+  assert.deepEqual(
+    savings.map(({ figure }) => figure),
+    ['3.0 KiB (75 %)', '2.9 KiB (75 %)'],
+  )
+  assert.match(savings[1]!.detail, /Counted so far: 2 of 3 nodes/)
+  assert.deepEqual(
+    node?.swarm?.getsFrom.map(({ name, share }) => [name, share]),
+    [
+      ['multicast', 1],
+      ['web2', 0.5],
+    ],
+  )
+})
+
+test('keys lead round the nodes in trouble, along the deliveries, and to a node by a part of its name', () => {
+  const view = viewOf(sampleBoard())
+  assert.deepEqual(
+    [undefined, 'gone', 'web10'].map((name) => nextInTrouble(view, name)),
+    ['gone', 'web10', 'gone'],
+  )
+  assert.deepEqual([deliveryBeside(view, 1), deliveryBeside(view, -1)], ['old', undefined])
+  assert.deepEqual([findNode(view, ' B1'), findNode(view, 'x'), findNode(view, '')], ['web10', undefined, undefined])
+})

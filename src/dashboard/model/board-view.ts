@@ -1,0 +1,171 @@
+/**
+ * The view model: the board in words, in the order in which people need it. The page and `polycast top` only lay it out.
+ *
+ * Its strings contain names and messages from other nodes as they came. Each of the two has to keep them from being anything but text.
+ */
+import type { Board, ChainTable, DeliveryRow } from '../../agent/board/board-data.ts'
+import { formatBytes } from '../../core/lib/quantities.ts'
+import { deliveryViewOf, type DeliveryView } from './shown-delivery-view.ts'
+import { nodeViewOf, type NodeView } from './shown-node-view.ts'
+import { byName, countText, numberText, rateText, timeText } from './view-words.ts'
+import { legendOf, silentOf, zonesOf, type LegendItem, type SilentNodes, type Zone } from './zones-view.ts'
+
+export interface BoardView {
+  /** `n1, version 0.2.0` */
+  readonly agent: string
+  /** `998 of 1,000 nodes alive` */
+  readonly census: string
+  readonly problems: readonly string[]
+  readonly delivery: DeliveryView | undefined
+  /** In place of a delivery. */
+  readonly emptyText: string
+  readonly silent: SilentNodes
+  readonly zones: readonly Zone[]
+  readonly legend: readonly LegendItem[]
+  readonly node: NodeView | undefined
+  /** Those that have not ended come first, and the newest first. */
+  readonly deliveries: readonly DeliveryLine[]
+  /** `and 3 more that run`; empty if all are listed. */
+  readonly moreDeliveries: string
+  readonly savings: readonly Saving[]
+  readonly chains: readonly ChainsView[]
+}
+
+export interface DeliveryLine extends Pick<DeliveryRow, 'name' | 'state'> {
+  readonly id: string
+  /** `742 of 1,000` */
+  readonly done: string
+  /** `3 failed`; empty if none has. */
+  readonly failed: string
+  readonly age: string
+  readonly isShown: boolean
+}
+
+export interface Saving {
+  readonly title: string
+  /** `1.2 TiB (99 %)`; a dash where there is nothing to count. */
+  readonly figure: string
+  readonly detail: string
+}
+
+export interface ChainsView {
+  readonly title: string
+  readonly headings: readonly string[]
+  readonly rows: readonly { readonly cells: readonly string[]; readonly trouble: string | undefined }[]
+  readonly more: string
+}
+
+const OPEN_STATES: ReadonlySet<DeliveryRow['state']> = new Set(['running', 'paused', 'standing'])
+
+export function viewOf(board: Board): BoardView {
+  const { agent, at, shown, node, unlistedDeliveries } = board
+  const zones = zonesOf(board)
+  const squares = zones.flatMap((zone) => zone.squares)
+  const members = Object.values(board.nodes).filter(({ status }) => status !== 'unknown' && status !== 'left')
+  const chosen = squares.find(({ name }) => name === node?.name)
+  return {
+    agent: `${agent.name}, version ${agent.version}`,
+    census: `${numberText(members.filter(({ status }) => status === 'alive').length)} of ${countText(members.length, 'node')} alive`,
+    problems: board.problems,
+    delivery: shown && deliveryViewOf(shown, squares, at),
+    emptyText: emptyTextOf(board),
+    silent: silentOf(board, squares),
+    zones,
+    legend: legendOf(squares, shown !== undefined),
+    node: node && nodeViewOf(node, chosen, shown !== undefined),
+    deliveries: deliveryLines(board),
+    moreDeliveries: unlistedDeliveries === 0 ? '' : `and ${numberText(unlistedDeliveries)} more that run`,
+    savings: [sourceSaving(board), registrySaving(board)],
+    chains: [
+      chainsViewOf('Streams', ['Stream', 'Source', 'State', 'Rate', 'Nodes', 'Viewers', 'Delay', 'Skips'], board.streams),
+      chainsViewOf('Topics', ['Topic', 'Publisher', 'State', 'Rate', 'Nodes', 'Subscribers', 'Delay', 'Missed'], board.topics),
+    ],
+  }
+}
+
+function emptyTextOf({ isLoading, problems, deliveries }: Board): string {
+  if (isLoading) return 'Reading the deliveries of the cluster…'
+  if (problems.length > 0 || Object.keys(deliveries).length > 0) return 'No delivery is shown.'
+  return 'Nothing has been delivered yet. Try: polycast send FILE --to all'
+}
+
+function deliveryLines({ deliveries, shown, at }: Board): DeliveryLine[] {
+  const isOpen = ({ state }: DeliveryRow): number => Number(OPEN_STATES.has(state))
+  return Object.entries(deliveries)
+    .toSorted(([, a], [, b]) => isOpen(b) - isOpen(a) || b.createdAt - a.createdAt)
+    .map(([id, { name, state, createdAt, doneCount, failedCount, memberCount }]) => ({
+      ...{ id, name, state },
+      done: `${numberText(doneCount)} of ${numberText(memberCount)}`,
+      failed: failedCount === 0 ? '' : `${numberText(failedCount)} failed`,
+      age: `${timeText(at - createdAt)} ago`,
+      isShown: id === shown?.id,
+    }))
+}
+
+function sourceSaving({ shown }: Board): Saving {
+  const title = 'Saved at the source'
+  if (shown?.sourceBytes === undefined)
+    return { title, figure: '–', detail: shown ? 'Not known for this delivery.' : 'No delivery is shown.' }
+  const { haveBytes, sourceBytes } = shown
+  const gave = `${sourceBytes.isAtMost ? 'at most ' : ''}${formatBytes(sourceBytes.bytes)}`
+  const detail = `The receivers of this delivery have ${formatBytes(haveBytes)}. Its source gave ${gave}.`
+  return { title, figure: savedText(haveBytes, sourceBytes.bytes), detail }
+}
+
+function registrySaving({ registry: { engineBytes, registryBytes, askedNodes, answeredNodes } }: Board): Saving {
+  const figures =
+    engineBytes + registryBytes === 0
+      ? 'No image was pulled since the agents started.'
+      : `Container engines got ${formatBytes(engineBytes)} since the agents started. Registries gave ${formatBytes(registryBytes)}.`
+  const counted = answeredNodes < askedNodes ? ` Counted so far: ${numberText(answeredNodes)} of ${countText(askedNodes, 'node')}.` : ''
+  return { title: 'Saved at registries', figure: savedText(engineBytes, registryBytes), detail: figures + counted }
+}
+
+function savedText(gotBytes: number, gaveBytes: number): string {
+  if (gotBytes === 0) return '–'
+  const saved = Math.max(0, gotBytes - gaveBytes)
+  return `${formatBytes(saved)} (${Math.floor((1000 * saved) / gotBytes) / 10} %)`
+}
+
+function chainsViewOf(title: string, headings: readonly string[], { rows, unlistedRows }: ChainTable): ChainsView {
+  const inOrder = Object.values(rows).toSorted((a, b) => byName(a.name, b.name) || byName(a.publisher, b.publisher))
+  return {
+    title,
+    headings,
+    rows: inOrder.map(({ name, publisher, state, bytesPerSec, nodes, readers, delayMs, skipped, trouble }) => ({
+      cells: [
+        ...[name, publisher, state, bytesPerSec === 0 ? '–' : rateText(bytesPerSec), numberText(nodes), numberText(readers)],
+        ...[delayMs === undefined ? '–' : `${numberText(delayMs)} ms`, numberText(skipped)],
+      ],
+      trouble: trouble === undefined ? (state === 'down' ? `${publisher} is down` : undefined) : `waits at ${trouble}`,
+    })),
+    more: unlistedRows === 0 ? '' : `and ${numberText(unlistedRows)} more`,
+  }
+}
+
+/** The node after `name` that has failed, stalled or is silent; after the last one, the first. */
+export function nextInTrouble({ zones }: BoardView, name: string | undefined): string | undefined {
+  const squares = zones.flatMap((zone) => zone.squares)
+  const after = squares.findIndex((square) => square.name === name) + 1
+  const fromThere = [...squares.slice(after), ...squares.slice(0, after)]
+  return fromThere.find(({ state }) => state === 'failed' || state === 'silent' || state === 'stalled')?.name
+}
+
+/** The delivery so many lines below the shown one in the list, or above it. */
+export function deliveryBeside({ deliveries }: BoardView, lines: number): string | undefined {
+  return deliveries[deliveries.findIndex(({ isShown }) => isShown) + lines]?.id
+}
+
+/** The first node whose name is the text, or else the first one whose name contains it, in any case. */
+export function findNode({ zones }: BoardView, text: string): string | undefined {
+  const names = zones.flatMap((zone) => zone.squares.map(({ name }) => name))
+  const wanted = text.trim().toLowerCase()
+  if (wanted === '') return undefined
+  return names.find((name) => name.toLowerCase() === wanted) ?? names.find((name) => name.toLowerCase().includes(wanted))
+}
+
+/** The sentence for an agent that does not answer. `now` and `since` are by the viewer's clock. */
+export function lostText({ since, reason }: { since: number; reason: string }, hasBoard: boolean, now: number): string {
+  const old = hasBoard ? ` The figures below are ${timeText(now - since)} old.` : ''
+  return `The agent does not answer (${reason}).${old} Trying again…`
+}

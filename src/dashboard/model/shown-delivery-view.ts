@@ -1,0 +1,95 @@
+/** The shown delivery in words: how many have it, the time left, its failures and its batches. */
+import type { Batches, ShownDelivery } from '../../agent/board/board-data.ts'
+import { formatBytes, formatDuration } from '../../core/lib/quantities.ts'
+import { countText, factsOf, numberText, rateText, timeText, type Fact } from './view-words.ts'
+import { legendOf, type LegendItem, type Square } from './zones-view.ts'
+
+export interface DeliveryView extends Pick<ShownDelivery, 'id' | 'name' | 'state' | 'notes' | 'failedCount'> {
+  /** `/srv/app.tar to role=web at app, driven by ci` */
+  readonly route: string
+  /** `742 of 1,000 have it` */
+  readonly headline: string
+  readonly facts: readonly Fact[]
+  /** The receivers by state. */
+  readonly shares: readonly LegendItem[]
+  readonly failures: readonly FailureView[]
+  readonly batches: BatchesView | undefined
+}
+
+export interface FailureView {
+  readonly code: string
+  /** `12 nodes` */
+  readonly count: string
+  readonly message: string
+  readonly advice: string
+  readonly names: readonly string[]
+  /** `and 3 more`; empty if all are named. */
+  readonly more: string
+}
+
+export interface BatchesView {
+  readonly summary: string
+  /** The batches around the present one. */
+  readonly steps: readonly { readonly number: number; readonly size: string; readonly state: 'over' | 'now' | 'paused' | 'later' }[]
+}
+
+const MAX_STEPS = 12
+/** Of these, so many come before the present batch. */
+const STEPS_BEFORE = 3
+
+/** `at` is the time of the board. */
+export function deliveryViewOf(shown: ShownDelivery, squares: readonly Square[], at: number): DeliveryView {
+  const { id, name, state, notes, source, selector, dest, driver, doneCount, failedCount, memberCount, batches } = shown
+  return {
+    ...{ id, name, state, notes, failedCount },
+    route: `${source} to ${selector}${dest && `, at ${dest}`}${driver === undefined ? '' : `, driven by ${driver}`}`,
+    headline: `${numberText(doneCount)} of ${numberText(memberCount)} ${doneCount === 1 ? 'has' : 'have'} it`,
+    facts: deliveryFacts(shown, at),
+    shares: legendOf(
+      squares.filter(({ isReceiver }) => isReceiver),
+      true,
+    ),
+    failures: shown.failures.map(({ code, count, names, message, advice }) => ({
+      ...{ code, names, message, advice },
+      count: countText(count, 'node'),
+      more: count > names.length ? `and ${numberText(count - names.length)} more` : '',
+    })),
+    batches: batches && batchesViewOf(shown, batches),
+  }
+}
+
+function deliveryFacts(shown: ShownDelivery, at: number): Fact[] {
+  const { createdAt, endedAt, totalBytes, bytesPerSec, leftMs, states } = shown
+  const size = totalBytes !== undefined && formatBytes(totalBytes)
+  if (endedAt !== undefined)
+    return factsOf({ Took: formatDuration(endedAt - createdAt), Size: size, Ended: `${timeText(at - endedAt)} ago` })
+  const needsBytes = /[rwhs]/.test(states)
+  return factsOf({
+    // Nobody knows how long the hooks of later batches will take.
+    [shown.batches === undefined ? 'Time left' : 'Time left for bytes']:
+      needsBytes && (leftMs === undefined ? 'unknown' : timeText(leftMs)),
+    'Rate of all nodes': bytesPerSec !== undefined && rateText(bytesPerSec),
+    Size: size,
+    Began: `${timeText(at - createdAt)} ago`,
+  })
+}
+
+function batchesViewOf({ endedAt, failedCount, states }: ShownDelivery, { sizes, begun, maxFailed, pausedBy }: Batches): BatchesView {
+  const switching = states.split('t').length - 1
+  // Nodes that fail before their turn make the plan shorter, and nodes that join make it longer.
+  const count = Math.max(begun, sizes.length)
+  const summary = [
+    begun === 0 ? `None of ${numberText(count)} has begun` : `Batch ${numberText(begun)} of ${numberText(count)}`,
+    ...(switching > 0 ? [`${numberText(switching)} switching`] : []),
+    `${numberText(failedCount)} failed (limit ${maxFailed})`,
+    ...(pausedBy === undefined ? [] : [pausedBy === 'failures' ? 'paused by its failures' : 'paused by an operator']),
+  ].join(', ')
+  const first = Math.max(0, Math.min(begun - 1 - STEPS_BEFORE, sizes.length - MAX_STEPS))
+  const steps = sizes.slice(first, first + MAX_STEPS).map((size, index): BatchesView['steps'][number] => {
+    const number = first + index + 1
+    const isNow = number === begun && endedAt === undefined && switching > 0
+    const isHeld = number === begun + 1 && pausedBy !== undefined
+    return { number, size: countText(size, 'node'), state: isNow ? 'now' : number <= begun ? 'over' : isHeld ? 'paused' : 'later' }
+  })
+  return { summary, steps }
+}

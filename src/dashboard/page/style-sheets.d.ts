@@ -1,0 +1,2 @@
+/** Vite gathers the imported style sheets into one file. */
+declare module '*.css'
