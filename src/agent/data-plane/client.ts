@@ -4,33 +4,33 @@
 import { EventEmitter, once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { deserialiseError, fail, serialiseError, type PolycastError } from '../errors.ts'
+import { handOver } from '../threads/thread-port.ts'
+import { WorkerThread } from '../threads/worker-thread.ts'
 import type { TrustMaterial } from '../trust/material.ts'
-import { WorkerThread } from '../worker-thread.ts'
+import type { DataNode } from './data-node.ts'
 import type {
   Caller,
   CallOptions,
-  ContentInfo,
+  ContentOperations,
   ContentSupply,
   DataPlane,
   LinkRate,
   PortAnswer,
+  ProgressListener,
   PublishedContent,
   PublishInput,
   PublishOptions,
   ReachedNode,
-  ProgressListener,
-  SwarmPeerProgress,
-  SwarmDetail,
-  SwarmUnderWay,
+  SwarmListener,
   Ticket,
   Transfer,
 } from './data-plane.ts'
 import { noteRead } from './discard.ts'
 import { LivePlane } from './live-plane.ts'
 import type { MemberPlace } from './member-places.ts'
-import type { OutputRequest, OutputResult } from './placing.ts'
+import type { AnyInput } from './publishing.ts'
 import { ownPass } from './swarm-passes.ts'
-import type { CompletedTransfer, DataPlaneEvent, ToWorker, WorkerLimits, WorkerMethods, WorkerOptions } from './worker-protocol.ts'
+import type { DataNodeOwner, WorkerLimits, WorkerOptions } from './worker-protocol.ts'
 
 export interface StartOptions {
   readonly worker: WorkerOptions
@@ -67,22 +67,14 @@ export interface AgentDataPlane extends DataPlane {
 
 /** Starts the data plane; rejects with what keeps it from starting (`data-dir-locked`, `address-in-use`, …). */
 export async function startDataPlane(options: StartOptions): Promise<AgentDataPlane> {
-  const dataPlane = new WorkerDataPlane(options)
-  await dataPlane.start()
-  return dataPlane
+  return new WorkerDataPlane(options).start()
 }
 
-class WorkerDataPlane implements AgentDataPlane {
+class WorkerDataPlane implements Omit<AgentDataPlane, keyof ContentOperations> {
   swarmPort = 0
   readonly live: LivePlane
-  readonly #thread: WorkerThread<WorkerMethods, { readonly swarmPort: number }, DataPlaneEvent>
+  readonly #thread: WorkerThread<DataNode>
   readonly #options: StartOptions
-  readonly #publishes: Map<
-    number,
-    { resolve: (sealed: Awaited<PublishedContent['sealed']>) => void; reject: (error: PolycastError) => void }
-  > = new Map()
-  readonly #transfers: Map<number, Set<ProgressListener>> = new Map()
-  readonly #watches: Map<number, (progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void> = new Map()
   readonly #handlers: Map<string, Handler> = new Map()
   /** Emits a method's name when it is declared. */
   readonly #declared: EventEmitter = new EventEmitter()
@@ -93,59 +85,63 @@ class WorkerDataPlane implements AgentDataPlane {
     this.#options = options
     const worker = new Worker(new URL('./worker.js', import.meta.url), {
       name: 'data',
-      workerData: options.worker,
       resourceLimits: { maxYoungGenerationSizeMb: Math.max(1, Math.round((3 * options.semiSpaceBytes) / 2 ** 20)) },
     })
-    this.#thread = new WorkerThread(worker, {
-      name: 'data',
-      onEvent: (event) => this.#receive(event),
-      onCrash: (error) => this.#crashed(error),
-    })
-    this.live = new LivePlane(this.#thread, (ticket) => this.withPass(ticket))
+    const owner: DataNodeOwner = {
+      serve: (method, params, from) => this.#serve(method, params, from),
+      log: (level, message, fields) => options.log(level, message, fields),
+      failed: (error) => this.#thread.fail(deserialiseError(error)),
+    }
+    this.#thread = new WorkerThread(worker, { name: 'data', settings: options.worker, owner, onCrash: options.onCrash })
+    this.live = new LivePlane(this.#thread.part('parts'), (ticket) => this.withPass(ticket))
   }
 
-  async start(): Promise<void> {
-    this.swarmPort = (await this.#thread.ready).swarmPort
+  /** Waits for the thread, and then adds a forwarding method for each operation on contents that the thread names. */
+  async start(): Promise<AgentDataPlane> {
+    const { swarmPort, operations } = await this.#thread.ready
+    this.swarmPort = swarmPort
+    const contents = this.#thread.part('contents')
+    const forwarded = operations.map((name) => [name, (...args: never) => contents.call(name, ...args)])
+    const read: ContentOperations['read'] = async (contentId, offset, length, arriving, isEager) => {
+      arriving?.throwIfAborted()
+      return noteRead(await contents.call('read', contentId, offset, length, arriving, isEager))
+    }
+    return Object.assign(this, Object.fromEntries(forwarded) as ContentOperations, { read })
   }
 
   async publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent> {
-    return (await this.#publish({ input, ...options }))!
+    return (await this.#publish(input, options))!
   }
 
   publishIfChanged(input: PublishInput, held: string, options: PublishOptions = {}): Promise<PublishedContent | undefined> {
-    return this.#publish({ input, held, ...options })
+    return this.#publish(input, { ...options, held })
   }
 
   async publishMade(pieces: AsyncIterable<Uint8Array>, options: PublishOptions): Promise<PublishedContent> {
     const feedId = this.#nextId++
-    const publishing = this.#publish({ input: { feedId }, ...options })
+    const publishing = this.#publish({ feedId }, options)
     void this.#feed(feedId, pieces)
     return (await publishing)!
   }
 
   async #feed(feedId: number, pieces: AsyncIterable<Uint8Array>): Promise<void> {
-    let error: unknown
+    const feeds = this.#thread.part('feeds')
     try {
-      for await (const bytes of pieces) if (!(await this.#thread.call('feed', { feedId, bytes }))) return
-    } catch (raw) {
-      error = raw
+      for await (const bytes of pieces) if (!(await feeds.call('add', feedId, bytes))) return
+      feeds.tell('end', feedId)
+    } catch (error) {
+      feeds.tell('end', feedId, serialiseError(error))
     }
-    // Where the worker has ended, that is said by `onCrash`.
-    this.#thread.call('endFeed', { feedId, ...(error === undefined ? {} : { error: serialiseError(error) }) }).catch(() => undefined)
   }
 
-  async #publish(params: Omit<WorkerMethods['publish']['params'], 'publishId'>): Promise<PublishedContent | undefined> {
-    const publishId = this.#nextId++
-    const sealed: PublishedContent['sealed'] = new Promise((resolve, reject) => this.#publishes.set(publishId, { resolve, reject }))
-    // Who does not ask how it ended is not to bring the agent down by that.
-    sealed.catch(() => undefined)
-    let begun: WorkerMethods['publish']['result']
-    try {
-      begun = await this.#thread.call('publish', { ...params, publishId })
-      return begun === undefined ? undefined : { ...begun, ticket: this.withPass(begun.ticket), sealed }
-    } finally {
-      if (begun === undefined) this.#publishes.delete(publishId)
-    }
+  #publish(input: AnyInput, options: PublishOptions & { readonly held?: string }): Promise<PublishedContent | undefined> {
+    return new Promise((resolve, reject) => {
+      const ended = this.#thread.part('publishing').call('publish', input, options, (begun) => {
+        resolve({ ...begun, ticket: this.withPass(begun.ticket), sealed: ended as PublishedContent['sealed'] })
+      })
+      // Once the content has begun, neither has an effect. A failure that nobody awaits then counts as handled.
+      ended.then(() => resolve(undefined), reject)
+    })
   }
 
   withPass(ticket: Ticket): Ticket {
@@ -153,13 +149,14 @@ class WorkerDataPlane implements AgentDataPlane {
     return trust === undefined ? ticket : { ...ticket, pass: ownPass(trust.key, ticket.swarmId) }
   }
 
-  fetch(ticket: Ticket, options: { readonly isForImages?: boolean } = {}): Transfer {
-    const transferId = this.#nextId++
+  fetch(ticket: Ticket, { isForImages }: { readonly isForImages?: boolean } = {}): Transfer {
     const listeners = new Set<ProgressListener>()
-    this.#transfers.set(transferId, listeners)
-    const done: Promise<CompletedTransfer> = this.#thread
-      .call('fetch', { ticket, transferId, ...options })
-      .finally(() => this.#transfers.delete(transferId))
+    const onProgress: ProgressListener = (progress, isWaitingForDisk) => {
+      for (const listener of listeners) listener(progress, isWaitingForDisk)
+    }
+    const abort = new AbortController()
+    const done = this.#thread.part('fetching').call('fetch', ticket, isForImages, onProgress, abort.signal)
+    // A caller that cancels need not await the end.
     done.catch(() => undefined)
     return {
       done,
@@ -167,110 +164,36 @@ class WorkerDataPlane implements AgentDataPlane {
         listeners.add(listener)
         return () => listeners.delete(listener)
       },
-      cancel: () => void this.#thread.call('cancelFetch', { transferId }).catch(() => undefined),
+      cancel: () => abort.abort(),
     }
   }
 
+  /** A failure here only means that the bytes come from other nodes. */
   supply(swarmId: string): ContentSupply {
     const supplyId = this.#nextId++
-    const begun = this.#thread.call('beginSupply', { supplyId, swarmId }).catch(() => undefined)
+    const supplying = this.#thread.part('supplying')
+    const begun = supplying.call('begin', supplyId, swarmId).catch(() => undefined)
     return {
       add: async (offset, bytes) => {
         await begun
-        const handedOver = bytes.length === bytes.buffer.byteLength ? [bytes.buffer as ArrayBuffer] : []
-        return this.#thread.call('supply', { supplyId, offset, bytes }, handedOver).catch(() => false)
+        if (bytes.length === bytes.buffer.byteLength) handOver(bytes, [bytes.buffer])
+        return supplying.call('add', supplyId, offset, bytes).catch(() => false)
       },
-      end: () => void this.#thread.call('endSupply', { supplyId }).catch(() => undefined),
+      end: () => void supplying.call('end', supplyId).catch(() => undefined),
     }
   }
 
-  watchSwarm(swarmId: string, listener: (progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void): () => void {
-    const watchId = this.#nextId++
-    this.#watches.set(watchId, listener)
-    void this.#thread.call('watchSwarm', { swarmId, watchId }).catch(() => undefined)
-    return () => {
-      this.#watches.delete(watchId)
-      void this.#thread.call('unwatchSwarm', { watchId }).catch(() => undefined)
-    }
+  watchSwarm(swarmId: string, listener: SwarmListener): () => void {
+    return untilStopped((signal) => this.#thread.part('sessions').call('watch', swarmId, listener, signal))
   }
 
   beginDelivery(swarmId: string, bytesPerSec: number): () => void {
-    const rateId = this.#nextId++
-    void this.#thread.call('beginRate', { rateId, swarmId, bytesPerSec }).catch(() => undefined)
-    return () => void this.#thread.call('endRate', { rateId }).catch(() => undefined)
+    return untilStopped((signal) => this.#thread.part('sessions').call('deliver', swarmId, bytesPerSec, signal))
   }
 
-  checkRoom(ticket: Ticket, dest: string): Promise<void> {
-    return this.#thread.call('checkRoom', { ticket, dest })
-  }
-
-  output(contentId: string, dest: string, request: OutputRequest): Promise<OutputResult> {
-    return this.#thread.call('output', { contentId, dest, request })
-  }
-
-  read(contentId: string, offset: number, length: number, arriving?: AbortSignal, isEager = false): Promise<Uint8Array> {
-    const reading =
-      arriving === undefined
-        ? this.#thread.call('read', { contentId, offset, length })
-        : this.#cancellable(arriving, (callId) => this.#thread.call('read', { contentId, offset, length, callId, isEager }))
-    return reading.then(noteRead)
-  }
-
-  contents(): Promise<ContentInfo[]> {
-    return this.#thread.call('contents', null)
-  }
-
-  swarmDetail(swarmId: string): Promise<SwarmDetail | undefined> {
-    return this.#thread.call('swarmDetail', { swarmId })
-  }
-
-  underWay(): Promise<SwarmUnderWay[]> {
-    return this.#thread.call('underWay', null)
-  }
-
-  content(id: string): Promise<ContentInfo | undefined> {
-    return this.#thread.call('content', { id })
-  }
-
-  pin(id: string): Promise<void> {
-    return this.#thread.call('pin', { id })
-  }
-
-  unpin(id: string): Promise<void> {
-    return this.#thread.call('unpin', { id })
-  }
-
-  setImageBase(id: string, isBase: boolean): Promise<void> {
-    return this.#thread.call('setImageBase', { id, isBase })
-  }
-
-  remove(id: string, options: { force?: boolean } = {}): Promise<void> {
-    return this.#thread.call('remove', { id, force: options.force === true })
-  }
-
-  gc(needed: readonly string[]): Promise<{ removed: number; bytes: number }> {
-    return this.#thread.call('gc', { needed })
-  }
-
-  verify(id: string): Promise<{ chunks: number; bad: number[] }> {
-    return this.#thread.call('verify', { id })
-  }
-
-  call(address: string, method: string, params: unknown, { signal, ...options }: CallOptions): Promise<unknown> {
-    return this.#cancellable(signal, (callId) => this.#thread.call('call', { address, method, params, callId, ...options }))
-  }
-
-  /** Makes a call to the worker that the signal gives up. */
-  async #cancellable<T>(signal: AbortSignal | undefined, begin: (callId: number) => Promise<T>): Promise<T> {
-    const callId = this.#nextId++
-    const abort = (): void => void this.#thread.call('cancelCall', { callId }).catch(() => undefined)
+  async call(address: string, method: string, params: unknown, { signal, ...options }: CallOptions): Promise<unknown> {
     signal?.throwIfAborted()
-    signal?.addEventListener('abort', abort, { once: true })
-    try {
-      return await begin(callId)
-    } finally {
-      signal?.removeEventListener('abort', abort)
-    }
+    return this.#thread.part('calls').call('call', { address, method, params, ...options }, signal)
   }
 
   onCall(method: string, handler: Handler): void {
@@ -279,80 +202,45 @@ class WorkerDataPlane implements AgentDataPlane {
   }
 
   setMulticast(reached: readonly ReachedNode[], keys: readonly Uint8Array[]): void {
-    // Where the worker has ended, that is said by `onCrash`.
-    this.#thread.call('setMulticast', { reached, keys }).catch(() => undefined)
+    this.#thread.remote.tell('setMulticast', reached, keys)
   }
 
   tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
-    return this.#thread.call('tryPort', { address, name, timeoutMs })
+    return this.#thread.remote.call('tryPort', address, name, timeoutMs)
   }
 
   linkRates(): Promise<LinkRate[]> {
-    return this.#thread.call('linkRates', null)
+    return this.#thread.remote.call('linkRates')
   }
 
   setAddress(address: string): Promise<void> {
-    return this.#thread.call('setAddress', { address })
+    return this.#thread.remote.call('setAddress', address)
   }
 
   setLimits({ zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, multicast }: WorkerLimits): Promise<void> {
-    return this.#thread.call('setLimits', { zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, multicast })
+    return this.#thread.remote.call('setLimits', { zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, multicast })
   }
 
   noteMembers(members: readonly MemberPlace[]): void {
-    // Where the worker has ended, that is said by `onCrash`.
-    this.#thread.call('noteMembers', { members }).catch(() => undefined)
+    this.#thread.remote.tell('noteMembers', members)
   }
 
   setTrust(trust: TrustMaterial): Promise<void> {
-    return this.#thread.call('setTrust', { trust })
+    return this.#thread.remote.call('setTrust', trust)
   }
 
   stats(): Promise<Record<string, number>> {
-    return this.#thread.call('stats', null)
+    return this.#thread.remote.call('stats')
   }
 
   close(): Promise<void> {
     return this.#thread.close()
   }
 
-  #receive(message: DataPlaneEvent): void {
-    switch (message.type) {
-      case 'sealed': {
-        const { type: _, publishId, ...sealed } = message
-        this.#publishes.get(publishId)?.resolve(sealed)
-        this.#publishes.delete(publishId)
-        return
-      }
-      case 'publish-failed':
-        this.#publishes.get(message.publishId)?.reject(deserialiseError(message.error))
-        this.#publishes.delete(message.publishId)
-        return
-      case 'progress':
-        for (const listener of this.#transfers.get(message.transferId) ?? []) listener(message.progress, message.isWaitingForDisk)
-        return
-      case 'chunk':
-        return this.live.arrived(message)
-      case 'swarm':
-        this.#watches.get(message.watchId)?.({ sentBytes: message.sentBytes, peers: message.peers })
-        return
-      case 'incoming-call':
-        void this.#serve(message.id, message.method, message.params, message.from)
-        return
-      case 'log':
-        this.#options.log(message.level, message.message, message.fields)
-        return
-    }
-  }
-
-  async #serve(id: number, method: string, params: unknown, from: Caller): Promise<void> {
-    try {
-      const handler = this.#handlers.get(method) ?? (await this.#handlerSoon(method))
-      if (handler === undefined) throw fail('bad-request', { reason: `this node has no method ${method}` })
-      this.#thread.post({ type: 'answer', id, result: await handler(params, from) } satisfies ToWorker)
-    } catch (error) {
-      this.#thread.post({ type: 'answer', id, result: null, error: serialiseError(error) } satisfies ToWorker)
-    }
+  async #serve(method: string, params: unknown, from: Caller): Promise<unknown> {
+    const handler = this.#handlers.get(method) ?? (await this.#handlerSoon(method))
+    if (handler === undefined) throw fail('bad-request', { reason: `this node has no method ${method}` })
+    return handler(params, from)
   }
 
   /** The handler of a method that is not declared yet: other nodes may call as soon as the port is open, before this one has started. */
@@ -361,9 +249,12 @@ class WorkerDataPlane implements AgentDataPlane {
     if (waitMs > 0) await once(this.#declared, method, { signal: AbortSignal.timeout(Math.ceil(waitMs)) }).catch(() => undefined)
     return this.#handlers.get(method)
   }
+}
 
-  #crashed(error: PolycastError): void {
-    for (const { reject } of this.#publishes.values()) reject(error)
-    this.#options.onCrash(error)
-  }
+/** Makes a call that lasts until its signal aborts, and returns the function that aborts it. */
+function untilStopped(call: (signal: AbortSignal) => Promise<unknown>): () => void {
+  const abort = new AbortController()
+  // It ends with `cancelled`, or with a crash of the thread, which `onCrash` reports.
+  call(abort.signal).catch(() => undefined)
+  return () => abort.abort()
 }

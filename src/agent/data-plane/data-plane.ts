@@ -77,10 +77,19 @@ export interface TransferProgress {
 /** `isWaitingForDisk`: chunks have come that are not written or synced yet, so a pause is not the fault of other nodes. */
 export type ProgressListener = (progress: TransferProgress, isWaitingForDisk: boolean) => void
 
+/** The result of a transfer. The counts are those of `TransferProgress`. */
+export interface CompletedTransfer {
+  readonly contentId: string
+  readonly totalBytes: number
+  readonly receivedBytes: number
+  readonly multicastBytes: number
+  readonly reusedBytes: number
+}
+
 /** One content on its way into the store. */
 export interface Transfer {
   /** Settles once every chunk is in the store, verified and synced; rejects with a PolycastError. */
-  readonly done: Promise<{ contentId: string; totalBytes: number; receivedBytes: number; multicastBytes: number; reusedBytes: number }>
+  readonly done: Promise<CompletedTransfer>
   /** Calls back on every progress; the function returned ends it. */
   onProgress(listener: ProgressListener): () => void
   /** Gives the transfer up: `done` rejects with `cancelled`; what was received stays in the store. */
@@ -104,6 +113,9 @@ export interface SwarmPeerProgress {
   haveBytes: number
   isComplete: boolean
 }
+
+/** Gets the bytes that this node has sent since the watch began, and the progress of each peer. */
+export type SwarmListener = (progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void
 
 /** A node that hears this one by multicast. */
 export interface ReachedNode {
@@ -215,29 +227,11 @@ export interface CallOptions {
   readonly needsSeedRole?: boolean
 }
 
-/** Contents and transfers of this node, and calls to others. */
-export interface DataPlane {
-  /** The TCP port that peers connect to. */
-  readonly swarmPort: number
-  /** Reads a path or URL into the store while others may fetch it; a second publish of a URL whose first one runs joins that. */
-  publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent>
-  /** The same for a URL or a directory, unless that still has the version that is held: then undefined. It is asked once either way. */
-  publishIfChanged(input: PublishInput, held: string, options?: PublishOptions): Promise<PublishedContent | undefined>
-  /** Publishes what this node makes, while it is being made; an error of the maker ends the content. */
-  publishMade(pieces: AsyncIterable<Uint8Array>, options: PublishOptions): Promise<PublishedContent>
-  /** A ticket of this node as others need it: with a pass, in a secured cluster. Tickets of `publish` have theirs. */
-  withPass(ticket: Ticket): Ticket
-  /** Relays a content through the swarm into the store. With `isForImages` it goes when the disk gets full, unless it was here before. */
-  fetch(ticket: Ticket, options?: { readonly isForImages?: boolean }): Transfer
-  /** Begins to give bytes of a content that is being fetched. Until that ends, other nodes are asked only for what was left out or is wrong. */
-  supply(swarmId: string): ContentSupply
-  /** Follows a swarm of which this node is the tracker; the function returned ends it. */
-  watchSwarm(swarmId: string, listener: (progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void): () => void
-  /**
-   * A delivery of a content is under way here until the function returned is called: the store keeps the content, and what this node sends of it
-   * is held to the delivery's rate, 0 for none. Of several deliveries the highest rate counts.
-   */
-  beginDelivery(swarmId: string, bytesPerSec: number): () => void
+/**
+ * Operations on the contents of this node's store. A new one needs three edits: here, in `StoreOperations`, and in the fake of the
+ * tests. The client forwards each of them to the data plane's thread by its name.
+ */
+export interface ContentOperations {
   /** Rejects with `no-space` where a content will not fit on the disk of a destination that is not the store's. */
   checkRoom(ticket: Ticket, dest: string): Promise<void>
   /** Writes a complete content to a path outside of the store: aside, then renamed. */
@@ -263,6 +257,34 @@ export interface DataPlane {
   remove(id: string, options?: { force?: boolean }): Promise<void>
   gc(needed: readonly string[]): Promise<{ removed: number; bytes: number }>
   verify(id: string): Promise<{ chunks: number; bad: number[] }>
+}
+
+/** Contents and transfers of this node, and calls to others. */
+export interface DataPlane extends ContentOperations {
+  /** The TCP port that peers connect to. */
+  readonly swarmPort: number
+  /**
+   * Reads a path or URL into the store while others may fetch it. Every call reads its source. Orders for one URL share a reading
+   * one level up, in `UrlReadings`, which knows how fresh each order needs the content to be.
+   */
+  publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent>
+  /** The same for a URL or a directory, unless that still has the version that is held: then undefined. It is asked once either way. */
+  publishIfChanged(input: PublishInput, held: string, options?: PublishOptions): Promise<PublishedContent | undefined>
+  /** Publishes what this node makes, while it is being made; an error of the maker ends the content. */
+  publishMade(pieces: AsyncIterable<Uint8Array>, options: PublishOptions): Promise<PublishedContent>
+  /** A ticket of this node as others need it: with a pass, in a secured cluster. Tickets of `publish` have theirs. */
+  withPass(ticket: Ticket): Ticket
+  /** Relays a content through the swarm into the store. With `isForImages` it goes when the disk gets full, unless it was here before. */
+  fetch(ticket: Ticket, options?: { readonly isForImages?: boolean }): Transfer
+  /** Begins to give bytes of a content that is being fetched. Until that ends, other nodes are asked only for what was left out or is wrong. */
+  supply(swarmId: string): ContentSupply
+  /** Follows a swarm of which this node is the tracker; the function returned ends it. */
+  watchSwarm(swarmId: string, listener: SwarmListener): () => void
+  /**
+   * A delivery of a content is under way here until the function returned is called: the store keeps the content, and what this node sends of it
+   * is held to the delivery's rate, 0 for none. Of several deliveries the highest rate counts.
+   */
+  beginDelivery(swarmId: string, bytesPerSec: number): () => void
   /** Calls a method of the node at a swarm address; rejects with `member-unreachable`, or with the PolycastError that the other side raised. */
   call(address: string, method: string, params: unknown, options: CallOptions): Promise<unknown>
   /** Declares a method that other nodes may call; what the handler raises goes back to the caller. */

@@ -1,6 +1,6 @@
 /** Contents that the main thread makes and publishes piece by piece: their sources, on the worker's side. */
-import { deserialiseError } from '../errors.ts'
-import type { WorkerMethods } from './worker-protocol.ts'
+import { onAbort } from '../base/waiting.ts'
+import { deserialiseError, type ErrorBody } from '../errors.ts'
 
 interface Feed {
   /** What was given last and is not used yet, and who waits for that. */
@@ -18,12 +18,12 @@ export class Feeds {
   open(feedId: number, signal: AbortSignal): AsyncIterable<Uint8Array> {
     const feed: Feed = { piece: undefined, taken: () => undefined, end: undefined, wake: () => undefined }
     this.#running.set(feedId, feed)
-    signal.addEventListener('abort', () => this.#end(feedId, { error: signal.reason }), { once: true })
+    onAbort(signal, () => this.#end(feedId, { error: signal.reason }))
     return this.#read(feedId, feed)
   }
 
   /** Resolves when the piece was used; with false where nobody wants more. */
-  add({ feedId, bytes }: WorkerMethods['feed']['params']): Promise<boolean> {
+  add(feedId: number, bytes: Uint8Array): Promise<boolean> {
     const feed = this.#running.get(feedId)
     if (feed === undefined) return Promise.resolve(false)
     return new Promise((resolve) => {
@@ -33,7 +33,7 @@ export class Feeds {
     })
   }
 
-  end({ feedId, error }: WorkerMethods['endFeed']['params']): void {
+  end(feedId: number, error?: ErrorBody): void {
     this.#end(feedId, error === undefined ? {} : { error: deserialiseError(error) })
   }
 

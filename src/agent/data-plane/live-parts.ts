@@ -6,12 +6,12 @@ import { copyBytes } from '../../core/lib/bytes.ts'
 import { MAX_BATCH_BYTES } from '../../core/live/batch.ts'
 import { fail, isPolycastError } from '../errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
+import { handOver } from '../threads/thread-port.ts'
 import { blake3 } from './blake3.ts'
 import type { Ticket } from './data-plane.ts'
 import { discard } from './discard.ts'
 import { newAuthor } from './heads.ts'
 import type { Session } from './session.ts'
-import type { DataPlaneEvent, WorkerMethods } from './worker-protocol.ts'
 
 export interface LiveHost {
   readonly store: () => Store
@@ -20,7 +20,6 @@ export interface LiveHost {
   readonly join: (ticket: Ticket) => Promise<Session>
   readonly remove: (id: string) => Promise<void>
   readonly address: () => string
-  readonly post: (event: DataPlaneEvent, handedOver: readonly ArrayBuffer[]) => void
 }
 
 interface OpenPart {
@@ -30,8 +29,6 @@ interface OpenPart {
   session?: Session
   stopUsing?: () => void
 }
-
-type Params<Method extends keyof WorkerMethods> = WorkerMethods[Method]['params']
 
 export class LiveParts {
   readonly #host: LiveHost
@@ -51,7 +48,7 @@ export class LiveParts {
     return stored.id
   }
 
-  async append({ id, chunks }: Params<'appendPart'>): Promise<void> {
+  async append(id: string, chunks: readonly Uint8Array[]): Promise<void> {
     const part = this.#open.get(id)
     if (part === undefined) throw fail('content-not-found', { id, where: 'here' })
     const { author, stored } = part
@@ -95,7 +92,7 @@ export class LiveParts {
     return { swarmId: id, trackers: [this.#host.address()], name: stored.info().name, header }
   }
 
-  async follow({ followId, ticket, fromChunk }: Params<'followPart'>): Promise<void> {
+  async follow(followId: number, ticket: Ticket, fromChunk: number, onChunk: (chunk: number, bytes: Uint8Array) => void): Promise<void> {
     const joining = this.#host.join(ticket)
     this.#followed.set(followId, joining)
     try {
@@ -103,20 +100,21 @@ export class LiveParts {
       session.skipTo(fromChunk)
       await session.follow((chunk, view) => {
         const bytes = copyBytes(view)
-        this.#host.post({ type: 'chunk', followId, chunk, bytes }, [bytes.buffer as ArrayBuffer])
+        onChunk(chunk, handOver(bytes, [bytes.buffer]))
       })
     } finally {
       this.#followed.delete(followId)
     }
   }
 
-  async move({ followId, fromChunk }: Params<'moveFollow'>): Promise<void> {
+  /** Skips to a chunk. Infinity ends the following. */
+  async move(followId: number, fromChunk: number): Promise<void> {
     const session = await this.#followed.get(followId)
     if (fromChunk === Infinity) session?.end('nobody here follows it any more')
     else session?.skipTo(fromChunk)
   }
 
-  async read({ id, firstChunk, maxBytes }: Params<'readPart'>): Promise<Uint8Array[]> {
+  async read(id: string, firstChunk: number, maxBytes: number): Promise<Uint8Array[]> {
     const stored = await this.#find(id)
     if (stored === undefined || !stored.have.has(firstChunk)) return []
     const { manifest, have } = stored
@@ -130,11 +128,11 @@ export class LiveParts {
     } catch (error) {
       if (!isPolycastError(error, 'content-incomplete') && !isPolycastError(error, 'content-not-found')) throw error
       // One of them is damaged, and the first one may be good.
-      return count === 1 ? [] : this.read({ id, firstChunk, maxBytes: 0 })
+      return count === 1 ? [] : this.read(id, firstChunk, 0)
     }
   }
 
-  async measure(id: string): Promise<WorkerMethods['measurePart']['result']> {
+  async measure(id: string): Promise<{ chunks: number; bytes: number } | undefined> {
     const stored = await this.#find(id)
     if (stored === undefined) return undefined
     const chunks = Math.min(stored.have.nextClear(0), stored.manifest.knownChunks)

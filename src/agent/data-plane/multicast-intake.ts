@@ -18,9 +18,9 @@ import { isWireError } from '../../core/wire/wire-error.ts'
 import type { PolycastError } from '../errors.ts'
 import { discard } from './discard.ts'
 import { keyById } from '../multicast/session/cipher.ts'
-import type { MulticastSessions, ReceiverEvent, ReceiverHandle } from '../multicast/session/client.ts'
+import type { MulticastSessions, ReceiverHandle } from '../multicast/session/client.ts'
 import { isSessionGroup } from '../multicast/session/groups.ts'
-import type { SessionBlock } from '../multicast/session/protocol.ts'
+import type { ReceiverEvent, SessionBlock } from '../multicast/session/protocol.ts'
 
 /** What an intake needs of the session of its content. */
 export interface IntakeHost {

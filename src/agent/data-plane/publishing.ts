@@ -1,7 +1,7 @@
 /** Publishes what a path or a URL gives: opens the source, reads it into the store, and says when all of it is there. */
 import { stat } from 'node:fs/promises'
 import { MAX_TOTAL_BYTES } from '../../core/content/index.ts'
-import { asPolycastError, fail, fromErrno, serialiseError } from '../errors.ts'
+import { asPolycastError, fail, fromErrno } from '../errors.ts'
 import { nativePath } from '../native-path.ts'
 import { createSource } from '../sources/create-source.ts'
 import { createFileSource } from '../sources/file-source.ts'
@@ -10,7 +10,7 @@ import type { SourceFile } from '../sources/source-file.ts'
 import type { Source, SourceStream } from '../sources/source.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
 import { blake3 } from './blake3.ts'
-import type { PublishInput, UrlInput } from './data-plane.ts'
+import type { PublishedContent, PublishInput, PublishOptions, UrlInput } from './data-plane.ts'
 import { Feeds } from './feeds.ts'
 import { continued, type HeldPart } from './held-parts.ts'
 import { ingest, type IngestStream } from './ingest.ts'
@@ -18,7 +18,13 @@ import type { ListedPrefix } from './prefix-source.ts'
 import type { RateLimit } from './rate-limit.ts'
 import type { Session } from './session.ts'
 import { openTree, TREE_MEDIA_TYPE } from './tree-source.ts'
-import type { FromWorker, WorkerMethods, WorkerOptions } from './worker-protocol.ts'
+import type { WorkerOptions } from './worker-protocol.ts'
+
+/** A path, a URL, or a content whose bytes the main thread gives to `Feeds`. */
+export type AnyInput = PublishInput | { readonly feedId: number }
+
+/** A content whose source is open and that others may fetch. */
+export type BegunContent = Omit<PublishedContent, 'sealed'>
 
 export interface PublishingHost {
   readonly settings: WorkerOptions['source']
@@ -32,7 +38,6 @@ export interface PublishingHost {
   readonly isGiven: (swarmId: string) => boolean
   /** Where others find this node. */
   readonly address: () => string
-  readonly post: (message: FromWorker) => void
   readonly log: (level: 'warn', message: string, fields: Record<string, unknown>) => void
 }
 
@@ -89,14 +94,15 @@ export class Publishing {
     for (const { abort } of this.#running.values()) abort.abort()
   }
 
-  async publish({
-    input,
-    isForImages,
-    name,
-    publishId,
-    held,
-    receivers,
-  }: WorkerMethods['publish']['params']): Promise<WorkerMethods['publish']['result']> {
+  /**
+   * Calls `onBegun` once others may fetch the content, and resolves when the whole source was read.
+   * If the source still has the version `held`, it resolves with undefined and never calls `onBegun`.
+   */
+  async publish(
+    input: AnyInput,
+    { isForImages, name, held, receivers }: PublishOptions & { readonly held?: string },
+    onBegun: (content: BegunContent) => void,
+  ): Promise<Awaited<PublishedContent['sealed']> | undefined> {
     const abort = new AbortController()
     const opening = this.#open(input, held, abort.signal, isForImages === true)
     opening.catch(() => abort.abort())
@@ -118,19 +124,6 @@ export class Publishing {
     ingesting.catch(() => abort.abort())
     const { stored, header, sealed } = await ingesting
     this.#running.set(stored.id, { abort, wantedAt: performance.now() })
-    sealed.then(
-      async (end) => {
-        if (onSealed !== undefined) await onSealed(end.contentId)
-        this.#running.delete(stored.id)
-        const read = version?.()
-        this.#host.post({ type: 'sealed', publishId, ...end, ...(read === undefined ? {} : { version: read }) })
-      },
-      (error: unknown) => {
-        this.#running.delete(stored.id)
-        this.#host.log('warn', `publishing ${location} failed`, { error: asPolycastError(error).message })
-        this.#host.post({ type: 'publish-failed', publishId, error: serialiseError(error) })
-      },
-    )
     const swarmId = this.#swarmIdOf(stored, header)
     const { diskBytes, warnings = [] } = stream
     const ticket = {
@@ -140,7 +133,18 @@ export class Publishing {
       header,
       ...(diskBytes === undefined ? {} : { diskBytes }),
     }
-    return { ticket, warnings, ...(begun === undefined ? {} : { version: begun }) }
+    onBegun({ ticket, warnings, ...(begun === undefined ? {} : { version: begun }) })
+    try {
+      const end = await sealed
+      await onSealed?.(end.contentId)
+      const read = version?.()
+      return { ...end, ...(read === undefined ? {} : { version: read }) }
+    } catch (error) {
+      this.#host.log('warn', `publishing ${location} failed`, { error: asPolycastError(error).message })
+      throw error
+    } finally {
+      this.#running.delete(stored.id)
+    }
   }
 
   /** The id that the head hashes to: of a growing header or of a root. */
@@ -149,12 +153,7 @@ export class Publishing {
     return this.#host.isGiven(id) ? id : stored.id
   }
 
-  async #open(
-    input: WorkerMethods['publish']['params']['input'],
-    held: string | undefined,
-    signal: AbortSignal,
-    isForImages: boolean,
-  ): Promise<OpenedInput | undefined> {
+  async #open(input: AnyInput, held: string | undefined, signal: AbortSignal, isForImages: boolean): Promise<OpenedInput | undefined> {
     if ('url' in input) return this.#openUrl(input, held, signal, isForImages)
     if ('path' in input) return this.#openPath(input, held, signal)
     const chunks = this.feeds.open(input.feedId, signal)

@@ -1,7 +1,6 @@
 /** What the main thread makes of contents that are on their way here, handed to their sessions (supplied-bytes.ts). */
 import type { Session } from './session.ts'
 import type { SuppliedBytes } from './supplied-bytes.ts'
-import type { WorkerMethods } from './worker-protocol.ts'
 
 export class Supplying {
   readonly #sessionOf: (swarmId: string) => Promise<Session | undefined>
@@ -12,19 +11,20 @@ export class Supplying {
     this.#sessionOf = sessionOf
   }
 
-  async begin({ supplyId, swarmId }: WorkerMethods['beginSupply']['params']): Promise<void> {
+  async begin(supplyId: number, swarmId: string): Promise<void> {
     const supplied = this.#sessionOf(swarmId).then((session) => session?.supply())
     this.#running.set(supplyId, supplied)
     await supplied
   }
 
-  async add({ supplyId, offset, bytes }: WorkerMethods['supply']['params']): Promise<boolean> {
+  /** Resolves when more can be taken, with false when nothing more is needed. */
+  async add(supplyId: number, offset: number, bytes: Uint8Array): Promise<boolean> {
     const supplied = await this.#running.get(supplyId)
     await supplied?.add(offset, bytes)
     return supplied !== undefined && !supplied.isEnded
   }
 
-  async end({ supplyId }: WorkerMethods['endSupply']['params']): Promise<void> {
+  async end(supplyId: number): Promise<void> {
     const supplied = this.#running.get(supplyId)
     this.#running.delete(supplyId)
     ;(await supplied)?.finish()

@@ -8,12 +8,14 @@ import { asPolycastError, fail, type PolycastError } from '../errors.ts'
 import { Listeners } from '../listeners.ts'
 import type { Member, TagsChange } from '../membership/member.ts'
 import { changedTags, tagsProblem } from '../membership/member.ts'
-import { WorkerThread } from '../worker-thread.ts'
+import type { ArgumentsOf, MethodName, ResultOf } from '../threads/thread-port.ts'
 import { POLYCAST_TAG } from '../../core/gossip/polycast-tag.ts'
 import { DEFAULT_SERF_LIMITS } from '../../core/gossip/serf/serf-types.ts'
 import type { Coordinate } from '../../core/gossip/serf-messages.ts'
 import type { ReachEntry } from '../../core/multicast/reach/reach-types.ts'
 import type { Verdict } from '../../core/gossip/verdict.ts'
+import { WorkerThread } from '../threads/worker-thread.ts'
+import type { GossipNode } from './gossip-node.ts'
 import type {
   DoctorReport,
   EventOptions,
@@ -38,15 +40,7 @@ import { Joiner } from './joiner.ts'
 import { changeKeys } from './keys.ts'
 import { LargeEvents, RESERVED_PREFIX, type PayloadCarrier } from './large-events.ts'
 import { ReportedEvents } from './reported-events.ts'
-import type {
-  FormerMember,
-  GossipMethod,
-  GossipMethods,
-  GossipReady,
-  GossipWorkerEvent,
-  GossipWorkerOptions,
-  JoinOutcome,
-} from './worker-protocol.ts'
+import type { FormerMember, GossipOwner, GossipWorkerEvent, GossipWorkerOptions, JoinOutcome } from './worker-protocol.ts'
 
 export interface StartGossipOptions {
   /** As `startGossipThread` gives it. */
@@ -70,12 +64,10 @@ const MAX_REJOINS = 16
 /** Gossip of one node, as its main thread has it. */
 export class GossipClient implements Gossip {
   readonly chains: ChainGossip = new ChainGossip({
-    set: (key, value) =>
-      value === undefined ? this.#call('removeState', { key }) : this.#call('setState', { key, value, ttlMs: undefined }),
-    notify: (bytes) => this.#call('notice', { bytes }),
+    set: (key, value) => (value === undefined ? this.#call('removeState', key) : this.#call('setState', key, value)),
+    notify: (bytes) => this.#call('notice', bytes),
   })
   readonly #options: StartGossipOptions
-  readonly #replies: Map<number, (reply: QueryReply) => void> = new Map()
   readonly #members: Map<string, GossipMember> = new Map()
   readonly #copies: MemberCopies = new MemberCopies()
   readonly #memberEvents: Listeners<MemberEvent> = new Listeners()
@@ -92,11 +84,10 @@ export class GossipClient implements Gossip {
   readonly #versions: AgentVersions = new AgentVersions()
   readonly #joiner: Joiner
   /** Undefined before the start. */
-  #thread: WorkerThread<GossipMethods, GossipReady, GossipWorkerEvent> | undefined
+  #thread: WorkerThread<GossipNode> | undefined
   #largeEvents: LargeEvents | undefined
   #carrier: { readonly carrier: PayloadCarrier; readonly maxBytes: number } | undefined
   readonly #reported: ReportedEvents
-  #nextQuery = 1
   #cancelRejoin: () => void = () => undefined
   /** Where members were at the last start. */
   #before: readonly FormerMember[] = []
@@ -175,15 +166,16 @@ export class GossipClient implements Gossip {
 
   /** `hasBefore`: members are known from before the start, which it goes back to by itself. */
   async start(): Promise<{ gossipPort: number; hasBefore: boolean }> {
-    this.#thread = new WorkerThread(this.#options.thread, {
+    this.#thread = new WorkerThread<GossipNode>(this.#options.thread, {
       name: 'gossip',
-      onEvent: (event) => this.#receive(event),
+      settings: this.#options.worker,
+      owner: { receive: (event) => this.#receive(event) } satisfies GossipOwner,
       onCrash: (error) => this.#crashed(error),
     })
-    this.#thread.post(this.#options.worker)
     const { port, self, rejoin } = await this.#thread.ready
     this.#members.set(self.name, self)
-    await this.#call('setState', { ...versionEntry(this.#options.version), ttlMs: undefined })
+    const { key, value } = versionEntry(this.#options.version)
+    await this.#call('setState', key, value)
     this.#before = rejoin
     if (rejoin.length > 0) void this.#rejoin()
     return { gossipPort: port, hasBefore: rejoin.length > 0 }
@@ -225,7 +217,7 @@ export class GossipClient implements Gossip {
     this.#joiner.stop()
     if (this.#thread?.isRunning === true && !this.#hasLeft) {
       this.#hasLeft = true
-      await this.#thread.call('leave', { isForGood })
+      await this.#call('leave', isForGood)
     }
     await this.close()
   }
@@ -253,7 +245,7 @@ export class GossipClient implements Gossip {
   replaceTags(make: () => Promise<Readonly<Record<string, string>>>): Promise<Readonly<Record<string, string>>> {
     const changing = this.#changing.then(async () => {
       const tags = await make()
-      await this.#call('setTags', { tags })
+      await this.#call('setTags', tags)
       return tags
     })
     this.#changing = changing.catch(() => undefined)
@@ -263,11 +255,11 @@ export class GossipClient implements Gossip {
   async forget(name: string, { isPrune }: { isPrune: boolean }): Promise<void> {
     // What is forgotten here already, others may not have heard of: it is said again.
     if (!isPrune && !this.#members.has(name)) throw fail('member-not-found', { name })
-    await this.#call('forget', { name, isPrune })
+    await this.#call('forget', name, isPrune)
   }
 
   explain(name: string): Promise<Verdict | undefined> {
-    return this.#call('explain', { name })
+    return this.#call('explain', name)
   }
 
   // ---- events and queries ----
@@ -328,23 +320,14 @@ export class GossipClient implements Gossip {
     onReply: (reply: QueryReply) => void,
     signal?: AbortSignal,
   ): Promise<{ acks: number; responses: number }> {
-    const queryId = this.#nextQuery++
-    let acks = 0
-    let responses = 0
-    this.#replies.set(queryId, (reply) => {
-      if (reply.type === 'ack') acks++
-      else if (reply.type === 'response') responses++
+    const counts = { acks: 0, responses: 0 }
+    const count = (reply: QueryReply): void => {
+      if (reply.type === 'ack') counts.acks++
+      else if (reply.type === 'response') counts.responses++
       onReply(reply)
-    })
-    const cancel = (): void => void this.#call('cancelQuery', { queryId }).catch(() => undefined)
-    signal?.addEventListener('abort', cancel, { once: true })
-    try {
-      await this.#call('query', { queryId, name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs })
-      return { acks, responses }
-    } finally {
-      signal?.removeEventListener('abort', cancel)
-      this.#replies.delete(queryId)
     }
+    await this.#call('query', { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs }, count, signal)
+    return counts
   }
 
   onQuery(listener: (query: IncomingQuery) => void): () => void {
@@ -357,11 +340,11 @@ export class GossipClient implements Gossip {
   }
 
   respond(id: number, payload: Uint8Array): Promise<void> {
-    return this.#call('respond', { id, payload })
+    return this.#call('respond', id, payload, false)
   }
 
   explainOutcome(id: number, outcome: HandlerOutcome): Promise<void> {
-    return this.#call('respond', { id, payload: encodeOutcome(outcome), isOutcome: true })
+    return this.#call('respond', id, encodeOutcome(outcome), true)
   }
 
   keys(operation: 'install' | 'use' | 'remove' | 'list', key?: Uint8Array): Promise<KeyReport> {
@@ -375,7 +358,7 @@ export class GossipClient implements Gossip {
   // ---- state ----
 
   async state(node: string): Promise<ReadonlyMap<string, Uint8Array>> {
-    return ofUsers(await this.#call('state', { node }))
+    return ofUsers(await this.#call('state', node))
   }
 
   agentVersion(node: string): string | undefined {
@@ -384,12 +367,12 @@ export class GossipClient implements Gossip {
 
   async setState(key: string, value: Uint8Array, ttlMs?: number): Promise<void> {
     requireUsers(key)
-    return this.#call('setState', { key, value, ttlMs })
+    return this.#call('setState', key, value, ttlMs)
   }
 
   async removeState(key: string): Promise<void> {
     requireUsers(key)
-    return this.#call('removeState', { key })
+    return this.#call('removeState', key)
   }
 
   onState(listener: (change: StateChange) => void): () => void {
@@ -397,7 +380,7 @@ export class GossipClient implements Gossip {
   }
 
   coordinate(name?: string): Promise<Coordinate | undefined> {
-    return this.#call('coordinate', { name })
+    return this.#call('coordinate', name)
   }
 
   // ---- multicast ----
@@ -414,40 +397,39 @@ export class GossipClient implements Gossip {
 
   /** This node will soon send to many: for some seconds, it is found out as quickly as can be who is reached. */
   async reachWanted(): Promise<void> {
-    await this.#call('reachWanted', null)
+    await this.#call('reachWanted')
   }
 
   /** Takes other keys for this node alone, the primary one first; does nothing where gossip is not encrypted. */
   replaceKeys(keys: readonly Uint8Array[]): Promise<void> {
-    return this.#call('replaceKeys', { keys })
+    return this.#call('replaceKeys', keys)
   }
 
   /** The keys of gossip, the primary one first; none where it is in the clear. */
   ringKeys(): Promise<readonly Uint8Array[]> {
-    return this.#call('ringKeys', null)
+    return this.#call('ringKeys')
   }
 
   doctor(target?: string): Promise<DoctorReport> {
-    return this.#call('doctor', { target })
+    return this.#call('doctor', target)
   }
 
   gossipStats(): Promise<Record<string, number>> {
-    return this.#call('stats', null)
+    return this.#call('stats')
   }
 
   // ---- the worker ----
 
   async #attempt(address: string, onlyMissing: boolean, node?: string): Promise<JoinOutcome> {
     try {
-      const [outcome] = await this.#call('join', { addresses: [address], onlyMissing, node })
-      return outcome!
+      return await this.#call('join', address, onlyMissing, node)
     } catch (error) {
       return { address, error: asPolycastError(error).message, isSelf: false }
     }
   }
 
-  #call<Method extends GossipMethod>(method: Method, params: GossipMethods[Method]['params']): Promise<GossipMethods[Method]['result']> {
-    return this.#thread === undefined ? Promise.reject(fail('shutting-down', {})) : this.#thread.call(method, params)
+  #call<Name extends MethodName<GossipNode>>(method: Name, ...args: ArgumentsOf<GossipNode[Name]>): Promise<ResultOf<GossipNode[Name]>> {
+    return this.#thread === undefined ? Promise.reject(fail('shutting-down', {})) : this.#thread.remote.call(method, ...args)
   }
 
   #receive(message: GossipWorkerEvent): void {
@@ -476,8 +458,6 @@ export class GossipClient implements Gossip {
         if (message.query.name === DOCTOR_QUERY) return this.#consultations.call(message.query)
         // The handlers are one of them.
         return this.#queries.call({ ...message.query, isFollowed: this.#queries.count > 1 })
-      case 'query-reply':
-        return this.#replies.get(message.queryId)?.(message.reply)
       case 'state':
         return this.#versions.take(message.change) || this.chains.take(message.change) ? undefined : this.#states.call(message.change)
       case 'notice':

@@ -14,12 +14,14 @@ import type { Endpoint } from '../../core/gossip/messages.ts'
 import { GOSSIP_PROFILES, type GossipProfile } from '../../core/gossip/profile.ts'
 import { CLASSIC_SERF_TIMES, SERF_TIMES } from '../../core/gossip/serf/serf-profile.ts'
 import type { SerfMember } from '../../core/gossip/serf/serf-types.ts'
-import { QUERY_FLAGS } from '../../core/gossip/serf-messages.ts'
+import { QUERY_FLAGS, type Coordinate } from '../../core/gossip/serf-messages.ts'
 import { readSnapshot } from '../../core/gossip/serf/snapshot.ts'
+import type { Verdict } from '../../core/gossip/verdict.ts'
 import { assert } from '../../core/lib/assert.ts'
 import { equalBytes, utf8Encode } from '../../core/lib/bytes.ts'
 import { Random } from '../../core/lib/random.ts'
 import { isLoopback, parseAddress } from '../addresses.ts'
+import { onAbort } from '../base/waiting.ts'
 import { explainError, fail, fromErrno } from '../errors.ts'
 import { OwnAddress, sourceTowards } from '../own-address.ts'
 import { aesGcm, randomNonce } from './cipher.ts'
@@ -39,8 +41,16 @@ import { SenderTable } from './sender-table.ts'
 import { isOfCluster, nextGeneration, SnapshotFile, type ClusterMark } from './snapshot-file.ts'
 import { withMulticast } from '../multicast/reach/doctor-report.ts'
 import { ReachService } from '../multicast/reach/reach-service.ts'
-import type { FormerMember, FromGossipWorker, GossipMethod, GossipMethods, GossipWorkerOptions, JoinOutcome } from './worker-protocol.ts'
-import type { EventReport } from './gossip.ts'
+import type {
+  FormerMember,
+  GossipReady,
+  GossipWorkerEvent,
+  GossipWorkerOptions,
+  JoinOutcome,
+  OutgoingEvent,
+  OutgoingQuery,
+} from './worker-protocol.ts'
+import type { DoctorReport, EventReport, QueryReply } from './gossip.ts'
 
 /** 2025: a clock that shows less has not been set since the machine was booted, and tells nothing. */
 const EARLIEST_CLOCK_MS = 1_735_689_600_000
@@ -56,7 +66,7 @@ const NOWHERE = '0.0.0.0'
 
 export class GossipNode {
   readonly #options: GossipWorkerOptions
-  readonly #post: (message: FromGossipWorker) => void
+  readonly #post: (event: GossipWorkerEvent) => void
   readonly #clock: GossipClock = new GossipClock()
   readonly #keyring: Keyring | undefined
   readonly #framing: Framing
@@ -66,9 +76,10 @@ export class GossipNode {
   #driver: MachineDriver<GossipInput, GossipOutput, GossipMachine> | undefined
   readonly #joins: Joins
   readonly #reports: Map<number, (report: EventReport) => void> = new Map()
-  readonly #queries: Map<number, (counts: { acks: number; responses: number }) => void> = new Map()
-  readonly #departures: ((isTold: boolean) => void)[] = []
+  readonly #queries: Map<number, { readonly onReply: (reply: QueryReply) => void; readonly end: () => void }> = new Map()
+  readonly #departures: (() => void)[] = []
   #nextEvent = 1
+  #nextQuery = 1
   #lastEventTime = 0
   /** A report that came while its event was still being handled: nobody else is there. */
   #earlyReport: EventReport | undefined
@@ -91,10 +102,8 @@ export class GossipNode {
   #isOnline = false
   /** Begins to look for others, and for whom multicast reaches. */
   #startFinding: () => void = () => undefined
-  /** Answers to the doctor's questions, by a number below 0. */
-  readonly #consultations: Map<number, { readonly answers: Map<string, AnsweredQuery>; readonly wanted: number }> = new Map()
 
-  constructor(options: GossipWorkerOptions, post: (message: FromGossipWorker) => void) {
+  constructor(options: GossipWorkerOptions, post: (event: GossipWorkerEvent) => void) {
     this.#options = options
     this.#post = post
     this.#joins = new Joins(options.bind, (endpoint, node) =>
@@ -153,7 +162,7 @@ export class GossipNode {
   }
 
   /** Listens and begins. Rejects with `address-in-use`, `address-unusable` or `data-dir-unusable`. */
-  async start(): Promise<void> {
+  async start(): Promise<GossipReady> {
     const { name, profile, swarmPort, tags, reconnectTimeoutMs, tombstoneTimeoutMs } = this.#options
     const port = await this.#sockets.start()
     const snapshot = this.#readSnapshot()
@@ -183,8 +192,6 @@ export class GossipNode {
     this.#driver = new MachineDriver(machine, this.#clock, (output) => this.#output(output))
     this.#snapshot?.rewrite(machine.serf.snapshotLines())
     this.#isOnline = ownAddress.address !== undefined
-    const rejoin = formerMembers(snapshot).filter((member) => member.name !== name)
-    this.#post({ type: 'ready', port, self: this.#member(machine.serf.self()), rejoin })
     this.#driver.start()
     this.#startFinding = () => {
       const cluster = this.#cluster()
@@ -200,6 +207,8 @@ export class GossipNode {
     }
     if (this.#isOnline) this.#startFinding()
     ownAddress.start()
+    const rejoin = formerMembers(snapshot).filter((member) => member.name !== name)
+    return { port, self: this.#member(machine.serf.self()), rejoin }
   }
 
   /** The address that others are told, looked for where the members are: those to join, those of before, those that are here. */
@@ -302,13 +311,6 @@ export class GossipNode {
     }
   }
 
-  #replaceKeys(keys: readonly Uint8Array[]): void {
-    const before = this.#keyring?.keys
-    if (before === undefined || (before.length === keys.length && before.every((key, index) => equalBytes(key, keys[index]!)))) return
-    this.#keyring!.replace(keys)
-    this.#keepKeys('replace')
-  }
-
   /** What is done to the keys counts from now on, whether it can be kept or not: without a word, the next start would be without it. */
   #keepKeys(operation: string): void {
     const { keyFile } = this.#options
@@ -327,38 +329,6 @@ export class GossipNode {
     }
   }
 
-  async handle<Method extends GossipMethod>(method: Method, params: GossipMethods[Method]['params']): Promise<unknown> {
-    return this.#methods[method](params)
-  }
-
-  readonly #methods: { readonly [Method in GossipMethod]: (params: GossipMethods[Method]['params']) => unknown } = {
-    join: ({ addresses, onlyMissing, node }) => Promise.all(addresses.map((address) => this.#join(address, onlyMissing, node))),
-    leave: ({ isForGood }) => this.#leave(isForGood),
-    setTags: ({ tags }) => this.#order({ type: 'tags', tags: tagsOf(tags, this.#options.swarmPort) }),
-    forget: ({ name, isPrune }) => this.#order({ type: 'force-leave', node: name, isPrune }),
-    explain: ({ name }) => this.#verdict(this.#running.serf.verdict(name)),
-    event: (params) => this.#event(params),
-    notice: ({ bytes }) => this.#handle({ type: 'notice', bytes }),
-    query: (params) => this.#query(params),
-    cancelQuery: ({ queryId }) => this.#queryDone(queryId, { acks: 0, responses: 0 }),
-    respond: ({ id, payload, isOutcome = false }) => this.#order({ type: 'respond', request: id, payload, isOutcome }),
-    state: ({ node }) => new Map(this.#running.state.entries(node).map(({ key, value }) => [key, value])),
-    setState: ({ key, value, ttlMs }) => {
-      const problem = this.#running.state.check(key, value)
-      if (problem !== undefined) throw fail('bad-request', { reason: problem })
-      this.#handle({ type: 'set-state', key, value, ttlMs })
-    },
-    removeState: ({ key }) => this.#handle({ type: 'remove-state', key }),
-    ringKeys: () => this.#lanKeyring?.keys ?? [],
-    replaceKeys: ({ keys }) => this.#replaceKeys(keys),
-    coordinate: ({ name }) => this.#running.serf.coordinate(name),
-    reachWanted: () => this.#reach?.wanted(),
-    doctor: async ({ target }) =>
-      withMulticast(await this.#doctor.examine(target), target === undefined ? this.#reach?.observe() : undefined),
-    stats: () => this.#stats(),
-    close: () => this.#close(),
-  }
-
   get #running(): GossipMachine {
     assert(this.#driver !== undefined, 'a machine that was started')
     return this.#driver.machine
@@ -368,6 +338,13 @@ export class GossipNode {
 
   #handle(input: GossipInput): void {
     this.#driver?.handle(input)
+  }
+
+  /** Has the machine carry out what somebody asked for; throws `bad-request` where it does not. */
+  #order(input: GossipInput): void {
+    this.#rejection = undefined
+    this.#handle(input)
+    if (this.#rejection !== undefined) throw fail('bad-request', { reason: this.#rejection })
   }
 
   #output(output: GossipOutput): void {
@@ -410,24 +387,16 @@ export class GossipNode {
         return this.#post({ type: 'query', query: { id: output.request, name, payload, from: sourceNode, time, deadlineAt, wantsOutcome } })
       }
       case 'query-ack':
-        return this.#post({ type: 'query-reply', queryId: output.query, reply: { type: 'ack', from: output.from } })
+        return this.#queries.get(output.query)?.onReply({ type: 'ack', from: output.from })
       case 'query-response':
-        if (output.query < 0) {
-          return this.#consulted(output.query, output.from, output.payload)
-        }
-        return this.#post({
-          type: 'query-reply',
-          queryId: output.query,
-          reply: { type: 'response', from: output.from, payload: output.payload },
-        })
+        return this.#queries.get(output.query)?.onReply({ type: 'response', from: output.from, payload: output.payload })
       case 'query-outcome': {
         const outcome = decodeOutcome(output.payload)
-        if (outcome !== undefined)
-          this.#post({ type: 'query-reply', queryId: output.query, reply: { type: 'outcome', from: output.from, outcome } })
+        if (outcome !== undefined) this.#queries.get(output.query)?.onReply({ type: 'outcome', from: output.from, outcome })
         return
       }
       case 'query-done':
-        return this.#queryDone(output.query, { acks: output.acks, responses: output.responses })
+        return this.#queries.get(output.query)?.end()
       case 'report': {
         const { event, reached, of, missing } = output
         const waiting = this.#reports.get(event)
@@ -454,7 +423,7 @@ export class GossipNode {
         if (output.isJoin) this.#joins.exchanged(output.to, output.error)
         return
       case 'departed':
-        for (const departed of this.#departures.splice(0)) departed(output.isTold)
+        for (const departed of this.#departures.splice(0)) departed()
         return
       case 'snapshot':
         if (this.#isKept(output.line))
@@ -484,44 +453,56 @@ export class GossipNode {
     return !this.#isComingBack || snapshotLine !== 'leave'
   }
 
-  // ---- methods ----
+  /** Asks these nodes, or all, what they hear of this one. */
+  async #consult(nodes: readonly string[] | undefined, timeoutMs: number): Promise<ReadonlyMap<string, AnsweredQuery>> {
+    const answers = new Map<string, AnsweredQuery>()
+    const allAnswered = new AbortController()
+    const onReply = (reply: QueryReply): void => {
+      if (reply.type === 'response') answers.set(reply.from, { payload: reply.payload, at: this.#clock.now() })
+      if (answers.size === nodes?.length) allAnswered.abort()
+    }
+    const filters = nodes === undefined ? [] : [{ type: 'nodes', nodes } as const]
+    const query = { name: DOCTOR_QUERY, payload: new Uint8Array(0), filters, wantsAck: false, relayFactor: 2, timeoutMs }
+    await this.query(query, onReply, allAnswered.signal)
+    return answers
+  }
 
-  #join(address: string, onlyMissing: boolean, node: string | undefined): Promise<JoinOutcome> {
+  // ---- calls of the main thread ----
+
+  /**
+   * Joins the member at an address. With `onlyMissing`, an address of a member that is known to be alive is skipped.
+   * With `node`, only a member of that name is joined.
+   */
+  join(address: string, onlyMissing: boolean, node?: string): Promise<JoinOutcome> {
     const { serf } = this.#running
     const isThere = (endpoint: Endpoint): boolean =>
       serf.members().some((member) => member.status === 'alive' && sameEndpoint(member, endpoint))
     return this.#joins.join(address, serf.self(), (endpoint) => !onlyMissing || !isThere(endpoint), node)
   }
 
-  /** Asks nodes, or all, what they hear of this one. */
-  async #consult(nodes: readonly string[] | undefined, timeoutMs: number): Promise<ReadonlyMap<string, AnsweredQuery>> {
-    const queryId = -this.#nextEvent++
-    const answers = new Map<string, AnsweredQuery>()
-    this.#consultations.set(queryId, { answers, wanted: nodes?.length ?? Infinity })
-    const filters = nodes === undefined ? [] : [{ type: 'nodes', nodes } as const]
-    await this.#query({ queryId, name: DOCTOR_QUERY, payload: new Uint8Array(0), filters, wantsAck: false, relayFactor: 2, timeoutMs })
-    this.#consultations.delete(queryId)
-    return answers
-  }
-
-  #consulted(queryId: number, from: string, payload: Uint8Array): void {
-    const consultation = this.#consultations.get(queryId)
-    if (consultation === undefined) return
-    consultation.answers.set(from, { payload, at: this.#clock.now() })
-    // All that were asked have answered: there is nothing to wait for.
-    if (consultation.answers.size >= consultation.wanted) this.#queryDone(queryId, { acks: 0, responses: 0 })
-  }
-
-  #leave(isForGood: boolean): Promise<{ isTold: boolean }> {
+  /** Tells the others that this node leaves. Unless it is for good, the next start goes back to the present members. */
+  leave(isForGood: boolean): Promise<void> {
     this.#isComingBack = !isForGood
     this.#discovery?.close()
     return new Promise((resolve) => {
-      this.#departures.push((isTold) => resolve({ isTold }))
+      this.#departures.push(resolve)
       if (this.#departures.length === 1) this.#handle({ type: 'leave' })
     })
   }
 
-  #event(order: GossipMethods['event']['params']): Promise<EventReport> | undefined {
+  setTags(tags: Readonly<Record<string, string>>): void {
+    this.#order({ type: 'tags', tags: tagsOf(tags, this.#options.swarmPort) })
+  }
+
+  forget(node: string, isPrune: boolean): void {
+    this.#order({ type: 'force-leave', node, isPrune })
+  }
+
+  explain(node: string): Verdict | undefined {
+    return this.#verdict(this.#running.serf.verdict(node))
+  }
+
+  event(order: OutgoingEvent): Promise<EventReport> | undefined {
     const event = this.#nextEvent++
     this.#order({ type: 'event', event, ...order })
     if (!order.wantsReport) return undefined
@@ -533,24 +514,71 @@ export class GossipNode {
     return new Promise((resolve) => this.#reports.set(event, (report) => resolve({ ...report, time })))
   }
 
-  #query({ queryId, ...query }: GossipMethods['query']['params']): Promise<{ acks: number; responses: number }> {
-    this.#order({ type: 'query', query: queryId, ...query })
-    return new Promise((resolve) => this.#queries.set(queryId, resolve))
+  /** Sends a query and reports its replies. Resolves when the query's time is over or the signal aborts. */
+  async query(order: OutgoingQuery, onReply: (reply: QueryReply) => void, signal?: AbortSignal): Promise<void> {
+    const query = this.#nextQuery++
+    let end = (): void => undefined
+    const ended = new Promise<void>((resolve) => (end = resolve))
+    this.#queries.set(query, { onReply, end })
+    const unlisten = onAbort(signal, end)
+    try {
+      this.#order({ type: 'query', query, ...order })
+      await ended
+    } finally {
+      unlisten()
+      this.#queries.delete(query)
+    }
   }
 
-  /** Has the machine carry out what somebody asked for; throws `bad-request` where it does not. */
-  #order(input: GossipInput): void {
-    this.#rejection = undefined
-    this.#handle(input)
-    if (this.#rejection !== undefined) throw fail('bad-request', { reason: this.#rejection })
+  respond(request: number, payload: Uint8Array, isOutcome: boolean): void {
+    this.#order({ type: 'respond', request, payload, isOutcome })
   }
 
-  #queryDone(queryId: number, counts: { acks: number; responses: number }): void {
-    this.#queries.get(queryId)?.(counts)
-    this.#queries.delete(queryId)
+  notice(bytes: Uint8Array): void {
+    this.#handle({ type: 'notice', bytes })
   }
 
-  #stats(): Record<string, number> {
+  state(node: string): ReadonlyMap<string, Uint8Array> {
+    return new Map(this.#running.state.entries(node).map(({ key, value }) => [key, value]))
+  }
+
+  setState(key: string, value: Uint8Array, ttlMs?: number): void {
+    const problem = this.#running.state.check(key, value)
+    if (problem !== undefined) throw fail('bad-request', { reason: problem })
+    this.#handle({ type: 'set-state', key, value, ttlMs })
+  }
+
+  removeState(key: string): void {
+    this.#handle({ type: 'remove-state', key })
+  }
+
+  /** The keys of the ring, the primary one first. */
+  ringKeys(): readonly Uint8Array[] {
+    return this.#lanKeyring?.keys ?? []
+  }
+
+  /** Replaces the keys of this node alone, the primary one first. Queries change them on all members. */
+  replaceKeys(keys: readonly Uint8Array[]): void {
+    const before = this.#keyring?.keys
+    if (before === undefined || (before.length === keys.length && before.every((key, index) => equalBytes(key, keys[index]!)))) return
+    this.#keyring!.replace(keys)
+    this.#keepKeys('replace')
+  }
+
+  coordinate(node: string | undefined): Coordinate | undefined {
+    return this.#running.serf.coordinate(node)
+  }
+
+  /** This node will soon send to many members. */
+  reachWanted(): void {
+    this.#reach?.wanted()
+  }
+
+  async doctor(target: string | undefined): Promise<DoctorReport> {
+    return withMulticast(await this.#doctor.examine(target), target === undefined ? this.#reach?.observe() : undefined)
+  }
+
+  stats(): Record<string, number> {
     const { serf, state, broadcast } = this.#running
     const stats: Record<string, number> = {}
     for (const [part, counters] of Object.entries({
@@ -565,7 +593,7 @@ export class GossipNode {
     return stats
   }
 
-  async #close(): Promise<void> {
+  async close(): Promise<void> {
     this.#ownAddress?.stop()
     this.#discovery?.close()
     await this.#reach?.close()
@@ -582,7 +610,7 @@ export class GossipNode {
   }
 
   /** Times of the evidence as people read them. */
-  #verdict(verdict: ReturnType<GossipMachine['serf']['verdict']>): typeof verdict {
+  #verdict(verdict: Verdict | undefined): Verdict | undefined {
     if (verdict === undefined) return undefined
     const wall = (time: number): number => Math.round(this.#clock.toWall(time))
     const { probe } = verdict

@@ -1,23 +1,9 @@
-/**
- * What the main thread and the gossip worker say to each other: calls by method name with an id, their results, and events. Plain values
- * only, for they are copied from thread to thread.
- */
-import type { Coordinate, QueryFilter } from '../../core/gossip/serf-messages.ts'
+/** The values that pass between the main thread and gossip's thread. The calls are the public methods of `GossipNode`. */
+import type { QueryFilter } from '../../core/gossip/serf-messages.ts'
 import type { ProfileName } from '../../core/gossip/profile.ts'
-import type { Verdict } from '../../core/gossip/verdict.ts'
 import type { ReachEntry } from '../../core/multicast/reach/reach-types.ts'
 import type { DiscoverySettings } from '../multicast/discovery/discovery.ts'
-import type { FromAnyWorker, WorkerCall } from '../worker-thread.ts'
-import type {
-  DoctorReport,
-  EventReport,
-  IncomingQuery,
-  MemberEvent,
-  GossipMember,
-  QueryReply,
-  StateChange,
-  UserEventRecord,
-} from './gossip.ts'
+import type { IncomingQuery, MemberEvent, GossipMember, StateChange, UserEventRecord } from './gossip.ts'
 
 /** What the worker has to know from the start. */
 export interface GossipWorkerOptions {
@@ -63,53 +49,24 @@ export interface JoinOutcome {
   readonly isSelf: boolean
 }
 
-/** Method → parameters and result. */
-export interface GossipMethods {
-  /** With `onlyMissing` those at whose address a live member is known are left alone; with `node` those where no member of that name answers. */
-  join: { params: { addresses: readonly string[]; onlyMissing: boolean; node?: string | undefined }; result: JoinOutcome[] }
-  /** Not for good: the next start goes back to the members that are there now. */
-  leave: { params: { isForGood: boolean }; result: { isTold: boolean } }
-  setTags: { params: { tags: Readonly<Record<string, string>> }; result: void }
-  forget: { params: { name: string; isPrune: boolean }; result: void }
-  explain: { params: { name: string }; result: Verdict | undefined }
-  event: {
-    params: { name: string; payload: Uint8Array; canCoalesce: boolean; wantsReport: boolean }
-    result: EventReport | undefined
-  }
-  query: {
-    params: {
-      queryId: number
-      name: string
-      payload: Uint8Array
-      filters: readonly QueryFilter[]
-      wantsAck: boolean
-      wantsOutcome?: boolean
-      relayFactor: number
-      timeoutMs: number | undefined
-    }
-    result: { acks: number; responses: number }
-  }
-  cancelQuery: { params: { queryId: number }; result: void }
-  respond: { params: { id: number; payload: Uint8Array; isOutcome?: boolean }; result: void }
-  notice: { params: { bytes: Uint8Array }; result: void }
-  state: { params: { node: string }; result: ReadonlyMap<string, Uint8Array> }
-  setState: { params: { key: string; value: Uint8Array; ttlMs: number | undefined }; result: void }
-  removeState: { params: { key: string }; result: void }
-  /** The keys of the ring, the primary one first; changing them on all members goes through queries. */
-  ringKeys: { params: null; result: readonly Uint8Array[] }
-  /** Other keys for this node alone, the primary one first. */
-  replaceKeys: { params: { keys: readonly Uint8Array[] }; result: void }
-  coordinate: { params: { name: string | undefined }; result: Coordinate | undefined }
-  /** Somebody will soon send to many members. */
-  reachWanted: { params: null; result: void }
-  doctor: { params: { target: string | undefined }; result: DoctorReport }
-  stats: { params: null; result: Record<string, number> }
-  close: { params: null; result: void }
+/** An event for all members. */
+export interface OutgoingEvent {
+  readonly name: string
+  readonly payload: Uint8Array
+  readonly canCoalesce: boolean
+  readonly wantsReport: boolean
 }
 
-export type GossipMethod = keyof GossipMethods
-
-export type ToGossipWorker = WorkerCall<GossipMethod>
+/** A query for the members that pass its filters. */
+export interface OutgoingQuery {
+  readonly name: string
+  readonly payload: Uint8Array
+  readonly filters: readonly QueryFilter[]
+  readonly wantsAck: boolean
+  readonly wantsOutcome?: boolean
+  readonly relayFactor: number
+  readonly timeoutMs: number | undefined
+}
 
 /** A member of before the start, and where it was. */
 export interface FormerMember {
@@ -124,7 +81,10 @@ export interface GossipReady {
   readonly rejoin: readonly FormerMember[]
 }
 
-export type FromGossipWorker = FromAnyWorker<GossipReady> | GossipWorkerEvent
+/** The object that the main thread serves to gossip's thread. */
+export interface GossipOwner {
+  receive(event: GossipWorkerEvent): void
+}
 
 export type GossipWorkerEvent =
   | { readonly type: 'member'; readonly event: MemberEvent }
@@ -136,7 +96,6 @@ export type GossipWorkerEvent =
   | { readonly type: 'moved'; readonly address: string }
   | { readonly type: 'user-event'; readonly event: UserEventRecord }
   | { readonly type: 'query'; readonly query: IncomingQuery }
-  | { readonly type: 'query-reply'; readonly queryId: number; readonly reply: QueryReply }
   | { readonly type: 'notice'; readonly bytes: Uint8Array }
   | { readonly type: 'state'; readonly change: StateChange }
   /** Who is reached by multicast, all of it, after each change. */

@@ -3,10 +3,12 @@
  * given only as fast as it uses them, and works ahead by some pieces only.
  */
 import { Worker } from 'node:worker_threads'
-import { asPolycastError, deserialiseError, fail, type PolycastError } from '../errors.ts'
+import { onAbort } from '../base/waiting.ts'
+import { OnDemandThread } from '../threads/on-demand-thread.ts'
 import type { LayerPiece } from './apply-difference.ts'
 import { newRing, RingWriter } from './byte-ring.ts'
-import type { FromLayerWorker, LayerJob, LayerWorkerData, ToLayerWorker } from './worker-protocol.ts'
+import type { Scratch } from './older-layer.ts'
+import type { LayerJob, LayerJobs } from './worker-job.ts'
 
 /** The thread ends when there was no job for so long, ms. */
 const IDLE_MS = 60_000
@@ -21,20 +23,18 @@ interface Running {
 }
 
 export class LayerThread {
-  readonly #data: LayerWorkerData
-  readonly #jobs: Map<number, Running> = new Map()
-  #worker: Worker | undefined
+  readonly #thread: OnDemandThread<LayerJobs>
+  #jobs = 0
   #nextId = 1
-  #idleTimer: NodeJS.Timeout | undefined
-  #isClosed = false
 
-  constructor(data: LayerWorkerData) {
-    this.#data = data
+  constructor(scratch: Scratch) {
+    const spawn = (): Worker => new Worker(new URL('./worker.js', import.meta.url), { name: 'layers' })
+    this.#thread = new OnDemandThread({ name: 'layers', settings: scratch, spawn, idleMs: IDLE_MS })
   }
 
   /** Jobs that run now. */
   get jobs(): number {
-    return this.#jobs.size
+    return this.#jobs
   }
 
   /** Pieces in their order. Throws what went wrong, in the thread or in an input, and the signal's reason. */
@@ -44,50 +44,51 @@ export class LayerThread {
     signal: AbortSignal,
   ): AsyncGenerator<LayerPiece, void, undefined> {
     signal.throwIfAborted()
-    if (this.#isClosed) throw fail('shutting-down', {})
+    const thread = this.#thread
     const id = this.#nextId++
     const rings = [newRing(), newRing()] as const
     const running: Running = { pieces: [], end: undefined, wakes: new Set() }
-    const abort = (): void => {
+    const unlisten = onAbort(signal, () => {
       running.pieces.length = 0
       running.end = undefined
       end(running, { error: signal.reason })
+    })
+    const onPiece = (piece: LayerPiece): void => {
+      running.pieces.push(piece)
+      wake(running)
     }
-    this.#jobs.set(id, running)
-    signal.addEventListener('abort', abort)
-    clearTimeout(this.#idleTimer)
-    this.#worker ??= this.#start()
+    const stop = new AbortController()
+    this.#jobs++
     try {
-      this.#say({ type: 'begin', id, job, rings })
+      thread
+        .call('run', { id, job, rings }, onPiece, () => wake(running), stop.signal)
+        .then(
+          () => end(running, {}),
+          (error: unknown) => end(running, { error }),
+        )
       for (const input of [0, 1] as const) {
-        const ring = new RingWriter(rings[input], () => this.#say({ type: 'input', id, input }))
-        void this.#feed(running, inputs[input], ring, () => this.#say({ type: 'input-end', id, input }))
+        const ring = new RingWriter(rings[input], () => thread.tell('inputGrew', id, input))
+        void this.#feed(running, inputs[input], ring, () => thread.tell('inputEnded', id, input))
       }
       for (;;) {
         const piece = running.pieces.shift()
         if (piece !== undefined) {
-          this.#say({ type: 'more', id })
+          thread.tell('more', id)
           yield piece
         } else if (running.end === undefined) await changed(running)
         else if ('error' in running.end) throw running.end.error
         else return
       }
     } finally {
-      signal.removeEventListener('abort', abort)
+      unlisten()
       end(running, {})
-      this.#jobs.delete(id)
-      this.#say({ type: 'stop', id })
-      this.#idle()
+      this.#jobs--
+      stop.abort()
     }
   }
 
-  async close(): Promise<void> {
-    this.#isClosed = true
-    clearTimeout(this.#idleTimer)
-    const worker = this.#worker
-    this.#worker = undefined
-    this.#failAll(fail('shutting-down', {}))
-    await worker?.terminate()
+  close(): Promise<void> {
+    return this.#thread.close()
   }
 
   /** Hands an input on as far as there is room for it, until it or the job is over. */
@@ -103,54 +104,6 @@ export class LayerThread {
       if (running.end === undefined) over()
     } catch (error) {
       end(running, { error })
-    }
-  }
-
-  #say(message: ToLayerWorker): void {
-    this.#worker?.postMessage(message)
-  }
-
-  #idle(): void {
-    if (this.#jobs.size > 0 || this.#isClosed) return
-    this.#idleTimer = setTimeout(() => {
-      const worker = this.#worker
-      this.#worker = undefined
-      void worker?.terminate()
-    }, IDLE_MS).unref()
-  }
-
-  #start(): Worker {
-    const worker = new Worker(new URL('./worker.js', import.meta.url), { name: 'layers', workerData: this.#data })
-    worker.on('message', (message: FromLayerWorker) => this.#receive(message))
-    worker.on('error', (error) => this.#ended(worker, asPolycastError(error)))
-    worker.on('exit', (code) => this.#ended(worker, fail('internal', { reason: `the layers worker ended with code ${code}` })))
-    return worker
-  }
-
-  /** It ended by itself: its jobs have failed, and the next one starts it anew. */
-  #ended(worker: Worker, error: PolycastError): void {
-    if (this.#worker !== worker) return
-    this.#worker = undefined
-    this.#failAll(error)
-  }
-
-  #failAll(error: PolycastError): void {
-    for (const running of this.#jobs.values()) end(running, { error })
-  }
-
-  #receive(message: FromLayerWorker): void {
-    const running = this.#jobs.get(message.id)
-    if (running === undefined) return
-    switch (message.type) {
-      case 'room':
-        return wake(running)
-      case 'piece':
-        running.pieces.push(message.piece)
-        return wake(running)
-      case 'done':
-        return end(running, {})
-      case 'failed':
-        return end(running, { error: deserialiseError(message.error) })
     }
   }
 }

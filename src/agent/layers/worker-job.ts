@@ -1,65 +1,91 @@
-/** One job in the thread of differences: its inputs as they come, its pieces as far as they are wanted, and its end. */
-import { fail, serialiseError } from '../errors.ts'
+/** The jobs of a thread for differences between layers. A job reads its inputs as they come, and makes pieces only as they are wanted. */
+import { onAbort } from '../base/waiting.ts'
+import { handOver } from '../threads/thread-port.ts'
 import { applyDifference, type LayerPiece } from './apply-difference.ts'
 import { RingReader } from './byte-ring.ts'
 import { makeDifference } from './make-difference.ts'
 import type { Scratch } from './older-layer.ts'
-import { PIECES_AHEAD, type FromLayerWorker, type LayerInput, type LayerJob } from './worker-protocol.ts'
 
-type Post = (message: FromLayerWorker, transfer?: readonly ArrayBuffer[]) => void
+/** Input 0 is the older layer. Input 1 is the newer layer or the difference. */
+export type LayerInput = 0 | 1
 
-export class WorkerJob {
-  readonly #id: number
-  readonly #post: Post
-  readonly #inputs: readonly [RingReader, RingReader]
-  #wanted = PIECES_AHEAD
-  #isStopped = false
-  #wake: (() => void) | undefined
+export type LayerJob = { readonly kind: 'make'; readonly maxBytes: number } | { readonly kind: 'apply'; readonly blobBytes: number }
 
-  constructor(id: number, rings: readonly [SharedArrayBuffer, SharedArrayBuffer], post: Post) {
-    this.#id = id
-    this.#post = post
-    const wakeWriter = (): void => post({ type: 'room', id })
-    this.#inputs = [new RingReader(rings[0], wakeWriter), new RingReader(rings[1], wakeWriter)]
+/** A job with its number and the shared memory of its inputs. */
+export interface NumberedJob {
+  readonly id: number
+  readonly job: LayerJob
+  readonly rings: readonly [SharedArrayBuffer, SharedArrayBuffer]
+}
+
+interface Running {
+  readonly inputs: readonly [RingReader, RingReader]
+  /** How many more pieces may be sent now. */
+  wanted: number
+  wake?: () => void
+}
+
+/** At most this many pieces wait outside the thread. */
+const MAX_PIECES_AHEAD = 3
+
+/** The object that the thread serves. Calls about a job that has ended are ignored. */
+export class LayerJobs {
+  readonly #scratch: Scratch
+  readonly #running: Map<number, Running> = new Map()
+  /** Differences are made one at a time, because each takes up to 80 MB of memory. This settles when the last one has ended. */
+  #made: Promise<unknown> = Promise.resolve()
+
+  constructor(scratch: Scratch) {
+    this.#scratch = scratch
   }
 
-  input(input: LayerInput): RingReader {
-    return this.#inputs[input]
-  }
-
-  more(): void {
-    this.#wanted++
-    this.#wake?.()
-  }
-
-  stop(): void {
-    this.#isStopped = true
-    for (const input of this.#inputs) input.fail(fail('cancelled', { reason: 'nobody needs it any more' }))
-    this.#wake?.()
-  }
-
-  /** Does the job, and says how it ended. Never rejects. */
-  async run(job: LayerJob, scratch: Scratch): Promise<void> {
-    try {
-      for await (const piece of this.#pieces(job, scratch)) {
-        this.#wanted--
-        this.#post({ type: 'piece', id: this.#id, piece }, [piece.bytes.buffer as ArrayBuffer])
-        while (this.#wanted === 0 && !this.#isStopped) await new Promise<void>((resolve) => (this.#wake = resolve))
-        if (this.#isStopped) break
+  /** Does a job. `onPiece` gets the pieces of the layer or of the difference; `onRoom` says that a full ring has room again. */
+  async run({ id, job, rings }: NumberedJob, onPiece: (piece: LayerPiece) => void, onRoom: () => void, signal: AbortSignal): Promise<void> {
+    const running: Running = { inputs: [new RingReader(rings[0], onRoom), new RingReader(rings[1], onRoom)], wanted: MAX_PIECES_AHEAD }
+    this.#running.set(id, running)
+    onAbort(signal, () => {
+      for (const input of running.inputs) input.fail(signal.reason as Error)
+      running.wake?.()
+    })
+    const work = async (): Promise<void> => {
+      for await (const piece of this.#pieces(job, running)) {
+        running.wanted--
+        onPiece(handOver(piece, [piece.bytes.buffer]))
+        while (running.wanted === 0 && !signal.aborted) await new Promise<void>((resolve) => (running.wake = resolve))
+        if (signal.aborted) break
       }
-      this.#post({ type: 'done', id: this.#id })
-    } catch (error) {
-      this.#post({ type: 'failed', id: this.#id, error: serialiseError(error) })
     }
+    const done = job.kind === 'make' ? this.#made.then(work) : work()
+    if (job.kind === 'make') this.#made = done.catch(() => undefined) // The caller gets the error.
+    await done.finally(() => this.#running.delete(id))
   }
 
-  async *#pieces(job: LayerJob, scratch: Scratch): AsyncGenerator<LayerPiece, void, undefined> {
-    const [older, other] = this.#inputs
+  /** The ring of an input has new bytes. */
+  inputGrew(id: number, input: LayerInput): void {
+    this.#running.get(id)?.inputs[input].woken()
+  }
+
+  inputEnded(id: number, input: LayerInput): void {
+    this.#running.get(id)?.inputs[input].end()
+  }
+
+  /** One more piece may be sent. */
+  more(id: number): void {
+    const running = this.#running.get(id)
+    if (running === undefined) return
+    running.wanted++
+    running.wake?.()
+  }
+
+  async *#pieces(job: LayerJob, { inputs: [older, other] }: Running): AsyncGenerator<LayerPiece, void, undefined> {
+    const scratch = this.#scratch
     if (job.kind === 'apply') return yield* applyDifference(older, other, { blobBytes: job.blobBytes, scratch })
     let offset = 0
     for await (const bytes of makeDifference(older, other, { maxBytes: job.maxBytes, scratch })) {
+      // The length is read first: handing the buffer over empties it.
+      const { length } = bytes
       yield { offset, bytes }
-      offset += bytes.length
+      offset += length
     }
   }
 }

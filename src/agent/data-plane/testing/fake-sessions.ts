@@ -1,17 +1,6 @@
 /** Multicast sessions without any thread or socket, for tests. */
-import type {
-  MulticastSessions,
-  ReceiverEvent,
-  ReceiverHandle,
-  ReceiverListener,
-  SenderEvent,
-  SenderHandle,
-  SenderListener,
-} from '../../multicast/session/client.ts'
-import type { ReceiverSettings, SenderSettings } from '../../multicast/session/protocol.ts'
-
-/** What comes of a session, without its number. */
-type Numberless<Event> = Event extends unknown ? Omit<Event, 'id'> : never
+import type { MulticastSessions, ReceiverHandle, ReceiverListener, SenderHandle, SenderListener } from '../../multicast/session/client.ts'
+import type { ReceiverEvent, ReceiverSettings, SenderEvent, SenderSettings } from '../../multicast/session/protocol.ts'
 
 /** A session that a test plays the other side of. */
 export class FakeSender implements SenderHandle {
@@ -28,8 +17,8 @@ export class FakeSender implements SenderHandle {
     this.listener = listener
   }
 
-  say(event: Numberless<SenderEvent>): void {
-    this.listener.event({ ...event, id: 0 })
+  say(event: SenderEvent): void {
+    this.listener.event(event)
   }
 
   invited(names: readonly string[]): void {
@@ -63,8 +52,8 @@ export class FakeReceiver implements ReceiverHandle {
     this.listener = listener
   }
 
-  say(event: Numberless<ReceiverEvent>): void {
-    this.listener.event({ ...event, id: 0 })
+  say(event: ReceiverEvent): void {
+    this.listener.event(event)
   }
 
   leave(): void {

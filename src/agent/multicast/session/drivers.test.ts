@@ -1,8 +1,9 @@
 /** Sessions that are over before their sockets are open. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { DriverOwner } from './driver-owner.ts'
 import { Pacer } from './pacer.ts'
-import type { FromSessionWorker, ReceiverSettings } from './protocol.ts'
+import type { ReceiverSettings } from './protocol.ts'
 import { ReceiverDriver } from './receiver-driver.ts'
 import { SenderDriver } from './sender-driver.ts'
 
@@ -20,29 +21,13 @@ const SETTINGS: ReceiverSettings = {
   invited: 2,
 }
 
-for (const { what, end } of [
-  {
-    what: 'a receiver that is left',
-    end: (post: (message: FromSessionWorker) => void, onEnd: () => void): void =>
-      new ReceiverDriver(7, SETTINGS, { post, pacer: new Pacer(), onEnd }).leave(),
-  },
-  {
-    what: 'a sender that is stopped',
-    end: (post: (message: FromSessionWorker) => void, onEnd: () => void): void =>
-      new SenderDriver(7, { post, pacer: new Pacer(), onEnd }).stop(),
-  },
-]) {
+for (const [what, end] of [
+  ['a receiver that is left', (owner: DriverOwner<unknown>) => new ReceiverDriver(SETTINGS, owner).leave()],
+  ['a sender that is stopped', (owner: DriverOwner<unknown>) => new SenderDriver(owner).stop()],
+] as const) {
   void test(`${what} before it is open is over, and says so`, () => {
-    const said: FromSessionWorker[] = []
-    let ended = 0
-    end(
-      (message) => said.push(message),
-      () => ended++,
-    )
-    assert.equal(ended, 1)
-    assert.deepEqual(
-      said.map((message) => [message.type, 'id' in message && message.id, 'error' in message && message.error.code]),
-      [['failed', 7, 'cancelled']],
-    )
+    const said: unknown[] = []
+    end({ pacer: new Pacer(), onEvent: (event) => said.push(event), onEnd: (error) => said.push(error?.code) })
+    assert.deepEqual(said, ['cancelled'])
   })
 }

@@ -1,10 +1,9 @@
 /**
- * What the data plane's worker and the worker of multicast sessions say to each other. Plain values, copied from thread to thread; blocks
- * change hands as whole buffers, without a copy.
+ * The values that pass between the data plane's thread and the thread of multicast sessions. The calls are the public methods of
+ * `SessionHost`. Blocks move as whole buffers, without a copy.
  */
 import type { ReceiverEnd, ReceiverStatus, SenderEnd, SenderStatus, GoneReason } from '../../../core/multicast/session-machine-types.ts'
 import type { RateMode, SessionParameters } from '../../../core/multicast/session-types.ts'
-import type { ErrorBody } from '../../errors.ts'
 
 /** What every member of a session needs of it, beside the machines' own parameters. */
 export interface SessionPlace {
@@ -39,54 +38,29 @@ export interface ReceiverSettings extends SessionPlace {
   readonly invited: number
 }
 
-export type ToSessionWorker =
-  | { readonly type: 'send'; readonly id: number; readonly settings: SenderSettings }
-  | { readonly type: 'receive'; readonly id: number; readonly settings: ReceiverSettings }
-  /** To a sender. */
-  | { readonly type: 'invited'; readonly id: number; readonly names: readonly string[] }
-  | { readonly type: 'block'; readonly id: number; readonly payload: Uint8Array }
-  | { readonly type: 'end'; readonly id: number }
-  /** Never faster than this from now on, whatever its settings allow; Infinity for no such limit. */
-  | { readonly type: 'limit'; readonly id: number; readonly bytesPerSec: number }
-  | { readonly type: 'stop'; readonly id: number }
-  /** To a receiver. */
-  | { readonly type: 'leave'; readonly id: number }
-
-/** A block that came; its buffer belongs to whoever gets the message. */
+/** A received block. Its buffer belongs to the listener. */
 export interface SessionBlock {
   readonly block: number
   readonly payload: Uint8Array
 }
 
-export type FromSessionWorker =
-  /** A sender has its sockets: where it listens is for the invitations, `maxPayloadBytes` is what fits into a block. */
-  | {
-      readonly type: 'open'
-      readonly id: number
-      readonly address: string
-      readonly controlPort: number
-      readonly maxPayloadBytes: number
-    }
-  /** A session that could not begin, or whose socket failed; nothing more comes of it. */
-  | { readonly type: 'failed'; readonly id: number; readonly error: ErrorBody }
-  /** Of a sender; `sentBytes` is what went out, UDP payload, control packets included. */
-  | { readonly type: 'want-blocks'; readonly id: number; readonly count: number }
-  | { readonly type: 'joined'; readonly id: number; readonly name: string; readonly app: Uint8Array }
-  | { readonly type: 'reached'; readonly id: number; readonly name: string }
-  | { readonly type: 'gone'; readonly id: number; readonly name: string; readonly reason: GoneReason }
-  | { readonly type: 'sent'; readonly id: number; readonly status: SenderStatus; readonly sentBytes: number }
-  | {
-      readonly type: 'finished'
-      readonly id: number
-      readonly reason: SenderEnd
-      readonly status: SenderStatus
-      readonly sentBytes: number
-    }
-  /** Of a receiver. */
-  | { readonly type: 'heard'; readonly id: number }
-  | { readonly type: 'welcomed'; readonly id: number; readonly firstBlock: number }
-  | { readonly type: 'received'; readonly id: number; readonly blocks: readonly SessionBlock[] }
-  | { readonly type: 'given-up'; readonly id: number; readonly block: number }
-  /** All blocks were told of. */
-  | { readonly type: 'complete'; readonly id: number }
-  | { readonly type: 'ended'; readonly id: number; readonly reason: ReceiverEnd; readonly status: ReceiverStatus }
+/** A report of a sending session. `sentBytes` counts all UDP payload so far, control packets included. */
+export type SenderEvent =
+  /** The sockets are open. Address and port go into the invitations, and a block holds up to `maxPayloadBytes`. */
+  | { readonly type: 'open'; readonly address: string; readonly controlPort: number; readonly maxPayloadBytes: number }
+  | { readonly type: 'want-blocks'; readonly count: number }
+  | { readonly type: 'joined'; readonly name: string; readonly app: Uint8Array }
+  | { readonly type: 'reached'; readonly name: string }
+  | { readonly type: 'gone'; readonly name: string; readonly reason: GoneReason }
+  | { readonly type: 'sent'; readonly status: SenderStatus; readonly sentBytes: number }
+  | { readonly type: 'finished'; readonly reason: SenderEnd; readonly status: SenderStatus; readonly sentBytes: number }
+
+/** A report of a receiving session. */
+export type ReceiverEvent =
+  | { readonly type: 'heard' }
+  | { readonly type: 'welcomed'; readonly firstBlock: number }
+  | { readonly type: 'received'; readonly blocks: readonly SessionBlock[] }
+  | { readonly type: 'given-up'; readonly block: number }
+  /** Every block was reported, as received or as given up. */
+  | { readonly type: 'complete' }
+  | { readonly type: 'ended'; readonly reason: ReceiverEnd; readonly status: ReceiverStatus }

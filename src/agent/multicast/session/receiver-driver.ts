@@ -8,12 +8,14 @@
  */
 import type { MulticastReceiver } from '../../../core/multicast/multicast-receiver.ts'
 import type { ReceiverOutput } from '../../../core/multicast/session-machine-types.ts'
-import { fail, serialiseError } from '../../errors.ts'
+import { fail } from '../../errors.ts'
+import { handOver } from '../../threads/thread-port.ts'
 import { openGroupSocket, type GroupSocket } from '../sockets/group-socket.ts'
 import type { NetworkInterface } from '../sockets/interfaces.ts'
 import { openLinkSocket, type LinkSocket } from '../sockets/link-socket.ts'
+import type { DriverOwner } from './driver-owner.ts'
 import type { Paced, Pacer } from './pacer.ts'
-import type { FromSessionWorker, SessionBlock, ReceiverSettings } from './protocol.ts'
+import type { ReceiverEvent, ReceiverSettings, SessionBlock } from './protocol.ts'
 
 /** A pause of 60 ms at a gigabit; the system gives what it has, mostly 208 KiB (twice of that as it tells it) unless its limit was raised. */
 const RECEIVE_BUFFER_BYTES = 8 * 1024 * 1024
@@ -38,10 +40,8 @@ const GATHERED_BYTES = 1024 * 1024
 const GATHER_MS = 100
 
 export class ReceiverDriver implements Paced {
-  readonly #id: number
-  readonly #post: (message: FromSessionWorker, transfer?: readonly ArrayBuffer[]) => void
+  readonly #owner: DriverOwner<ReceiverEvent>
   readonly #pacer: Pacer
-  readonly #onEnd: () => void
   readonly #sender: string
   readonly #controlPort: number
   #machine: MulticastReceiver | undefined
@@ -66,19 +66,9 @@ export class ReceiverDriver implements Paced {
   #drops = 0
   #isOver = false
 
-  constructor(
-    id: number,
-    settings: ReceiverSettings,
-    host: {
-      readonly post: (message: FromSessionWorker, transfer?: readonly ArrayBuffer[]) => void
-      readonly pacer: Pacer
-      readonly onEnd: () => void
-    },
-  ) {
-    this.#id = id
-    this.#post = host.post
-    this.#pacer = host.pacer
-    this.#onEnd = host.onEnd
+  constructor(settings: ReceiverSettings, owner: DriverOwner<ReceiverEvent>) {
+    this.#owner = owner
+    this.#pacer = owner.pacer
     this.#sender = settings.sender
     this.#controlPort = settings.controlPort
   }
@@ -161,8 +151,7 @@ export class ReceiverDriver implements Paced {
   /** It was not open yet: there is nothing to say to anybody but who wanted it. */
   #cancel(): void {
     this.close()
-    this.#onEnd()
-    this.#post({ type: 'failed', id: this.#id, error: serialiseError(fail('cancelled', { reason: 'it is not needed any more' })) })
+    this.#owner.onEnd(fail('cancelled', { reason: 'it is not needed any more' }))
   }
 
   #handle(input: Parameters<MulticastReceiver['handle']>[0]): void {
@@ -244,22 +233,21 @@ export class ReceiverDriver implements Paced {
     this.#blocks = []
     this.#blockBytes = 0
     this.#handedOnAt = this.#machineAt
-    const buffers = blocks.map(({ payload }) => payload.buffer as ArrayBuffer)
-    this.#post({ type: 'received', id: this.#id, blocks }, buffers)
+    const buffers = blocks.map(({ payload }) => payload.buffer)
+    this.#owner.onEvent(handOver({ type: 'received', blocks }, buffers))
   }
 
   #do(output: ReceiverOutput): void {
-    const id = this.#id
     switch (output.type) {
       case 'send':
         return this.#link?.socket.send(output.bytes)
       case 'heard':
-        return this.#post({ type: 'heard', id })
+        return this.#owner.onEvent({ type: 'heard' })
       case 'complete':
         this.#handOn()
-        return this.#post({ type: 'complete', id })
+        return this.#owner.onEvent({ type: 'complete' })
       case 'welcomed':
-        return this.#post({ type: 'welcomed', id, firstBlock: output.firstBlock })
+        return this.#owner.onEvent({ type: 'welcomed', firstBlock: output.firstBlock })
       case 'block': {
         const payload = transferable(output.payload)
         this.#blocks.push({ block: output.block, payload })
@@ -268,12 +256,12 @@ export class ReceiverDriver implements Paced {
       }
       case 'given-up':
         this.#handOn()
-        return this.#post({ type: 'given-up', id, block: output.block })
+        return this.#owner.onEvent({ type: 'given-up', block: output.block })
       case 'ended':
         this.#handOn()
-        this.#post({ type: 'ended', id, reason: output.reason, status: this.#machine!.status() })
+        this.#owner.onEvent({ type: 'ended', reason: output.reason, status: this.#machine!.status() })
         this.close()
-        return this.#onEnd()
+        return this.#owner.onEnd()
     }
   }
 }

@@ -3,12 +3,13 @@
  */
 import type { MulticastSender } from '../../../core/multicast/multicast-sender.ts'
 import type { SenderOutput } from '../../../core/multicast/session-machine-types.ts'
-import { fail, serialiseError } from '../../errors.ts'
+import { fail } from '../../errors.ts'
 import { openGroupSocket, type GroupSocket } from '../sockets/group-socket.ts'
 import type { NetworkInterface } from '../sockets/interfaces.ts'
 import { openLinkSocket, type LinkSocket } from '../sockets/link-socket.ts'
+import type { DriverOwner } from './driver-owner.ts'
 import type { Paced, Pacer } from './pacer.ts'
-import type { FromSessionWorker, SenderSettings } from './protocol.ts'
+import type { SenderEvent, SenderSettings } from './protocol.ts'
 
 /**
  * What the system is asked to keep until it is sent: so much of the rate, ms. More is a queue in this very host, which the rate control would take for
@@ -44,10 +45,8 @@ const LEAST_FULL_MS = 0.3
 const STATUS_MS = 100
 
 export class SenderDriver implements Paced {
-  readonly #id: number
-  readonly #post: (message: FromSessionWorker, transfer?: readonly ArrayBuffer[]) => void
+  readonly #owner: DriverOwner<SenderEvent>
   readonly #pacer: Pacer
-  readonly #onEnd: () => void
   /** There once the sockets are, and before anything else. */
   #machine: MulticastSender | undefined
   #data: GroupSocket | undefined
@@ -62,14 +61,9 @@ export class SenderDriver implements Paced {
   #isScavenger = false
   #isOver = false
 
-  constructor(
-    id: number,
-    host: { readonly post: (message: FromSessionWorker) => void; readonly pacer: Pacer; readonly onEnd: () => void },
-  ) {
-    this.#id = id
-    this.#post = host.post
-    this.#pacer = host.pacer
-    this.#onEnd = host.onEnd
+  constructor(owner: DriverOwner<SenderEvent>) {
+    this.#owner = owner
+    this.#pacer = owner.pacer
   }
 
   /** Opens the sockets and begins. Rejects as `openGroupSocket` does. */
@@ -103,7 +97,7 @@ export class SenderDriver implements Paced {
     this.#control = control
     if (this.#isOver) return this.close()
     const { maxPayloadBytes } = (this.#machine = make(performance.now()))
-    this.#post({ type: 'open', id: this.#id, address: via.address, controlPort: control.port, maxPayloadBytes })
+    this.#owner.onEvent({ type: 'open', address: via.address, controlPort: control.port, maxPayloadBytes })
     this.#pacer.add(this)
   }
 
@@ -152,7 +146,7 @@ export class SenderDriver implements Paced {
     this.#hasBeenFull = false
     this.#statusBytes = sentBytes
     this.#statusAt = now
-    this.#post({ type: 'sent', id: this.#id, status: this.#machine!.status(), sentBytes })
+    this.#owner.onEvent({ type: 'sent', status: this.#machine!.status(), sentBytes })
   }
 
   #fitSendBuffer(): void {
@@ -183,8 +177,7 @@ export class SenderDriver implements Paced {
   /** It was not open yet: there is nothing to say to anybody but who wanted it. */
   #cancel(): void {
     this.close()
-    this.#onEnd()
-    this.#post({ type: 'failed', id: this.#id, error: serialiseError(fail('cancelled', { reason: 'it is not needed any more' })) })
+    this.#owner.onEnd(fail('cancelled', { reason: 'it is not needed any more' }))
   }
 
   #handle(input: Parameters<MulticastSender['handle']>[0]): void {
@@ -206,28 +199,26 @@ export class SenderDriver implements Paced {
   }
 
   #do(output: SenderOutput): void {
-    const id = this.#id
     switch (output.type) {
       case 'send':
         return this.#sendControl(output.bytes)
       case 'want-blocks':
-        return this.#post({ type: 'want-blocks', id, count: output.count })
+        return this.#owner.onEvent({ type: 'want-blocks', count: output.count })
       case 'joined':
-        return this.#post({ type: 'joined', id, name: output.name, app: output.app })
+        return this.#owner.onEvent({ type: 'joined', name: output.name, app: output.app })
       case 'reached':
-        return this.#post({ type: 'reached', id, name: output.name })
+        return this.#owner.onEvent({ type: 'reached', name: output.name })
       case 'gone':
-        return this.#post({ type: 'gone', id, name: output.name, reason: output.reason })
+        return this.#owner.onEvent({ type: 'gone', name: output.name, reason: output.reason })
       case 'finished':
-        this.#post({
+        this.#owner.onEvent({
           type: 'finished',
-          id,
           reason: output.reason,
           status: this.#machine!.status(),
           sentBytes: this.#data!.socket.counters.sentBytes,
         })
         this.close()
-        return this.#onEnd()
+        return this.#owner.onEnd()
     }
   }
 }

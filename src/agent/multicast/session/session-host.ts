@@ -8,11 +8,12 @@ import { MulticastReceiver } from '../../../core/multicast/multicast-receiver.ts
 import { MulticastSender } from '../../../core/multicast/multicast-sender.ts'
 import type { SessionRate } from '../../../core/multicast/rate-control.ts'
 import type { ErasureCode, SessionCipher } from '../../../core/multicast/session-types.ts'
-import { asPolycastError, fail, serialiseError } from '../../errors.ts'
+import { fail } from '../../errors.ts'
 import { isInSubnet, listInterfaces, type NetworkInterface } from '../sockets/interfaces.ts'
 import { groupCipher, OPEN_CIPHER, type TagMaker } from './cipher.ts'
+import type { DriverOwner } from './driver-owner.ts'
 import { Pacer } from './pacer.ts'
-import type { FromSessionWorker, ReceiverSettings, SenderSettings, SessionPlace, ToSessionWorker } from './protocol.ts'
+import type { ReceiverEvent, ReceiverSettings, SenderEvent, SenderSettings, SessionPlace } from './protocol.ts'
 import { rateOf } from './rate.ts'
 import { ReceiverDriver } from './receiver-driver.ts'
 import { SenderDriver } from './sender-driver.ts'
@@ -20,7 +21,6 @@ import { SenderDriver } from './sender-driver.ts'
 export interface SessionHostParts {
   readonly code: ErasureCode
   readonly tagMaker: TagMaker
-  readonly post: (message: FromSessionWorker, transfer?: readonly ArrayBuffer[]) => void
 }
 
 /** All sessions of this node. */
@@ -36,44 +36,59 @@ export class SessionHost {
     this.#parts = parts
   }
 
-  handle(message: ToSessionWorker): void {
-    switch (message.type) {
-      case 'send':
-        return this.#opening(message.id, () => this.#send(message.id, message.settings))
-      case 'receive':
-        return this.#opening(message.id, () => this.#receive(message.id, message.settings))
-      case 'invited':
-        return this.#senders.get(message.id)?.invited(message.names)
-      case 'block':
-        return this.#senders.get(message.id)?.block(message.payload)
-      case 'end':
-        return this.#senders.get(message.id)?.end()
-      case 'limit':
-        return this.#rates.get(message.id)?.limit(message.bytesPerSec, performance.now())
-      case 'stop':
-        return this.#senders.get(message.id)?.stop()
-      case 'leave':
-        return this.#receivers.get(message.id)?.leave()
+  /** Runs a sending session, which the other methods name by `id`. Resolves after `finished`; rejects if the session cannot begin. */
+  send(id: number, settings: SenderSettings, onEvent: (event: SenderEvent) => void): Promise<void> {
+    return this.#run(id, onEvent, (owner) => this.#openSender(id, settings, owner))
+  }
+
+  /** Runs a receiving session. Resolves after `ended`; rejects if the session cannot begin. */
+  receive(id: number, settings: ReceiverSettings, onEvent: (event: ReceiverEvent) => void): Promise<void> {
+    return this.#run(id, onEvent, (owner) => this.#openReceiver(id, settings, owner))
+  }
+
+  invited(id: number, names: readonly string[]): void {
+    this.#senders.get(id)?.invited(names)
+  }
+
+  block(id: number, payload: Uint8Array): void {
+    this.#senders.get(id)?.block(payload)
+  }
+
+  end(id: number): void {
+    this.#senders.get(id)?.end()
+  }
+
+  limit(id: number, bytesPerSec: number): void {
+    this.#rates.get(id)?.limit(bytesPerSec, performance.now())
+  }
+
+  stop(id: number): void {
+    this.#senders.get(id)?.stop()
+  }
+
+  leave(id: number): void {
+    this.#receivers.get(id)?.leave()
+  }
+
+  async #run<Event>(id: number, onEvent: (event: Event) => void, open: (owner: DriverOwner<Event>) => Promise<void>): Promise<void> {
+    try {
+      await new Promise<void>((resolve, reject) => {
+        open({ pacer: this.#pacer, onEvent, onEnd: (error) => (error === undefined ? resolve() : reject(error)) }).catch(reject)
+      })
+    } finally {
+      for (const sessions of [this.#senders, this.#rates, this.#receivers]) sessions.delete(id)
     }
   }
 
-  #opening(id: number, open: () => Promise<void>): void {
-    open().catch((error: unknown) => {
-      this.#forgetSender(id)
-      this.#receivers.delete(id)
-      this.#parts.post({ type: 'failed', id, error: serialiseError(asPolycastError(error)) })
-    })
-  }
-
-  async #send(id: number, settings: SenderSettings): Promise<void> {
+  async #openSender(id: number, settings: SenderSettings, owner: DriverOwner<SenderEvent>): Promise<void> {
     const addresses = listInterfaces().filter(({ name, family }) => name === settings.interface && family === settings.family)
     // An address that is unique says by itself on which of its interfaces a receiver finds the sender.
     const via = addresses.find(({ isLinkLocal }) => !isLinkLocal) ?? addresses[0]
     if (via === undefined) throw gone(settings.group, settings.interface)
     const { parameters, mode, rateBytesPerSec } = settings
     const cipher = this.#cipher(settings)
-    const { code, post } = this.#parts
-    const driver = new SenderDriver(id, { post, pacer: this.#pacer, onEnd: () => this.#forgetSender(id) })
+    const { code } = this.#parts
+    const driver = new SenderDriver(owner)
     const rate = rateOf(mode, rateBytesPerSec, via.name, performance.now())
     this.#senders.set(id, driver)
     this.#rates.set(id, rate)
@@ -81,20 +96,11 @@ export class SessionHost {
     await driver.open(settings, via, (now) => new MulticastSender({ parameters, cipher, code, rate }, now))
   }
 
-  #forgetSender(id: number): void {
-    this.#senders.delete(id)
-    this.#rates.delete(id)
-  }
-
-  async #receive(id: number, settings: ReceiverSettings): Promise<void> {
+  async #openReceiver(id: number, settings: ReceiverSettings, owner: DriverOwner<ReceiverEvent>): Promise<void> {
     const via = interfaceTowards(settings.sender)
     if (via === undefined) throw gone(settings.group, `the one towards ${settings.sender}`)
     const { parameters, name, app, invited } = settings
-    const driver = new ReceiverDriver(id, settings, {
-      post: this.#parts.post,
-      pacer: this.#pacer,
-      onEnd: () => this.#receivers.delete(id),
-    })
+    const driver = new ReceiverDriver(settings, owner)
     this.#receivers.set(id, driver)
     const cipher = this.#cipher(settings)
     const options = { parameters, cipher, code: this.#parts.code, random: freshRandom(), name, app, invited }

@@ -1,0 +1,58 @@
+/**
+ * Waiting that an AbortSignal can cut short.
+ *
+ * Every function here handles a signal that has aborted already, and removes its listener when the wait is over. Listeners would
+ * otherwise pile up on a signal that lives as long as the agent.
+ */
+import type { Clock } from '../clock.ts'
+
+/** Calls `listener` once when the signal aborts, or at once if it has aborted already. Returns a function that removes the listener. */
+export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
+  // A listener of its own for each caller: a signal keeps the same function only once.
+  const call = (): void => listener()
+  if (signal?.aborted === true) call()
+  else signal?.addEventListener('abort', call, { once: true })
+  return () => signal?.removeEventListener('abort', call)
+}
+
+/**
+ * Settles like `work`, unless the signal aborts first. It then rejects with `errorOf()`, by default the signal's reason.
+ * The work itself is not stopped, and a later failure of it is ignored.
+ */
+export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined, errorOf?: () => Error): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const unlisten = onAbort(signal, () => reject(errorOf?.() ?? (signal?.reason as Error)))
+    void work.then(resolve, reject).then(unlisten)
+  })
+}
+
+/** Resolves after `delayMs`, or as soon as the signal aborts. It never rejects: the caller checks the signal afterwards. */
+export function pause(clock: Pick<Clock, 'schedule'>, delayMs: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal?.aborted === true) return resolve()
+    const end = (): void => {
+      cancel()
+      unlisten()
+      resolve()
+    }
+    const cancel = clock.schedule(delayMs, end)
+    const unlisten = onAbort(signal, end)
+  })
+}
+
+/** Settles like `work`, or resolves with undefined when `timeoutMs` has passed or the signal aborts. The work itself is not stopped. */
+export async function within<T>(
+  clock: Pick<Clock, 'schedule'>,
+  timeoutMs: number,
+  work: Promise<T>,
+  signal?: AbortSignal,
+): Promise<T | undefined> {
+  const over = new AbortController()
+  const unlisten = onAbort(signal, () => over.abort())
+  try {
+    return await Promise.race([work, pause(clock, timeoutMs, over.signal) as Promise<undefined>])
+  } finally {
+    unlisten()
+    over.abort()
+  }
+}

@@ -1,0 +1,145 @@
+/** The real `ContentOperations`, which documents each method. They go to the store, and respect the sessions that use a content. */
+import { unlessAborted } from '../base/waiting.ts'
+import { fail, isPolycastError } from '../errors.ts'
+import type { Store, StoredContent } from '../store/contract.ts'
+import { requireRoom } from '../store/free-space.ts'
+import { handOver } from '../threads/thread-port.ts'
+import type { ContentInfo, ContentOperations, SwarmDetail, SwarmUnderWay, Ticket } from './data-plane.ts'
+import type { Fetching } from './fetching.ts'
+import { manifestOf } from './heads.ts'
+import type { OutputRequest, OutputResult } from './placing.ts'
+import type { Publishing } from './publishing.ts'
+import type { SwarmSessions } from './swarm-sessions.ts'
+
+export interface StoreOperationsHost {
+  readonly sessions: SwarmSessions
+  readonly fetching: Fetching
+  readonly publishing: Publishing
+  readonly store: () => Store
+}
+
+/** Reads of this length or more move to the main thread without a copy. Shorter ones may share their buffer with other bytes. */
+const MIN_HANDED_OVER_BYTES = 64 * 1024
+
+export class StoreOperations implements ContentOperations {
+  readonly #host: StoreOperationsHost
+
+  constructor(host: StoreOperationsHost) {
+    this.#host = host
+  }
+
+  /** The names of the public methods, for the client to forward. */
+  static names(): (keyof ContentOperations)[] {
+    return Object.getOwnPropertyNames(StoreOperations.prototype).filter((name) => name !== 'constructor') as (keyof ContentOperations)[]
+  }
+
+  async contents(): Promise<ContentInfo[]> {
+    return this.#store.contents()
+  }
+
+  async content(id: string): Promise<ContentInfo | undefined> {
+    return (await this.#find(id))?.info()
+  }
+
+  async underWay(): Promise<SwarmUnderWay[]> {
+    return this.#host.sessions.underWay()
+  }
+
+  async swarmDetail(swarmId: string): Promise<SwarmDetail | undefined> {
+    return this.#host.sessions.detail(swarmId)
+  }
+
+  pin(id: string): Promise<void> {
+    return this.#store.pin(id)
+  }
+
+  unpin(id: string): Promise<void> {
+    return this.#store.unpin(id)
+  }
+
+  setImageBase(id: string, isBase: boolean): Promise<void> {
+    return this.#store.setImageBase(id, isBase)
+  }
+
+  async read(contentId: string, offset: number, length: number, arriving?: AbortSignal, isEager = false): Promise<Uint8Array> {
+    const joining = arriving === undefined ? undefined : this.#host.fetching.joining(contentId)
+    if (joining !== undefined) await unlessAborted(joining, arriving)
+    const stored = await this.#find(contentId)
+    if (stored === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })
+    stored.touch()
+    if (arriving === undefined) return forMainThread(stored, offset, await stored.readBytes(offset, length))
+    const session = this.#host.sessions.bringing(stored)
+    const { state, haveBytes, totalBytes } = stored.info()
+    if (session !== undefined) await session.arrivals.wait(offset, isEager ? 1 : length, arriving)
+    else if (state !== 'complete') throw fail('content-incomplete', { id: contentId, have: haveBytes, total: totalBytes ?? 'unknown' })
+    const { manifest, have } = stored
+    const isCut = isEager && offset < manifest.knownBytes && session !== undefined
+    const end = Math.min(offset + length, isCut ? manifest.chunkOffset(have.nextClear(manifest.chunkAt(offset))) : manifest.knownBytes)
+    // Chunks of a running session were verified as they came. Older ones are verified now.
+    return forMainThread(stored, offset, await stored.readBytes(offset, Math.max(0, end - offset), session === undefined))
+  }
+
+  /** The store checks its own disk when it creates the content. Another disk needs room for a copy. */
+  async checkRoom({ swarmId, header, diskBytes = Infinity }: Ticket, dest: string): Promise<void> {
+    const manifest = header === undefined ? undefined : manifestOf(Buffer.from(header, 'base64'), Buffer.from(swarmId, 'hex'))
+    const totalBytes = manifest?.root()?.totalBytes ?? manifest?.header?.expectedBytes
+    if (totalBytes !== undefined) await requireRoom(dest, this.#store.directory, Math.min(totalBytes, diskBytes))
+  }
+
+  async output(contentId: string, dest: string, request: OutputRequest): Promise<OutputResult> {
+    const stored = this.#store.find(contentId)
+    if (stored === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })
+    return stored.output(dest, request).catch((error: unknown) => {
+      // The machine's files that held the content may have changed, and the store may have a second copy.
+      const other = isPolycastError(error, 'content-damaged') ? this.#store.find(contentId) : stored
+      if (other === undefined || other === stored) throw error
+      return other.output(dest, request)
+    })
+  }
+
+  async remove(id: string, options: { force?: boolean } = {}): Promise<void> {
+    const { sessions, fetching, publishing } = this.#host
+    const force = options.force === true
+    const stored = this.#store.find(id)
+    for (const session of sessions.all().filter((one) => one.stored === stored)) {
+      const isUsed = fetching.isUsing(session) || sessions.isWatched(session.swarmId) || publishing.isRunning(session.stored.id)
+      if (force || !isUsed) session.end('the content was removed')
+    }
+    await this.#store.remove(id, { force })
+  }
+
+  /** A session holds its content for a while after its last use. Such sessions are ended first, so that their contents can go. */
+  async gc(needed: readonly string[]): Promise<{ removed: number; bytes: number }> {
+    const { sessions, publishing } = this.#host
+    for (const session of sessions.all()) {
+      const isNeeded = needed.includes(session.swarmId) || sessions.isWatched(session.swarmId) || publishing.isRunning(session.stored.id)
+      if (!isNeeded && !session.isUsed(performance.now())) session.end('the content was removed')
+    }
+    return this.#store.gc(needed)
+  }
+
+  async verify(id: string): Promise<{ chunks: number; bad: number[] }> {
+    const stored = this.#store.find(id)
+    const result = await this.#store.verify(id)
+    for (const session of this.#host.sessions.all()) if (session.stored === stored && result.bad.length > 0) session.lost(result.bad)
+    return result
+  }
+
+  get #store(): Store {
+    return this.#host.store()
+  }
+
+  /** Checks the machine's files that hold a content. If they have changed, the store may have a second copy. */
+  async #find(id: string): Promise<StoredContent | undefined> {
+    const stored = this.#store.find(id)
+    return stored?.placedAt === undefined || (await stored.checkUnchanged()) ? stored : this.#store.find(id)
+  }
+}
+
+/** Marks a long read to be handed over. One of at most two chunks is copied first, because the store caches those for the next read. */
+function forMainThread({ manifest }: StoredContent, offset: number, bytes: Uint8Array): Uint8Array {
+  if (bytes.length < MIN_HANDED_OVER_BYTES) return bytes
+  const chunks = manifest.chunkAt(offset + bytes.length - 1) - manifest.chunkAt(offset) + 1
+  const own = chunks > 2 ? bytes : new Uint8Array(bytes)
+  return handOver(own, [own.buffer])
+}
