@@ -20,7 +20,7 @@ import { Link, type Hello, type LinkOptions, type LinkOwner } from './link.ts'
 import { LinkRates } from './link-rates.ts'
 import { explainSealed, LinkSeal, refuse } from './link-seal.ts'
 import { acceptInto, dialInto, sealedInto, type Intake } from './link-sockets.ts'
-import { WakeTimer } from './wake-timer.ts'
+import { DeadlineTimer } from '../base/deadline-timer.ts'
 
 export interface LinksOptions {
   readonly self: () => Hello
@@ -74,7 +74,7 @@ export class Links {
   readonly #examining: NodeJS.Timeout | undefined
   #server: Server | undefined
   /** The machine's. */
-  readonly #timer: WakeTimer
+  readonly #timer: DeadlineTimer
   /** Bytes of connections that are gone. */
   #endedSentBytes = 0
   #endedReceivedBytes = 0
@@ -87,10 +87,11 @@ export class Links {
       this.#seal = new LinkSeal(options.trust)
       this.#examining = setInterval(() => this.#examine(), EXAMINE_EVERY_MS).unref()
     }
-    this.#timer = new WakeTimer(() => {
+    const wake = (): void => {
       this.#machine.handleTimeout(options.now())
       this.#timer.arm(this.#machine.nextDeadline())
-    }, options.now)
+    }
+    this.#timer = new DeadlineTimer(wake, { clock: options, isLazy: true })
   }
 
   /** Listens; resolves with the port. Rejects with `address-in-use` or `address-unusable`. */

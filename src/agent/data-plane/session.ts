@@ -7,8 +7,9 @@ import { Random } from '../../core/lib/random.ts'
 import type { AnnounceMessage, SwarmMessage } from '../../core/swarm/frames.ts'
 import { SwarmPeer } from '../../core/swarm/peer.ts'
 import type { PeerInput, PeerOutput } from '../../core/swarm/peer-types.ts'
-import { SwarmTracker, type TrackedPeer, type TrackerLimits } from '../../core/swarm/tracker.ts'
+import { SwarmTracker, type TrackedPeer, type TrackerLimits, type TrackerOutput } from '../../core/swarm/tracker.ts'
 import type { PeerLimits } from '../../core/swarm/peer-types.ts'
+import { MachineDriver, type DrivenMachine } from '../base/machine-driver.ts'
 import { asPolycastError, deserialiseError, fail, serialiseError, type PolycastError } from '../errors.ts'
 import type { StoredContent } from '../store/contract.ts'
 import { Arrivals } from './arrivals.ts'
@@ -22,7 +23,6 @@ import { Payload, Slab } from './slabs.ts'
 import { SuppliedBytes } from './supplied-bytes.ts'
 import { PeerBytes } from './swarm-details.ts'
 import { TrackerContact } from './tracker-contact.ts'
-import { WakeTimer } from './wake-timer.ts'
 
 /** What a session needs of the node it runs on. */
 export interface SessionHost {
@@ -106,8 +106,7 @@ export class Session {
   /** Peers that announced themselves to this tracker. */
   readonly #tracked: Map<string, Link> = new Map()
   readonly #contact: TrackerContact
-  readonly #timer: WakeTimer
-  #isFlushing = false
+  readonly #driver: MachineDriver<PeerInput, PeerOutput | TrackerOutput>
   #isEnded = false
   #pendingPayload: Payload | undefined
   #users = 0
@@ -142,11 +141,8 @@ export class Session {
       random: Math.random,
     })
     this.#idleSince = host.now()
-    this.#timer = new WakeTimer(
-      () => this.#timeout(),
-      () => host.now(),
-    )
-    this.arrivals = new Arrivals(stored, (ranges) => this.#handle({ type: 'wanted', ranges }))
+    this.#driver = new MachineDriver(this.#machines(), host, (output) => this.#carryOut(output), { isLazy: true })
+    this.arrivals = new Arrivals(stored, (ranges) => this.#driver.handle({ type: 'wanted', ranges }))
     this.#io = new ContentIo(
       stored,
       (error) => this.failWith(error),
@@ -327,29 +323,27 @@ export class Session {
 
   /** Chunks of a live content below this one are not wanted here. */
   skipTo(toChunk: number): void {
-    this.#handle({ type: 'skip', toChunk })
+    this.#driver.handle({ type: 'skip', toChunk })
   }
 
   // ---- what happens ----
 
   /** The author of a live content has written these chunks to the store. */
   appended(firstChunk: number, count: number): void {
-    this.#handle({ type: 'stored', firstChunk, count })
+    this.#driver.handle({ type: 'stored', firstChunk, count })
     this.multicast?.grew()
   }
 
   /** The author's side: chunks were read from the source and are in the manifest; `parts` are their bytes. */
   async ingested(firstChunk: number, count: number, payload: Payload): Promise<void> {
     const writing = this.#io.ingest(firstChunk, count, payload)
-    this.peer.handle({ type: 'stored', firstChunk, count }, this.#host.now())
-    this.flush()
+    this.#driver.handle({ type: 'stored', firstChunk, count })
     await writing
     this.multicast?.grew()
   }
 
   manifestGrew(): void {
-    this.peer.handle({ type: 'manifest-grew' }, this.#host.now())
-    this.flush()
+    this.#driver.handle({ type: 'manifest-grew' })
     this.multicast?.grew()
     this.arrivals.look()
   }
@@ -427,7 +421,7 @@ export class Session {
   end(reason: string): void {
     if (this.#isEnded) return
     this.#isEnded = true
-    this.#timer.stop()
+    this.#driver.stop()
     this.multicast?.end()
     this.#supplied?.end()
     this.#contact.end()
@@ -451,18 +445,30 @@ export class Session {
 
   /** Carries out all that the machines want, and arms the timer. */
   flush(): void {
-    if (this.#isFlushing || this.#isEnded) return
-    this.#isFlushing = true
-    for (let outputs = this.peer.drain(); outputs.length > 0; outputs = this.peer.drain()) {
-      for (const output of outputs) this.#carryOut(output)
-    }
-    for (const plan of this.tracker?.drain() ?? []) this.#tracked.get(plan.to)?.send(this.swarmId, plan.message)
-    this.#isFlushing = false
-    this.#timer.arm(this.peer.nextDeadline())
+    this.#driver.flush()
   }
 
-  #carryOut(output: PeerOutput): void {
+  /** Peer and tracker as one machine. The tracker has no timers, and its plans follow the peer's outputs. */
+  #machines(): DrivenMachine<PeerInput, PeerOutput | TrackerOutput> {
+    return {
+      handle: (input, now) => this.peer.handle(input, now),
+      handleTimeout: (now) => {
+        this.peer.handleTimeout(now)
+        this.#checkStall(now)
+      },
+      nextDeadline: () => this.peer.nextDeadline(),
+      drain: () => {
+        const outputs = this.peer.drain()
+        return outputs.length > 0 || this.tracker === undefined ? outputs : this.tracker.drain()
+      },
+    }
+  }
+
+  #carryOut(output: PeerOutput | TrackerOutput): void {
     switch (output.type) {
+      case 'plan':
+        this.#tracked.get(output.to)?.send(this.swarmId, output.message)
+        return
       case 'send':
         this.#links.get(output.to)?.send(this.swarmId, output.message)
         // The machine has forgotten the neighbour with that: whatever it says next makes it one anew.
@@ -526,14 +532,14 @@ export class Session {
     }
     const payload = new Payload(slab.buffer.subarray(0, end), slab)
     this.#pendingPayload = payload
-    this.#handle({ type: 'brought', firstChunk, count, payload: payload.bytes })
+    this.#driver.handle({ type: 'brought', firstChunk, count, payload: payload.bytes })
     payload.release()
     this.#pendingPayload = undefined
   }
 
   #hold(by: 'multicast' | 'supplied', fromChunk: number): void {
     this.#heldFrom[by] = fromChunk
-    this.#handle({ type: 'hold', fromChunk: Math.min(this.#heldFrom.multicast, this.#heldFrom.supplied) })
+    this.#driver.handle({ type: 'hold', fromChunk: Math.min(this.#heldFrom.multicast, this.#heldFrom.supplied) })
     this.#search()
   }
 
@@ -545,12 +551,6 @@ export class Session {
     if (!this.peer.isDone) void this.#io.reuse(from, upTo, (first, end) => this.#tellReused(first, end))
   }
 
-  #handle(input: PeerInput): void {
-    if (this.#isEnded) return
-    this.peer.handle(input, this.#host.now())
-    this.flush()
-  }
-
   #openMulticast(part: MulticastPart): ContentMulticast {
     const { peer } = this
     const host = this.#host
@@ -558,7 +558,7 @@ export class Session {
       name: host.name,
       stored: this.stored,
       view: this.#view,
-      handle: (input) => (input.type === 'hold' ? this.#hold('multicast', input.fromChunk) : this.#handle(input)),
+      handle: (input) => (input.type === 'hold' ? this.#hold('multicast', input.fromChunk) : this.#driver.handle(input)),
       brought: (firstChunk, count, parts) => this.#brought(firstChunk, count, parts),
       have: () => peer.have,
       wantedFrom: () => peer.wantedFrom,
@@ -652,13 +652,6 @@ export class Session {
     this.arrivals.look()
   }
 
-  #timeout(): void {
-    const now = this.#host.now()
-    this.peer.handleTimeout(now)
-    this.#checkStall(now)
-    this.flush()
-  }
-
   #checkStall(now: number): void {
     if (this.peer.isDone || this.isOrigin || this.#waiters.size === 0) return
     const status = this.peer.status()
@@ -733,14 +726,12 @@ export class Session {
       slowPeers: [],
       lostPeers: [],
     })
-    this.peer.handle({ type: 'tracker', isUp: true }, this.#host.now())
-    this.flush()
+    this.#driver.handle({ type: 'tracker', isUp: true })
   }
 
   #trackerDown(): void {
     if (this.#isFinished) this.#contact.end()
-    this.peer.handle({ type: 'tracker', isUp: false }, this.#host.now())
-    this.flush()
+    this.#driver.handle({ type: 'tracker', isUp: false })
   }
 }
 

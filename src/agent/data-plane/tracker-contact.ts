@@ -1,5 +1,6 @@
 /** The way from a session to a tracker of its swarm: dials when `TrackerDials` says so. */
 import { TrackerDials } from '../../core/swarm/link-dials.ts'
+import { DeadlineTimer } from '../base/deadline-timer.ts'
 import type { Link } from './link.ts'
 
 export interface TrackerContactOptions {
@@ -19,7 +20,7 @@ export class TrackerContact {
   readonly #options: TrackerContactOptions
   readonly #dials: TrackerDials
   #link: Link | undefined
-  #timer: NodeJS.Timeout | undefined
+  readonly #timer: DeadlineTimer = new DeadlineTimer(() => void this.#dial(this.#dials.nextDeadline()), { clock: performance })
 
   constructor(options: TrackerContactOptions) {
     this.#options = options
@@ -48,27 +49,20 @@ export class TrackerContact {
     this.#link = undefined
     if (this.#dials.isOver) return
     this.#dials.lost(performance.now())
-    this.#arm()
+    this.#timer.arm(this.#dials.nextDeadline())
     this.#options.onDown()
   }
 
   /** No more tries. */
   end(): void {
     this.#dials.end()
-    clearTimeout(this.#timer)
-  }
-
-  #arm(): void {
-    clearTimeout(this.#timer)
-    const deadline = this.#dials.nextDeadline()
-    if (deadline === Infinity) return
-    this.#timer = setTimeout(() => void this.#dial(deadline), Math.ceil(deadline - performance.now()))
+    this.#timer.stop()
   }
 
   async #dial(now: number): Promise<void> {
     const address = this.#dials.take(now)
     if (address === undefined) return
-    clearTimeout(this.#timer)
+    this.#timer.arm(Infinity)
     try {
       const link = await this.#options.dial(address)
       if (this.#dials.isOver) return

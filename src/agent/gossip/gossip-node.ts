@@ -35,7 +35,7 @@ import { startDiscovery } from '../multicast/discovery/start-discovery.ts'
 import { ipBytes, ipText } from './ip-bytes.ts'
 import { endpointsOf, Joins, textOf } from './joins.ts'
 import { readKeyFile, writeKeyFile } from './key-file.ts'
-import { MachineDriver } from './machine-driver.ts'
+import { MachineDriver } from '../base/machine-driver.ts'
 import { memberOf } from './gossip-member.ts'
 import { SenderTable } from './sender-table.ts'
 import { isOfCluster, nextGeneration, SnapshotFile, type ClusterMark } from './snapshot-file.ts'
@@ -192,7 +192,7 @@ export class GossipNode {
     this.#driver = new MachineDriver(machine, this.#clock, (output) => this.#output(output))
     this.#snapshot?.rewrite(machine.serf.snapshotLines())
     this.#isOnline = ownAddress.address !== undefined
-    this.#driver.start()
+    this.#driver.flush()
     this.#startFinding = () => {
       const cluster = this.#cluster()
       this.#discovery = startDiscovery(this.#options, cluster, {

@@ -23,7 +23,7 @@ import { GossipClock } from '../gossip-clock.ts'
 import { GossipSockets } from '../gossip-sockets.ts'
 import { ipBytes } from '../ip-bytes.ts'
 import { DEFAULT_GOSSIP_PORT, Joins } from '../joins.ts'
-import { MachineDriver } from '../machine-driver.ts'
+import { MachineDriver } from '../../base/machine-driver.ts'
 
 const MAX_STREAMS = 128
 const VERSIONS = [1, 5, 2, 2, 5, 5] as const
@@ -137,7 +137,7 @@ export class SerfNode {
       this.#clock.now(),
     )
     this.#driver = new MachineDriver(machine, this.#clock, (output) => this.#output(output))
-    this.#driver.start()
+    this.#driver.flush()
   }
 
   /** For all that is not here: statistics, verdicts, coordinates. Inputs are this object's matter. */

@@ -18,7 +18,7 @@ import { formatAddress, isUnspecified } from '../../addresses.ts'
 import { explainError } from '../../errors.ts'
 import type { GossipClock } from '../../gossip/gossip-clock.ts'
 import { ipBytes, ipText } from '../../gossip/ip-bytes.ts'
-import { MachineDriver } from '../../gossip/machine-driver.ts'
+import { MachineDriver } from '../../base/machine-driver.ts'
 import { followInterfaces } from '../interface-watch.ts'
 import { isInSubnet, keyOf, listInterfaces, type NetworkInterface } from '../sockets/interfaces.ts'
 import { EVERYBODY } from '../sockets/link-socket.ts'
@@ -73,7 +73,7 @@ export class Discovery {
   }
 
   start(): void {
-    this.#candidates.start()
+    this.#candidates.flush()
     this.#reconcile(listInterfaces())
     this.#unwatch = followInterfaces(({ all }) => this.#reconcile(all))
     if (this.#options.settings.isOn) void this.#hearEverybody()

@@ -19,7 +19,7 @@ import type { Offer } from '../../../core/multicast/discovery/service-records.ts
 import { explainError } from '../../errors.ts'
 import type { GossipClock } from '../../gossip/gossip-clock.ts'
 import { ipBytes } from '../../gossip/ip-bytes.ts'
-import { MachineDriver } from '../../gossip/machine-driver.ts'
+import { MachineDriver } from '../../base/machine-driver.ts'
 import { openGroupSocket, type GroupSocket } from '../sockets/group-socket.ts'
 import type { NetworkInterface } from '../sockets/interfaces.ts'
 import { EVERYBODY, openBroadcastSocket, openLinkSocket, type LinkSocket } from '../sockets/link-socket.ts'
@@ -126,7 +126,7 @@ export class NetworkLink {
       // Those whose netmask is another one hear this alone.
       this.#own?.send(output.bytes, beacon.port, EVERYBODY)
     })
-    this.#beacon.start()
+    this.#beacon.flush()
   }
 
   #carryOut(output: MdnsLinkOutput): void {
@@ -182,7 +182,7 @@ export class NetworkLink {
     const { browses, random, isOurs, clock } = this.#options
     const machine = new MdnsLink({ offer: this.#offer, browses, random, isOurs }, clock.now())
     this.#mdns = new MachineDriver(machine, clock, (output) => this.#carryOut(output))
-    this.#mdns.start()
+    this.#mdns.flush()
   }
 
   async #openOwn(): Promise<void> {

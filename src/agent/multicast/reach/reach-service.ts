@@ -13,8 +13,8 @@ import { wellKnownGroups, type WellKnownGroups } from '../../../core/multicast/a
 import { isEventDatagram } from '../../../core/multicast/events/event-datagram.ts'
 import { EventGroup, type ReachedMembers } from '../../../core/multicast/events/event-group.ts'
 import { ReachMachine } from '../../../core/multicast/reach/reach-machine.ts'
-import type { ReachEntry, ReachOutput, ReachPath } from '../../../core/multicast/reach/reach-types.ts'
-import { timerDelayMs } from '../../clock.ts'
+import type { ReachEntry, ReachInput, ReachOutput, ReachPath } from '../../../core/multicast/reach/reach-types.ts'
+import { MachineDriver } from '../../base/machine-driver.ts'
 import { asPolycastError, type PolycastError } from '../../errors.ts'
 import { followInterfaces } from '../interface-watch.ts'
 import { listInterfaces, type NetworkInterface } from '../sockets/interfaces.ts'
@@ -53,14 +53,13 @@ const MEMBERS_MS = 100
 export class ReachService {
   readonly #options: ReachServiceOptions
   readonly #machine: ReachMachine
+  readonly #driver: MachineDriver<ReachInput, ReachOutput>
   readonly #events: EventGroup
   readonly #groups: WellKnownGroups
   #reachedMembers = 0
   readonly #sockets: Map<string, LinkSockets> = new Map()
   /** Links that could not be opened, and why. */
   readonly #problems: Map<string, { readonly chosen: ChosenLink; readonly error: PolycastError }> = new Map()
-  #timer: NodeJS.Timeout | undefined
-  #armedFor = Infinity
   #tableTimer: NodeJS.Timeout | undefined
   #membersTimer: NodeJS.Timeout | undefined
   #reopenTimer: NodeJS.Timeout | undefined
@@ -75,6 +74,7 @@ export class ReachService {
     const { name, cluster, run } = options
     const node = { name, cluster, run, cipher: beaconCipher(options.keyring) }
     this.#machine = new ReachMachine(node, new Random(randomBytes(16).toString('hex')))
+    this.#driver = new MachineDriver(this.#machine, performance, (output) => this.#output(output))
     this.#events = new EventGroup(node)
   }
 
@@ -90,15 +90,13 @@ export class ReachService {
     this.#membersTimer ??= setTimeout(() => {
       this.#membersTimer = undefined
       const names = this.#options.members().map(({ name }) => name)
-      this.#machine.handle({ type: 'members', names }, performance.now())
-      this.#settle()
+      this.#driver.handle({ type: 'members', names })
     }, MEMBERS_MS)
   }
 
   /** Somebody is about to send to many. */
   wanted(): void {
-    this.#machine.handle({ type: 'wanted' }, performance.now())
-    this.#settle()
+    this.#driver.handle({ type: 'wanted' })
   }
 
   /** Sends an event of this node to all whom `onReached` named last. What does not arrive is the tree's to repair. */
@@ -153,7 +151,8 @@ export class ReachService {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#stopWatching()
-    for (const timer of [this.#timer, this.#tableTimer, this.#membersTimer, this.#reopenTimer]) clearTimeout(timer)
+    this.#driver.stop()
+    for (const timer of [this.#tableTimer, this.#membersTimer, this.#reopenTimer]) clearTimeout(timer)
     await this.#opening
     for (const sockets of this.#sockets.values()) sockets.close()
     this.#sockets.clear()
@@ -208,8 +207,7 @@ export class ReachService {
   #tellLinks(): void {
     if (this.#isClosed) return
     const links = [...this.#sockets.values()].map(({ chosen }) => chosen.link)
-    this.#machine.handle({ type: 'links', links }, performance.now())
-    this.#settle()
+    this.#driver.handle({ type: 'links', links })
   }
 
   // ---- the machine ----
@@ -221,8 +219,7 @@ export class ReachService {
       if (content !== undefined) this.#options.onEvent(content)
       return
     }
-    this.#machine.handle({ type: 'packet', link, path, from, bytes }, performance.now())
-    this.#settle()
+    this.#driver.handle({ type: 'packet', link, path, from, bytes })
   }
 
   #tellTable(): void {
@@ -231,27 +228,6 @@ export class ReachService {
     this.#options.onTable(table)
     const reached = this.#events.follow(table)
     this.#options.onReached({ ...reached, isLossless: this.#events.links.every((link) => this.#machine.isLossless(link)) })
-  }
-
-  #settle(): void {
-    if (this.#isClosed) return
-    for (const output of this.#machine.drain()) this.#output(output)
-    const deadline = this.#machine.nextDeadline()
-    // Most of what comes changes none.
-    if (this.#timer !== undefined && deadline === this.#armedFor) return
-    clearTimeout(this.#timer)
-    this.#timer = undefined
-    if (deadline === Infinity) return
-    this.#armedFor = deadline
-    this.#timer = setTimeout(
-      () => {
-        this.#timer = undefined
-        this.#machine.handleTimeout(performance.now())
-        this.#settle()
-      },
-      timerDelayMs(deadline - performance.now()),
-    )
-    this.#timer.unref()
   }
 
   #output(output: ReachOutput): void {

@@ -8,6 +8,7 @@
  */
 import type { MulticastReceiver } from '../../../core/multicast/multicast-receiver.ts'
 import type { ReceiverOutput } from '../../../core/multicast/session-machine-types.ts'
+import { DeadlineTimer } from '../../base/deadline-timer.ts'
 import { fail } from '../../errors.ts'
 import { handOver } from '../../threads/thread-port.ts'
 import { openGroupSocket, type GroupSocket } from '../sockets/group-socket.ts'
@@ -47,8 +48,8 @@ export class ReceiverDriver implements Paced {
   #machine: MulticastReceiver | undefined
   #group: GroupSocket | undefined
   #link: LinkSocket | undefined
-  #timer: NodeJS.Timeout | undefined
-  #timerAt = Infinity
+  /** Datagrams that came meanwhile are read before a timeout is handled: the event loop runs timers before sockets. */
+  readonly #timer: DeadlineTimer = new DeadlineTimer(() => this.#armLater(), { clock: performance, isLazy: true })
   #afterDatagrams: NodeJS.Immediate | undefined
   /** Whether it reads by itself. */
   #isReading = false
@@ -140,7 +141,7 @@ export class ReceiverDriver implements Paced {
   close(): void {
     this.#isOver = true
     this.#pacer.remove(this)
-    clearTimeout(this.#timer)
+    this.#timer.stop()
     clearTimeout(this.#nap)
     clearInterval(this.#dropsTimer)
     clearImmediate(this.#afterDatagrams)
@@ -199,19 +200,7 @@ export class ReceiverDriver implements Paced {
     // While it reads, it looks at what is due often enough.
     if (this.#isOver || this.#isReading) return
     this.#lookAfter(this.#now())
-    if (this.#isOver) return
-    const deadline = this.#machine!.nextDeadline()
-    // Most datagrams put the deadline off: a timer that goes off too early sets the next one, which is cheaper than a new one for each.
-    if (deadline >= this.#timerAt) return
-    this.#timerAt = deadline
-    clearTimeout(this.#timer)
-    this.#timer = setTimeout(this.#timeout, Math.max(1, Math.round(deadline - performance.now())))
-  }
-
-  /** What has come meanwhile is heard first: the event loop sees to timers before sockets, and a busy machine is late with both. */
-  readonly #timeout = (): void => {
-    this.#timerAt = Infinity
-    this.#armLater()
+    this.#timer.arm(this.#machine!.nextDeadline())
   }
 
   #readDrops(): void {

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { GossipClock } from './gossip-clock.ts'
 import { MachineDriver, type DrivenMachine } from './machine-driver.ts'
 
 /** Puts out what it is given, and counts how deep it was called. */
@@ -34,12 +33,12 @@ class Echo implements DrivenMachine<string, string> {
 test('an input that an output leads to waits until the others are carried out; after the stop nothing is handled', () => {
   const seen: string[] = []
   const machine = new Echo()
-  const driver = new MachineDriver<string, string, Echo>(machine, new GossipClock(), (output) => {
+  const driver = new MachineDriver<string, string, Echo>(machine, performance, (output) => {
     seen.push(output)
     if (output === 'first') for (const next of ['second', 'third']) driver.handle(next)
     seen.push(`${output} is done`)
   })
-  driver.start()
+  driver.flush()
   driver.handle('first')
   assert.deepEqual(seen, ['made', 'made is done', 'first', 'first is done', 'second', 'second is done', 'third', 'third is done'])
   assert.equal(machine.deepest, 1)
@@ -51,7 +50,7 @@ test('an input that an output leads to waits until the others are carried out; a
 test('an output that cannot be carried out leaves the driver able to go on', () => {
   let isBroken = true
   const seen: string[] = []
-  const driver = new MachineDriver<string, string, Echo>(new Echo(), new GossipClock(), (output) => {
+  const driver = new MachineDriver<string, string, Echo>(new Echo(), performance, (output) => {
     if (output === 'bad' && isBroken) throw new Error('broken')
     seen.push(output)
   })
