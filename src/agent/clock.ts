@@ -30,3 +30,11 @@ export const systemClock: Clock = {
     }
   },
 }
+
+/** The machine's clock for a wait that is part of running work. Its timers keep the process alive. */
+export const awakeClock: Pick<Clock, 'schedule'> = {
+  schedule(delayMs, callback) {
+    const timer = setTimeout(callback, Math.min(delayMs, MAX_DELAY_MS))
+    return () => clearTimeout(timer)
+  },
+}

@@ -1,4 +1,5 @@
 /** The context of every command: the API, its output streams, and its interruption. */
+import { onAbort } from '../agent/base/waiting.ts'
 import { ApiClient, DEFAULT_API } from './api-client.ts'
 import { failure } from './failure.ts'
 import { LiveLines } from './live-lines.ts'
@@ -96,12 +97,6 @@ export async function withContext(options: CommonOptions, run: (context: Context
 
 function interruption(context: Context): Promise<never> {
   return new Promise((_resolve, reject) => {
-    context.interrupted.addEventListener(
-      'abort',
-      () => {
-        failure('cancelled', { reason: 'Ctrl-C' }).then(reject, reject)
-      },
-      { once: true },
-    )
+    onAbort(context.interrupted, () => void failure('cancelled', { reason: 'Ctrl-C' }).then(reject, reject))
   })
 }

@@ -1,4 +1,5 @@
 /** `polycast image pull`: an image to the stores of members, with a receipt from each. */
+import { onAbort } from '../agent/base/waiting.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../agent/deliveries/delivery-info.ts'
 import type { PullOrder } from '../agent/images/preheat/preheat-info.ts'
 import { Absence, eventsToTheEnd } from './absence.ts'
@@ -36,8 +37,7 @@ export async function pullImage(image: string, options: PullOptions): Promise<nu
         const end = api.json<DeliveryInfo>('DELETE', `/v1/image-pulls/${order.id}`).catch(() => undefined)
         end.then(() => resolve(INTERRUPTED), reject)
       }
-      if (interrupted.aborted) stop()
-      else interrupted.addEventListener('abort', stop, { once: true })
+      onAbort(interrupted, stop)
     })
     try {
       return await Promise.race([show(context, eventsToTheEnd<DeliveryEvent>({ give }, absence, watching.signal)), stopped])

@@ -1,4 +1,5 @@
 /** `polycast send`: a delivery with a receipt from each member. */
+import { onAbort } from '../agent/base/waiting.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../agent/deliveries/delivery-info.ts'
 import type { SendOrder } from '../agent/deliveries/orders.ts'
 import type { Placing } from '../outputs/placing.ts'
@@ -97,11 +98,8 @@ export async function follow(context: Context, id: string, order?: SendOrder): P
     return INTERRUPTED
   }
   const stopped = new Promise<number>((settle, reject) => {
-    const onInterrupt = (): void => {
-      stop().then(settle, reject)
-    }
-    if (interrupted.aborted) onInterrupt()
-    else interrupted.addEventListener('abort', onInterrupt, { once: true, signal })
+    const unlisten = onAbort(interrupted, () => void stop().then(settle, reject))
+    onAbort(signal, unlisten)
   })
   try {
     return await Promise.race([show(context, events, begin), stopped])

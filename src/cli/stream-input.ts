@@ -2,6 +2,7 @@
 import { fstatSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { Readable } from 'node:stream'
+import { onAbort } from '../agent/base/waiting.ts'
 import { Failure, failure } from './failure.ts'
 import { receiveDatagrams } from './stream-udp.ts'
 
@@ -39,7 +40,7 @@ async function openUrl(url: URL, signal: AbortSignal): Promise<StreamInput> {
   const login = Buffer.from(decodeURIComponent(`${url.username}:${url.password}`)).toString('base64')
   const headers = url.username === '' ? {} : { authorization: `Basic ${login}` }
   const late = new AbortController()
-  signal.addEventListener('abort', () => late.abort())
+  onAbort(signal, () => late.abort())
   const timer = setTimeout(() => late.abort(new Error(`${url.host} did not answer within ${ANSWER_MS / 1000} s`)), ANSWER_MS)
   const response = await fetch(url.origin + url.pathname + url.search, { headers, signal: late.signal }).finally(() => clearTimeout(timer))
   if (!response.ok || response.body === null) throw new Error(`${url.host} answers HTTP ${response.status}`)

@@ -1,4 +1,5 @@
 /** `polycast stream send|play|ls`. */
+import { onAbort } from '../agent/base/waiting.ts'
 import type { AgentInfo } from '../agent/http/api.ts'
 import type { SentStream, StreamList } from '../agent/streams/streams.ts'
 import { streamProblem } from '../core/live/names.ts'
@@ -18,7 +19,7 @@ export function sendStream(name: string, source: string, options: CommonOptions 
     // A stream cannot be sent twice, so the token is found by another request first.
     await context.api.json('GET', '/v1/agent')
     const { bytes, isRecorded } = await openInput(source, context.interrupted)
-    context.interrupted.addEventListener('abort', () => context.note(`${name} is stopped. Its viewers wait 30 s for the next source.\n`))
+    onAbort(context.interrupted, () => context.note(`${name} is stopped. Its viewers wait 30 s for the next source.\n`))
     try {
       const sent = await context.api.json<SentStream>('PUT', `${path}?paced=${isRecorded}${keep}`, { bytes })
       if (context.isJson) context.printJson(sent)

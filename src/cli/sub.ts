@@ -1,6 +1,7 @@
 /** `polycast sub`. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { onAbort } from '../agent/base/waiting.ts'
 import type { CommonOptions, Context } from './context.ts'
 import { timeOrAgo } from './duration.ts'
 import { failure } from './failure.ts'
@@ -27,7 +28,7 @@ export function sub(topics: readonly string[], options: SubOptions): Promise<num
       onWaiting: (waiting) => context.note(`polycast: ${printable(describeWaiting(waiting))}\n`),
       onLost: ({ message }) => context.note(`polycast: ${message} Waiting for it.\n`),
     })
-    context.interrupted.addEventListener('abort', () => subscriber.close())
+    onAbort(context.interrupted, () => subscriber.close())
     if (context.isVerbose) context.note('listening\n')
     try {
       for (let left = options.count ?? Infinity; left > 0 && !context.interrupted.aborted;) {

@@ -9,6 +9,7 @@ import type { Hash } from 'node:crypto'
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { onAbort } from '../agent/base/waiting.ts'
 import { namesIn } from '../outputs/directory.ts'
 import { errnoName } from '../outputs/failures.ts'
 import { isText, nativePath } from '../outputs/native-path.ts'
@@ -94,12 +95,11 @@ export class SourceWatch {
   async #idle(limitMs: number): Promise<void> {
     const { signal, lookEveryMs = this.#isBlind || this.#isMissing ? BLIND_LOOK_EVERY_MS : LOOK_EVERY_MS } = this.#options
     const event = this.#event
-    const wake = (): void => event.abort()
     signal.throwIfAborted()
-    signal.addEventListener('abort', wake)
+    const unlisten = onAbort(signal, () => event.abort())
     const waitMs = Math.max(0, Math.min(limitMs, Math.max(lookEveryMs, IDLE_FACTOR * this.#lookMs)))
     await delay(waitMs, undefined, { signal: event.signal }).catch(() => undefined) // woken early
-    signal.removeEventListener('abort', wake)
+    unlisten()
   }
 
   /** Looks until the stamp has stayed the same for the pause; undefined where the source goes missing. */

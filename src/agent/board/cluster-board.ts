@@ -6,8 +6,8 @@
  */
 import { randomUUID } from 'node:crypto'
 import { makePatch } from '../../core/lib/merge-patch.ts'
+import { pause } from '../base/waiting.ts'
 import { isLive } from '../contents/calls.ts'
-import { pause } from '../contents/pause.ts'
 import type { SwarmDetail } from '../data-plane/data-plane.ts'
 import { remember } from '../remember.ts'
 import type { Board, BoardFocus, BoardNode, BoardUpdate, ShownNode } from './board-data.ts'

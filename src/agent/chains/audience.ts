@@ -5,9 +5,9 @@
  */
 import { concatBytes, fromHex } from '../../core/lib/bytes.ts'
 import { encodeBatch, type Batch } from '../../core/live/batch.ts'
+import { pause } from '../base/waiting.ts'
 import { isUnknownCall } from '../contents/calls.ts'
 import { nothing } from '../contents/messages.ts'
-import { pause } from '../contents/pause.ts'
 import { asPolycastError } from '../errors.ts'
 import { Throttle } from '../throttle.ts'
 import type { Chain, ChainHost } from './chain.ts'

@@ -4,7 +4,7 @@
  * (docs/specs/16-chains.md §5).
  */
 import type { Batch, Tip } from '../../core/live/batch.ts'
-import { pause } from '../contents/pause.ts'
+import { pause } from '../base/waiting.ts'
 import { asPolycastError, fail } from '../errors.ts'
 import { KEEPERS } from './audience.ts'
 import { Chain, type Stored, type Way } from './chain.ts'

@@ -2,6 +2,7 @@
  * Brings a content into this node's store. A content that is already here needs no call. Any other is opened at its owner, or at a member
  * that has it, and fetched. If the giver dies during the transfer, the next one is asked.
  */
+import { unlessAborted } from '../base/waiting.ts'
 import type { ContentInfo, DataPlane, Ticket, TransferProgress } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../errors.ts'
 import type { ServiceLog } from './calls.ts'
@@ -283,16 +284,7 @@ function firstOf(hold: TransferHold, sealed: Promise<unknown>, signal: AbortSign
 
 /** The result of the promise. Rejects with `cancelled` if the signal aborts first. */
 export function orCancelled<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const stop = (): void => {
-      reject(cancelled())
-    }
-    if (signal.aborted) stop()
-    signal.addEventListener('abort', stop, { once: true })
-    promise.then(resolve, reject).finally(() => {
-      signal.removeEventListener('abort', stop)
-    })
-  })
+  return unlessAborted(promise, signal, cancelled)
 }
 
 function cancelled(cause?: unknown): Error {

@@ -1,4 +1,5 @@
 /** Lets code in this process wait for a change of something that has a key. Thousands may wait at a time. */
+import { onAbort } from '../base/waiting.ts'
 import type { Clock } from '../clock.ts'
 
 /** One wait for a change. */
@@ -19,7 +20,7 @@ export class Bells {
     const ringAll = (): void => {
       for (const key of [...this.#waiting.keys()]) this.ring(key)
     }
-    closing.addEventListener('abort', ringAll, { once: true })
+    onAbort(closing, ringAll)
   }
 
   /** Signals a change to the listeners of a key. */

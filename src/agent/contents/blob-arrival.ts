@@ -5,6 +5,7 @@
  * on at the offset where the last content stopped, and bytes that are already on this disk are reused.
  */
 import { setMaxListeners } from 'node:events'
+import { onAbort, pause } from '../base/waiting.ts'
 import type { Clock } from '../clock.ts'
 import type { DataPlane, TransferProgress } from '../data-plane/data-plane.ts'
 import { asPolycastError, deserialiseError, fail, isPolycastError, serialiseError } from '../errors.ts'
@@ -23,7 +24,6 @@ import type { ArrivingBlob, BlobOrder } from './blob-supply.ts'
 import type { ServiceLog } from './calls.ts'
 import type { KnownContents } from './known-contents.ts'
 import type { BlobBytes } from './opened-blob.ts'
-import { pause } from './pause.ts'
 import type { Publications, Sealed } from './publications.ts'
 import { Rebuilding, type RebuildingParts, type WantedBlob } from './rebuilding.ts'
 import type { TransferResult, Transfers } from './transfers.ts'
@@ -165,16 +165,13 @@ export class BlobArrival {
     this.#parts = parts
     this.digest = digest
     setMaxListeners(0, this.#ended.signal)
-    const stop = (): void => {
-      this.#ended.abort()
-    }
-    closing.addEventListener('abort', stop, { once: true })
+    const unlisten = onAbort(closing, () => this.#ended.abort())
     const settled = new Promise<Sealed>((resolve) => {
       this.#settle = resolve
     })
     // An abandoned transfer may still succeed, if its peers have the rest.
     this.whole = Promise.race([settled, this.#bring()]).finally(() => {
-      closing.removeEventListener('abort', stop)
+      unlisten()
       this.#close()
     })
     this.whole.then(
@@ -255,9 +252,7 @@ export class BlobArrival {
         throw fail('content-incomplete', { id: this.digest, have: 'some', total: 'its bytes' })
       }
       const bell = bells.listen(this.#key, STANDING_WAIT_MS)
-      signal.addEventListener('abort', bell.end, { once: true })
-      await bell.heard
-      signal.removeEventListener('abort', bell.end)
+      await bell.heard.finally(onAbort(signal, bell.end))
     }
   }
 

@@ -2,6 +2,7 @@
  * Calls to members by name. This module finds the address, aborts when the membership declares the member dead, and validates the answer.
  */
 import type { z } from 'zod'
+import { onAbort } from '../base/waiting.ts'
 import type { Caller, CallOptions, DataPlane, Ticket } from '../data-plane/data-plane.ts'
 import { fail, isPolycastError } from '../errors.ts'
 import { formatAddress } from '../addresses.ts'
@@ -153,9 +154,6 @@ export class Calls {
     const address = member === undefined ? callee.address : swarmAddress(member)
     if (address === undefined) throw fail('member-unreachable', { address: callee.name, reason: 'this node does not know its address' })
     const abort = new AbortController()
-    const cancel = (): void => {
-      abort.abort()
-    }
     let hasDied = false
     const end = (): void => {
       hasDied = true
@@ -163,7 +161,7 @@ export class Calls {
     }
     const pending = this.#pending.get(callee.name) ?? new Set()
     this.#pending.set(callee.name, pending.add(end))
-    options.signal?.addEventListener('abort', cancel, { once: true })
+    const unlisten = onAbort(options.signal, () => abort.abort())
     try {
       if (options.signal?.aborted === true) throw fail('cancelled', { reason: `before ${method}` })
       const answer = await this.#dataPlane.call(address, method, this.#withAddressOfNow(params), {
@@ -181,7 +179,7 @@ export class Calls {
     } finally {
       pending.delete(end)
       if (pending.size === 0) this.#pending.delete(callee.name)
-      options.signal?.removeEventListener('abort', cancel)
+      unlisten()
     }
   }
 

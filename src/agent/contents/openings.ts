@@ -7,6 +7,7 @@
  * For a content id all members are asked in parallel, seeds first, and the first that has it is taken. An owner that lacks the current
  * content of a URL searches in the same way, and answers with the ticket of the member that holds it.
  */
+import { onAbort, within } from '../base/waiting.ts'
 import type { Caller, Ticket } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
@@ -15,7 +16,6 @@ import type { Clock } from '../clock.ts'
 import type { Member } from '../membership/member.ts'
 import { remember } from '../remember.ts'
 import { isLive } from './calls.ts'
-import { pause } from './pause.ts'
 import { MAX_AVOIDED, openParams, openResult, sealedParams, sealedResult } from './messages.ts'
 import type { OpenParams, OpenResult, SealedResult } from './messages.ts'
 import type { Publication, Publications, Sealed } from './publications.ts'
@@ -157,10 +157,7 @@ export class Openings {
     const params: OpenParams = options.isForSource === true ? { id, isForSource: true } : { id }
     const asked = [...members.filter((member) => member.isSeed), ...members.filter((member) => !member.isSeed)].values()
     const abort = new AbortController()
-    const stop = (): void => {
-      abort.abort()
-    }
-    options.signal.addEventListener('abort', stop, { once: true })
+    const unlisten = onAbort(options.signal, () => abort.abort())
     let ambiguous: unknown
     let take: (opened: Opened) => void = () => undefined
     const taken = new Promise<Opened>((resolve) => {
@@ -179,7 +176,7 @@ export class Openings {
           // Receivers verify by the ticket alone, so it must be the content's own.
           if (options.isForSource === true && answer.ticket.swarmId !== id) continue
           take(openedAt(member, answer))
-          stop()
+          abort.abort()
         } catch (error) {
           if (isPolycastError(error, 'content-ambiguous')) ambiguous = error
           else if (!abort.signal.aborted)
@@ -192,7 +189,7 @@ export class Openings {
     }
     const all = Promise.all(Array.from({ length: Math.min(MAX_ASKED_AT_ONCE, members.length) }, ask)).then(() => undefined)
     const found = await Promise.race([taken, all])
-    options.signal.removeEventListener('abort', stop)
+    unlisten()
     if (found !== undefined) return found
     if (options.signal.aborted) throw fail('cancelled', { reason: 'while the members were asked for it' })
     if (ambiguous !== undefined) throw ambiguous
@@ -269,7 +266,7 @@ export class Openings {
       const unwatch = this.#calls.onChange((member) => {
         if (member.name === opened.owner?.name && !isLive(member)) resolve()
       })
-      signal.addEventListener('abort', unwatch, { once: true })
+      onAbort(signal, unwatch)
       // Ask the owner a second time, because only a link may have broken.
       sealed
         .then((end) => end ?? this.sealed(opened, signal))
@@ -366,16 +363,13 @@ export class Openings {
   async #serveSealed(swarmId: string): Promise<SealedResult> {
     const publication = this.#publications.running(swarmId)
     if (publication !== undefined) {
-      const waited = new AbortController()
       const release = this.#publications.want(swarmId)
-      const late = pause(this.#clock, SEALED_WAIT_MS, AbortSignal.any([waited.signal, this.#closing])).then(() => undefined)
       try {
-        const sealed = await Promise.race([publication.sealed, late])
+        const sealed = await within(this.#clock, SEALED_WAIT_MS, publication.sealed, this.#closing)
         if (sealed === undefined && this.#closing.aborted) throw fail('shutting-down', {})
         if (sealed === undefined) return { state: 'running' }
         return { state: 'sealed', contentId: sealed.contentId, totalBytes: sealed.totalBytes }
       } finally {
-        waited.abort()
         release()
       }
     }

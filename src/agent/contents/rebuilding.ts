@@ -2,6 +2,7 @@
  * Rebuilds a blob on this node from an older build and a difference, while the blob's transfer runs. Each rebuilt chunk is verified like a
  * chunk from a peer. Chunks that are missing or wrong come from the peers.
  */
+import { pause } from '../base/waiting.ts'
 import type { Clock } from '../clock.ts'
 import type { DataPlane, Ticket } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, type ErrorCode } from '../errors.ts'
@@ -13,7 +14,6 @@ import { MAX_OLDER } from './blob-messages.ts'
 import type { BlobPaces } from './blob-paces.ts'
 import type { RebuildOutcome } from './blob-supply.ts'
 import type { ServiceLog } from './calls.ts'
-import { pause } from './pause.ts'
 import { borrowedPieces, eagerPieces } from './pieces.ts'
 import type { Transfers } from './transfers.ts'
 

@@ -3,6 +3,7 @@
  * told what is read next, so that whoever begins in the middle does not wait for all that comes before.
  */
 import type { Ranges } from '../../core/swarm/ranges.ts'
+import { unlessAborted } from '../base/waiting.ts'
 import type { StoredContent } from '../store/contract.ts'
 
 interface Reader {
@@ -29,17 +30,11 @@ export class Arrivals {
   /** Resolves once the bytes are here, as far as the content has them; rejects with the signal's reason, or with that of `end`. */
   wait(offset: number, length: number, signal: AbortSignal): Promise<void> {
     if (this.#isHere(offset, length)) return Promise.resolve()
-    return new Promise((resolve, reject) => {
-      const leave = (): void => {
-        if (!this.#readers.delete(reader)) return
-        reject(signal.reason as Error)
-        this.#tell()
-      }
-      const reader = { offset, length, resolve, reject }
-      if (signal.aborted) return reject(signal.reason as Error)
-      signal.addEventListener('abort', leave, { once: true })
-      this.#readers.add(reader)
-      this.#tell()
+    let reader: Reader
+    const here = new Promise<void>((resolve, reject) => this.#readers.add((reader = { offset, length, resolve, reject })))
+    this.#tell()
+    return unlessAborted(here, signal).finally(() => {
+      if (this.#readers.delete(reader)) this.#tell()
     })
   }
 

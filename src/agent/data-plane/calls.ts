@@ -7,6 +7,7 @@
 import { FRAME_TYPES, MAX_CALL_BODY_BYTES } from '../../core/swarm/frames.ts'
 import { Reader } from '../../core/wire/reader.ts'
 import { Writer } from '../../core/wire/writer.ts'
+import { unlessAborted } from '../base/waiting.ts'
 import { deserialiseError, fail, serialiseError, type ErrorBody } from '../errors.ts'
 import type { Caller } from './data-plane.ts'
 import type { Link } from './link.ts'
@@ -47,21 +48,10 @@ export class Calls {
     if (link.readsAddressee) body.text(link.name)
     const encoded = body.finish()
     if (encoded.length > MAX_CALL_BODY_BYTES) return Promise.reject(fail('internal', { reason: `a call of ${encoded.length} bytes` }))
-    return new Promise((resolve, reject) => {
-      const settle = (settled: () => void): void => {
-        this.#waiting.delete(id)
-        signal.removeEventListener('abort', aborted)
-        settled()
-      }
-      const aborted = (): void => settle(() => reject(signal.reason as Error))
-      signal.addEventListener('abort', aborted, { once: true })
-      this.#waiting.set(id, {
-        link,
-        resolve: (result) => settle(() => resolve(result)),
-        reject: (error) => settle(() => reject(error)),
-      })
-      link.sendCall(FRAME_TYPES.call, encoded)
-    })
+    if (signal.aborted) return Promise.reject(signal.reason as Error)
+    const answered = new Promise((resolve, reject) => this.#waiting.set(id, { link, resolve, reject }))
+    link.sendCall(FRAME_TYPES.call, encoded)
+    return unlessAborted(answered, signal).finally(() => this.#waiting.delete(id))
   }
 
   /** A call or reply came. */

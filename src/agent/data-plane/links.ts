@@ -11,6 +11,8 @@ import type { TLSSocket } from 'node:tls'
 import { assert } from '../../core/lib/assert.ts'
 import { DialPatience } from '../../core/swarm/link-dials.ts'
 import { LinksMachine } from '../../core/swarm/links-machine.ts'
+import { within } from '../base/waiting.ts'
+import { systemClock } from '../clock.ts'
 import { asPolycastError, fail, fromErrno } from '../errors.ts'
 import { formatAddress, parseAddress } from '../addresses.ts'
 import type { TrustMaterial } from '../trust/material.ts'
@@ -359,10 +361,7 @@ export class Links {
 
   /** One comes by the name of another at another address: either it has started anew there, or they are two machines. */
   async #settle(known: Link, newcomer: Link): Promise<void> {
-    let timer: NodeJS.Timeout | undefined
-    const late = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, RIVAL_MS, undefined)))
-    const isThere = (await Promise.race([known.answers(), late])) !== undefined
-    clearTimeout(timer)
+    const isThere = (await within(systemClock, RIVAL_MS, known.answers())) !== undefined
     const { name, address } = known.remote!
     if (isThere) newcomer.close(`another machine is called ${name}, at ${address}: each agent needs a name of its own`)
     else known.close('the node has started anew')

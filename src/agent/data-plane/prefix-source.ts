@@ -5,6 +5,7 @@
  * comes from this node's store. An object that is not the one that was listed ends the stream: the tree has told its length already.
  */
 import { setMaxListeners } from 'node:events'
+import { onAbort } from '../base/waiting.ts'
 import { fail, isPolycastError } from '../errors.ts'
 import { throwIfCancelled } from '../sources/cancel.ts'
 import { parseValidator } from '../sources/http-identity.ts'
@@ -77,8 +78,7 @@ class PrefixReader {
     const { former } = this.#reading
     const connections = openConnections(this.#reading.http)
     const http = { ...this.#reading.http, connections }
-    const close = (): void => connections.close()
-    this.#signal.addEventListener('abort', close, { once: true })
+    onAbort(this.#signal, () => connections.close())
     try {
       yield tree
       for (const [index, file] of files.entries()) {
@@ -100,7 +100,6 @@ class PrefixReader {
       }
     } finally {
       this.#ended.abort()
-      close()
     }
   }
 

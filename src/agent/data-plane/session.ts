@@ -10,6 +10,7 @@ import type { PeerInput, PeerOutput } from '../../core/swarm/peer-types.ts'
 import { SwarmTracker, type TrackedPeer, type TrackerLimits, type TrackerOutput } from '../../core/swarm/tracker.ts'
 import type { PeerLimits } from '../../core/swarm/peer-types.ts'
 import { MachineDriver, type DrivenMachine } from '../base/machine-driver.ts'
+import { unlessAborted } from '../base/waiting.ts'
 import { asPolycastError, deserialiseError, fail, serialiseError, type PolycastError } from '../errors.ts'
 import type { StoredContent } from '../store/contract.ts'
 import { Arrivals } from './arrivals.ts'
@@ -69,6 +70,11 @@ export interface SessionOptions {
   readonly receivers?: number | undefined
 }
 
+interface Waiter {
+  readonly resolve: () => void
+  readonly reject: (error: Error) => void
+}
+
 export interface SessionProgress {
   readonly haveBytes: number
   readonly totalBytes: number | undefined
@@ -117,7 +123,7 @@ export class Session {
   #suppliedBytes = 0
   /** From which chunk on missing ones come by multicast, or are made here; Infinity where none are. */
   readonly #heldFrom: { multicast: number; supplied: number } = { multicast: Infinity, supplied: Infinity }
-  readonly #waiters: Set<{ resolve: () => void; reject: (error: Error) => void }> = new Set()
+  readonly #waiters: Set<Waiter> = new Set()
   #error: PolycastError | undefined
   #isFinished = false
   /** Chunks below this were looked for on this node's disk. */
@@ -260,15 +266,9 @@ export class Session {
   completed(signal?: AbortSignal): Promise<void> {
     if (this.#error !== undefined) return Promise.reject(this.#error)
     if (this.#isFinished) return Promise.resolve()
-    return new Promise((resolve, reject) => {
-      const waiter = { resolve, reject }
-      this.#waiters.add(waiter)
-      const giveUp = (): void => {
-        if (this.#waiters.delete(waiter)) reject(signal?.reason as Error)
-      }
-      if (signal?.aborted === true) giveUp()
-      else signal?.addEventListener('abort', giveUp, { once: true })
-    })
+    let waiter: Waiter
+    const whole = new Promise<void>((resolve, reject) => this.#waiters.add((waiter = { resolve, reject })))
+    return unlessAborted(whole, signal).finally(() => this.#waiters.delete(waiter))
   }
 
   /** Trackers that another order for the same swarm names. */

@@ -7,6 +7,7 @@
  * restart, nobody knows, and a file that comes weeks later does more harm than one that lacks: it waits for its origin, and is given up in the end.
  * An heir answers in the origin's place. A rolling delivery is never written without its driver's word. docs/specs/03-deliveries.md §5.
  */
+import { pause } from '../base/waiting.ts'
 import type { Clock } from '../clock.ts'
 import { asPolycastError, deserialiseError, fail, isPolycastError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
@@ -16,7 +17,6 @@ import { driverOf } from './heirs/followed-driver.ts'
 import type { Driver } from './heirs/followed-driver.ts'
 import { confirmResult, readyResult, standingResult } from './messages.ts'
 import type { ConfirmResult } from './messages.ts'
-import { pause } from '../contents/pause.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
 
 interface Parts {

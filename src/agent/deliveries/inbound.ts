@@ -6,10 +6,10 @@
  * on after its restart. The same offer again changes nothing; one of a later attempt replaces the ticket.
  */
 import { mkdir } from 'node:fs/promises'
+import { pause } from '../base/waiting.ts'
 import { asPolycastError, deserialiseError, fail, fromErrno, isPolycastError } from '../errors.ts'
 import { isLive } from '../contents/calls.ts'
 import type { InboundRecord } from './catalog.ts'
-import { pause } from '../contents/pause.ts'
 import { checkCanBeWritten, isInside, resolveWithin } from './destination.ts'
 import type { Caller } from '../data-plane/data-plane.ts'
 import { driverOf, newDriver, originOf } from './heirs/followed-driver.ts'

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { TREE_MEDIA_TYPE } from '../../core/content/tree.ts'
 import type { OrderGiver } from '../access/api-access.ts'
 import { refuseSecrets } from '../access/own-secrets.ts'
+import { onAbort } from '../base/waiting.ts'
 import { fail, serialiseError } from '../errors.ts'
 import type { Placing } from '../data-plane/placing.ts'
 import { nativePath } from '../native-path.ts'
@@ -249,14 +250,11 @@ export class Orders {
 
   /** Opens the source; the end of the service gives that up. The supply ends with `abort`. */
   async #open(source: SourceName, options: Parameters<Supplies['open']>[1], abort: AbortController): Promise<Supply> {
-    const onClosing = (): void => {
-      abort.abort()
-    }
-    this.#parts.closing.addEventListener('abort', onClosing, { once: true })
+    const unlisten = onAbort(this.#parts.closing, () => abort.abort())
     try {
       return await orCancelled(this.#parts.supplies.open(source, options), abort.signal)
     } finally {
-      this.#parts.closing.removeEventListener('abort', onClosing)
+      unlisten()
     }
   }
 

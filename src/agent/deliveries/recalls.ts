@@ -4,6 +4,7 @@
  *
  * A delivery with a time needs no telling once that is over: its receivers know their deadline. docs/specs/03-deliveries.md §5.
  */
+import { pause, within } from '../base/waiting.ts'
 import type { Clock } from '../clock.ts'
 import { asPolycastError, fail, isPolycastError, serialiseError } from '../errors.ts'
 import type { PolycastError } from '../errors.ts'
@@ -14,7 +15,6 @@ import type { Receipt } from './delivery-info.ts'
 import { toldLead } from './heirs/lead.ts'
 import { cancelResult } from './messages.ts'
 import type { ConfirmResult } from './messages.ts'
-import { pause } from '../contents/pause.ts'
 import { givenAtOf, wasTooLate } from './receivers.ts'
 import type { SteadyTime } from '../contents/steady-time.ts'
 
@@ -57,10 +57,7 @@ export class Recalls {
   /** A delivery has ended: resolves when those that are there were told, but for a while at the most. What they had in place by then is in its receipts. */
   async ended({ untold = [] }: OrderRecord): Promise<void> {
     if (untold.length === 0) return
-    const waited = new AbortController()
-    const late = pause(this.#parts.clock, PATIENCE_MS, AbortSignal.any([waited.signal, this.#closing.signal]))
-    await Promise.race([Promise.all(untold.map((name) => this.#tell(name))), late])
-    waited.abort()
+    await within(this.#parts.clock, PATIENCE_MS, Promise.all(untold.map((name) => this.#tell(name))), this.#closing.signal)
   }
 
   /** The answer to a receiver that asks whether an order stands. Errors: delivery-not-found, overloaded. */

@@ -1,4 +1,5 @@
 /** The supply of one running delivery: what is offered now, what its tracker tells, and how it is opened again or renewed. */
+import { pause } from '../base/waiting.ts'
 import type { Clock } from '../clock.ts'
 import type { DataPlane, SwarmPeerProgress } from '../data-plane/data-plane.ts'
 import { asPolycastError } from '../errors.ts'
@@ -7,7 +8,6 @@ import { isLive } from '../contents/calls.ts'
 import type { Member } from '../membership/member.ts'
 import type { Calls, ServiceLog } from '../contents/calls.ts'
 import type { Catalog, OrderRecord } from './catalog.ts'
-import { pause } from '../contents/pause.ts'
 import type { Sealed } from '../contents/publications.ts'
 import type { SourceName } from '../contents/source-name.ts'
 import type { Supplies, Supply } from './supply.ts'

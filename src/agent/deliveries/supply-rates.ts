@@ -5,6 +5,7 @@
  * Another member is told for a while, again and again: it may lose sight of this node, and goes on at full rate then.
  */
 import { randomUUID } from 'node:crypto'
+import { pause } from '../base/waiting.ts'
 import type { Clock } from '../clock.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../errors.ts'
@@ -13,7 +14,6 @@ import type { OrderRecord } from './catalog.ts'
 import { nothing } from '../contents/messages.ts'
 import { limitParams } from './messages.ts'
 import type { LimitParams } from './messages.ts'
-import { pause } from '../contents/pause.ts'
 import type { Supply } from './supply.ts'
 
 interface Parts {

@@ -11,6 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { z } from 'zod'
 import { formatDuration } from '../../core/lib/quantities.ts'
 import { formatAddress } from '../addresses.ts'
+import { onAbort } from '../base/waiting.ts'
 import { fail, isPolycastError } from '../errors.ts'
 import { explainFailure } from '../sources/network-failure.ts'
 import type { Endpoint } from './etcd-address.ts'
@@ -64,7 +65,7 @@ export class Gateway {
   constructor(options: GatewayOptions) {
     this.#options = options
     this.#agent = new (options.isTls ? HttpsAgent : HttpAgent)({ keepAlive: true, maxSockets: MAX_CONNECTIONS })
-    options.closing.addEventListener('abort', () => this.#agent.destroy(), { once: true })
+    onAbort(options.closing, () => this.#agent.destroy())
   }
 
   /** Posts to a path below /v3. Errors: catalog-unreachable, catalog-refused, config-invalid, shutting-down. */

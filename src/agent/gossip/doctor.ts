@@ -16,6 +16,8 @@ import type { SerfMember } from '../../core/gossip/serf/serf-types.ts'
 import { utf8Decode, utf8Encode } from '../../core/lib/bytes.ts'
 import { isWireError } from '../../core/wire/wire-error.ts'
 import { formatAddress } from '../addresses.ts'
+import { pause } from '../base/waiting.ts'
+import { awakeClock } from '../clock.ts'
 import { diagnoseSelf, diagnoseTarget, INTEREST_MS, nameUnknown } from './diagnosis.ts'
 import type { GossipClock } from './gossip-clock.ts'
 import type { GossipSockets, TransportInput } from './gossip-sockets.ts'
@@ -221,7 +223,7 @@ export class Doctor {
         waits.push(answer.then((kind) => (count.answered += kind === 'ack' ? 1 : 0)))
         this.#options.sockets.sendPadded(endpoint, { type: 'ping', sequence, node, ...this.#source() }, count.bytes)
       }
-      await pause(ROUND_MS)
+      await pause(awakeClock, ROUND_MS)
     }
     await Promise.all(waits)
     return counts
@@ -367,8 +369,4 @@ function shuffled<T>(list: readonly T[]): T[] {
     .map((one) => ({ one, order: Math.random() }))
     .toSorted((a, b) => a.order - b.order)
     .map(({ one }) => one)
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms))
 }

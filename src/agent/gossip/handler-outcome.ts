@@ -3,6 +3,7 @@
  *
  * It has to fit into a response, and what a command complains of may hold anything: one line of it is told, as short plain text.
  */
+import { within } from '../base/waiting.ts'
 import type { Clock } from '../clock.ts'
 import { lazySchema, type LazySchema } from '../lazy-schema.ts'
 
@@ -69,13 +70,7 @@ export async function inTime(
   otherwise: HandlerOutcome = { result: 'running' },
 ): Promise<HandlerOutcome> {
   const leftMs = deadlineAt - clock.now()
-  let cancel = (): void => undefined
-  const late = new Promise<HandlerOutcome>((resolve) => {
-    cancel = clock.schedule(Math.max(leftMs - SAY_BEFORE_MS, leftMs * 0.75), () => resolve(otherwise))
-  })
-  const outcome = await Promise.race([ending, late])
-  cancel()
-  return outcome
+  return (await within(clock, Math.max(leftMs - SAY_BEFORE_MS, leftMs * 0.75), ending)) ?? otherwise
 }
 
 /** What colours a terminal's text, and the like. */

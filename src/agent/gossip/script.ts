@@ -7,6 +7,7 @@
  */
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
+import { onAbort } from '../base/waiting.ts'
 import { timerDelayMs } from '../clock.ts'
 
 /** What is kept of the output, bytes: the last ones, as Serf does. */
@@ -76,9 +77,6 @@ export function runScript({ script, environment, input, timeoutMs, signal, maySt
         if (mayStartDaemons) finishSoon()
       }, END_GRACE_MS)
     }
-    const stop = (): void => {
-      end('stopped')
-    }
     const endsAt = performance.now() + timeoutMs
     const wait = (): void => {
       // It may be longer than a timer can be: then there is another one.
@@ -91,7 +89,6 @@ export function runScript({ script, environment, input, timeoutMs, signal, maySt
       )
     }
     if (timeoutMs > 0) wait()
-    signal.addEventListener('abort', stop, { once: true })
     for (const stream of [child.stdout, child.stderr]) stream?.on('data', (piece: Buffer) => tail.add(piece))
     let complaint = Buffer.alloc(0)
     child.stderr?.on('data', (piece: Buffer) => {
@@ -108,7 +105,7 @@ export function runScript({ script, environment, input, timeoutMs, signal, maySt
       if (isFinished) return
       isFinished = true
       clearTimeout(timer)
-      signal.removeEventListener('abort', stop)
+      unlisten()
       if (mayStartDaemons && ended !== undefined) endGroup(child, 'SIGKILL')
       if (mayStartDaemons) handOverOutput(child)
       failure ??= killedBy !== null ? `it was ended by ${killedBy}` : code === 0 ? undefined : `its exit code is ${code}`
@@ -125,7 +122,7 @@ export function runScript({ script, environment, input, timeoutMs, signal, maySt
     }
     const finishSoon = (): void => {
       clearTimeout(timer)
-      signal.removeEventListener('abort', stop)
+      unlisten()
       // An immediate runs after the pipes were polled, however late the timer fires.
       timer = setTimeout(() => setImmediate(() => finish(child.exitCode, child.signalCode)), LAST_OUTPUT_MS)
     }
@@ -133,7 +130,7 @@ export function runScript({ script, environment, input, timeoutMs, signal, maySt
     child.on('exit', () => {
       if (mayStartDaemons && ended === undefined) finishSoon()
     })
-    if (signal.aborted) stop()
+    const unlisten = onAbort(signal, () => end('stopped'))
   })
 }
 

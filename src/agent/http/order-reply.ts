@@ -1,5 +1,6 @@
 /** The three ways to answer a running order: with a stream of events, with its final result alone, or as soon as it has begun. */
 import { z } from 'zod'
+import { onAbort } from '../base/waiting.ts'
 import { deserialiseError, fail } from '../errors.ts'
 import type { ReplyMode } from './api.ts'
 import { EventStream } from './event-stream.ts'
@@ -58,11 +59,7 @@ async function replyAtEnd<Event extends { event: string }, Info>(
 ): Promise<RouteReply> {
   let unfollow = (): void => undefined
   const last = await new Promise<Event | undefined>((resolve) => {
-    const leave = (): void => {
-      resolve(undefined)
-    }
-    if (request.closed.aborted) leave()
-    request.closed.addEventListener('abort', leave)
+    onAbort(request.closed, () => resolve(undefined))
     unfollow = order.follow((event) => {
       if (isLast(event)) resolve(event)
     })

@@ -1,6 +1,7 @@
 /** Routes of orders: deliveries to members, gets to this node. */
 import type { IncomingMessage } from 'node:http'
 import { z } from 'zod'
+import { onAbort } from '../base/waiting.ts'
 import type { UndoOrder } from '../deliveries/rolling/undo.ts'
 import { Names } from '../catalog/names.ts'
 import { fail } from '../errors.ts'
@@ -336,16 +337,10 @@ export function withoutOwnKeys(order: SendOrder, { role, isRemote }: Pick<RouteR
  * id.
  */
 async function untilRead({ body, closed }: RouteRequest<ReplyQuery, SendOrder>, delivery: Delivery): Promise<void> {
-  const leave = (): void => {
+  const unlisten = onAbort(closed, () => {
     if (body.id === undefined) delivery.cancel(LEFT)
-  }
-  closed.addEventListener('abort', leave, { once: true })
-  try {
-    if (closed.aborted) leave()
-    await delivery.sourceRead
-  } finally {
-    closed.removeEventListener('abort', leave)
-  }
+  })
+  await delivery.sourceRead.finally(unlisten)
 }
 
 function ageOf({ headers }: IncomingMessage): number {

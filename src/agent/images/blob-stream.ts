@@ -3,10 +3,10 @@
  * blob, or the cluster cannot bring it, the bytes come straight from the registry, past the store. So a client that got a manifest also
  * gets its blobs.
  */
+import { onAbort, pause } from '../base/waiting.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply } from '../contents/blob-supply.ts'
 import type { ServiceLog } from '../contents/calls.ts'
 import { asPolycastError, fail, isPolycastError, type ErrorCode } from '../errors.ts'
-import { pause } from '../contents/pause.ts'
 import type { Clock } from '../clock.ts'
 import { isPassing } from './registry-words.ts'
 import type { BlobOrigin } from './image-knowledge.ts'
@@ -109,8 +109,7 @@ export class BlobStream {
 
   async *#unstalled(from: number, to: number): AsyncGenerator<Uint8Array> {
     const abort = new AbortController()
-    const leave = (): void => abort.abort(this.#signal.reason)
-    this.#signal.addEventListener('abort', leave, { once: true })
+    const unlisten = onAbort(this.#signal, () => abort.abort(this.#signal.reason))
     let isWaiting = true
     const timer = setInterval(() => {
       if (isWaiting) abort.abort(fail('source-failed', { url: this.#options.name, reason: `nothing came for ${STALL_MS / 1000} s` }))
@@ -124,7 +123,7 @@ export class BlobStream {
       }
     } finally {
       clearInterval(timer)
-      this.#signal.removeEventListener('abort', leave)
+      unlisten()
     }
   }
 }

@@ -1,4 +1,5 @@
 /** Turns the abort of an AbortSignal into a PolycastError. */
+import { onAbort } from '../base/waiting.ts'
 import { fail, isPolycastError, type PolycastError } from '../errors.ts'
 
 /** The error for an aborted signal: its reason where that is a PolycastError, else `cancelled`. */
@@ -20,8 +21,7 @@ export function untilCancelled<T>(
   signal: AbortSignal,
   release: () => Promise<void>,
 ): AsyncIterable<T> {
-  const onAbort = (): void => void release()
-  signal.addEventListener('abort', onAbort, { once: true })
+  const unlisten = onAbort(signal, () => void release())
   const read = async function* (): AsyncGenerator<T, void> {
     try {
       throwIfCancelled(signal)
@@ -33,7 +33,7 @@ export function untilCancelled<T>(
       throwIfCancelled(signal) // the read may have failed because an abort released the stream
       throw error
     } finally {
-      signal.removeEventListener('abort', onAbort)
+      unlisten()
       await release()
     }
   }

@@ -10,6 +10,7 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { SecureContext } from 'node:tls'
 import { formatAddress } from '../addresses.ts'
+import { unlessAborted } from '../base/waiting.ts'
 import { allowedAddresses, refuseLiteral, type AllowAddress } from './address-filter.ts'
 import { dial } from './dial.ts'
 import { toldFailure, TransientError } from './network-failure.ts'
@@ -112,7 +113,8 @@ export class Connections {
   }
 
   async #dialSource(url: URL, signal: AbortSignal): Promise<Socket> {
-    const addresses = await orAborted(allowedAddresses(bareHost(url), this.#options.allowAddress), signal)
+    // Name resolution cannot be stopped, so only the wait for it ends.
+    const addresses = await unlessAborted(allowedAddresses(bareHost(url), this.#options.allowAddress), signal)
     return dial(addresses, portOf(url), { signal })
   }
 
@@ -121,9 +123,9 @@ export class Connections {
     // Names are usually resolved by the proxy. A refused literal address is not requested from it either.
     refuseLiteral(url, allowAddress)
     const isNameTold = proxy.kind !== 'socks5'
-    const host = isNameTold ? bareHost(url) : (await orAborted(allowedAddresses(bareHost(url), allowAddress), signal))[0]!.address
+    const host = isNameTold ? bareHost(url) : (await unlessAborted(allowedAddresses(bareHost(url), allowAddress), signal))[0]!.address
     try {
-      const addresses = await orAborted(
+      const addresses = await unlessAborted(
         allowedAddresses(proxy.host, () => true),
         signal,
       )
@@ -207,14 +209,4 @@ function bareHost(url: URL): string {
 
 function portOf(url: URL): number {
   return url.port === '' ? (url.protocol === 'https:' ? 443 : 80) : Number(url.port)
-}
-
-/** Rejects with the signal's reason if that comes before the result. Needed because name resolution cannot be aborted. */
-function orAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason as Error)
-    if (signal.aborted) abort()
-    signal.addEventListener('abort', abort, { once: true })
-    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort))
-  })
 }

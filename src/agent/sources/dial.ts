@@ -5,6 +5,7 @@
  * each address but the last after 250 ms.)
  */
 import { connect, type Socket } from 'node:net'
+import { onAbort } from '../base/waiting.ts'
 import { systemClock, type Clock } from '../clock.ts'
 
 /** An address of the name that is connected to. */
@@ -38,7 +39,7 @@ export function dial(addresses: readonly Address[], port: number, options: DialO
   let failure: Error | undefined
   return new Promise<Socket>((resolve, reject) => {
     const end = (chosen?: Socket): void => {
-      signal.removeEventListener('abort', abort)
+      unlisten()
       for (const { socket, cancelNext } of attempts) {
         cancelNext()
         if (socket !== chosen) socket.destroy()
@@ -73,8 +74,8 @@ export function dial(addresses: readonly Address[], port: number, options: DialO
         }
       })
     }
-    if (signal.aborted) return abort()
-    signal.addEventListener('abort', abort, { once: true })
+    if (signal.aborted) return reject(signal.reason as Error)
+    const unlisten = onAbort(signal, abort)
     next()
   })
 }

@@ -3,6 +3,7 @@
  * timeout on every wait. http-source.ts interprets the answer and decides on retries.
  */
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import { onAbort } from '../base/waiting.ts'
 import { fail, isPolycastError, type PolycastError } from '../errors.ts'
 import { AddressRefusedError } from './address-filter.ts'
 import { cancelledBy } from './cancel.ts'
@@ -44,11 +45,14 @@ export function openClient(url: URL, options: HttpClientOptions, signal: AbortSi
     bare.password = ''
   }
   const connections = options.connections ?? new Connections(options)
-  const close = (): void => {
-    signal.removeEventListener('abort', close)
+  const release = (): void => {
     if (options.connections === undefined) connections.close()
   }
-  signal.addEventListener('abort', close, { once: true })
+  const unlisten = onAbort(signal, release)
+  const close = (): void => {
+    unlisten()
+    release()
+  }
   const { maxRedirects, idleTimeoutMs } = options
   return { url: bare, privateHeaders, connections, maxRedirects, idleTimeoutMs, signal, close }
 }
@@ -165,8 +169,7 @@ async function getOnce(client: HttpClient, method: 'GET' | 'HEAD', url: URL, own
   const { signal, idleTimeoutMs, connections } = client
   if (signal.aborted) throw cancelledBy(signal)
   const abort = new AbortController()
-  const stop = (): void => abort.abort()
-  signal.addEventListener('abort', stop, { once: true })
+  const unlisten = onAbort(signal, () => abort.abort())
   const proxy = connections.readerOf(url)
   const where = wayThrough(proxy)
   let isLate = false
@@ -194,6 +197,6 @@ async function getOnce(client: HttpClient, method: 'GET' | 'HEAD', url: URL, own
     throw fail('source-failed', { url: showUrl(url), reason: told.message }, error)
   } finally {
     clearTimeout(timer)
-    signal.removeEventListener('abort', stop)
+    unlisten()
   }
 }

@@ -14,9 +14,12 @@
  */
 import type { SecureContext } from 'node:tls'
 import { Blake3Hasher } from '@napi-rs/blake-hash'
+import { pause } from '../base/waiting.ts'
+import { awakeClock } from '../clock.ts'
 import { fail, isPolycastError, type PolycastError } from '../errors.ts'
 import { allowAllButMetadata, type AllowAddress } from './address-filter.ts'
 import { trustedAuthorities } from './authorities.ts'
+import { throwIfCancelled } from './cancel.ts'
 import { Connections, refusalOf } from './connections.ts'
 import { get, openClient, type HttpAnswer, type HttpClient } from './http-request.ts'
 import {
@@ -36,7 +39,7 @@ import {
 import { mediaTypeFrom, nameFromDisposition, nameFromUrl, showUrl } from './location.ts'
 import { TransientError } from './network-failure.ts'
 import { NO_PROXIES, type ProxySettings } from './proxy.ts'
-import { pause, retryAfter } from './retry-pause.ts'
+import { retryAfter } from './retry-pause.ts'
 import type { Refusal } from './s3/refusal.ts'
 import type { OpenOptions, PartOptions, Source, SourceStream } from './source.ts'
 
@@ -397,7 +400,8 @@ class HttpFetch {
     const growing = retryPauseMs * 2 ** (this.#failures - 1) * (0.75 + Math.random() / 2)
     const pauseMs = Math.max(Math.min(growing, longestPauseMs), retryAfterMs)
     onRetry(pauseMs)
-    await pause(pauseMs, this.#client.signal)
+    await pause(awakeClock, pauseMs, this.#client.signal)
+    throwIfCancelled(this.#client.signal)
   }
 
   #gaveUp(error: TransientError): PolycastError {

@@ -1,6 +1,5 @@
 /** The pause before a retry: reads the length that the source asks for, and waits. */
 import type { IncomingHttpHeaders } from 'node:http'
-import { cancelledBy } from './cancel.ts'
 
 /** Milliseconds that a Retry-After header asks for (RFC 9110 §10.2.3). It holds seconds, or a date by the server's clock. */
 export function retryAfter(headers: IncomingHttpHeaders): number | undefined {
@@ -10,19 +9,4 @@ export function retryAfter(headers: IncomingHttpHeaders): number | undefined {
   const now = Date.parse(headers.date ?? '')
   const until = Date.parse(asked)
   return Number.isNaN(until) ? undefined : Math.max(0, until - (Number.isNaN(now) ? Date.now() : now))
-}
-
-/** Resolves after `ms`; rejects with `cancelled` when the signal is aborted. */
-export async function pause(ms: number, signal: AbortSignal): Promise<void> {
-  await new Promise<void>((resolve, reject) => {
-    if (signal.aborted) return reject(cancelledBy(signal))
-    const end = (): void => {
-      clearTimeout(timer)
-      signal.removeEventListener('abort', end)
-      if (signal.aborted) reject(cancelledBy(signal))
-      else resolve()
-    }
-    const timer = setTimeout(end, ms)
-    signal.addEventListener('abort', end, { once: true })
-  })
 }

@@ -1,6 +1,7 @@
 /** Starts TLS on a connection to a source or a proxy. It checks the other end's certificate, and names the authority if that is unknown. */
 import { isIP, type Socket } from 'node:net'
 import { connect, type SecureContext, type TLSSocket } from 'node:tls'
+import { onAbort } from '../base/waiting.ts'
 
 /** OpenSSL's codes for a certificate chain that ends at no trusted authority. */
 const UNKNOWN_AUTHORITY = new Set([
@@ -34,7 +35,7 @@ export function secure(socket: Socket, host: string, secureContext: SecureContex
       reject(signal.reason as Error)
     }
     const end = (): void => {
-      signal.removeEventListener('abort', abort)
+      unlisten()
       secured.off('error', fail)
       secured.off('close', close)
     }
@@ -47,7 +48,7 @@ export function secure(socket: Socket, host: string, secureContext: SecureContex
       reject(UNKNOWN_AUTHORITY.has(error.code ?? '') ? new Error(unknownAuthority(issuer, error.message), { cause: error }) : error)
     }
     if (signal.aborted) return abort()
-    signal.addEventListener('abort', abort, { once: true })
+    const unlisten = onAbort(signal, abort)
     secured.on('error', fail)
     secured.once('close', close)
     secured.once('secureConnect', () => {

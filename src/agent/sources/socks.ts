@@ -6,6 +6,7 @@
  *     client: 5, 1 (connect), 0, kind, address, port   proxy: 5, status, 0, kind, address, port
  */
 import { isIP, type Socket } from 'node:net'
+import { onAbort } from '../base/waiting.ts'
 
 /** The address that the proxy is to connect to, and the credentials for the proxy. */
 export interface SocksTarget {
@@ -84,9 +85,10 @@ function groupsOf(address: string): number[] {
 /** Reads exactly `count` bytes. Later bytes belong to the next user of the connection. */
 function take(socket: Socket, count: number, signal: AbortSignal): Promise<Buffer> {
   return new Promise((resolve, reject) => {
+    let unlisten = (): void => undefined
     const end = (): void => {
       socket.off('readable', read).off('error', fail).off('end', cut)
-      signal.removeEventListener('abort', abort)
+      unlisten()
     }
     const read = (): void => {
       const bytes = socket.read(count) as Buffer | null
@@ -104,8 +106,8 @@ function take(socket: Socket, count: number, signal: AbortSignal): Promise<Buffe
       socket.destroy()
       fail(signal.reason as Error)
     }
-    if (signal.aborted) return abort()
-    signal.addEventListener('abort', abort, { once: true })
+    unlisten = onAbort(signal, abort)
+    if (signal.aborted) return
     socket.on('readable', read).on('error', fail).on('end', cut)
     read()
   })

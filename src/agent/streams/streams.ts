@@ -1,10 +1,10 @@
 /** The live streams of a node: takes sources, and serves viewers and playlists (docs/streams.md). */
 import { streamProblem } from '../../core/live/names.ts'
+import { pause, within } from '../base/waiting.ts'
 import { BusyInterval } from '../busy-interval.ts'
 import type { Chains } from '../chains/chains.ts'
 import type { Listed } from '../chains/directory.ts'
 import { overview, type ChainInfo } from '../chains/overview.ts'
-import { pause } from '../contents/pause.ts'
 import { fail } from '../errors.ts'
 import { Playlist } from './playlist.ts'
 import { feed } from './stream-source.ts'
@@ -125,9 +125,7 @@ export class Streams {
       this.#playlists.set(name, entry)
     }
     entry.askedAt = time.now()
-    const answered = new AbortController()
-    await Promise.race([entry.playlist.ready, pause(clock, PLAYLIST_READY_MS, answered.signal)])
-    answered.abort()
+    await within(clock, PLAYLIST_READY_MS, entry.playlist.ready)
     const { playlist } = entry
     if (playlist.isAskedTooSoon(player, time.now())) {
       const changed = new AbortController()

@@ -1,6 +1,6 @@
 /** Follows a delivery that another node drives: it asks how that stands, again and again, and makes events of what has changed. */
+import { pause } from '../../base/waiting.ts'
 import type { Clock } from '../../clock.ts'
-import { pause } from '../../contents/pause.ts'
 import { fail, serialiseError } from '../../errors.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'
 import { lastEventOf, progressOf, tellSoFar } from '../receivers.ts'

@@ -4,9 +4,9 @@
  * A step counts once half of the order's voters have it, or etcd has. An heir needs more than half, so it always learns of the last step, and a
  * driver that was cut off can make no further one. docs/specs/17-records.md §8.
  */
+import { pause } from '../../base/waiting.ts'
 import type { Clock } from '../../clock.ts'
 import type { Calls } from '../../contents/calls.ts'
-import { pause } from '../../contents/pause.ts'
 import { asPolycastError } from '../../errors.ts'
 import type { Catalog, OrderRecord } from '../catalog.ts'
 import type { OrderCopies } from '../heirs/order-copies.ts'

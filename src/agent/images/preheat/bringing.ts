@@ -4,9 +4,9 @@
  *
  * The blobs stay in use until all have arrived, so that none is evicted to make room for the next.
  */
+import { pause } from '../../base/waiting.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../contents/blob-supply.ts'
 import type { ServiceLog } from '../../contents/calls.ts'
-import { pause } from '../../contents/pause.ts'
 import type { Clock } from '../../clock.ts'
 import type { DataPlane } from '../../data-plane/data-plane.ts'
 import type { Receipt } from '../../deliveries/delivery-info.ts'

@@ -3,6 +3,7 @@
  * until it has the member's receipt. So a restarted member starts again with the blobs that it has, and a lost answer is replaced by the
  * next one.
  */
+import { pause } from '../../base/waiting.ts'
 import { Limiter } from '../../deliveries/limiter.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '../../deliveries/delivery-info.ts'
 import {
@@ -18,7 +19,6 @@ import {
 import type { Clock } from '../../clock.ts'
 import { isUnknownCall, type Calls, type ServiceLog } from '../../contents/calls.ts'
 import { nothing } from '../../contents/messages.ts'
-import { pause } from '../../contents/pause.ts'
 import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../errors.ts'
 import { Throttle } from '../../throttle.ts'
 import { BRING_CALL, LEAVE_CALL } from '../image-calls.ts'
