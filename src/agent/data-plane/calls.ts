@@ -40,6 +40,9 @@ export class Calls {
 
   /** Calls a method at the other end; rejects with the error it raised, or `member-unreachable` when the link ends. */
   call(link: Link, method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+    // A link can close between the end of its dial and this call: the hello and the bye may come in one read.
+    if (link.isClosed)
+      return Promise.reject(fail('member-unreachable', { address: link.remote?.address ?? 'unknown', reason: 'the link has closed' }))
     const id = this.#nextId++
     const body = new Writer(256)
     body.varint(id)
