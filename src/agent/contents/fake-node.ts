@@ -2,6 +2,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { readFile, rename, stat, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
+import { unlessAborted } from '../base/waiting.ts'
 import type {
   Caller,
   CallOptions,
@@ -24,6 +25,8 @@ import { idOf, PIECE_BYTES, pieceAt, pieceCount } from './fake-content.ts'
 import type { Content, FakeDisk } from './fake-content.ts'
 import { FakeTransfer } from './fake-transfer.ts'
 import { alive, turn } from './fake-turns.ts'
+
+const MIN_PREFIX_DIGITS = 8
 
 /** A node: its data plane and its membership. */
 export class FakeNode implements DataPlane {
@@ -64,6 +67,7 @@ export class FakeNode implements DataPlane {
   }
 
   find(id: string): Content | undefined {
+    if (id.length < MIN_PREFIX_DIGITS) return undefined
     for (const content of this.disk.contents.values()) {
       if (content.id.startsWith(id) || content.aliases.some((alias) => alias.startsWith(id))) return content
     }
@@ -127,9 +131,9 @@ export class FakeNode implements DataPlane {
     return { ticket: this.withPass({ swarmId, trackers: [this.address], name }), ...version, sealed }
   }
 
-  async publishIfChanged(input: PublishInput, held: string): Promise<PublishedContent | undefined> {
+  async publishIfChanged(input: PublishInput, held: string, options: PublishOptions = {}): Promise<PublishedContent | undefined> {
     const source = 'url' in input ? this.cluster.sources.get(input.url) : undefined
-    if (source === undefined || source.failure !== undefined || idOf(source.bytes) !== held) return this.publish(input, {})
+    if (source === undefined || source.failure !== undefined || idOf(source.bytes) !== held) return this.publish(input, options)
     await source.answers
     source.unchanged++
     return undefined
@@ -240,7 +244,7 @@ export class FakeNode implements DataPlane {
   async read(contentId: string, offset: number, length: number, arriving?: AbortSignal): Promise<Uint8Array> {
     if (arriving === undefined) return this.#must(contentId).bytes.subarray(offset, offset + length)
     for (;;) {
-      arriving.throwIfAborted()
+      if (arriving.aborted) throw fail('cancelled', { reason: 'it is not wanted any more' })
       if (!this.isAlive) await this.cluster.never()
       const isComing = this.publishing.has(contentId) || [...this.transfers].some(({ swarmId }) => swarmId === contentId)
       const content = this.find(contentId)
@@ -290,8 +294,9 @@ export class FakeNode implements DataPlane {
     this.disk.contents.delete(content.id)
   }
 
-  async gc(): Promise<{ removed: number; bytes: number }> {
-    const gone = [...this.disk.contents.values()].filter((content) => !content.pinned)
+  async gc(needed: readonly string[] = []): Promise<{ removed: number; bytes: number }> {
+    const kept = new Set(needed.map((id) => this.find(id)))
+    const gone = [...this.disk.contents.values()].filter((content) => !content.pinned && !kept.has(content))
     for (const content of gone) this.disk.contents.delete(content.id)
     return { removed: gone.length, bytes: gone.reduce((sum, content) => sum + content.bytes.length, 0) }
   }
@@ -306,28 +311,21 @@ export class FakeNode implements DataPlane {
     await alive(this, turn())
     const callee = this.cluster.nodes.get(address)
     if (callee === undefined || !this.cluster.reaches(this.address, address)) throw unreachable('connection refused')
+    if (options.member !== undefined && options.member !== callee.name) throw unreachable(`it calls itself ${callee.name}`)
     if (options.needsSeedRole === true && !this.cluster.seedRoles.has(callee.name)) throw fail('not-a-seed', { name: callee.name })
     this.cluster.calls.push(`${this.name}>${callee.name} ${method}`)
     const handler = callee.handlers.get(method)
     if (handler === undefined) throw fail('bad-request', { reason: `no method ${method}` })
     const role = this.cluster.seedRoles.has(this.name) ? { hasSeedRole: true } : {}
     const answered = handler(sentParams, { name: this.name, address: this.address, ...role }).then(
-      (result) => ({ result: JSON.parse(JSON.stringify(result)) as unknown }),
+      (result) => ({ result: JSON.parse(JSON.stringify(result ?? null)) as unknown }),
       (error: unknown) => ({ error: JSON.parse(JSON.stringify(serialiseError(error))) as unknown }),
     )
-    const aborted = new Promise<never>((_resolve, reject) => {
-      options.signal?.addEventListener(
-        'abort',
-        () => {
-          reject(fail('cancelled', { reason: 'the call was given up' }))
-        },
-        { once: true },
-      )
-    })
     const reset = callee.crashed.then(() => {
       throw unreachable('the connection was reset')
     })
-    const answer = await alive(this, Promise.race([alive(callee, answered), aborted, reset]))
+    const givenUp = (): Error => fail('cancelled', { reason: 'it is not wanted any more' })
+    const answer = await alive(this, unlessAborted(Promise.race([alive(callee, answered), reset]), options.signal, givenUp))
     await alive(this, turn())
     if (!callee.isAlive || !this.cluster.reaches(this.address, address)) throw unreachable('the connection was lost')
     if ('error' in answer) throw deserialiseError(answer.error)

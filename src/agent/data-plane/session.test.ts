@@ -1,7 +1,8 @@
-/** A session for which bytes are made on this node: with a slow disk, and with one that has some of its chunks. */
+/** A session without peers: bytes that are made on this node, waits, and a stall. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { Manifest } from '../../core/content/index.ts'
+import { fail } from '../errors.ts'
 import type { StoredContent } from '../store/contract.ts'
 import { hash, makeEvenSample, openSample, put, randomBytes, temporaryDirectory } from '../store/store-fixture.ts'
 import { gate, turns } from '../test-time.ts'
@@ -9,7 +10,7 @@ import { Session, type SessionHost } from './session.ts'
 
 const MIB = 1024 * 1024
 
-function openSession(t: TestContext, stored: StoredContent, canReuse: boolean): Session {
+function openSession(t: TestContext, stored: StoredContent, canReuse: boolean, more: Partial<SessionHost> = {}): Session {
   const host = {
     name: 'n1',
     canReuse,
@@ -17,6 +18,7 @@ function openSession(t: TestContext, stored: StoredContent, canReuse: boolean): 
     now: () => 0,
     uploadLimitOf: () => undefined,
     sessionEnded: () => undefined,
+    ...more,
   } as unknown as SessionHost
   const session = new Session({ host, swarmId: stored.id, stored, isOrigin: false, trackers: [], multicastWaitMs: 0 })
   t.after(() => session.end('the test is over'))
@@ -68,4 +70,35 @@ test('the disk is searched for chunks only once some of them are not made here',
   supplied.finish()
   await session.completed()
   assert.deepEqual([session.receivedBytes, search.mock.callCount()], [0, 1])
+})
+
+test('each wait for the end of a content can be given up alone, and a failure ends the others', async (t) => {
+  const { manifest } = makeEvenSample(randomBytes('waits', 4096), 1024)
+  const { store } = await openSample(t, temporaryDirectory(t))
+  const session = openSession(t, await store.create(manifest, { name: 'file' }), false)
+  const abort = new AbortController()
+  const given = [session.completed(abort.signal), session.arrivals.wait(0, 1, abort.signal)]
+  assert.equal(session.isUsed(0), true)
+  abort.abort(new Error('given up'))
+  await Promise.all(given.map((wait) => assert.rejects(wait, /given up/)))
+  assert.equal(session.isUsed(0), false)
+
+  const kept = [session.completed(), session.arrivals.wait(0, 1, new AbortController().signal)]
+  session.fail(fail('path-changed', { path: 'file' }))
+  await Promise.all([...kept, session.completed()].map((wait) => assert.rejects(wait, { code: 'path-changed' })))
+})
+
+test('a transfer without progress fails as stalled', async (t) => {
+  const { manifest } = makeEvenSample(randomBytes('stall', 4096), 1024)
+  const { store } = await openSample(t, temporaryDirectory(t))
+  const stored = await store.create(manifest, { name: 'file' })
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  let now = 0
+  const session = openSession(t, stored, false, { now: () => now, stallTimeoutMs: 30_000 })
+  const stalled = assert.rejects(session.completed(), { code: 'transfer-stalled' })
+  for (; now < 29_000; t.mock.timers.tick(1000)) now += 1000
+  assert.equal(session.isEnded, false)
+  for (; now < 40_000; t.mock.timers.tick(1000)) now += 1000
+  await stalled
+  t.mock.timers.reset()
 })

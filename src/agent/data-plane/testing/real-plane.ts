@@ -3,12 +3,10 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { hostFacts } from '../../config/load.ts'
-import { resolveConfig } from '../../config/resolve.ts'
 import type { TrustMaterial } from '../../trust/material.ts'
-import { dataPlaneSettings } from '../../worker-settings.ts'
 import { startDataPlane } from '../client.ts'
 import type { AgentDataPlane } from '../client.ts'
+import { loopbackSettings } from './plane-settings.ts'
 
 export async function realPlane(
   t: { after: (clean: () => Promise<void>) => void },
@@ -16,10 +14,8 @@ export async function realPlane(
   trust?: TrustMaterial,
 ): Promise<AgentDataPlane> {
   const directory = await mkdtemp(join(tmpdir(), 'polycast-plane-'))
-  const flags = { data: directory, name, bind: '127.0.0.1', 'swarm-port': '0' }
-  const { config } = resolveConfig({ flags, environment: {}, host: hostFacts({}) })
   const dataPlane = await startDataPlane({
-    worker: dataPlaneSettings(config, { advertise: '127.0.0.1', tags: {}, trust }),
+    worker: loopbackSettings(directory, name, trust),
     semiSpaceBytes: 1024 ** 2,
     log: () => undefined,
     onCrash: (error) => assert.fail(error),

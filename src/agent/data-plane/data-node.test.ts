@@ -1,0 +1,106 @@
+/** Data nodes in the test's own thread, with real stores and links. `data-plane.test.ts` covers the promises of the interface. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { until } from '../test-time.ts'
+import type { Remote } from '../threads/thread-port.ts'
+import { DataNode } from './data-node.ts'
+import type { CompletedTransfer, Ticket } from './data-plane.ts'
+import { loopbackSettings } from './testing/plane-settings.ts'
+import type { DataNodeOwner } from './worker-protocol.ts'
+
+interface TestNode {
+  readonly node: DataNode
+  readonly address: string
+  readonly directory: string
+  readonly logged: string[]
+}
+
+/** An owner that keeps the log and answers no call. */
+function ownerOf(logged: string[]): Remote<DataNodeOwner> {
+  return { call: () => new Promise(() => undefined), tell: (_method, ...args) => void logged.push(String(args[1] as string)) }
+}
+
+async function openNode(t: TestContext, name: string): Promise<TestNode> {
+  const directory = await mkdtemp(join(tmpdir(), 'polycast-node-'))
+  const logged: string[] = []
+  const node = new DataNode(loopbackSettings(join(directory, 'data'), name), ownerOf(logged))
+  t.after(async () => {
+    await node.close()
+    await rm(directory, { recursive: true })
+  })
+  return { node, address: `127.0.0.1:${(await node.start()).swarmPort}`, directory, logged }
+}
+
+async function publish({ node, directory }: TestNode, bytes: Uint8Array): Promise<Ticket> {
+  const path = join(directory, 'file')
+  await writeFile(path, bytes)
+  let ticket: Ticket | undefined
+  await node.publishing.publish({ path, isKept: true }, {}, (begun) => (ticket = begun.ticket))
+  return ticket!
+}
+
+function fetch({ node }: TestNode, ticket: Ticket): Promise<CompletedTransfer> {
+  return node.fetching.fetch(ticket, false, () => undefined, new AbortController().signal)
+}
+
+test('a ticket without a header gets it from the tracker, and a wrong one is refused', async (t) => {
+  const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver')])
+  const { header, ...bare } = await publish(origin, randomBytes(50_000))
+  const swarmId = 'ab'.repeat(32)
+  await assert.rejects(fetch(receiver, { ...bare, swarmId }), { code: 'content-not-found', message: /on origin/ })
+  await assert.rejects(fetch(receiver, { ...bare, swarmId, header: header! }), { code: 'bad-request' })
+  assert.equal((await fetch(receiver, bare)).totalBytes, 50_000)
+})
+
+test('a peer opens a session for a stored content, and the totals outlive the sessions', async (t) => {
+  const [origin, first, second] = await Promise.all([openNode(t, 'origin'), openNode(t, 'first'), openNode(t, 'second')])
+  const ticket = await publish(origin, randomBytes(50_000))
+  await fetch(first, ticket)
+  for (const { node } of [origin, first]) node.sessions.get(ticket.swarmId)!.end('a test')
+  await fetch(second, { ...ticket, trackers: [first.address] })
+  const stats = first.node.stats()
+  assert.deepEqual([stats['swarm.receivedBytes'], stats['swarm.sentBytes'], stats['swarm.active']], [50_000, 50_000, 1])
+
+  await origin.node.contents.remove(ticket.swarmId)
+  await second.node.contents.remove(ticket.swarmId, { force: true })
+  await assert.rejects(fetch(second, ticket), { code: 'content-not-found', message: /on origin/ })
+})
+
+test('a watch keeps a content and a delivery sets its rate, each until its signal aborts', async (t) => {
+  const origin = await openNode(t, 'origin')
+  const { sessions, contents } = origin.node
+  const { swarmId } = await publish(origin, randomBytes(1000))
+  const { uploadLimit } = sessions.get(swarmId)!
+  const abort = new AbortController()
+  const held = [sessions.watch(swarmId, () => undefined, abort.signal), sessions.deliver(swarmId, 5000, abort.signal)]
+  assert.deepEqual([(await contents.gc([])).removed, uploadLimit.bytesPerSec], [0, 5000])
+  abort.abort()
+  await Promise.all(held)
+  assert.deepEqual([(await contents.gc([])).removed, uploadLimit.bytesPerSec, sessions.isBusy], [1, Infinity, false])
+})
+
+test('a call without an answer ends at its timeout, or when the other node closes', async (t) => {
+  const [caller, callee] = await Promise.all([openNode(t, 'caller'), openNode(t, 'callee')])
+  const call = (timeoutMs: number): Promise<unknown> =>
+    caller.node.calls.call({ address: callee.address, method: 'm', params: 1, timeoutMs })
+  await assert.rejects(call(1), { code: 'member-unreachable', message: /no answer to m within 1 ms/ })
+  const waiting = assert.rejects(call(3_600_000), { code: 'member-unreachable' })
+  await until(() => caller.node.stats()['swarm.connections'] === 1)
+  await callee.node.close()
+  await waiting
+})
+
+test('a start that finds its port taken gives the data directory free again', async (t) => {
+  const other = await openNode(t, 'other')
+  const settings = loopbackSettings(join(other.directory, 'second'), 'second')
+  const swarmPort = Number(other.address.split(':')[1])
+  await assert.rejects(new DataNode({ ...settings, swarmPort }, ownerOf([])).start(), { code: 'address-in-use' })
+  const node = new DataNode(settings, ownerOf([]))
+  await node.start()
+  await node.close()
+  await assert.rejects(node.contents.contents(), { code: 'shutting-down' })
+})

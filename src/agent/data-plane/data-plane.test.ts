@@ -1,0 +1,34 @@
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { temporaryDirectory } from '../store/store-fixture.ts'
+import { testDataPlane } from './testing/plane-conformance.ts'
+import { realPlane } from './testing/real-plane.ts'
+
+testDataPlane('the real data plane', async (t) => {
+  const sources = new Map<string, { bytes: Buffer | undefined; end: Promise<void> | undefined }>()
+  const server = createServer(async ({ url = '', headers }, response) => {
+    const { bytes, end } = sources.get(url) ?? {}
+    if (bytes === undefined) return void response.writeHead(404).end()
+    const etag = `"${createHash('sha256').update(bytes).digest('hex')}"`
+    if (headers['if-none-match'] === etag) return void response.writeHead(304, { etag }).end()
+    // Without a length, a content is published before its end. A short one with a length is read whole first.
+    response.writeHead(200, end === undefined ? { etag, 'content-length': bytes.length } : { etag }).write(bytes.subarray(0, -1))
+    await end
+    response.end(bytes.subarray(-1))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => server.close().closeAllConnections())
+  const [a, b] = await Promise.all([realPlane(t, 'a'), realPlane(t, 'b')])
+  return {
+    a,
+    b,
+    addresses: { a: `127.0.0.1:${a.swarmPort}`, b: `127.0.0.1:${b.swarmPort}` },
+    directory: temporaryDirectory(t),
+    serve: (path, bytes, end) => {
+      sources.set(path, { bytes, end })
+      return `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`
+    },
+  }
+})
