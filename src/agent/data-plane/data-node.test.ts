@@ -9,6 +9,10 @@ import { until } from '../test-time.ts'
 import type { Remote } from '../threads/thread-port.ts'
 import { DataNode } from './data-node.ts'
 import type { CompletedTransfer, Ticket } from './data-plane.ts'
+import type { Link } from './link.ts'
+import type { Session } from './session.ts'
+import { Payload } from './slabs.ts'
+import { ACCUSE_CALL } from './swarm-sessions.ts'
 import { loopbackSettings } from './testing/plane-settings.ts'
 import type { DataNodeOwner } from './worker-protocol.ts'
 
@@ -92,6 +96,35 @@ test('a call without an answer ends at its timeout, or when the other node close
   await until(() => caller.node.stats()['swarm.connections'] === 1)
   await callee.node.close()
   await waiting
+})
+
+test('the tracker is told who sent wrong bytes, and the receiver gets the right ones', async (t) => {
+  const [origin, faulty, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'faulty'), openNode(t, 'receiver')])
+  const bytes = randomBytes(200_000)
+  const ticket = await publish(origin, bytes)
+  await fetch(faulty, ticket)
+  const [tracking, sending] = [origin, faulty].map(({ node }) => node.sessions.get(ticket.swarmId)!) as [Session, Session]
+  t.mock.method(sending, 'sendNext', (link: Link, now: number) => {
+    const range = sending.peer.nextUpload(link.name, now)
+    if (range === undefined) return 0
+    const zeros = Buffer.alloc(sending.stored.manifest.rangeBytes(range.firstChunk, range.count))
+    link.sendData(ticket.swarmId, range.firstChunk, range.count, new Payload(zeros))
+    return zeros.length
+  })
+  // The origin holds its chunks back, so that the receiver has to ask the faulty node.
+  const waiting = new Set<Link>()
+  const heldBack = t.mock.method(tracking, 'sendNext', (link: Link) => (waiting.add(link), 0))
+  const fetched = fetch(receiver, ticket)
+  await until(() => origin.logged.some((line) => line.startsWith('receiver got wrong bytes from peer faulty')))
+  assert.deepEqual([tracking.tracker?.isDistrusted('faulty'), tracking.tracker?.isDistrusted('receiver')], [true, false])
+  heldBack.mock.restore()
+  for (const link of waiting) origin.node.sessions.pump.offer(link, tracking)
+  assert.deepEqual(Buffer.from(await receiver.node.contents.read((await fetched).contentId, 0, bytes.length)), bytes)
+
+  for (const params of [null, 'text', { swarmId: 'ab', peer: 'receiver' }, { swarmId: ticket.swarmId, peer: 7 }]) {
+    assert.equal(await faulty.node.calls.call({ address: origin.address, method: ACCUSE_CALL, params, timeoutMs: 30_000 }), null)
+  }
+  assert.equal(origin.logged.filter((line) => line.includes('wrong bytes')).length, 1)
 })
 
 test('a start that finds its port taken gives the data directory free again', async (t) => {

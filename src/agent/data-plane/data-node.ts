@@ -33,7 +33,7 @@ import { RateLimit } from './rate-limit.ts'
 import { StoreOperations } from './store-operations.ts'
 import { Supplying } from './supplying.ts'
 import { SwarmPasses } from './swarm-passes.ts'
-import { SwarmSessions } from './swarm-sessions.ts'
+import { ACCUSE_CALL, SwarmSessions } from './swarm-sessions.ts'
 import type { DataNodeOwner, MulticastSettings, WorkerLimits, WorkerOptions } from './worker-protocol.ts'
 
 const PROGRESS_MS = 400
@@ -103,6 +103,7 @@ export class DataNode {
     const sessions = new SwarmSessions({
       ...node,
       options,
+      calls: this.calls.onLinks,
       uploadLimit: this.#uploadLimit,
       multicast: this.#multicast,
       zone: () => this.#zone,
@@ -294,6 +295,7 @@ export class DataNode {
   /** Answers a call of another node. The main thread has the handlers of all calls that are not about a swarm. */
   async #serve(method: string, params: unknown, from: Caller): Promise<unknown> {
     if (method === HEAD_CALL) return this.fetching.serveHead(params, from)
+    if (method === ACCUSE_CALL) return this.sessions.serveAccusation(params, from)
     return this.#owner.call('serve', method, params, from)
   }
 

@@ -53,6 +53,8 @@ export interface SessionHost {
   /** Bytes were sent by multicast: the upload rate holds for all together. */
   uploaded(bytes: number): void
   peerDropped(name: string, swarmId: string, reason: string): void
+  /** Tells the tracker at the other end of a link that the peer `name` sent wrong bytes. */
+  accuse(tracker: Link, swarmId: string, name: string): void
   sessionEnded(session: Session): void
 }
 
@@ -380,6 +382,14 @@ export class Session {
     this.flush()
   }
 
+  /** The peer `from` says that the peer `id` sent it wrong bytes. Returns whether this has changed the tracker's mind. */
+  accused(from: string, id: string): boolean {
+    if (this.tracker === undefined || this.tracker.isDistrusted(id)) return false
+    this.tracker.handle({ type: 'accused', from, id }, this.#host.now())
+    this.flush()
+    return this.tracker.isDistrusted(id)
+  }
+
   linkClosed(link: Link): void {
     const now = this.#host.now()
     this.#io.forget(link)
@@ -489,8 +499,10 @@ export class Session {
         return
       case 'misbehaved': {
         this.#host.peerDropped(output.id, this.swarmId, output.reason)
-        const link = this.#links.get(output.id)
-        link?.close(output.reason)
+        const tracker = this.#contact.link
+        if (output.hasSentWrongBytes && tracker !== undefined && tracker.name !== output.id)
+          this.#host.accuse(tracker, this.swarmId, output.id)
+        this.#links.get(output.id)?.close(output.reason)
         return
       }
       case 'reuse':

@@ -6,8 +6,9 @@ import type { SwarmMessage } from '../../core/swarm/frames.ts'
 import { onAbort } from '../base/waiting.ts'
 import { fail, serialiseError } from '../errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
+import type { Calls } from './calls.ts'
 import type { MulticastPart } from './content-multicast.ts'
-import type { SwarmDetail, SwarmListener, SwarmUnderWay } from './data-plane.ts'
+import type { Caller, SwarmDetail, SwarmListener, SwarmUnderWay } from './data-plane.ts'
 import { DeliveryRates } from './delivery-rates.ts'
 import type { Link } from './link.ts'
 import { Pump } from './pump.ts'
@@ -24,6 +25,7 @@ export interface SwarmSessionsHost {
   readonly uploadLimit: RateLimit
   /** Undefined if multicast is turned off. */
   readonly multicast: MulticastPart | undefined
+  readonly calls: Calls
   readonly store: () => Store
   readonly address: () => string
   readonly zone: () => string
@@ -55,6 +57,9 @@ interface Watch {
   readonly sentBytes: number
 }
 
+/** The call between nodes that tells a tracker of a peer that sent wrong bytes. docs/specs/02-swarm.md §6. */
+export const ACCUSE_CALL = 'swarm.accuse'
+const ACCUSE_TIMEOUT_MS = 10_000
 /** Messages that are kept for a content while it is looked up. Later ones are dropped. */
 const MAX_EARLY_MESSAGES = 64
 /** For messages without a payload. */
@@ -188,6 +193,14 @@ export class SwarmSessions {
     this.pump.fillAll()
   }
 
+  /** Answers `ACCUSE_CALL`. The answer is always the same, so it tells a stranger nothing about this node's contents. */
+  serveAccusation(params: unknown, from: Caller): void {
+    const { swarmId, peer } = Object(params) as Record<string, unknown>
+    if (typeof swarmId !== 'string' || typeof peer !== 'string' || this.#sessions.get(swarmId)?.accused(from.name, peer) !== true) return
+    const message = `${from.name} got wrong bytes from peer ${peer}, which is no longer used to pass the content on`
+    this.#host.log('warn', message, { peer, by: from.name, content: swarmId })
+  }
+
   /** Tells a peer why this node does not serve a content to it. The default reason is that the content is not here. */
   turnAway(link: Link, swarmId: string, error: unknown = this.notHere(swarmId)): void {
     link.send(swarmId, { type: 'close', reason: JSON.stringify(serialiseError(error)) })
@@ -303,6 +316,10 @@ export class SwarmSessions {
       peerDropped: (peer, swarmId, reason) => {
         this.#ended.droppedPeers++
         host.log('warn', `peer ${peer} was dropped: ${reason}`, { peer, content: swarmId, reason })
+      },
+      accuse: (tracker, swarmId, peer) => {
+        // An older tracker does not know the call, and any tracker may be gone. This node has dropped the peer either way.
+        host.calls.call(tracker, ACCUSE_CALL, { swarmId, peer }, AbortSignal.timeout(ACCUSE_TIMEOUT_MS)).catch(() => undefined)
       },
       sessionEnded: (session) => {
         this.#sessions.delete(session.swarmId)

@@ -61,6 +61,12 @@ export class Neighbourhood {
     this.#state.emit({ type: 'misbehaved', id, reason })
   }
 
+  /** Drops a neighbour for good, because a chunk that it sent does not match the manifest. */
+  dropForWrongBytes(id: string, chunk: number): void {
+    this.#contacts.ban(id, Infinity)
+    this.#state.emit({ type: 'misbehaved', id, reason: `it sent wrong bytes for chunk ${chunk}`, hasSentWrongBytes: true })
+  }
+
   tell(neighbour: Neighbour): void {
     this.#announcements.tell(neighbour)
   }

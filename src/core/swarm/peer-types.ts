@@ -50,8 +50,8 @@ export type PeerOutput =
   | { readonly type: 'write'; readonly from: string; readonly firstChunk: number; readonly count: number; readonly payload: Uint8Array }
   /** Make a connection; answered by `neighbour-up` or `neighbour-down`. */
   | { readonly type: 'connect'; readonly id: string; readonly address: string }
-  /** The neighbour broke the rules: close its connection and say why. */
-  | { readonly type: 'misbehaved'; readonly id: string; readonly reason: string }
+  /** The neighbour broke the rules: close its connection and say why. The tracker should hear of wrong bytes (`accused`). */
+  | { readonly type: 'misbehaved'; readonly id: string; readonly reason: string; readonly hasSentWrongBytes?: true }
   /**
    * A node has left this content and given a reason. The channel to it is closed. `by` need not have been a neighbour: a node that only
    * announced to its tracker is told as well. The driver decides whether to believe an error in `reason`. It may believe the origin's.

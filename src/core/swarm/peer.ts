@@ -395,7 +395,7 @@ export class SwarmPeer {
     const bad = content.verify(firstChunk, count, payload)
     if (bad >= 0) {
       this.#badBytes += bytes
-      this.#neighbourhood.drop(neighbour.id, `it sent wrong bytes for chunk ${bad}`)
+      this.#neighbourhood.dropForWrongBytes(neighbour.id, bad)
       return this.#downloads.pickSoon(now)
     }
     this.#take(neighbour, firstChunk, count, payload, now)

@@ -132,6 +132,36 @@ test('when a peer is gone, its children get other parents at once, and nobody is
   assert.equal(tracker.peers().length, 29)
 })
 
+test('a peer that is accused of wrong bytes keeps its parents, and is named to nobody for good', () => {
+  const tracker = trackerWith()
+  const ids = join(tracker, 30)
+  const { parent, child } = innerEdge(tracker)
+  plansOf(tracker)
+  tracker.handle({ type: 'accused', from: child, id: parent }, 100)
+  assert.deepEqual(childrenOf(tracker, parent), [])
+  const later = progress(tracker, ids, 100, 400)
+  assert.deepEqual(childrenOf(tracker, parent), [], 'it is not tried again as weak peers are')
+  tracker.handle({ type: 'gone', id: parent }, later)
+  for (const id of [parent, ...Array.from({ length: 30 }, (_, index) => `late${index}`)]) announce(tracker, id, later)
+  const plans = plansOf(tracker)
+  assert.ok(parentsIn(plans.get(parent)!).every((id) => id !== undefined))
+  for (const [to, { peers }] of plans) assert.ok(!peers.some(({ id }) => id === parent), to)
+})
+
+test('a stranger can accuse nobody, and a peer only a few', () => {
+  const tracker = trackerWith()
+  const ids = join(tracker, 30)
+  const accuseAll = (from: string): string[] => {
+    for (const id of ids.slice(1)) tracker.handle({ type: 'accused', from, id }, 100)
+    return ids.filter((id) => tracker.isDistrusted(id))
+  }
+  assert.deepEqual(accuseAll('stranger'), [])
+  assert.equal(accuseAll('p0').length, 4)
+  tracker.handle({ type: 'gone', id: 'p0' }, 100)
+  announce(tracker, 'p0', 100)
+  assert.equal(accuseAll('p0').length, 4)
+})
+
 test('a banned peer is out for good', () => {
   const tracker = trackerWith()
   join(tracker, 5)

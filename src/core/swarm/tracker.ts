@@ -20,6 +20,8 @@ export type TrackerInput =
   | { readonly type: 'announce'; readonly from: string; readonly message: AnnounceMessage }
   /** The connection to a peer is gone. */
   | { readonly type: 'gone'; readonly id: string }
+  /** The peer `from` says that the peer `id` sent it wrong bytes. `id` still gets the content, but is no longer used to pass it on. */
+  | { readonly type: 'accused'; readonly from: string; readonly id: string }
   /** All peers that currently get the content from the origin by multicast. They should stand above the others. */
   | { readonly type: 'covered'; readonly ids: Iterable<string> }
   /** A peer sent wrong bytes or broke the protocol: it gets no place any more. */
@@ -100,6 +102,8 @@ const PATIENCE = 4
 /** If runs come further apart than this, ms, the times above grow in proportion, so that a rate always spans several runs. */
 const BRISK_GAP_MS = 40
 const MAX_SLOWNESS = 64
+/** An accusation cannot be checked, so one peer is believed only this often. */
+const MAX_ACCUSATIONS = 4
 
 interface Tracked {
   readonly id: string
@@ -136,6 +140,8 @@ export class SwarmTracker {
   readonly #forest: StripeForest
   readonly #peers: Map<string, Tracked> = new Map()
   readonly #banned: Set<string> = new Set()
+  /** Peers that are said to have sent wrong bytes, each with its accuser. A new connection does not clear an entry. */
+  readonly #distrusted: Map<string, string> = new Map()
   readonly #outputs: TrackerOutput[] = []
   /** The peers that get the content by multicast, and the peers that were made leaves because they do not. */
   #covered: ReadonlySet<string> = new Set()
@@ -167,6 +173,11 @@ export class SwarmTracker {
     return this.#forest
   }
 
+  /** Whether an accusation against the peer was accepted. */
+  isDistrusted(id: string): boolean {
+    return this.#distrusted.has(id)
+  }
+
   drain(): TrackerOutput[] {
     return this.#outputs.splice(0)
   }
@@ -179,6 +190,9 @@ export class SwarmTracker {
       case 'banned':
         this.#banned.add(input.id)
         this.#remove(input.id)
+        break
+      case 'accused':
+        this.#accused(input.id, input.from, now)
         break
       case 'gone':
         this.#remove(input.id)
@@ -233,7 +247,8 @@ export class SwarmTracker {
     }
     this.#giveNeighbours(peer)
     this.#peers.set(id, peer)
-    this.#ids.push(id)
+    if (this.#distrusted.has(id)) this.#demote(peer, false, now)
+    else this.#ids.push(id)
     return peer
   }
 
@@ -261,7 +276,7 @@ export class SwarmTracker {
    */
   #liftCovered(): void {
     if (this.#covered.size === 0) {
-      for (const id of this.#uncovered) this.#forest.restore(this.#forest.nodes.get(id)!)
+      for (const id of this.#uncovered) if (!this.#distrusted.has(id)) this.#forest.restore(this.#forest.nodes.get(id)!)
       this.#uncovered.clear()
       return
     }
@@ -278,6 +293,17 @@ export class SwarmTracker {
   }
 
   // ---- complaints ----
+
+  /** Makes the accused a leaf for good, and names it to nobody as a neighbour. A false accusation thus costs its victim nothing. */
+  #accused(id: string, from: string, now: number): void {
+    const peer = this.#peers.get(id)
+    if (peer === undefined || !this.#peers.has(from) || this.#distrusted.has(id) || this.#distrusted.size >= this.#limits.maxPeers) return
+    if ([...this.#distrusted.values()].filter((accuser) => accuser === from).length >= MAX_ACCUSATIONS) return
+    this.#distrusted.set(id, from)
+    this.#ids = this.#ids.filter((other) => other !== id)
+    for (const other of this.#peers.values()) if (other.extra.delete(id)) this.#giveNeighbours(other)
+    if (peer.node.canPassOn) this.#demote(peer, false, now)
+  }
 
   #late(peer: Tracked, stripe: number, now: number): void {
     if (stripe >= this.#limits.stripes || now - peer.movedAt[stripe]! < this.#limits.reparentPauseMs * this.#slowness()) return
@@ -310,7 +336,7 @@ export class SwarmTracker {
     peer.lowPeriods = peer.rate < SLOW_SHARE * this.#medianRate ? peer.lowPeriods + 1 : 0
     peer.goodPeriods = peer.rate > GOOD_SHARE * this.#medianRate ? peer.goodPeriods + 1 : 0
     if (peer.node.canPassOn) this.#demoteSlow(peer, now)
-    else if (this.#uncovered.has(peer.id)) return
+    else if (this.#uncovered.has(peer.id) || this.#distrusted.has(peer.id)) return
     else if (this.#isOver(peer, now)) this.#forest.restore(peer.node)
   }
 
