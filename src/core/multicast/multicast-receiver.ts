@@ -16,6 +16,7 @@
 import { assert } from '../lib/assert.ts'
 import { utf8Encode } from '../lib/bytes.ts'
 import type { Random } from '../lib/random.ts'
+import { Timers } from '../lib/timers.ts'
 import { isWireError } from '../wire/wire-error.ts'
 import { BlockReceiver } from './block-receiver.ts'
 import { DATA_TYPE, DataHeader, SESSION_ID_BYTES, isOfSession } from './data-packet.ts'
@@ -65,14 +66,8 @@ const FAREWELLS = 2
 /** How often the linger timer may restart. */
 const MAX_LINGERS = 8
 
-/** Deadlines by name, ms; Infinity for none. */
-interface ReceiverTimers {
-  join: number
-  nack: number
-  report: number
-  silent: number
-  linger: number
-}
+/** The names of the timers. */
+type ReceiverTimer = 'join' | 'nack' | 'report' | 'silent' | 'linger'
 
 export class MulticastReceiver {
   readonly #options: ReceiverOptions
@@ -86,7 +81,7 @@ export class MulticastReceiver {
   readonly #replay = new ReplayWindow()
   readonly #requests: RequestPlan
   readonly #header = new DataHeader()
-  readonly #timers: ReceiverTimers
+  readonly #timers: Timers<ReceiverTimer> = new Timers()
   readonly #counters = {
     lostPackets: 0,
     overrunPackets: 0,
@@ -132,7 +127,8 @@ export class MulticastReceiver {
     const spreadMs = invited <= UNSPREAD_JOINS ? 0 : this.#random.float() * invited * joinSpreadMs
     this.#joinPauseMs = joinRetryMs
     this.#reportedAt = now
-    this.#timers = { join: now + spreadMs, nack: Infinity, report: Infinity, silent: now + spreadMs + unreachedMs, linger: Infinity }
+    this.#timers.set('join', now + spreadMs)
+    this.#timers.set('silent', now + spreadMs + unreachedMs)
   }
 
   /** Whether all blocks were sent once, so that only repairs remain. */
@@ -161,17 +157,16 @@ export class MulticastReceiver {
   handleTimeout(now: number): void {
     const timers = this.#timers
     if (this.#phase === 'over') return
-    if (now >= timers.linger) return this.#finish('complete')
-    if (now >= timers.silent && this.#phase !== 'complete') return this.#finish(this.#isHeard ? 'silent' : 'unreached')
-    if (now >= timers.join) this.#join(now)
-    if (now >= timers.report) this.#report(now)
-    if (now >= timers.nack) this.#nack(now)
+    if (timers.isDue('linger', now)) return this.#finish('complete')
+    if (timers.isDue('silent', now) && this.#phase !== 'complete') return this.#finish(this.#isHeard ? 'silent' : 'unreached')
+    if (timers.isDue('join', now)) this.#join(now)
+    if (timers.isDue('report', now)) this.#report(now)
+    if (timers.isDue('nack', now)) this.#nack(now)
   }
 
   nextDeadline(): number {
     if (this.#phase === 'over') return Infinity
-    const { join, nack, report, silent, linger } = this.#timers
-    return Math.min(join, nack, report, silent, linger)
+    return this.#timers.earliest()
   }
 
   drain(): ReceiverOutput[] {
@@ -233,7 +228,7 @@ export class MulticastReceiver {
   }
 
   #hear(now: number): void {
-    this.#timers.silent = now + Math.max(this.#limits.silentMs, PATIENT_ROUND_TRIPS * this.#grttMs)
+    this.#timers.set('silent', now + Math.max(this.#limits.silentMs, PATIENT_ROUND_TRIPS * this.#grttMs))
     if (this.#isHeard) return
     this.#isHeard = true
     this.#outputs.push({ type: 'heard' })
@@ -254,13 +249,13 @@ export class MulticastReceiver {
     if (entry === undefined) return
     if (entry.receiver === REFUSED) return this.#finish('refused')
     this.#receiver = entry.receiver
-    this.#timers.join = Infinity
+    this.#timers.delete('join')
     this.#phase = 'receiving'
     this.#outputs.push({ type: 'welcomed', receiver: entry.receiver, firstBlock: entry.firstBlock })
     this.#blocks.start(entry.firstBlock)
     const spreadMs = packet.groupSize <= UNSPREAD_JOINS ? 0 : Math.min(packet.reportMs, packet.groupSize * this.#limits.joinSpreadMs)
     // The first report proves that the group is heard.
-    this.#timers.report = now + this.#random.float() * spreadMs
+    this.#timers.set('report', now + this.#random.float() * spreadMs)
     if (spreadMs === 0) this.#report(now)
     this.#blocks.check(now)
     this.#planNack(now)
@@ -290,7 +285,7 @@ export class MulticastReceiver {
   }
 
   #planNack(now: number): void {
-    this.#timers.nack = this.#receiver === REFUSED ? Infinity : this.#requests.nextAt(now)
+    this.#timers.set('nack', this.#receiver === REFUSED ? Infinity : this.#requests.nextAt(now))
   }
 
   #nack(now: number): void {
@@ -309,7 +304,7 @@ export class MulticastReceiver {
     const { backoffMs } = this.#requests
     if (backoffMs === 0) return this.#report(now)
     const spreadMs = this.#reportMs <= PROMPT_REPORT_MS ? backoffMs : this.#reportMs
-    this.#timers.report = Math.min(this.#timers.report, now + this.#random.float() * spreadMs)
+    this.#timers.setSooner('report', now + this.#random.float() * spreadMs)
   }
 
   /** Reports heavy loss early, if the group is small enough for that. The rate depends on it, and so does whether the others wait. */
@@ -320,7 +315,7 @@ export class MulticastReceiver {
   }
 
   #report(now: number): void {
-    this.#timers.report = now + this.#reportMs * (0.75 + this.#random.float() / 2)
+    this.#timers.set('report', now + this.#reportMs * (0.75 + this.#random.float() / 2))
     if (this.#receiver === REFUSED) return
     const { received, lost, bursts } = this.#loss.take()
     this.#counters.lostPackets += lost
@@ -356,7 +351,7 @@ export class MulticastReceiver {
   #join(now: number): void {
     this.#send({ type: 'join', name: this.#options.name, app: this.#options.app })
     // Retry no sooner than an answer can come. At a busy sender, more joins only lengthen the queue in which the first one waits.
-    this.#timers.join = now + Math.max(this.#joinPauseMs, this.#grttMs) * (0.75 + this.#random.float() / 2)
+    this.#timers.set('join', now + Math.max(this.#joinPauseMs, this.#grttMs) * (0.75 + this.#random.float() / 2))
     // A receiver that hears the session but has not joined misses blocks, so it retries fast. In a large group that would be a storm.
     const isUrgent = this.#isHeard && (this.#options.invited ?? 1) <= PROMPT_GROUP
     this.#joinPauseMs = Math.min(isUrgent ? this.#limits.joinRetryMs : this.#limits.maxJoinRetryMs, 1.5 * this.#joinPauseMs)
@@ -365,8 +360,8 @@ export class MulticastReceiver {
   #considerEnd(now: number): void {
     if (this.#phase !== 'ending' || this.#blocks.firstMissing < this.#end) return
     this.#phase = 'complete'
-    this.#timers.nack = Infinity
-    this.#timers.linger = now + this.#limits.lingerMs
+    this.#timers.delete('nack')
+    this.#timers.set('linger', now + this.#limits.lingerMs)
     this.#outputs.push({ type: 'complete' })
     this.#reportSoon(now)
   }
@@ -374,7 +369,7 @@ export class MulticastReceiver {
   /** The sender still announces the end, so it may not have heard that this receiver is complete. */
   #lingerOn(packet: StatusPacket, now: number): void {
     if (packet.isOver) return this.#finish('complete')
-    if (this.#lingers++ < MAX_LINGERS) this.#timers.linger = now + this.#limits.lingerMs
+    if (this.#lingers++ < MAX_LINGERS) this.#timers.set('linger', now + this.#limits.lingerMs)
     // In a large group the sender does not wait for this report. Redrawing its delay at each status would make it come far too soon.
     if (this.#reportMs <= PROMPT_REPORT_MS) this.#reportSoon(now)
   }

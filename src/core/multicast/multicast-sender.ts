@@ -24,6 +24,7 @@
  * packets, and the start and end. `block-sender.ts` handles blocks and datagrams.
  */
 import { assert } from '../lib/assert.ts'
+import { Timers } from '../lib/timers.ts'
 import { isWireError } from '../wire/wire-error.ts'
 import { BlockSender } from './block-sender.ts'
 import { isOfSession } from './data-packet.ts'
@@ -73,14 +74,13 @@ const DEAF_JOINS = 4
 /** The final status is sent this many times at once. A receiver that misses them all ends by its own timers. */
 const FAREWELLS = 2
 
-/** Deadlines by name, ms; Infinity for none. */
-interface SenderTimers {
+/** The names of the timers. */
+type SenderTimer =
   /** The end of the wait for the invited receivers. */
-  start: number
-  status: number
+  | 'start'
+  | 'status'
   /** The next check of the members. */
-  sweep: number
-}
+  | 'sweep'
 
 export class MulticastSender {
   readonly #options: SenderOptions
@@ -93,7 +93,7 @@ export class MulticastSender {
   readonly #stall: StallWatch
   readonly #repairs: RepairDesk
   readonly #gate: FeedbackGate
-  readonly #timers: SenderTimers
+  readonly #timers: Timers<SenderTimer> = new Timers()
   readonly #counters = {
     controlPackets: 0,
     controlBytes: 0,
@@ -135,11 +135,9 @@ export class MulticastSender {
     this.#repairs = new RepairDesk(limits, this.#blocks, this.#steering)
     this.#gate = new FeedbackGate(limits.maxPacketsPerReceiver, limits.maxUnknownPackets, 2 * limits.maxReceivers, now)
     this.#statusPauseMs = limits.minStatusMs
-    this.#timers = {
-      start: now + limits.startTimeoutMs,
-      status: now + limits.heartbeatMs,
-      sweep: now + SWEEP_MS,
-    }
+    this.#timers.set('start', now + limits.startTimeoutMs)
+    this.#timers.set('status', now + limits.heartbeatMs)
+    this.#timers.set('sweep', now + SWEEP_MS)
   }
 
   /** The largest payload of a block. */
@@ -178,19 +176,18 @@ export class MulticastSender {
     const { rate } = this.#options
     if (now >= rate.nextDeadline()) rate.handleTimeout(now)
     while (now >= this.#desk.dueAt) this.#sendWelcome(now)
-    if (now >= timers.start) this.#considerStart(now)
-    if (now >= timers.sweep) this.#sweep(now)
+    if (timers.isDue('start', now)) this.#considerStart(now)
+    if (timers.isDue('sweep', now)) this.#sweep(now)
     this.#expelSlow(now)
     if (this.#isOver()) return
     if (now >= this.#repairs.announceAt) this.#sendStatus(now)
-    if (now >= timers.status) this.#statusDue(now)
+    if (timers.isDue('status', now)) this.#statusDue(now)
   }
 
   nextDeadline(): number {
     if (this.#phase === 'over') return Infinity
-    const { start, status, sweep } = this.#timers
     const sendAt = this.#phase === 'joining' ? Infinity : this.#blocks.nextDeadline()
-    return Math.min(start, this.#desk.dueAt, status, this.#repairs.announceAt, sweep, sendAt, this.#options.rate.nextDeadline())
+    return Math.min(this.#timers.earliest(), this.#desk.dueAt, this.#repairs.announceAt, sendAt, this.#options.rate.nextDeadline())
   }
 
   drain(): SenderOutput[] {
@@ -280,7 +277,7 @@ export class MulticastSender {
     this.#outputs.push({ type: 'joined', name: packet.name, receiver: member.receiver, app: new Uint8Array(packet.app) })
     const { settleMs, startTimeoutMs } = this.#limits
     if (this.#phase === 'joining' && (this.#members.count === 2 || now - this.#createdAt > startTimeoutMs))
-      this.#timers.start = Math.min(this.#timers.start, now + settleMs)
+      this.#timers.setSooner('start', now + settleMs)
     this.#desk.welcome(member, now)
   }
 
@@ -322,10 +319,10 @@ export class MulticastSender {
   #considerStart(now: number): void {
     if (this.#phase !== 'joining') return
     const isComplete = this.#invited.size > 0 && this.#members.reachedCount >= this.#invited.size
-    if (!isComplete && now < this.#timers.start) return
+    if (!isComplete && now < this.#timers.get('start')) return
     const nobodyAt = this.#createdAt + NOBODY_TIMES * this.#limits.startTimeoutMs
-    this.#timers.start = this.#members.count === 0 && now < nobodyAt ? nobodyAt : Infinity
-    if (this.#timers.start < Infinity) return
+    this.#timers.set('start', this.#members.count === 0 && now < nobodyAt ? nobodyAt : Infinity)
+    if (this.#timers.get('start') < Infinity) return
     if (this.#members.count === 0) return this.#finish('nobody', now)
     this.#phase = 'sending'
     this.#steering.begin()
@@ -388,9 +385,9 @@ export class MulticastSender {
   #sendStatus(now: number, isPoll: boolean = false): void {
     if (this.#members.count <= this.#limits.exactGroup) this.#desk.remind(this.#members.active.values(), now)
     const blocks = this.#blocks
-    this.#timers.status = now + (this.#isStarting() ? this.#limits.startStatusMs : this.#limits.statusMs)
+    this.#timers.set('status', now + (this.#isStarting() ? this.#limits.startStatusMs : this.#limits.statusMs))
     if (blocks.isIdle && this.#phase !== 'joining') {
-      this.#timers.status = now + this.#statusPauseMs
+      this.#timers.set('status', now + this.#statusPauseMs)
       const { endMs, heartbeatMs } = this.#limits
       this.#statusPauseMs =
         this.#phase === 'ending' ? Math.min(endMs, 1.2 * this.#statusPauseMs) : Math.min(heartbeatMs, 2 * this.#statusPauseMs)
@@ -430,8 +427,8 @@ export class MulticastSender {
   }
 
   #sweep(now: number): void {
-    const lateMs = now - this.#timers.sweep
-    this.#timers.sweep = now + SWEEP_MS
+    const lateMs = now - this.#timers.get('sweep')
+    this.#timers.set('sweep', now + SWEEP_MS)
     const { reachMs, receiverSilentMs } = this.#limits
     const { reportMs, grttMs } = this.#steering
     const patienceMs = PATIENT_ROUND_TRIPS * grttMs

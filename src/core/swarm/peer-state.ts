@@ -13,7 +13,7 @@ import type { Ranges } from './ranges.ts'
 import type { Neighbour } from './neighbour.ts'
 import { Pace } from './pace.ts'
 import { DEFAULT_PEER_LIMITS, LIVE_PEER_LIMITS, type PeerLimits, type PeerOptions, type PeerOutput } from './peer-types.ts'
-import { Timers } from './timers.ts'
+import { Timers } from '../lib/timers.ts'
 
 export type TimerName = 'tick' | 'have' | 'fastHave' | 'announce' | 'pick' | 'peers'
 

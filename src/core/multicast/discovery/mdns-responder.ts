@@ -15,6 +15,7 @@
  * - All names are probed together, so losing one restarts the probes for the others.
  */
 import type { Random } from '../../lib/random.ts'
+import { Timers } from '../../lib/timers.ts'
 import { PerSecondLimit } from './per-second-limit.ts'
 import { contestProbe } from './probe-contest.ts'
 import { DNS_TYPES, dnsMessage, isSameName, nameKey, recordKey } from './dns-message.ts'
@@ -97,7 +98,7 @@ export class MdnsResponder {
   #probesSent = 0
   #announcementsSent = 0
   #hasAnnounced = false
-  readonly #timers: { probe: number; announce: number } = { probe: Infinity, announce: Infinity }
+  readonly #timers: Timers<'probe' | 'announce'> = new Timers()
   readonly #pending: Map<string, Pending> = new Map()
   readonly #lastSaid: Map<string, number> = new Map()
   readonly #partial: Map<string, PartialQuery> = new Map()
@@ -136,13 +137,14 @@ export class MdnsResponder {
         this.#phase = 'stopped'
         this.#pending.clear()
         this.#partial.clear()
-        this.#timers.probe = this.#timers.announce = Infinity
+        this.#timers.delete('probe')
+        this.#timers.delete('announce')
     }
   }
 
   handleTimeout(now: number): void {
-    if (now >= this.#timers.probe) this.#nextProbe(now)
-    if (now >= this.#timers.announce) this.#announce(now)
+    if (this.#timers.isDue('probe', now)) this.#nextProbe(now)
+    if (this.#timers.isDue('announce', now)) this.#announce(now)
     for (const [address, query] of this.#partial) {
       if (now < query.dueAt) continue
       this.#partial.delete(address)
@@ -152,7 +154,7 @@ export class MdnsResponder {
   }
 
   nextDeadline(): number {
-    let deadline = Math.min(this.#timers.probe, this.#timers.announce)
+    let deadline = this.#timers.earliest()
     for (const { dueAt } of this.#pending.values()) deadline = Math.min(deadline, dueAt)
     for (const { dueAt } of this.#partial.values()) deadline = Math.min(deadline, dueAt)
     return deadline
@@ -201,19 +203,19 @@ export class MdnsResponder {
   #probe(at: number): void {
     this.#phase = 'probing'
     this.#probesSent = 0
-    this.#timers.probe = at
-    this.#timers.announce = Infinity
+    this.#timers.set('probe', at)
+    this.#timers.delete('announce')
     this.#pending.clear()
   }
 
   #nextProbe(now: number): void {
     if (this.#probesSent >= PROBES || this.#records.names.length === 0) {
-      this.#timers.probe = Infinity
+      this.#timers.delete('probe')
       this.#phase = 'running'
       return this.#beginAnnouncing(now)
     }
     this.#probesSent++
-    this.#timers.probe = now + PROBE_INTERVAL_MS
+    this.#timers.set('probe', now + PROBE_INTERVAL_MS)
     const questions = this.#records.names.map((name) => ({ name, type: DNS_TYPES.ANY, wantsUnicast: false }))
     const authorities = this.#records.unique.map((record) => ({ ...record, isFlush: false }))
     this.#send(dnsMessage(false, { questions, authorities }))
@@ -248,7 +250,7 @@ export class MdnsResponder {
   #announce(now: number): void {
     this.#hasAnnounced = true
     this.#multicast(this.records, [], now)
-    this.#timers.announce = now + (ANNOUNCE_PAUSES_MS[this.#announcementsSent] ?? Infinity)
+    this.#timers.set('announce', now + (ANNOUNCE_PAUSES_MS[this.#announcementsSent] ?? Infinity))
     this.#announcementsSent++
   }
 

@@ -13,6 +13,7 @@
  * once for all of it. Waking costs an idle node more than the work does.
  */
 import type { Random } from '../../lib/random.ts'
+import { Timers } from '../../lib/timers.ts'
 import {
   BROADCAST_SIZE,
   DIRECT_SIZE,
@@ -114,7 +115,7 @@ export class LinkMachine {
   #muteCursor = 0
   /** The fast nodes' small beacons received since the last missed one. */
   #wholeBeats = 0
-  readonly #deadlines: Record<'round' | 'small' | 'early' | 'earlyBroadcast' | 'rejoin' | 'sweep', number>
+  readonly #timers: Timers<'round' | 'small' | 'early' | 'earlyBroadcast' | 'rejoin' | 'sweep'> = new Timers()
 
   constructor(link: ReachLink, context: LinkContext, now: number) {
     this.link = link
@@ -133,14 +134,8 @@ export class LinkMachine {
     this.#direct = new DirectReports(limits.directPerSec, random.fork('direct'), now)
     const first = now + random.float() * 200
     const isSending = link.isSending
-    this.#deadlines = {
-      round: isSending ? first : Infinity,
-      small: Infinity,
-      early: Infinity,
-      earlyBroadcast: Infinity,
-      rejoin: Infinity,
-      sweep: now + SWEEP_MS,
-    }
+    this.#timers.set('round', isSending ? first : Infinity)
+    this.#timers.set('sweep', now + SWEEP_MS)
   }
 
   get maxBytes(): number {
@@ -165,15 +160,14 @@ export class LinkMachine {
   }
 
   nextDeadline(): number {
-    const { round, small, early, earlyBroadcast, rejoin, sweep } = this.#deadlines
-    return Math.min(round, small, early, earlyBroadcast, rejoin, sweep, this.#direct.nextDeadline())
+    return Math.min(this.#timers.earliest(), this.#direct.nextDeadline())
   }
 
   /** Beats fast for a while, and asks the peers for reports. */
   wanted(now: number): void {
     this.#pace.wanted(now)
     this.#lastLookAt = -Infinity
-    if (this.link.isSending && now - this.#lastRoundAt > MIN_GAP_MS) this.#deadlines.round = now
+    if (this.link.isSending && now - this.#lastRoundAt > MIN_GAP_MS) this.#timers.set('round', now)
   }
 
   // ---- receiving ----
@@ -207,7 +201,8 @@ export class LinkMachine {
     if (datagramBytes < this.#sizes[0]!) return
     const wasTold = this.#direct.toldAgoMs(peer.node, now) < DIRECT_AGAIN_MS
     if ((beacon.wantsReports && !wasTold) || (isNew && this.#isBeater(peer) && path !== 'direct')) this.#tellDirectly(peer.node, now)
-    if (this.isFast && isNew) this.#deadlines.round = Math.max(now, Math.min(this.#deadlines.round, this.#lastRoundAt + times.fastMs))
+    if (this.isFast && isNew)
+      this.#timers.set('round', Math.max(now, Math.min(this.#timers.get('round'), this.#lastRoundAt + times.fastMs)))
   }
 
   #countBeat(isWhole: boolean): void {
@@ -218,16 +213,16 @@ export class LinkMachine {
 
   /** Whether this node's own small beacon is due. */
   isBeatDue(now: number): boolean {
-    return this.#deadlines.small <= now
+    return this.#timers.isDue('small', now)
   }
 
   /** A fast node has just sent its beacon. Do now all work that is nearer to this beat than to the next. */
   beat(now: number): void {
     const { beatMs } = this.#pace
     if (now - this.#lastSweepAt >= beatMs / 2) this.#sweep(now)
-    const isRoundNear = this.#deadlines.round - this.#roundSlackMs - now < beatMs / 2
+    const isRoundNear = this.#timers.get('round') - this.#roundSlackMs - now < beatMs / 2
     if (isRoundNear && now - this.#lastRoundAt >= beatMs / 2) this.#round(now)
-    if (this.#deadlines.small - now < beatMs / 2) this.#small(now)
+    if (this.#timers.get('small') - now < beatMs / 2) this.#small(now)
   }
 
   /** How long a round may wait for a beat after it is due. */
@@ -275,7 +270,7 @@ export class LinkMachine {
       if (this.state === 'rejoining' && now - this.#joinedAt < this.#context.times.rejoinMs) this.revivals++
     }
     this.#attempts = 0
-    this.#deadlines.rejoin = Infinity
+    this.#timers.delete('rejoin')
     this.#firstOtherwiseAt = Infinity
     this.#enter('open', closedMs, now)
     this.#early(now, true)
@@ -284,17 +279,17 @@ export class LinkMachine {
   // ---- time ----
 
   handleTimeout(now: number): void {
-    const due = this.#deadlines
-    if (due.sweep <= now) this.#sweep(now)
-    if (due.rejoin <= now) this.#rejoin(now)
-    if (due.round <= now) this.#round(now)
-    if (due.small <= now) this.#small(now)
-    if (due.early <= now) {
-      due.early = Infinity
+    const timers = this.#timers
+    if (timers.isDue('sweep', now)) this.#sweep(now)
+    if (timers.isDue('rejoin', now)) this.#rejoin(now)
+    if (timers.isDue('round', now)) this.#round(now)
+    if (timers.isDue('small', now)) this.#small(now)
+    if (timers.isDue('early', now)) {
+      timers.delete('early')
       if (now - this.#lastSmallAt >= MIN_GAP_MS) this.#small(now)
     }
-    if (due.earlyBroadcast <= now) {
-      due.earlyBroadcast = Infinity
+    if (timers.isDue('earlyBroadcast', now)) {
+      timers.delete('earlyBroadcast')
       this.#send(BROADCAST_SIZE, now)
     }
     if (this.#direct.nextDeadline() <= now) for (const node of this.#direct.takeDue(now)) this.#sendTo(node, now)
@@ -303,7 +298,7 @@ export class LinkMachine {
   /** Checks all peers: which are silent, which beat fast, and whether the path is dead. */
   #sweep(now: number): void {
     const { times } = this.#context
-    const lateMs = now - this.#deadlines.sweep
+    const lateMs = now - this.#timers.get('sweep')
     if (lateMs > HELD_UP_MS) this.#forgive(lateMs, now)
     if (now - this.#lastLookAt >= Math.min(MAX_LOOK_MS, LOOK_MS_PER_PEER * this.peers.size)) this.#lookAtPeers(now)
     const deadline = this.#pathDeadline()
@@ -312,22 +307,22 @@ export class LinkMachine {
         this.livedMs = this.#multicastAt - this.#joinedAt
         this.#enter('rejoining', now - this.#multicastAt, now)
         this.#early(now, true)
-        this.#deadlines.rejoin = now
+        this.#timers.set('rejoin', now)
       } else if (deadline === Infinity && now - this.#multicastAt > 2 * times.silenceMs) this.#enter('listening', 0, now)
     } else if (this.state === 'listening' && now - this.#firstOtherwiseAt > 2 * times.silenceMs) {
       // Peers are heard, but not by multicast.
       this.#enter('blocked', now - this.#startedAt, now)
-      this.#deadlines.rejoin = now
+      this.#timers.set('rejoin', now)
     } else if (this.isDeaf && this.peers.size === 0) {
       this.#attempts = 0
-      this.#deadlines.rejoin = Infinity
+      this.#timers.delete('rejoin')
       this.#firstOtherwiseAt = Infinity
       this.#enter('listening', 0, now)
     }
     this.#tellDeafEars(now)
     this.#lastSweepAt = now
     const soonest = now + (this.peers.size > MANY_PEERS ? LARGE_SWEEP_MS : SWEEP_MS)
-    this.#deadlines.sweep = Math.max(soonest, Math.min(deadline, now + this.#maxSweepMs))
+    this.#timers.set('sweep', Math.max(soonest, Math.min(deadline, now + this.#maxSweepMs)))
   }
 
   get #maxSweepMs(): number {
@@ -377,7 +372,7 @@ export class LinkMachine {
     if (this.#attempts > times.rejoinAttempts && this.state === 'rejoining') this.#enter('blocked', now - this.#multicastAt, now, false)
     this.#joinedAt = now
     emit({ type: 'rejoin', link: this.link.id })
-    this.#deadlines.rejoin = now + (this.state === 'blocked' ? times.blockedRejoinMs : times.rejoinMs)
+    this.#timers.set('rejoin', now + (this.state === 'blocked' ? times.blockedRejoinMs : times.rejoinMs))
   }
 
   #enter(state: PathState, silentMs: number, now: number, isNewTime = true): void {
@@ -395,11 +390,11 @@ export class LinkMachine {
     const pace = this.#pace
     pace.count(this.peers.values(), this.#heardAt, now)
     if (!this.link.isSending) return
-    if (!this.isFast) this.#deadlines.small = Infinity
-    else if (!wasFast || this.#deadlines.small === Infinity) this.#deadlines.small = now + pace.smallMs
-    else this.#deadlines.small = Math.min(this.#deadlines.small, now + pace.smallMs)
+    if (!this.isFast) this.#timers.delete('small')
+    else if (!wasFast || this.#timers.get('small') === Infinity) this.#timers.set('small', now + pace.smallMs)
+    else this.#timers.setSooner('small', now + pace.smallMs)
     const latest = this.#lastRoundAt + pace.roundMs * (1 + JITTER) + this.#roundSlackMs
-    this.#deadlines.round = Math.max(Math.min(this.#deadlines.round, latest), now)
+    this.#timers.set('round', Math.max(Math.min(this.#timers.get('round'), latest), now))
   }
 
   /** Something has changed. That ends a calm, so that all nodes soon learn the new state. */
@@ -420,13 +415,13 @@ export class LinkMachine {
     if (this.link.hasBroadcast) this.#send(BROADCAST_SIZE, now)
     this.#small(now)
     this.#lastRoundAt = now
-    this.#deadlines.round = now + this.#pace.roundMs * (1 + JITTER * (2 * this.#context.random.float() - 1)) + this.#roundSlackMs
+    this.#timers.set('round', now + this.#pace.roundMs * (1 + JITTER * (2 * this.#context.random.float() - 1)) + this.#roundSlackMs)
   }
 
   #small(now: number): void {
     this.#send(0, now)
     this.#lastSmallAt = now
-    this.#deadlines.small = this.isFast ? now + this.#pace.smallMs : Infinity
+    this.#timers.set('small', this.isFast ? now + this.#pace.smallMs : Infinity)
     if (this.#changes.size > 0 && this.#pace.population <= MAX_EAGER_NODES) this.#early(now, false)
   }
 
@@ -499,8 +494,8 @@ export class LinkMachine {
     if (!this.link.isSending) return
     const spread = isOfPath ? Math.min(500, 2 * this.#pace.population) : 10 * this.#pace.population
     const at = Math.max(now + this.#context.random.float() * spread, this.#lastSmallAt + MIN_GAP_MS)
-    this.#deadlines.early = Math.min(this.#deadlines.early, at)
-    if (isOfPath) this.#deadlines.earlyBroadcast = Math.min(this.#deadlines.earlyBroadcast, at)
+    this.#timers.setSooner('early', at)
+    if (isOfPath) this.#timers.setSooner('earlyBroadcast', at)
   }
 
   // ---- to single nodes ----

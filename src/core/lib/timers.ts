@@ -13,7 +13,7 @@ export class Timers<Name extends string> {
 
   /** Sets a timer unless it would go off before anyway. */
   setSooner(name: Name, deadline: number): void {
-    if (deadline < (this.#deadlines.get(name) ?? Infinity)) this.set(name, deadline)
+    if (deadline < this.get(name)) this.set(name, deadline)
   }
 
   /** Cancels a timer. Returns whether it was set. */
@@ -23,6 +23,15 @@ export class Timers<Name extends string> {
     this.#deadlines.delete(name)
     if (last === this.#earliest) this.#findEarliest()
     return true
+  }
+
+  /** A timer's deadline; Infinity if it is not set. */
+  get(name: Name): number {
+    return this.#deadlines.get(name) ?? Infinity
+  }
+
+  isDue(name: Name, now: number): boolean {
+    return this.get(name) <= now
   }
 
   has(name: Name): boolean {

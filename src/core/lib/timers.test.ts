@@ -42,7 +42,11 @@ test('the earliest is the least of all deadlines, whatever is set, moved and del
           model.set(name, at)
         }
         assert.equal(timers.earliest(), Math.min(...model.values()))
-        for (const one of names) assert.equal(timers.has(one), model.has(one))
+        for (const one of names) {
+          assert.equal(timers.has(one), model.has(one))
+          assert.equal(timers.get(one), model.get(one) ?? Infinity)
+          assert.equal(timers.isDue(one, 25), (model.get(one) ?? Infinity) <= 25)
+        }
       }
     }),
   )
