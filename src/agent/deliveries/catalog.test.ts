@@ -77,7 +77,7 @@ test('what was recorded is there after a restart', async (t) => {
 
   const second = await Catalog.open(path)
   assert.equal(JSON.stringify([[...second.orders], [...second.inbounds], [...second.gets]]), seen)
-  assert.equal(second.contentOfUrl('http://a/'), ID)
+  assert.equal(second.nameOf('http://a/')?.contentId, ID)
   assert.equal(second.contentOfDigest('sha256:00'), ID)
   const found = second.orders.get('d1')
   assert.equal(found?.members['__proto__']?.status, 'done')
@@ -97,7 +97,7 @@ test('what has ended is dropped beyond the limit, what runs never; names go in t
   assert.deepEqual([...catalog.orders.keys()], ['runs', 'd7', 'd8', 'd9'])
   for (const name of ['a', 'b', 'a', 'c']) await catalog.record({ t: 'name', url: name, contentId: ID })
   assert.deepEqual(
-    ['a', 'b', 'c'].map((name) => catalog.contentOfUrl(name)),
+    ['a', 'b', 'c'].map((name) => catalog.nameOf(name)?.contentId),
     [ID, undefined, ID],
   )
   await catalog.close()
@@ -112,12 +112,12 @@ test('a long log is rewritten at start, with the same state', async (t) => {
   await first.close()
   const before = (await stat(path)).size
   const second = await Catalog.open(path)
-  assert.equal(second.contentOfUrl('http://a/'), ID)
+  assert.equal(second.nameOf('http://a/')?.contentId, ID)
   await second.record({ t: 'unname', url: 'http://a/' })
   await second.close()
   assert.ok((await stat(path)).size < before / 100)
   const third = await Catalog.open(path)
-  assert.equal(third.contentOfUrl('http://a/'), undefined)
+  assert.equal(third.nameOf('http://a/')?.contentId, undefined)
   await third.close()
 })
 

@@ -243,11 +243,6 @@ export class Catalog implements KnownContents {
     return this.#state.names.get(url)
   }
 
-  /** The content id that a URL stood for when it was last fetched. */
-  contentOfUrl(url: string): string | undefined {
-    return this.#state.names.get(url)?.contentId
-  }
-
   contentOfDigest(digest: string): string | undefined {
     return this.#state.digests.get(digest)
   }
