@@ -13,7 +13,8 @@ import type { ReachedNode } from './data-plane.ts'
 import type { ManifestView } from './manifest-view.ts'
 import { ContentBlocks } from './multicast-blocks.ts'
 import { MulticastIntake, type IntakeFigures } from './multicast-intake.ts'
-import { MulticastOrigin, type Candidate, type OriginFigures } from './multicast-origin.ts'
+import { MulticastOrigin, type Candidate } from './multicast-origin.ts'
+import type { OriginFigures } from './multicast-sending.ts'
 import type { MulticastSettings } from './worker-protocol.ts'
 
 /** What multicast has done on this node, contents taken together. */

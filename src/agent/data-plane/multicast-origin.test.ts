@@ -6,9 +6,10 @@ import type { SenderStatus } from '../../core/multicast/session-machine-types.ts
 import { isWireError } from '../../core/wire/wire-error.ts'
 import type { ReachedNode } from './data-plane.ts'
 import { ManualClock } from '../manual-clock.ts'
+import type { OriginFigures } from './multicast-sending.ts'
 import { FakeSessions, type FakeSender } from './testing/fake-sessions.ts'
 import type { NextBlock } from './multicast-blocks.ts'
-import { MulticastOrigin, type Candidate, type OriginFigures } from './multicast-origin.ts'
+import { MulticastOrigin, type Candidate } from './multicast-origin.ts'
 
 const MIB = 1024 * 1024
 
