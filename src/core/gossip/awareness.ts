@@ -1,8 +1,8 @@
 /**
  * Local health awareness: a member's doubt about itself. Lifeguard §IV-A (arXiv 1707.00788).
  *
- * A member that gets no answer from many is more likely slow itself than all of them dead. Each sign of that raises the score, each
- * probe that went well lowers it, and the higher it is, the longer its own probes wait before they accuse.
+ * If many members do not answer, it is more likely that this member is slow than that they are all dead. Each sign of that raises the
+ * score, and each successful probe lowers it. The higher the score, the longer this member's probes wait before they accuse.
  */
 import { assert } from '../lib/assert.ts'
 
@@ -25,7 +25,7 @@ export class Awareness {
     this.#score = Math.min(Math.max(this.#score + delta, 0), this.#most)
   }
 
-  /** A time, longer by the doubt. */
+  /** Scales a time up by the score. */
   scale(ms: number): number {
     return ms * (this.#score + 1)
   }

@@ -1,12 +1,13 @@
 /**
- * What is to be spread to all: each message is sent a limited number of times, on the packets that go out anyway and with gossip.
+ * The queue of messages that gossip spreads to all members. Each message is sent a limited number of times, piggybacked on other packets or
+ * in a gossip packet.
  *
- * What was sent least goes first, of those the larger (the smaller fit into what is left), of those the newer. A message about
- * something (a member, say) takes the place of an older one about the same. When the queue is full, what was sent most often gives
- * way, as others have most likely passed it on.
+ * The least often sent message goes first. Among equals the larger goes first, since smaller ones fit into the remaining room; then the
+ * newer. A message replaces an older one about the same subject, such as a member. When the queue is full, the most often sent message is
+ * dropped, since others have most likely passed it on.
  */
 
-/** As many messages as one packet can count, less those that it carries anyway. */
+/** The most messages that one packet can count, less those that it carries anyway. */
 const MAX_TAKEN = 250
 
 interface Queued<Message> {
@@ -23,7 +24,7 @@ export class BroadcastQueue<Message> {
   /** In the order of sending. */
   #items: Queued<Message>[] = []
   readonly #byAbout: Map<string, Queued<Message>> = new Map()
-  /** No message that was ever queued is smaller: a packet with less room than that is full. */
+  /** The size of the smallest message ever queued. A packet with less room than that is full. */
   #leastBytes = Infinity
   #nextId = 0
   #droppedCount = 0
@@ -38,7 +39,7 @@ export class BroadcastQueue<Message> {
     return this.#items.length
   }
 
-  /** Messages that gave way because the queue was full. */
+  /** The number of messages dropped because the queue was full. */
   get droppedCount(): number {
     return this.#droppedCount
   }
@@ -47,7 +48,7 @@ export class BroadcastQueue<Message> {
     return this.#byAbout.has(about)
   }
 
-  /** Queues a message; `about` undefined for one that replaces none. */
+  /** Queues a message. If `about` is undefined, it replaces no other message. */
   add(about: string | undefined, message: Message): void {
     if (about !== undefined) this.delete(about)
     const item: Queued<Message> = { about, message, bytes: this.#sizeOf(message), id: this.#nextId++, sentCount: 0 }
@@ -64,7 +65,7 @@ export class BroadcastQueue<Message> {
     this.#items.splice(this.#items.indexOf(item), 1)
   }
 
-  /** Takes messages of at most `freeBytes` in sum; each is gone after it was taken `sendLimit` times. */
+  /** Takes messages of at most `freeBytes` in total. A message leaves the queue once it was taken `sendLimit` times. */
   take(freeBytes: number, sendLimit: number): Message[] {
     if (this.#items.length === 0) return []
     const taken: Queued<Message>[] = []

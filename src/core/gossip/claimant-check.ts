@@ -1,9 +1,11 @@
 /**
- * Whether somebody still answers by this member's own name at another endpoint: what the others know by the name may be an earlier run of
- * this very member, killed a moment ago, whom nobody has missed yet. docs/specs/04-gossip.md §7.4. Neither memberlist nor Serf looks.
+ * Checks whether another process still answers to this member's name at another endpoint. The others may only remember an earlier run of
+ * this same member, which was killed a moment ago and is not missed yet. Neither memberlist nor Serf checks this. docs/specs/04-gossip.md
+ * §7.4.
  *
- * Each endpoint gets a ping by packet and one on a stream at once, for the name: another member that has taken over the endpoint does
- * not answer to it. One answer is enough. A refused stream settles its endpoint; silence does at the end of a probe's time.
+ * Each endpoint is pinged by packet and on a stream at once. The pings carry the name, so a different member that has taken over the
+ * endpoint does not answer. One answer is enough. A refused stream rules its endpoint out at once, and silence does so after a probe's
+ * time.
  */
 import { endpointKey, sameEndpoint } from './endpoint.ts'
 import type { Ack, Endpoint, Ping, StreamMessage } from './messages.ts'
@@ -34,7 +36,7 @@ export class ClaimantCheck {
     if (now >= this.#endsAt) this.#end(undefined)
   }
 
-  /** Begins to look; a check that is under way is over without a result. */
+  /** Starts a check. A check that is under way ends without a result. */
   start(endpoints: readonly Endpoint[], now: number): void {
     this.#close()
     const { profile, awareness, source, self } = this.#state
@@ -49,20 +51,20 @@ export class ClaimantCheck {
     })
   }
 
-  /** Whether a ping is one of this check's, which went to what turns out to be another address of this very member. */
+  /** Whether a ping is one of this check's own. It comes back if the endpoint turns out to be another address of this member. */
   isOwn({ sequence, sourceAddress: address, sourcePort: port }: Ping): boolean {
     if (address === undefined || port === undefined || !this.#claimants.some((one) => one.sequence === sequence)) return false
     return sameEndpoint({ address, port }, this.#state.self.endpoint)
   }
 
-  /** Whether the ack is one for this check. */
+  /** Returns whether the ack belongs to this check. */
   handleAck({ sequence }: Ack): boolean {
     const claimant = this.#claimants.find((one) => one.sequence === sequence)
     if (claimant !== undefined) this.#end(claimant.endpoint)
     return claimant !== undefined
   }
 
-  /** Whether the stream is one of this check's. */
+  /** Returns whether the stream belongs to this check. */
   streamAnswered(stream: number, message: StreamMessage): boolean {
     const claimant = this.#streamEnded(stream)
     if (claimant !== undefined && message.type === 'ack' && message.sequence === claimant.sequence) this.#end(claimant.endpoint)

@@ -1,4 +1,4 @@
-/** The layer of compressed messages (docs/specs/04-gossip.md §4.3): type 9, then {Algo, Buf}; the one algorithm there is, 0, is LZW. */
+/** The compression layer (docs/specs/04-gossip.md §4.3): type 9, then {Algo, Buf}. The only algorithm, 0, is LZW. */
 import { wireError, type WireError } from '../wire/wire-error.ts'
 import { lzwDecode, lzwEncode } from './lzw.ts'
 import { MESSAGE_TYPES } from './message-types.ts'
@@ -8,7 +8,7 @@ import { type MsgpackReader, MsgpackWriter } from './msgpack.ts'
 const LZW = 0
 const COMPRESSED = struct({ Algo: U8, Buf: view(0xffffffff) })
 
-/** `bytes` as a compressed message; it may well be longer. */
+/** Wraps `bytes` in a compressed message. The result may be longer than the input. */
 export function compress(bytes: Uint8Array): Uint8Array {
   const writer = new MsgpackWriter()
   writer.bytes(Uint8Array.of(MESSAGE_TYPES.compressed))
@@ -16,7 +16,7 @@ export function compress(bytes: Uint8Array): Uint8Array {
   return writer.finish()
 }
 
-/** What was compressed, from after the type byte, if it is at most `maxBytes`; where the bytes end too early, the reader says so. */
+/** Decompresses a message to at most `maxBytes`. The reader stands after the type byte, and tells afterwards if the input was cut off. */
 export function decompress(reader: MsgpackReader, maxBytes: number): Uint8Array | WireError {
   const { Algo, Buf } = COMPRESSED.read(reader)
   if (reader.failed) return wireError('ignore', 'a compressed message whose fields are wrong or cut off')

@@ -1,4 +1,4 @@
-/** CRC-32 as of IEEE 802.3 (zlib, Ethernet): the polynomial edb88320 of reversed bits, begun and ended inverted. */
+/** CRC-32 as in IEEE 802.3 (zlib, Ethernet): the reflected polynomial edb88320, with inverted start value and result. */
 
 const TABLE: Uint32Array = Uint32Array.from({ length: 256 }, (_, byte) => {
   let value = byte

@@ -1,8 +1,8 @@
-/** Where members are, compared. */
+/** Compares and validates the endpoints of members. */
 import { equalBytes, toHex } from '../lib/bytes.ts'
 import type { Endpoint, PingSource } from './messages.ts'
 
-/** Text that two endpoints have in common when they are one: an IPv4 address counts the same in four bytes and mapped into sixteen. */
+/** A text that is equal for equal endpoints. An IPv4 address gives the same text in four bytes and mapped into sixteen. */
 export function endpointKey({ address, port }: Endpoint): string {
   return `${toHex(isMapped(address) ? address.subarray(12) : address)}:${port}`
 }
@@ -15,7 +15,7 @@ export function isEndpoint({ address, port }: Endpoint): boolean {
   return (address.length === 4 || address.length === 16) && Number.isInteger(port) && port > 0 && port < 65536
 }
 
-/** Where the answer to a request goes: to whom it names, or whence it came. */
+/** The endpoint for the answer to a request: the source that it names, or else the one that it came from. */
 export function replyEndpoint(request: PingSource, from: Endpoint): Endpoint {
   if (request.sourceAddress === undefined || request.sourcePort === undefined) return from
   const named = { address: request.sourceAddress, port: request.sourcePort }

@@ -1,13 +1,20 @@
 /**
- * One gossiping node, put together: membership, events and queries as Serf has them (`serf/`), the state that each node keeps for all
- * (`state/`), and the trees that carry events between Polycast nodes (`broadcast/`).
+ * One whole gossiping node. It is made of three machines, which this file connects. It has no protocol rules of its own.
  *
- * State and trees speak to the same layer of other Polycast nodes in user messages that begin with 0x50, of which agents of Serf get none:
+ * - Serf's layer (`serf/`) runs membership (SWIM) and adds tags, events, queries and keys. It is compatible with HashiCorp's Serf, so Serf
+ *   agents and Polycast nodes can form one cluster.
+ * - The state machine (`state/`) lets each node publish keys that all others can read.
+ * - The broadcast machine (`broadcast/`) carries events between Polycast nodes along a tree, faster and more cheaply than gossip.
+ *
+ * Serf's layer is the base. It tells the other two which Polycast nodes are up, and carries their messages as extensions. An extension is a
+ * user message that begins with 0x50, and Serf agents never get one:
  *
  *   extension = 50, u8 part, bytes         part: 1 state (docs/specs/05-state.md), 2 trees (docs/specs/06-broadcast.md)
  *
- * What the trees send by multicast is for them alone, and goes as it is. An event or query of this node goes into the tree as it is encoded for Serf, and what a tree brings is handed to Serf's rules, which
- * also see what came by gossip: one place decides what is new. Not here: any rule of the three.
+ * Only the trees use multicast, so their datagrams go out without this wrapping.
+ *
+ * An event or query of this node enters the tree in Serf's encoding. A payload that the tree delivers goes to Serf's rules, just like one
+ * that came by gossip. So a single place decides whether an event is new.
  */
 import { concatBytes, copyBytes } from '../lib/bytes.ts'
 import { BroadcastMachine } from './broadcast/broadcast-machine.ts'
@@ -22,8 +29,8 @@ const EXTENSION = 0x50
 const PART_STATE = 1
 const PART_BROADCAST = 2
 /**
- * A node that joins while an event is sent may be told of it neither by the member that it joins by nor by the tree, and would have it from
- * the next exchange of everything, up to minutes later. So it asks the tree for the last seconds; what is too old for it Serf's rules leave out.
+ * A node that joins while an event is under way may get it neither from its seed nor from the tree. The next push/pull would bring it, but
+ * up to minutes later. So a newcomer asks the tree for the events of the last seconds. Serf's rules drop those that are too old for it.
  */
 const NEWCOMER_MS = 5000
 
@@ -38,13 +45,13 @@ export type GossipInput =
       readonly canCoalesce: boolean
       readonly wantsReport: boolean
     }
-  /** Send bytes to all other Polycast nodes by the trees alone. They are no event, and versions that don't know notices only pass them on. */
+  /** Send bytes to all other Polycast nodes, by the trees only. A notice is not an event. Versions without notices just pass it on. */
   | { readonly type: 'notice'; readonly bytes: Uint8Array }
-  /** What another node put out as `multicast` came in; nothing of the bytes is kept. */
+  /** Another node's `multicast` output has arrived. The machine keeps no reference to the bytes. */
   | { readonly type: 'multicast'; readonly bytes: Uint8Array }
-  /** Which members multicast reaches from here now, in datagrams of how many bytes at the most, and whether without loss; nobody changes `names`. */
+  /** The members that multicast reaches from here, the largest datagram, and whether it is lossless. `names` must not be changed. */
   | { readonly type: 'reached'; readonly names: ReadonlySet<string>; readonly maxBytes: number; readonly isLossless?: boolean }
-  /** Set a key of this node's state; `check` says beforehand whether it may be. */
+  /** Set a key of this node's state. `state.check` tells beforehand whether that is allowed. */
   | { readonly type: 'set-state'; readonly key: string; readonly value: Uint8Array; readonly ttlMs: number | undefined }
   | { readonly type: 'remove-state'; readonly key: string }
 
@@ -54,7 +61,7 @@ export type GossipOutput =
   | { readonly type: 'multicast'; readonly bytes: Uint8Array }
   /** A notice of another node. */
   | { readonly type: 'notice'; readonly bytes: Uint8Array }
-  /** Which Polycast nodes have an event. */
+  /** The report on which Polycast nodes have an event. */
   | {
       readonly type: 'report'
       readonly event: number
@@ -62,13 +69,13 @@ export type GossipOutput =
       readonly of: number
       readonly missing: readonly string[]
     }
-  /** A key of a node's state is another; undefined: it is gone. */
+  /** A key of a node's state has changed. An undefined value means that it was removed. */
   | Extract<StateOutput, { type: 'changed' }>
-  /** A member sent what no honest one sends. */
+  /** A member sent a message that no honest member sends. */
   | { readonly type: 'refused'; readonly from: string; readonly reason: string }
 
 export interface GossipOptions extends Omit<SerfOptions, 'isPolycast'> {
-  /** Grows with each start of the node: ms since 1970 at the start, where the clock is right. */
+  /** Grows with each start of the node. If the clock is right, it is the time of the start in ms since 1970. */
   readonly generation: number
   /** Milliseconds since 1970 at the start. */
   readonly wallClockMs: number | undefined
@@ -79,7 +86,7 @@ export class GossipMachine {
   readonly #state: StateMachine
   readonly #broadcast: BroadcastMachine
   readonly #node: string
-  /** Polycast nodes that are there. */
+  /** The other Polycast nodes that are up. */
   readonly #peers: Set<string> = new Set()
   #outputs: GossipOutput[] = []
   /** The event that is being sent. */
@@ -161,7 +168,7 @@ export class GossipMachine {
 
   // ---- between the parts ----
 
-  /** What one part puts out may be for another one, until none has anything left. */
+  /** Passes the outputs of each part on, to another part or to the caller, until no part has any left. */
   #route(now: number): void {
     for (;;) {
       const serf = this.#serf.drain()

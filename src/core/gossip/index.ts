@@ -1,8 +1,13 @@
 /**
- * `polycast/gossip`: membership by SWIM with Lifeguard (`SwimMachine`), events, queries and keys above it (`SerfMachine`; docs/specs/04-gossip.md),
- * the state of nodes (`StateMachine`, docs/specs/05-state.md), trees for events (`BroadcastMachine`, docs/specs/06-broadcast.md), all of them
- * together (`GossipMachine`), and the wire format of HashiCorp's memberlist and Serf, as messages and bytes. Time, the cipher and random
- * nonces are handed in; nothing here does input or output.
+ * `polycast/gossip` exports the gossip machines, and the wire format of HashiCorp's memberlist and Serf as messages and bytes.
+ *
+ * - `SwimMachine`: membership by SWIM with Lifeguard (docs/specs/04-gossip.md).
+ * - `SerfMachine`: events, queries and keys on top of that (same page).
+ * - `StateMachine`: the state of nodes (docs/specs/05-state.md).
+ * - `BroadcastMachine`: trees for events (docs/specs/06-broadcast.md).
+ * - `GossipMachine`: all of them together.
+ *
+ * The caller supplies the time, the cipher and random nonces. Nothing here does input or output.
  */
 export { Random } from '../lib/random.ts'
 export { isWireError, type Disposition, type WireError } from '../wire/wire-error.ts'

@@ -1,18 +1,18 @@
 /**
- * The keys that a cluster shares, and what is encrypted with them (docs/specs/04-gossip.md §5). The cipher itself, AES-GCM, and the random
- * nonces are handed in.
+ * The keys that a cluster shares, and the format of encrypted messages (docs/specs/04-gossip.md §5). The caller supplies the cipher,
+ * AES-GCM, and the random nonces.
  *
  *   sealed = u8 version, 12 bytes nonce, ciphertext, 16 bytes tag
  *
- * Version 1 encrypts the message as it is; version 0, for members that speak protocol 1 alone, fills it up to whole blocks of 16 bytes as of
- * PKCS #7. The first key of the ring encrypts, each of them decrypts, so that keys can be exchanged while members talk.
+ * Version 1 encrypts the message as it is. Version 0, for members that speak only protocol 1, first pads it to blocks of 16 bytes (PKCS
+ * #7). The first key of the ring encrypts and every key decrypts, so keys can be rotated while the cluster runs.
  */
 import { assert } from '../lib/assert.ts'
 import { concatBytes, copyBytes } from '../lib/bytes.ts'
 
 export const NONCE_BYTES = 12
 export const TAG_BYTES = 16
-/** Keys of one ring: what is undecipherable costs as many attempts. */
+/** The most keys in a ring. An undecipherable message costs one attempt per key. */
 export const MAX_KEYS = 16
 const BLOCK_BYTES = 16
 const KEY_BYTES: readonly number[] = [16, 24, 32]
@@ -22,9 +22,9 @@ export type EncryptionVersion = 0 | 1
 
 /** AES in Galois/counter mode (NIST SP 800-38D) with the key's size, 12 bytes of nonce and 16 of tag. Neither function throws. */
 export interface Cipher {
-  /** The ciphertext with the tag behind it. */
+  /** Returns the ciphertext followed by the tag. */
   seal(key: Uint8Array, nonce: Uint8Array, plaintext: Uint8Array, associated: Uint8Array): Uint8Array
-  /** The plaintext; undefined where the tag does not fit. */
+  /** Returns the plaintext, or undefined if the tag does not match. */
   open(key: Uint8Array, nonce: Uint8Array, sealed: Uint8Array, associated: Uint8Array): Uint8Array | undefined
 }
 
@@ -35,13 +35,13 @@ export interface Encryption {
   /** 12 random bytes that were never used before with any key of the ring. */
   readonly nonce: () => Uint8Array
   readonly version: EncryptionVersion
-  /** Whether what is sent is encrypted; false while a cluster is being given keys. */
+  /** Whether outgoing messages are encrypted. False while a running cluster is being switched to encryption. */
   readonly isSending: boolean
-  /** Whether what comes in plain is refused; false while a cluster is being given keys. */
+  /** Whether plain incoming messages are refused. False while a running cluster is being switched to encryption. */
   readonly isRequired: boolean
 }
 
-/** Whether a key has a length that AES has. */
+/** Whether a key has a valid length for AES. */
 export function isKey(key: Uint8Array): boolean {
   return KEY_BYTES.includes(key.length)
 }
@@ -50,7 +50,7 @@ export function isKey(key: Uint8Array): boolean {
 export class Keyring {
   #keys: readonly Uint8Array[]
 
-  /** Throws unless all of them are keys, the primary one first, `MAX_KEYS` at most. */
+  /** The primary key comes first. Throws unless there are 1 to `MAX_KEYS` valid keys. */
   constructor(keys: readonly Uint8Array[]) {
     assert(keys.length > 0 && keys.length <= MAX_KEYS && keys.every(isKey), `1 to ${MAX_KEYS} keys of 16, 24 or 32 bytes`)
     this.#keys = keys.filter((key, index) => keys.findIndex((other) => isSameKey(other, key)) === index).map(copyBytes)
@@ -64,7 +64,7 @@ export class Keyring {
     return this.#keys[0] as Uint8Array
   }
 
-  /** Adds a key for decrypting, if it is new; false for what is no key, and when the ring is full. */
+  /** Adds a key for decrypting, if it is new. Returns false if the key is invalid or the ring is full. */
   add(key: Uint8Array): boolean {
     if (!isKey(key)) return false
     if (this.#has(key)) return true
@@ -73,21 +73,21 @@ export class Keyring {
     return true
   }
 
-  /** Makes a key of the ring the primary one; false when it is not in it. */
+  /** Makes a key the primary one. Returns false if it is not in the ring. */
   use(key: Uint8Array): boolean {
     if (!this.#has(key)) return false
     this.#keys = [copyBytes(key), ...this.#keys.filter((other) => !isSameKey(other, key))]
     return true
   }
 
-  /** Takes a key out, if it is in the ring; false for the primary one, which stays. */
+  /** Removes a key, if it is in the ring. Returns false for the primary key, which stays. */
   remove(key: Uint8Array): boolean {
     if (isSameKey(key, this.primary)) return false
     this.#keys = this.#keys.filter((other) => !isSameKey(other, key))
     return true
   }
 
-  /** Takes other keys in the place of its own; throws as the constructor does. */
+  /** Replaces all keys; throws as the constructor does. */
   replace(keys: readonly Uint8Array[]): void {
     this.#keys = new Keyring(keys).keys
   }
@@ -97,12 +97,12 @@ export class Keyring {
   }
 }
 
-/** Bytes that encrypting adds at the most. */
+/** The most bytes that encryption adds. */
 export function encryptionOverhead(version: EncryptionVersion): number {
   return 1 + NONCE_BYTES + TAG_BYTES + (version === 0 ? BLOCK_BYTES : 0)
 }
 
-/** The length of what `plainBytes` are encrypted to. */
+/** The encrypted length of `plainBytes` bytes. */
 export function sealedBytes(plainBytes: number, version: EncryptionVersion): number {
   const padding = version === 0 ? BLOCK_BYTES - (plainBytes % BLOCK_BYTES) : 0
   return plainBytes + padding + encryptionOverhead(1)
@@ -116,7 +116,7 @@ export function encrypt(plaintext: Uint8Array, associated: Uint8Array, { keyring
   return concatBytes([Uint8Array.of(version), number, cipher.seal(keyring.primary, number, padded, associated)])
 }
 
-/** What was encrypted with any key of the ring; undefined for everything else. */
+/** Decrypts with any key of the ring; undefined if none fits or the bytes are malformed. */
 export function decrypt(sealed: Uint8Array, associated: Uint8Array, { keyring, cipher }: Encryption): Uint8Array | undefined {
   const version = sealed[0]
   if ((version !== 0 && version !== 1) || sealed.length < encryptionOverhead(version)) return undefined
@@ -134,7 +134,7 @@ function pad(bytes: Uint8Array): Uint8Array {
   return concatBytes([bytes, new Uint8Array(count).fill(count)])
 }
 
-/** Undefined where the padding is none. It was authenticated before, so how long this takes tells nobody anything. */
+/** Returns undefined for invalid padding. The bytes are already authenticated, so the timing leaks nothing. */
 function unpad(bytes: Uint8Array): Uint8Array | undefined {
   const count = bytes.at(-1) ?? 0
   const end = bytes.length - count
@@ -142,7 +142,7 @@ function unpad(bytes: Uint8Array): Uint8Array | undefined {
   return bytes.subarray(end).every((byte) => byte === count) ? bytes.subarray(0, end) : undefined
 }
 
-/** Compares in a time that tells nothing of where they differ. */
+/** Compares in constant time. */
 function isSameKey(a: Uint8Array, b: Uint8Array): boolean {
   let difference = a.length ^ b.length
   for (let i = 0; i < a.length; i++) difference |= (a[i] as number) ^ (b[i] ?? 0)

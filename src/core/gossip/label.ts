@@ -1,6 +1,6 @@
 /**
- * The outermost layer of a packet or stream: a label, which keeps clusters apart that can reach each other (docs/specs/04-gossip.md §4.5).
- * It is no secret; where there is encryption, it is authenticated too.
+ * The outermost layer of a packet or stream: a label, which separates clusters that can reach each other (docs/specs/04-gossip.md §4.5).
+ * The label is not secret. With encryption it is also authenticated.
  *
  *   labelled = f4, u8 length (1 to 255), label, packet or stream
  */
@@ -13,13 +13,15 @@ export const MAX_LABEL_BYTES = 255
 /** Bytes before a label. */
 export const LABEL_HEADER_BYTES = 2
 
-/** `bytes` under a label; as they are under an empty one. */
+/** Puts a label before `bytes`. An empty label leaves them as they are. */
 export function addLabel(bytes: Uint8Array, label: Uint8Array): Uint8Array {
   assert(label.length <= MAX_LABEL_BYTES, `a label of at most ${MAX_LABEL_BYTES} bytes`)
   return label.length === 0 ? bytes : concatBytes([Uint8Array.of(MESSAGE_TYPES.label, label.length), label, bytes])
 }
 
-/** What is under this label; undefined while `bytes`, which may go on, do not hold it whole. An empty label is no layer at all. */
+/**
+ * Checks the label and returns the bytes after it; undefined if more bytes are needed. An empty label means that there is no such layer.
+ */
 export function removeLabel(bytes: Uint8Array, label: Uint8Array): Uint8Array | WireError | undefined {
   if (bytes.length === 0) return undefined
   const length = bytes[0] === MESSAGE_TYPES.label ? bytes[1] : 0

@@ -1,10 +1,12 @@
 /**
- * LZW as memberlist compresses with it: Go's compress/lzw, least significant bit first, literals of 8 bits (docs/specs/04-gossip.md §4.3).
- * GIF's format but for the blocks around it (GIF89a, appendix F).
+ * LZW as memberlist uses it: Go's compress/lzw, least significant bit first, with literals of 8 bits (docs/specs/04-gossip.md §4.3). This
+ * is GIF's format without its blocks (GIF89a, appendix F).
  *
- * Codes 0 to 255 are bytes, 256 clears the table, 257 ends. The table starts empty; after each code but the first, the next number from
- * 258 on stands for what the code before it stood for and the first byte of this one. Codes have 9 bits, one more as soon as the next
- * number needs it, 12 at most. The encoder begins with a clear, and sends one when the next number is 4095; a decoder goes on without adding.
+ * Codes 0 to 255 are bytes, 256 clears the table, and 257 ends the data. The table starts empty. Each code but the first defines the next
+ * number from 258 on: it stands for the previous code's string plus the first byte of this code's string.
+ *
+ * Codes start with 9 bits and grow by one bit as soon as the next number needs it, up to 12. The encoder begins with a clear, and sends
+ * another when the next number is 4095. A decoder whose table is full goes on without adding entries.
  */
 import { wireError, type WireError } from '../wire/wire-error.ts'
 
@@ -18,14 +20,14 @@ const SLOTS = 16384
 const NONE = -1
 
 /**
- * The decoder's table by numbers: the number before, the last byte, how many bytes it stands for. Kept, for 28 KiB anew for each packet
- * would be dear.
+ * The decoder's table, by code: the prefix code, the last byte, and the length of the string. It is reused, since allocating 28 KiB for
+ * each packet would be expensive.
  */
 const prefixes: Uint16Array = new Uint16Array(MAX_CODE + 1)
 const suffixes: Uint8Array = new Uint8Array(MAX_CODE + 1)
 const lengths: Uint32Array = new Uint32Array(MAX_CODE + 1).fill(1, 0, CLEAR)
 
-/** What `bytes` compress to: at the worst, 1.5 times their length and some bytes. */
+/** Compresses `bytes`. In the worst case the result has 1.5 times their length plus a few bytes. */
 export function lzwEncode(bytes: Uint8Array): Uint8Array {
   const output = new BitWriter(bytes.length)
   table.clear()
@@ -34,7 +36,7 @@ export function lzwEncode(bytes: Uint8Array): Uint8Array {
   output.write(CLEAR, width)
   let code = NONE
 
-  /** A code went out, so the decoder's next number grows. Gives whether the table was cleared. */
+  /** Follows the decoder's next number after a code was written. Returns whether the table was cleared. */
   const advance = (): boolean => {
     next++
     if (next === 1 << width) width++
@@ -71,8 +73,8 @@ export function lzwEncode(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * What was compressed; an error when that is more than `maxBytes`, or a code stands for nothing yet, or the end is missing. Bytes after the
- * end are not looked at. Memory grows with what comes out, never beyond twice `maxBytes`.
+ * Decompresses `bytes`. Returns an error if the result exceeds `maxBytes`, a code is not defined yet, or the end code is missing. Bytes
+ * after the end code are ignored. Memory grows with the output, and never beyond twice `maxBytes`.
  */
 export function lzwDecode(bytes: Uint8Array, maxBytes: number): Uint8Array | WireError {
   let output = new Uint8Array(Math.min(maxBytes, Math.max(64, 4 * bytes.length)))
@@ -137,12 +139,12 @@ export function lzwDecode(bytes: Uint8Array, maxBytes: number): Uint8Array | Wir
   }
 }
 
-/** Which code stands for a code and a byte after it: an open hash table. */
+/** Maps a code and a following byte to the code of both. It is a hash table with open addressing. */
 class CodeTable {
   readonly #keys: Int32Array = new Int32Array(SLOTS).fill(NONE)
   readonly #codes: Uint16Array = new Uint16Array(SLOTS)
 
-  /** Where the key is, or belongs. */
+  /** The slot that holds the key, or the free slot where it belongs. */
   slotOf(key: number): number {
     let slot = ((key >> 12) ^ key) & (SLOTS - 1)
     while (this.#keys[slot] !== NONE && this.#keys[slot] !== key) slot = (slot + 1) & (SLOTS - 1)
@@ -163,17 +165,17 @@ class CodeTable {
   }
 }
 
-/** The encoder's: kept for the same reason as the decoder's. */
+/** The encoder's table, reused like the decoder's. */
 const table: CodeTable = new CodeTable()
 
-/** Codes into bytes, the low bits first. */
+/** Packs codes into bytes, low bits first. */
 class BitWriter {
   readonly #bytes: Uint8Array
   #length = 0
   #bits = 0
   #bitCount = 0
 
-  /** Room for the worst: a code of 12 bits for each byte, a clear after every 3838 codes, and the end. */
+  /** Allocates for the worst case: a code of 12 bits per byte, a clear after every 3838 codes, and the end code. */
   constructor(inputBytes: number) {
     this.#bytes = new Uint8Array(Math.ceil(inputBytes * 1.5) + Math.ceil(inputBytes / 2048) + 8)
   }

@@ -1,12 +1,12 @@
 /**
- * The members that a machine knows from its start on: those of an earlier run of it, say. Immutable, so that many machines of one
- * process can share one: a table then holds only what differs from it.
+ * The members that a machine knows from its start, for example from an earlier run. A snapshot is immutable, so many machines in one
+ * process can share it. Each member table then holds only its differences from the snapshot.
  */
 import { assert } from '../lib/assert.ts'
 import type { MemberRecord, MemberState } from './messages.ts'
 import { hashUnits } from '../lib/text-hash.ts'
 
-/** Indices of records in the order of their names' hashes, and these. */
+/** The indices of the records, sorted by the hashes of their names, and those hashes. */
 export interface Ring {
   readonly indices: Uint32Array
   readonly hashes: Uint32Array
@@ -19,7 +19,7 @@ export class MemberSnapshot {
   #hash: number | undefined
   readonly #counts: Record<MemberState, number> = { alive: 0, suspect: 0, dead: 0, left: 0 }
 
-  /** Each name once, and nobody suspected: who was is to be probed first. */
+  /** Each name may occur only once, and no record may be suspect: a member that was suspected has to be probed anew. */
   constructor(records: readonly MemberRecord[]) {
     this.records = records
     for (const [index, { node, state }] of records.entries()) {
@@ -29,7 +29,7 @@ export class MemberSnapshot {
     }
   }
 
-  /** The records by their places on the ring of names, as it goes up; made when it is first asked for. */
+  /** The records in ascending order on the ring of names. Computed on first use. */
   get ring(): Ring {
     if (this.#ring === undefined) {
       const hashes = this.records.map(({ node }) => hashUnits(node))
@@ -39,7 +39,7 @@ export class MemberSnapshot {
     return this.#ring
   }
 
-  /** As `MemberTable.hash`; made when it is first asked for. */
+  /** As `MemberTable.hash`. Computed on first use. */
   get hash(): number {
     this.#hash ??= this.records.reduce((hash, record) => (hash ^ memberHash(record)) >>> 0, 0)
     return this.#hash
@@ -55,7 +55,7 @@ export class MemberSnapshot {
   }
 }
 
-/** A member's part in the hash of a table: none when it is gone, as the gone are forgotten at different times. */
+/** A member's part in a table's hash. It is 0 for a member that is gone, since nodes forget those at different times. */
 export function memberHash({ node, incarnation, state }: { node: string; incarnation: number; state: MemberState }): number {
   return state === 'dead' || state === 'left' ? 0 : hashUnits(node, incarnation)
 }

@@ -1,9 +1,9 @@
 /**
- * The members as one of them knows them, and the orders in which it turns to them: a shuffled round for probing, so that each is
- * probed once per round and a failure is found in bounded time (SWIM §4.3), and picks by chance for everything else.
+ * One member's table of all members, and the orders in which it picks them. Probing follows a shuffled round, so each member is probed once
+ * per round and a failure is found in bounded time (SWIM §4.3). All other picks are random.
  *
- * What a snapshot says is not copied. A member of it gets an entry of its own when somebody first asks for it; until then it takes the
- * four bytes of its place in the round. That is what lets the simulator hold ten thousand tables of ten thousand members.
+ * The snapshot is not copied. One of its members gets its own entry only when it is first looked up. Until then it costs just the four
+ * bytes of its place in the round. This lets the simulator hold ten thousand tables of ten thousand members.
  */
 import type { Random } from '../lib/random.ts'
 import { memberHash, type MemberSnapshot } from './member-snapshot.ts'
@@ -16,9 +16,11 @@ export interface Member {
   endpoint: Endpoint
   meta: Uint8Array
   versions: ProtocolVersions | undefined
-  /** Undefined where it is not known; as in `Alive`. */
+  /** As in `Alive`; undefined if unknown. */
   instance: number | undefined
-  /** Raised by the member itself alone, so that of two messages about it the newer is known. This and the next two: by `MemberTable.set`. */
+  /**
+   * Orders the messages about the member. Only the member itself raises it. This field and the next two are changed by `MemberTable.set`.
+   */
   readonly incarnation: number
   readonly state: MemberState
   /** When the state last changed, ms. */
@@ -36,24 +38,24 @@ export class MemberTable {
   readonly #random: Random
   readonly #snapshot: MemberSnapshot | undefined
   readonly #known: readonly MemberRecord[]
-  /** When the members of the snapshot came into the state they are in. */
+  /** The `changedAt` of the snapshot's members. */
   readonly #knownSince: number
-  /** Those with an entry of their own. */
+  /** The members that have their own entry. */
   readonly #byNode: Map<string, Member> = new Map()
-  /** Those who are in the snapshot and not in the table any more; they may come again as others do. */
+  /** Members of the snapshot that were removed from the table. They can join again like any other. */
   readonly #forgotten: Set<string> = new Set()
-  /** Those who are not in the snapshot. */
+  /** The members that are not in the snapshot. */
   #added: Member[]
-  /** In the order of this round of probing: numbers in the snapshot, and beyond its end in `#added`. */
+  /** The order of this round of probing. A number indexes the snapshot, or `#added` if it lies beyond the snapshot's end. */
   #order: Uint32Array
   #size: number
   #probeIndex = 0
-  /** The next member on the ring of names; undefined when it has to be looked for again, null when there is none. */
+  /** The cached successor on the ring of names; undefined if it must be looked up again, null if there is none. */
   #next: Member | null | undefined = undefined
   #hash: number
   #hashChangedAt = -Infinity
 
-  /** Who is in the snapshot counts as in its state for as long as `self` is in its own. */
+  /** The snapshot's members get the same `changedAt` as `self`. */
   constructor(self: Member, random: Random, snapshot?: MemberSnapshot) {
     this.self = self
     this.#random = random
@@ -71,7 +73,7 @@ export class MemberTable {
     if (snapshot !== undefined) this.#shuffle()
   }
 
-  /** How many are known, this member and those that died lately with them. */
+  /** The number of known members, including this one and those that died recently. */
   get size(): number {
     return this.#size
   }
@@ -83,13 +85,13 @@ export class MemberTable {
     return index === undefined ? undefined : this.#open(this.#known[index]!)
   }
 
-  /** Whether all that is known of a member is this very record of the snapshot: then there is nothing to learn from it. */
+  /** Whether the record is the snapshot's own object and the member is unchanged since. Then the record holds no news. */
   isUntouched(record: MemberRecord, index: number): boolean {
     if (this.#known[index] !== record && this.#known[this.#snapshot?.indexOf(record.node) ?? -1] !== record) return false
     return !this.#byNode.has(record.node) && !this.#forgotten.has(record.node)
   }
 
-  /** All as they are told to others: first those of the snapshot, in its order. */
+  /** All members as records for other nodes. Those of the snapshot come first, in its order. */
   records(): MemberRecord[] {
     const records: MemberRecord[] = []
     for (const record of this.#known) {
@@ -117,7 +119,7 @@ export class MemberTable {
     if (index !== undefined) counts[this.#known[index]!.state]--
   }
 
-  /** Takes a new member in, at a place in the round that chance decides: at the end, the newest would always be probed last. */
+  /** Adds a member at a random place in the round. At the end, the newest members would always be probed last. */
   add(member: Member): void {
     this.#byNode.set(member.node, member)
     this.#added.push(member)
@@ -135,8 +137,8 @@ export class MemberTable {
   }
 
   /**
-   * The next member to probe, or undefined when there is none. At the end of a round, those that have been gone for longer than
-   * `forgetAfterMs` are taken out and given to `forget`, and the others shuffled.
+   * The next member to probe, or undefined if there is none. At the end of a round, members that have been gone for longer than
+   * `forgetAfterMs` are removed and passed to `forget`, and the rest are shuffled.
    */
   nextToProbe(now: number, forgetAfterMs: number, forget: (member: Member) => void): Member | undefined {
     for (let looked = 0; looked < 2 * this.#size; looked++) {
@@ -148,19 +150,19 @@ export class MemberTable {
   }
 
   /**
-   * One number for all members that are not gone and their incarnations, as in any other table with the same ones, and hardly one with
-   * others.
+   * A hash of the names and incarnations of all members that are not gone. Tables that agree on these have the same hash; others hardly
+   * ever do.
    */
   get hash(): number {
     return this.#hash >>> 0
   }
 
-  /** When the hash was another one last, ms; −Infinity when it never was. */
+  /** When the hash last changed; −Infinity if it never has. */
   get hashChangedAt(): number {
     return this.#hashChangedAt
   }
 
-  /** What is known of a member from now on. */
+  /** Sets a member's incarnation and state. */
   set(member: Member, incarnation: number, state: MemberState, now: number): void {
     const changed: { -readonly [Key in 'incarnation' | 'state' | 'changedAt']: Member[Key] } = member
     const before = memberHash(member)
@@ -175,8 +177,8 @@ export class MemberTable {
   }
 
   /**
-   * The member whose name follows on this one's own on the ring of names' hashes, among those that are not gone: it is this one's to
-   * watch. Where all know the same members, each is watched by exactly one.
+   * The member that this one watches: its successor on the ring of hashed names, among those that are not gone. If all nodes know the same
+   * members, each is watched by exactly one.
    */
   nextOnRing(): Member | undefined {
     if (this.#next === undefined || (this.#next !== null && isGone(this.#next))) this.#next = this.#findNext() ?? null
@@ -209,7 +211,7 @@ export class MemberTable {
     return best
   }
 
-  /** At most `count` members that are accepted, each at most once, all equally likely where most are accepted. */
+  /** Picks up to `count` distinct members that `accept` allows. The choice is uniform as long as most members are allowed. */
   pick(count: number, accept: (member: Member) => boolean): Member[] {
     const found: Member[] = []
     const size = this.#size
@@ -218,7 +220,7 @@ export class MemberTable {
       if (accept(member) && !found.includes(member)) found.push(member)
     }
     if (found.length === count) return found
-    // Few are accepted: all are looked at, from somewhere on.
+    // Few members are allowed, so scan all of them from a random start.
     const start = this.#random.below(size)
     for (let i = 0; i < size && found.length < count; i++) {
       const member = this.#at((start + i) % size)
@@ -227,7 +229,7 @@ export class MemberTable {
     return found
   }
 
-  /** Who has a place in the round. */
+  /** The member at a place in the round. */
   #at(place: number): Member {
     return this.#numbered(this.#order[place]!)
   }
@@ -315,24 +317,24 @@ export function isGone(member: { readonly state: MemberState }): boolean {
   return member.state === 'dead' || member.state === 'left'
 }
 
-/** The highest protocol that a member speaks; 0 when it did not say. */
+/** The highest protocol that a member speaks; 0 if it did not say. */
 export function highestProtocol(member: Member): number {
   return member.versions?.[1] ?? 0
 }
 
-/** A copy of what is known of a member, as it is told to others. */
+/** A copy of a member's entry, in the form that is sent to others. */
 export function recordOf({ node, endpoint, meta, incarnation, state, versions, instance }: Member): MemberRecord {
   const record = { node, address: endpoint.address, port: endpoint.port, meta, incarnation, state, versions }
   return instance === undefined ? record : { ...record, instance }
 }
 
-/** The message that a member is alive, as it says itself. */
+/** The alive message of a member, as it would send it itself. */
 export function aliveMessage({ node, endpoint, meta, incarnation, versions, instance }: Member): Alive {
   const message = { type: 'alive', incarnation, node, address: endpoint.address, port: endpoint.port, meta, versions } as const
   return instance === undefined ? message : { ...message, instance }
 }
 
-/** How far it is from one place on the ring to another, going up; a whole round from a place to itself. */
+/** The upward distance between two places on the ring. From a place to itself it is a whole round. */
 function ringDistance(from: number, to: number): number {
   const distance = (to - from) >>> 0
   return distance === 0 ? 0x1_0000_0000 : distance

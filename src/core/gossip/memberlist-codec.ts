@@ -1,9 +1,9 @@
 /**
- * The messages of memberlist as bytes: of packets, and of the streams that are short (docs/specs/04-gossip.md §3). Not the layers around
- * them (`packet.ts`, `stream.ts`), nor whether what they say can be true, which is for who receives them.
+ * Encodes and decodes memberlist's messages, for packets and for short streams (docs/specs/04-gossip.md §3). The layers around them are in
+ * `packet.ts` and `stream.ts`. The receiver, not the codec, checks whether a message is plausible.
  *
- * A message is a type byte and a map of its fields by their names in Go; bytes after it are not looked at. Decoding gives the message or a
- * `WireError`, never throws, and keeps nothing of the packet but the payloads of ack and user, which are views into it.
+ * A message is a type byte and a map of its fields, keyed by their names in Go. Bytes after it are ignored. Decoding returns the message or
+ * a `WireError`, and never throws. Only the payloads of ack and user are views into the packet; everything else is copied.
  */
 import { concatBytes } from '../lib/bytes.ts'
 import { wireError, type WireError } from '../wire/wire-error.ts'
@@ -29,7 +29,7 @@ import { MsgpackReader, MsgpackWriter } from './msgpack.ts'
 
 /** The longest name of a member. */
 export const MAX_NAME_BYTES = 512
-/** The most that a member can say of itself in `meta`. */
+/** The largest `meta` of a member. */
 export const MAX_META_BYTES = 512
 const MAX_ACK_PAYLOAD_BYTES = 4096
 const MAX_REASON_BYTES = 1024
@@ -40,7 +40,7 @@ const STATES: readonly MemberState[] = ['alive', 'suspect', 'dead', 'left']
 const NAME = text(MAX_NAME_BYTES)
 const META = bytes(MAX_META_BYTES)
 
-/** Six bytes; undefined where a member said none. */
+/** Six bytes; undefined if the member sent none. */
 const VERSIONS: Kind<ProtocolVersions | undefined> = {
   zero: undefined,
   read(reader) {
@@ -56,7 +56,7 @@ const VERSIONS: Kind<ProtocolVersions | undefined> = {
 }
 
 const SOURCE = { SourceAddr: optional(ADDRESS), SourcePort: optional(U16), SourceNode: optional(NAME) }
-/** What an ack is to have, among members of this project; memberlist goes past it. Bits. */
+/** Bits of a ping's field `P`, which says which parts the ack should have. Only Polycast uses it; memberlist skips it. */
 const PING_BRIEF = 1
 const PING_TABLE_HASH = 2
 const PING = struct({ SeqNo: U32, Node: NAME, P: optional(U8), ...SOURCE })
@@ -64,7 +64,7 @@ const INDIRECT_PING = struct({ SeqNo: U32, Target: ADDRESS, Port: U16, Node: NAM
 const ACK = struct({ H: optional(U32), SeqNo: U32, Payload: nullable(rawOf(view(MAX_ACK_PAYLOAD_BYTES))) })
 const NACK = struct({ SeqNo: U32 })
 const ACCUSATION = struct({ Incarnation: U32, Node: NAME, From: NAME })
-/** Of alive messages and members, `I` is the instance: this project's own, which memberlist goes past. */
+/** In alive messages and member records, `I` is the instance. Only Polycast uses it; memberlist skips it. */
 const ALIVE = struct({ I: optional(U32), Incarnation: U32, Node: NAME, Addr: ADDRESS, Port: U16, Meta: META, Vsn: VERSIONS })
 const PUSH_PULL = struct({ Join: BOOLEAN, Nodes: integer(0, MAX_INT32), UserStateLen: integer(0, MAX_INT32) })
 const MEMBER = struct({
@@ -118,7 +118,7 @@ export function encodePacketMessage(message: PacketMessage): Uint8Array {
   }
 }
 
-/** One message of a packet, its layers already taken off. */
+/** Decodes one message of a packet whose layers were already removed. */
 export function decodePacketMessage(bytes: Uint8Array): PacketMessage | WireError {
   const type = bytes[0]
   if (type === undefined) return wireError('ignore', 'an empty message')
@@ -178,7 +178,7 @@ export function encodeStreamMessage(message: StreamMessage): Uint8Array {
   }
 }
 
-/** What comes before the members of a push/pull. */
+/** The header before the members of a push/pull. */
 export interface PushPullHeader {
   readonly isJoin: boolean
   readonly memberCount: number
@@ -194,7 +194,7 @@ export function readPushPullHeader(reader: MsgpackReader): PushPullHeader {
 export function readMember(reader: MsgpackReader): MemberRecord {
   const { Name, Addr, Port, Meta, Incarnation, State, Vsn, I } = MEMBER.read(reader)
   if (Name === '' || Addr.length === 0) reader.refuse()
-  // After a failure the number may be one that is no state; then nobody looks at the record.
+  // After a failed read the number may be no valid state, but then the record is discarded anyway.
   const state = STATES[State] ?? 'dead'
   const record = { node: Name, address: Addr, port: Port, meta: Meta, incarnation: Incarnation, state, versions: Vsn }
   return I === undefined ? record : { ...record, instance: I }
@@ -286,7 +286,7 @@ interface SourceFields {
   readonly SourceNode: string | undefined
 }
 
-/** Go leaves out what is zero, so that zero is the same as left out. */
+/** Go omits zero values, so zero is encoded as absent. */
 function sourceFields({ sourceAddress, sourcePort, sourceNode }: PingSource): SourceFields {
   return {
     SourceAddr: sourceAddress?.length === 0 ? undefined : sourceAddress,
@@ -303,7 +303,7 @@ function sourceOf({ SourceAddr, SourcePort, SourceNode }: SourceFields): PingSou
   }
 }
 
-/** Empty bytes as such, not as nil. */
+/** Writes empty bytes as such, not as nil. */
 function rawOf(kind: Kind<Uint8Array>): Kind<Uint8Array> {
   return { ...kind, write: (writer, value) => writer.raw(value) }
 }

@@ -1,12 +1,12 @@
 /**
- * What a message about a member changes: the rules of alive, suspect and dead. docs/specs/04-gossip.md §7; SWIM §4.2.
+ * The rules for alive, suspect and dead messages: how each changes a member's state. docs/specs/04-gossip.md §7; SWIM §4.2.
  *
- * Only the member itself raises its incarnation. An alive message counts when its incarnation is higher than what is known, suspect and
- * dead ones when theirs is at least as high; so a member that is accused contradicts by the next incarnation, and wins everywhere. What
- * counts is passed on. A suspected member is dead when its time is over.
+ * Only a member itself raises its incarnation. An alive message applies if its incarnation is higher than the known one. A suspect or dead
+ * message applies if its incarnation is at least as high. So an accused member refutes with the next incarnation, and wins everywhere.
+ * Every message that applies is passed on. A suspected member is declared dead when its timeout expires.
  *
- * Beside memberlist's rules: an accusation of the highest incarnation there is could never be refuted, and is ignored. And a member that tells its
- * instance may move: at another endpoint it is the same one where the instance is, and else another one by its name.
+ * Two rules go beyond memberlist. An accusation with the highest possible incarnation is ignored, since it could never be refuted. And a
+ * member that sends its instance may move: at a new endpoint, the same instance is the same member, and any other is a name conflict.
  */
 import { equalBytes } from '../lib/bytes.ts'
 import { isEndpoint, sameEndpoint } from './endpoint.ts'
@@ -22,7 +22,7 @@ export class MembershipRules {
   readonly #state: SwimState
   readonly #accused: (member: Member, now: number) => void
 
-  /** `accused` is told of a member that somebody else suspects, when that is heard first. */
+  /** `accused` is called when this node first hears that another node suspects a member. */
   constructor(state: SwimState, accused: (member: Member, now: number) => void) {
     this.#state = state
     this.#accused = accused
@@ -32,7 +32,7 @@ export class MembershipRules {
     return this.#state.suspicions.nextDeadline()
   }
 
-  /** Those whose time for refuting is over are dead. */
+  /** Declares the members dead whose time to refute is over. */
   handleTimeout(now: number): void {
     const { suspicions, table, self } = this.#state
     for (const node of suspicions.due(now)) {
@@ -42,13 +42,13 @@ export class MembershipRules {
     }
   }
 
-  /** This member tells of itself, at its start and when what it says has changed. */
+  /** Spreads this member's alive message, at its start and after its metadata has changed. */
   announce(): void {
     const { broadcasts, self } = this.#state
     broadcasts.add(self.node, aliveMessage(self))
   }
 
-  /** This member was away for long enough to be suspected: it says that it is alive, by a new incarnation, before anybody has to ask. */
+  /** This member was stalled long enough to be suspected. It announces a new incarnation without waiting for an accusation. */
   reassert(now: number): void {
     const { self, isLeaving } = this.#state
     if (isLeaving) return
@@ -56,7 +56,7 @@ export class MembershipRules {
     this.#spread(aliveMessage(self))
   }
 
-  /** This member says something else of itself from now on. */
+  /** Changes this member's metadata. */
   update(meta: Uint8Array, now: number): void {
     const { self, isLeaving } = this.#state
     self.meta = meta
@@ -65,7 +65,7 @@ export class MembershipRules {
     this.announce()
   }
 
-  /** This member is to be reached elsewhere from now on, and says so at once. */
+  /** Changes this member's endpoint, and announces that at once. */
   move(endpoint: Endpoint, now: number): void {
     const { self, isLeaving } = this.#state
     self.endpoint = endpoint
@@ -75,7 +75,7 @@ export class MembershipRules {
     this.#spread(aliveMessage(self))
   }
 
-  /** This member says that it goes. */
+  /** Announces that this member leaves. */
   leave(now: number): void {
     const { broadcasts, self, table } = this.#state
     this.#state.isLeaving = true
@@ -100,7 +100,7 @@ export class MembershipRules {
     const lastState = member.state
     const hasOtherMeta = !equalBytes(member.meta, message.meta)
     this.#state.suspicions.end(member.node)
-    // A contradiction runs against what it contradicts.
+    // A refutation races against the suspicion, so gossip it urgently.
     if (lastState === 'suspect') this.#state.isUrgent = true
     table.set(member, message.incarnation, 'alive', now)
     member.endpoint = endpoint
@@ -108,20 +108,20 @@ export class MembershipRules {
     member.versions = this.#sharedVersions(message.versions) ?? member.versions
     member.instance = message.instance
     member.verdict = undefined
-    // Made anew, so that what waits to be told holds nothing that the member does not hold as well.
+    // Build the message anew, so that the queue shares the member's buffers and keeps no others alive.
     this.#state.broadcasts.add(member.node, aliveMessage(member))
     if (lastState === 'dead' || lastState === 'left') return this.#state.emit({ type: 'joined', member: recordOf(member) })
     if (lastState === 'suspect') this.#state.emit({ type: 'cleared', member: recordOf(member) })
     if (hasOtherMeta || isMoved) this.#state.emit({ type: 'updated', member: recordOf(member) })
   }
 
-  /** Whether another one may have a member's name. */
+  /** Whether another node may take over this member's name. */
   #isFree({ state, changedAt }: Member, now: number): boolean {
     const { reclaimAfterMs } = this.#state.options
     return state === 'left' || (state === 'dead' && reclaimAfterMs !== undefined && now - changedAt >= reclaimAfterMs)
   }
 
-  /** Somebody tells of this member: what it says itself, or of an earlier run of it, or of another by its name. */
+  /** Handles an alive message with this member's name. It is this member's own, from an earlier run of it, or from another node. */
   #aliveSelf(message: Alive, now: number): void {
     const { self, isLeaving } = this.#state
     if (isLeaving) return
@@ -142,7 +142,7 @@ export class MembershipRules {
     return versions === undefined || (versions[0] > 0 && versions[1] > 0 && versions[0] <= versions[1])
   }
 
-  /** A name that was not known. It counts as dead until its message is applied, so that the same code says that it joined. */
+  /** Adds an unknown member. It starts as dead, so that applying its alive message reports a join like any other. */
   #take({ node, address, port, meta, versions, instance }: Alive, now: number): Member | undefined {
     const { table, limits, metas } = this.#state
     if (table.size >= limits.maxMembers) {
@@ -165,7 +165,7 @@ export class MembershipRules {
     return member
   }
 
-  /** Most members speak the same versions as this one: then they are kept once. */
+  /** Most members speak the same versions as this one, and share its array. */
   #sharedVersions(versions: ProtocolVersions | undefined): ProtocolVersions | undefined {
     const own = this.#state.self.versions
     return sameVersions(versions, own) ? own : versions
@@ -200,7 +200,7 @@ export class MembershipRules {
     member.verdict = verdict
     this.#state.emit({ type: 'suspected', member: recordOf(member), verdict })
     if (probe === undefined) this.#accused(member, now)
-    // Who may have little time is told at once, and not only when gossip happens to come by.
+    // The member may have little time to refute. Tell it directly instead of waiting for gossip to reach it.
     else if (profile.refusedSuspicionMs < Infinity) this.#state.send(member.endpoint, member.node, [message])
   }
 
@@ -222,13 +222,13 @@ export class MembershipRules {
     this.#state.emit({ type: state === 'left' ? 'left' : 'failed', member: recordOf(member), verdict })
   }
 
-  /** Queues a message that others are to have soon. */
+  /** Queues a message for urgent gossip. */
   #spread(message: Alive | Suspect | Dead): void {
     this.#state.broadcasts.add(message.node, message)
     this.#state.isUrgent = true
   }
 
-  /** This member's own incarnation is above this one from now on. */
+  /** Raises this member's incarnation above the given one. */
   #raise(incarnation: number, now: number): void {
     const { self, table } = this.#state
     table.set(self, Math.min(incarnation + 1, MAX_INCARNATION), self.state, now)
@@ -236,7 +236,7 @@ export class MembershipRules {
 
   // ---- refuting ----
 
-  /** Contradicts, by an incarnation above what was said; and takes it as a sign that this member is slow. */
+  /** Refutes an accusation with a higher incarnation, and counts it as a sign that this member is slow. */
   #refute(accusation: 'suspect' | 'dead' | 'alive', incarnation: number, by: string, now: number): void {
     const { self, awareness } = this.#state
     this.#raise(Math.max(self.incarnation, incarnation), now)

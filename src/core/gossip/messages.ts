@@ -1,9 +1,9 @@
 /**
- * What members say to each other about membership, as values: the messages of memberlist (docs/specs/04-gossip.md §3) without their
- * bytes. Names are memberlist's field names in this project's case. The bytes are `memberlist-codec.ts`.
+ * The messages of memberlist as values (docs/specs/04-gossip.md §3). The field names are memberlist's, in this project's casing.
+ * `memberlist-codec.ts` encodes them.
  */
 
-/** `[protocol min, max, current, delegate min, max, current]`: what a member speaks. */
+/** The versions that a member speaks: `[protocol min, max, current, delegate min, max, current]`. */
 export type ProtocolVersions = readonly [number, number, number, number, number, number]
 
 /** Where a member can be reached: 4 or 16 bytes of address, and a port. */
@@ -12,7 +12,7 @@ export interface Endpoint {
   readonly port: number
 }
 
-/** Who asked, so that an answer finds it; the datagram's own source where it is left out. */
+/** The sender of a ping, to which the answer goes. If it is absent, the answer goes to the datagram's source. */
 export interface PingSource {
   readonly sourceAddress?: Uint8Array
   readonly sourcePort?: number
@@ -25,7 +25,7 @@ export interface Ping extends PingSource {
   readonly node: string
   /** The ack needs no payload. */
   readonly isBrief?: boolean
-  /** The ack is to tell the hash of the table. */
+  /** The ack should carry the hash of the member table. */
   readonly wantsTableHash?: boolean
 }
 
@@ -44,11 +44,11 @@ export interface Ack {
   readonly type: 'ack'
   readonly sequence: number
   readonly payload: Uint8Array | undefined
-  /** Of the members that are not gone, as whoever answers knows them; 32 bits. */
+  /** The hash of the answering node's table of members that are not gone; 32 bits. */
   readonly tableHash?: number
 }
 
-/** The relay got no answer in time; it is alive itself. */
+/** The relay is alive, but got no answer in time. */
 export interface Nack {
   readonly type: 'nack'
   readonly sequence: number
@@ -68,9 +68,9 @@ export interface Alive {
   readonly address: Uint8Array
   readonly port: number
   readonly meta: Uint8Array
-  /** Undefined where the sender said none. */
+  /** Undefined if the sender gave none. */
   readonly versions: ProtocolVersions | undefined
-  /** 32 bits by chance, others at each start of the member; told by members of this project alone. */
+  /** 32 random bits, new at each start of the member. Only Polycast members send it. */
   readonly instance?: number
 }
 
@@ -93,7 +93,7 @@ export type PacketMessage = Ping | IndirectPing | Ack | Nack | Suspect | Alive |
 
 export type MemberState = 'alive' | 'suspect' | 'dead' | 'left'
 
-/** A member as a push/pull tells it. */
+/** A member as it appears in a push/pull. */
 export interface MemberRecord {
   readonly node: string
   readonly address: Uint8Array
@@ -121,5 +121,5 @@ export interface StreamError {
   readonly reason: string
 }
 
-/** What a stream carries. */
+/** The messages that a stream can carry. */
 export type StreamMessage = Ping | Ack | User | PushPull | StreamError

@@ -1,19 +1,19 @@
 /**
- * What the fields of memberlist's and Serf's messages are, each kind once for both directions (docs/specs/04-gossip.md §2). A message is a
- * `struct` of them, under the names that its fields have in Go; how deep a message can be is how deep its kinds are.
+ * The kinds of fields in memberlist's and Serf's messages. Each kind defines both reading and writing (docs/specs/04-gossip.md §2). A
+ * message is a `struct` of kinds, keyed by the field names in Go. So the kinds also bound how deeply a message can nest.
  *
- * As in Go, a field that is missing or nil reads as zero, fields that nobody knows are gone past, and of a field that comes twice the last counts.
+ * As in Go, a missing or nil field reads as zero, and unknown fields are skipped. If a field occurs twice, the last value counts.
  */
 import { assert } from '../lib/assert.ts'
 import { copyBytes, utf8Encode } from '../lib/bytes.ts'
 import type { MsgpackReader, MsgpackWriter } from './msgpack.ts'
 
-/** Fields of a struct that are looked at, known or not. */
+/** The most fields in a struct, known or not. */
 const MAX_FIELDS = 64
 const MAX_KEY_BYTES = 255
 const EMPTY: Uint8Array = new Uint8Array(0)
 
-/** How values of one kind are read and written. Reading what is not allowed makes the reader fail; writing it is a bug. */
+/** Reads and writes the values of one kind. Reading an invalid value makes the reader fail; writing one is a bug. */
 export interface Kind<T> {
   /** The value of a field that is not there. */
   readonly zero: T
@@ -54,9 +54,9 @@ export function integer(least: number, most: number): Kind<number> {
 export const U8: Kind<number> = integer(0, 0xff)
 export const U16: Kind<number> = integer(0, 0xffff)
 export const U32: Kind<number> = integer(0, 0xffffffff)
-/** Of 64 bits in Go; beyond 2^53 it is refused. */
+/** 64 bits in Go. Values beyond 2^53 are refused. */
 export const U64: Kind<number> = integer(0, Number.MAX_SAFE_INTEGER)
-/** Of 64 bits in Go; beyond 2^53 it is refused. */
+/** 64 bits in Go. Values beyond 2^53 are refused. */
 export const I64: Kind<number> = integer(-Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
 
 /** Strict UTF-8 of at most `maxBytes`. */
@@ -72,7 +72,7 @@ export function text(maxBytes: number): Kind<string> {
   }
 }
 
-/** Bytes, read as a view into the message: for what is passed on. None is written as nil. */
+/** Bytes that are read as a view into the message, for data that is only passed on. Empty bytes are written as nil. */
 export function view(maxBytes: number): Kind<Uint8Array> {
   return {
     zero: EMPTY,
@@ -85,7 +85,7 @@ export function view(maxBytes: number): Kind<Uint8Array> {
   }
 }
 
-/** Bytes, read as a copy: for what is kept longer than the packet. None is written as nil. */
+/** Bytes that are read as a copy, for data that outlives the packet. Empty bytes are written as nil. */
 export function bytes(maxBytes: number): Kind<Uint8Array> {
   const kind = view(maxBytes)
   return { ...kind, read: (reader) => copyBytes(kind.read(reader)) }
@@ -101,7 +101,7 @@ export const ADDRESS: Kind<Uint8Array> = {
   },
 }
 
-/** Undefined for a field that is not there or nil; a struct leaves it out then. */
+/** A missing or nil field reads as undefined. A struct omits the field if it is undefined. */
 export function optional<T>(kind: Kind<T>): Kind<T | undefined> {
   return { ...nullable(kind), isLeftOut: (value) => value === undefined }
 }
@@ -118,7 +118,7 @@ export function nullable<T>(kind: Kind<T>): Kind<T | undefined> {
   }
 }
 
-/** `most` values of a kind at most; none is written as an empty array. */
+/** A list of at most `most` values. An empty list is written as an empty array. */
 export function list<T>(kind: Kind<T>, most: number): Kind<readonly T[]> {
   return {
     zero: [],
@@ -136,7 +136,7 @@ export function list<T>(kind: Kind<T>, most: number): Kind<readonly T[]> {
   }
 }
 
-/** As `list`, but none is written as nil. */
+/** As `list`, but an empty list is written as nil. */
 export function listOrNil<T>(kind: Kind<T>, most: number): Kind<readonly T[]> {
   const values = list(kind, most)
   return {
@@ -148,7 +148,7 @@ export function listOrNil<T>(kind: Kind<T>, most: number): Kind<readonly T[]> {
   }
 }
 
-/** Values of one kind under `most` names at most. Written in the order of the names; read in any. */
+/** A map of at most `most` names to values of one kind. It is written sorted by name, and read in any order. */
 export function dictionary<T>(kind: Kind<T>, most: number, maxKeyBytes: number): Kind<ReadonlyMap<string, T>> {
   const key = text(maxKeyBytes)
   return {
@@ -173,7 +173,7 @@ export function dictionary<T>(kind: Kind<T>, most: number, maxKeyBytes: number):
   }
 }
 
-/** Fields by their names, which are ASCII: written in the order of their bytes, read in any. */
+/** A struct with ASCII field names. Fields are written sorted by name, and read in any order. */
 export function struct<T extends object>(fields: { readonly [Name in keyof T]: Kind<T[Name]> }): Kind<T> {
   type Name = keyof T & string
   const names = (Object.keys(fields) as Name[]).sort()

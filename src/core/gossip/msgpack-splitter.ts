@@ -1,37 +1,39 @@
 /**
- * Cuts a stream of msgpack values, one after the other without lengths before them, into the bytes of each (grammar: `msgpack.ts`).
+ * Splits a stream of msgpack values, which have no length prefixes, into the bytes of each value (grammar: `msgpack.ts`).
  *
- * Nothing is decoded: to find where a value ends, it is enough to count how many values are still to come, so each byte is looked at once
- * however the stream is cut into pieces, and nesting costs nothing. A value that cannot end within the limit is refused as soon as its
- * headers say so. Once something was refused, nothing more is given: where the next value begins is not known.
+ * Nothing is decoded. To find the end of a value it is enough to count the nested values still to come. So each byte is looked at once,
+ * however the stream is fragmented, and nesting costs nothing.
+ *
+ * A value is refused as soon as its headers show that it exceeds the limit. After a refusal the splitter returns no more values, since the
+ * start of the next one is unknown.
  */
 import { wireError, type WireError } from '../wire/wire-error.ts'
 
 const LEAST_BUFFER_BYTES = 256
 
-/** Collects bytes and gives the values in them. */
+/** Buffers bytes and returns the values in them. */
 export class MsgpackSplitter {
   readonly #maxBytes: number
   #buffer: Uint8Array = new Uint8Array(LEAST_BUFFER_BYTES)
-  /** Where the bytes end. */
+  /** The end of the buffered bytes. */
   #end = 0
-  /** Where the value begins that comes next; where its next header is, which may lie behind the end; how many of its values are to come. */
+  /** For the value being read: its start, its next header (which may lie beyond `#end`), and the number of nested values still to come. */
   #start = 0
   #at = 0
   #open = 0
   #error: WireError | undefined
 
-  /** `maxBytes` is the most that one value may have. */
+  /** `maxBytes` is the size limit for one value. */
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes
   }
 
-  /** Bytes that no value was made of yet. */
+  /** The buffered bytes that have not been returned as a value yet. */
   get heldBytes(): number {
     return this.#end - this.#start
   }
 
-  /** Takes the next bytes of the stream, as a copy. Take all that `next` gives before: the limit is for the bytes of one value. */
+  /** Copies in the next bytes of the stream. Take all values from `next` first: the limit bounds one value, not the buffer. */
   push(bytes: Uint8Array): void {
     if (this.#error !== undefined) return
     const held = this.heldBytes
@@ -47,8 +49,8 @@ export class MsgpackSplitter {
   }
 
   /**
-   * The bytes of the next value, as a view until the next `push`; undefined while it is not complete; what is wrong with it, again and
-   * again, where it is refused.
+   * Returns the bytes of the next value, as a view that is valid until the next `push`. Returns undefined while the value is incomplete.
+   * After a refusal, every call returns the same error.
    */
   next(): Uint8Array | WireError | undefined {
     if (this.#error !== undefined) return this.#error
@@ -60,7 +62,7 @@ export class MsgpackSplitter {
       if (head === 'malformed') return this.#refuse('a byte that begins no value')
       this.#at += head.bytes
       this.#open += head.values - 1
-      // Each value to come has one byte at least.
+      // Each value still to come takes at least one byte.
       if (this.#at - this.#start + this.#open > this.#maxBytes) return this.#refuse(`a value of more than ${this.#maxBytes} bytes`)
     }
     if (this.#at > this.#end) return undefined
@@ -78,7 +80,7 @@ export class MsgpackSplitter {
   }
 }
 
-/** The first byte of a value, and what of the value follows: its own bytes, and values in it. */
+/** The header of a value: the number of its own bytes, tag included, and the number of values nested in it. */
 interface Head {
   readonly bytes: number
   readonly values: number
@@ -91,7 +93,7 @@ function readHead(bytes: Uint8Array): Head | 'cut off' | 'malformed' {
   if (tag <= 0x9f) return { bytes: 1, values: tag & 0x0f }
   if (tag <= 0xbf) return { bytes: 1 + (tag & 0x1f), values: 0 }
   const form = FORMS[tag - 0xc4]
-  // c1 alone has no meaning, and lies before the table.
+  // Only c1 has no meaning. It lies before the table.
   if (form === undefined) return 'malformed'
   const [lengthBytes, fixedBytes, valuesEach] = form
   if (bytes.length < 1 + lengthBytes) return 'cut off'
@@ -101,7 +103,7 @@ function readHead(bytes: Uint8Array): Head | 'cut off' | 'malformed' {
   return valuesEach === 0 ? { bytes: own + length, values: 0 } : { bytes: own, values: valuesEach * length }
 }
 
-/** Of the tags from c4 to df: bytes of the length, bytes beside what the length says, and values for each of the length (0: bytes). */
+/** For the tags c4 to df: the size of the length field, further fixed bytes, and the values per unit of length (0: it counts bytes). */
 const FORMS: readonly (readonly [lengthBytes: number, fixedBytes: number, valuesEach: 0 | 1 | 2])[] = [
   [1, 0, 0],
   [2, 0, 0],

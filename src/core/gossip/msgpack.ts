@@ -1,6 +1,6 @@
 /**
- * Msgpack as memberlist and Serf write it, and all that they take (docs/specs/04-gossip.md §2). Not a general library: what a field is
- * comes from `msgpack-kinds.ts`, and no value is ever read without knowing what it should be, except to go past it.
+ * Writes msgpack as memberlist and Serf do, and reads all that they accept (docs/specs/04-gossip.md §2). It is not a general library:
+ * `msgpack-kinds.ts` gives the type of each field, and a value of unknown type can only be skipped.
  *
  *   value   = nil | bool | integer | float | raw | array | map
  *   nil     = c0                    bool = c2 | c3                 float = cb f64                    (read: ca f32, integers)
@@ -15,13 +15,13 @@ import { utf8Decode, utf8Encode } from '../lib/bytes.ts'
 import { Writer } from '../wire/writer.ts'
 
 const EMPTY: Uint8Array = new Uint8Array(0)
-/** Containers in one another that `skip` goes into. */
+/** The deepest nesting of containers that `skip` follows. */
 const MAX_DEPTH = 16
 const TWO_32 = 0x1_0000_0000
 
 /**
- * A position in bytes, moved forward by reading values. Nothing throws: the first value that is cut off or wrong sets `failed`, from then
- * on all values read as nil. Nil reads as the zero of whatever is asked for.
+ * Reads values from bytes, one after the other. It never throws. The first truncated or invalid value sets `failed`, and all later values
+ * read as nil. Nil reads as the zero of the requested type.
  */
 export class MsgpackReader {
   readonly #bytes: Uint8Array
@@ -44,17 +44,17 @@ export class MsgpackReader {
     return this.#failure !== undefined
   }
 
-  /** Whether it failed, and only because the bytes came to their end. */
+  /** Whether it failed only because the bytes ran out. */
   get isCutOff(): boolean {
     return this.#failure === 'cut off'
   }
 
-  /** Makes the reader fail, for a rule of the decoder's own. */
+  /** Makes the reader fail, for a value that breaks a rule of the caller. */
   refuse(): void {
     this.#fail('malformed')
   }
 
-  /** Goes past a nil, if that is what comes next. */
+  /** Skips the next value if it is nil, and returns whether it was. */
   takeNil(): boolean {
     if (this.#bytes[this.#at] !== 0xc0) return false
     this.#at++
@@ -98,26 +98,26 @@ export class MsgpackReader {
     return text ?? ''
   }
 
-  /** How many values follow, `most` at most; 0 for nil. */
+  /** Reads an array's header: the number of values, at most `most`; 0 for nil. */
   array(most: number): number {
     const tag = this.#u8()
     return this.#count(tag, this.#arrayCount(tag), most)
   }
 
-  /** How many pairs of key and value follow, `most` at most; 0 for nil. */
+  /** Reads a map's header: the number of pairs, at most `most`; 0 for nil. */
   map(most: number): number {
     const tag = this.#u8()
     return this.#count(tag, this.#mapCount(tag), most)
   }
 
-  /** The next `count` bytes as a view, which no header announces. */
+  /** The next `count` bytes, without a header, as a view. */
   bytes(count: number): Uint8Array {
     if (!this.#has(count)) return EMPTY
     const at = this.#step(count)
     return this.#bytes.subarray(at, at + count)
   }
 
-  /** Goes past one value of whatever kind. */
+  /** Skips one value of any type. */
   skip(depth: number = MAX_DEPTH): void {
     const tag = this.#u8()
     if (tag === 0xc0 || tag === 0xc2 || tag === 0xc3) return
@@ -179,7 +179,7 @@ export class MsgpackReader {
     return undefined
   }
 
-  /** Bytes of a type that nobody uses here, with the byte that names it. */
+  /** The size of an extension value, including its type byte. These are only ever skipped. */
   #extensionBytes(tag: number): number | undefined {
     if (tag === 0xc7) return this.#u8() + 1
     if (tag === 0xc8) return this.#u16() + 1
@@ -208,7 +208,7 @@ export class MsgpackReader {
     return 0
   }
 
-  /** Nil once it has failed, so that every value reads as its zero. */
+  /** Returns the tag of nil after a failure, so that every value reads as its zero. */
   #u8(): number {
     return this.#has(1) ? (this.#bytes[this.#step(1)] as number) : 0xc0
   }
@@ -221,7 +221,7 @@ export class MsgpackReader {
     return this.#has(4) ? this.#view.getUint32(this.#step(4)) : 0
   }
 
-  /** Moves on; gives where it was. */
+  /** Advances, and returns the previous offset. */
   #step(count: number): number {
     const at = this.#at
     this.#at += count
@@ -241,7 +241,7 @@ export class MsgpackReader {
   }
 }
 
-/** Bytes after the tag, of values of one length. */
+/** For values of fixed size: the bytes after the tag. */
 const FIXED_BYTES: ReadonlyMap<number, number> = new Map([
   [0xca, 4],
   [0xcb, 8],
@@ -260,7 +260,7 @@ const FIXED_BYTES: ReadonlyMap<number, number> = new Map([
   [0xd8, 17],
 ])
 
-/** Collects values. What is no value of its field is a bug. */
+/** Writes values into a buffer. An invalid value is a bug. */
 export class MsgpackWriter {
   readonly #out: Writer = new Writer(256)
 
@@ -314,12 +314,12 @@ export class MsgpackWriter {
     this.#header(count, 0x80, 0x0f, 0xde)
   }
 
-  /** Bytes that are no value: the type before a message, what follows a header. */
+  /** Writes bytes that are not a msgpack value, such as a message's type or the data after a header. */
   bytes(bytes: Uint8Array): void {
     this.#out.bytes(bytes)
   }
 
-  /** What was written: a view, so the writer is not used afterwards. */
+  /** Returns the written bytes as a view. The writer must not be used afterwards. */
   finish(): Uint8Array {
     return this.#out.finish()
   }

@@ -1,13 +1,13 @@
 /**
- * UDP packets of memberlist: the layers around messages, put on and taken off (docs/specs/04-gossip.md §4). Not which messages go into a
- * packet together, nor what they mean.
+ * Adds and removes the layers around the messages in memberlist's UDP packets (docs/specs/04-gossip.md §4). It does not decide which
+ * messages share a packet, and does not interpret them.
  *
  *   packet    = label header?, ( sealed | checked )           sealed: `keyring.ts`, around a checked; label: `label.ts`
  *   checked   = 0c, u32 CRC-32 of the rest, layer | layer
  *   layer     = 09, {Algo, Buf} around a layer | 07, u8 count, count times u16 length, then the layers | message
  *
- * Senders put at most one of each on, in this order. Receivers take compounds and compressed layers in one another, within the limits
- * below: what a packet of 64 KiB can make them do is bounded. One part that is bad takes no other with it.
+ * A sender adds each layer at most once, in this order. A receiver accepts nested compounds and compressed layers within the limits below,
+ * so the work that a packet of 64 KiB can cause is bounded. One bad part does not spoil the others.
  */
 import { assert } from '../lib/assert.ts'
 import { concatBytes } from '../lib/bytes.ts'
@@ -24,33 +24,33 @@ import { MESSAGE_TYPES } from './message-types.ts'
 import type { PacketMessage } from './messages.ts'
 import { MsgpackReader } from './msgpack.ts'
 
-/** The payload of a datagram that gets through everywhere: what memberlist makes of its own accord. */
+/** A datagram payload that passes every network. It is memberlist's default. */
 export const DEFAULT_PACKET_BYTES = 1400
-/** Messages of one compound. */
+/** The most messages in one compound. */
 export const MAX_PARTS = 255
 /** Bytes that a compound adds for each message in it. */
 export const PART_OVERHEAD_BYTES = 2
-/** Messages of one packet, in all its compounds. */
+/** The most messages in one packet, over all its compounds. */
 export const MAX_MESSAGES_PER_PACKET = 1024
-/** Bytes that all compressed layers of one packet come to. */
+/** The most bytes to which all compressed layers of one packet may inflate. */
 export const MAX_INFLATED_PACKET_BYTES: number = 256 * 1024
-/** Layers in one another: compounds and compressed ones. */
+/** The deepest nesting of compounds and compressed layers. */
 export const MAX_LAYERS = 4
 
 const COMPOUND_HEADER_BYTES = 2
 const CHECKSUM_BYTES = 5
-/** Shorter packets are not compressed: pings, acks and ids only grow by it, and they are most of what a node sends. */
+/** Shorter packets are not compressed. Pings, acks and ids would only grow, and they are most of a node's traffic. */
 const MIN_COMPRESSED_BYTES = 128
 
-/** What a packet held: the messages in their order, and what was wrong with the rest. Payloads are views into it. */
+/** The messages of a packet in order, and the errors of its bad parts. Payloads are views into the packet. */
 export interface PacketContent {
   readonly messages: readonly PacketMessage[]
   readonly errors: readonly WireError[]
 }
 
 /**
- * Bytes that the messages of a packet of `maxBytes` may take, `PART_OVERHEAD_BYTES` counted for each. 0 or less where the layers leave
- * no room.
+ * The room for messages in a packet of `maxBytes`. Each message takes its size plus `PART_OVERHEAD_BYTES`. The result is 0 or less if the
+ * layers leave no room.
  */
 export function packetRoom(framing: Framing, hasChecksum: boolean, maxBytes: number = DEFAULT_PACKET_BYTES): number {
   const { label, encryption } = framing
@@ -59,7 +59,7 @@ export function packetRoom(framing: Framing, hasChecksum: boolean, maxBytes: num
   return maxBytes - COMPOUND_HEADER_BYTES - labelBytes - sealedBytes - (hasChecksum ? CHECKSUM_BYTES : 0)
 }
 
-/** Encoded messages in as many groups as need be, in their order, each of which is one packet. What is too long for `room` goes alone. */
+/** Splits encoded messages, in order, into groups that each fit one packet. A message larger than `room` goes alone. */
 export function groupParts(parts: readonly Uint8Array[], room: number): readonly (readonly Uint8Array[])[] {
   const groups: Uint8Array[][] = []
   let group: Uint8Array[] = []
@@ -79,8 +79,8 @@ export function groupParts(parts: readonly Uint8Array[], room: number): readonly
 }
 
 /**
- * 1 to 255 encoded messages as a packet. `hasChecksum` is for receivers of protocol 5. A packet is compressed only where that makes it
- * smaller, so it has at most the length that `packetRoom` counts.
+ * Makes a packet of 1 to 255 encoded messages. `hasChecksum` is for receivers of protocol 5. A packet is compressed only if that makes it
+ * smaller, so it never exceeds the size that `packetRoom` assumes.
  */
 export function composePacket(parts: readonly Uint8Array[], framing: Framing, hasChecksum: boolean): Uint8Array {
   const { label, isCompressing, encryption } = framing
@@ -94,7 +94,7 @@ export function composePacket(parts: readonly Uint8Array[], framing: Framing, ha
   return addLabel(packet, label)
 }
 
-/** The messages in a packet; an error where its outer layers are not for this member, or broken. */
+/** Returns the messages in a packet, or an error if its outer layers are broken or not meant for this member. */
 export function peelPacket(packet: Uint8Array, framing: Framing): PacketContent | WireError {
   const { label, encryption } = framing
   const labelled = removeLabel(packet, label)

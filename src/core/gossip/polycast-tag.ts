@@ -1,6 +1,6 @@
-/** How a Polycast node is told from an agent of Serf alone. A file of its own, so that who asks for this need not load the machines. */
+/** Tells a Polycast node from a plain Serf agent. This is a separate file, so that importing it does not load the machines. */
 
-/** The tag by which a member is known to be a Polycast node; its value is the swarm port. */
+/** The tag that marks a member as a Polycast node. Its value is the swarm port. */
 export const POLYCAST_TAG = 'polycast'
 
 /** Whether a member speaks more than Serf. */

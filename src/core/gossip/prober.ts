@@ -1,20 +1,23 @@
 /**
- * Probing: members are asked whether they answer. SWIM §3.1, Lifeguard §IV, docs/specs/04-gossip.md §7.8.
+ * The prober checks whether members answer. SWIM §3.1, Lifeguard §IV, docs/specs/04-gossip.md §7.8.
  *
- * Three reasons for a probe: one member after the other in turn; the next one on the ring of names, again and again, so that each member
- * has somebody who notices soon; and a member that somebody else suspects, where by the hash of both names it falls to this one to look
- * whether its process is gone.
+ * There are three reasons for a probe:
+ * - `round`: all members are probed in turn.
+ * - `watch`: the successor on the ring of names is probed again and again, so that every failure is noticed soon by some member.
+ * - `confirm`: another node suspects a member, and the hash of both names selects this node to check whether its process is gone.
  *
- * A probe begins with a ping by packet. To a member that is suspected the accusation goes along, so that it can refute at once (buddy
- * system). Without an ack in time, some others are asked to ping it (indirect pings), and it is pinged on a stream, all at once. Relays
- * that get no ack say so (nack): then they are alive, and the way to them works. A probe that nothing answered by its end is a suspicion.
- * Its end comes later the more this member doubts itself; missing nacks are what makes it doubt.
+ * A probe begins with a ping by packet. If the member is suspected, the accusation goes along, so that it can refute at once (buddy
+ * system). If no ack comes in time, some other members are asked to ping it (indirect pings), and at the same time it is pinged on a
+ * stream. A relay that gets no ack sends a nack, which shows that the relay is alive and reachable.
  *
- * A host that refuses the stream has no such process any more. Once somebody else could not reach it either, the probe ends: nothing better
- * can come. A process that stands still takes connections, and so does not look like that.
+ * A probe that ends without any answer raises a suspicion. The more this member doubts itself, the later its probes end. Missing nacks
+ * increase that doubt.
  *
- * A ping that cannot even be sent goes on to the other ways at once. memberlist ends the probe there, and never suspects a member that
- * a local firewall keeps it from.
+ * A refused stream shows that the host no longer has the process. The probe then ends as soon as another member has also failed to reach
+ * it, since no better evidence can come. A stalled process still accepts connections, so it does not look like that.
+ *
+ * If a ping cannot even be sent, the other paths are tried at once. memberlist ends the probe at that point, and so never suspects a member
+ * that a local firewall hides from it.
  */
 import { endpointKey } from './endpoint.ts'
 import { highestProtocol, recordOf, type Member } from './member-table.ts'
@@ -24,12 +27,12 @@ import { pingPatienceMs } from './profile.ts'
 import type { SwimState } from './swim-state.ts'
 import type { ProbeEvidence, ProbePath } from './verdict.ts'
 
-/** The lowest protocols of a member that understand a ping on a stream, and that answer with nacks. */
+/** The lowest protocols in which a member understands a ping on a stream, and answers with nacks. */
 const STREAM_PING_PROTOCOL = 3
 const NACK_PROTOCOL = 4
 
 type Path = { -readonly [Key in keyof ProbePath]: ProbePath[Key] } & {
-  /** Of the endpoint that was sent to. */
+  /** The key of the endpoint that the path leads to. */
   readonly key: string
 }
 
@@ -39,12 +42,12 @@ interface Probe {
   readonly why: Why
   readonly sequence: number
   readonly member: Member
-  /** As it was at the start: what is refuted meanwhile is not accused. */
+  /** The member's incarnation at the start of the probe. If it refutes meanwhile, the accusation is stale. */
   readonly incarnation: number
   readonly healthScore: number
   readonly paths: Path[]
   readonly startedAt: number
-  /** When others are asked. */
+  /** When the indirect pings are sent. */
   indirectAt: number
   endsAt: number
   isIndirect: boolean
@@ -52,22 +55,22 @@ interface Probe {
   stream: number | undefined
 }
 
-/** Who takes what probes find. */
+/** Callbacks for the results of probes. */
 export interface ProbeListener {
-  /** Nothing answered. */
+  /** No path got an answer. */
   accuse(member: Member, incarnation: number, evidence: ProbeEvidence, now: number): void
-  /** A member has told the hash of its table. */
+  /** A member has sent the hash of its table. */
   compare(member: Member, tableHash: number, now: number): void
 }
 
 export class Prober {
   readonly #state: SwimState
   readonly #listener: ProbeListener
-  /** By sequence number; at most one of a member. */
+  /** By sequence number; at most one per member. */
   readonly #probes: Map<number, Probe> = new Map()
-  /** When the next member of the round is probed, unless that of the last one is still under way. */
+  /** When the next member of the round is probed. It waits if the previous probe is still under way. */
   #roundAt: number
-  /** The same for the member that is watched. */
+  /** The same for the watched member. */
   #watchAt: number
 
   constructor(state: SwimState, listener: ProbeListener, now: number) {
@@ -106,7 +109,7 @@ export class Prober {
     this.#watchAt = Infinity
   }
 
-  /** What was to come until now may still wait to be read: the probes under way have that much longer. */
+  /** Extends the running probes after a stall, since their answers may still be waiting to be read. */
   postpone(ms: number): void {
     for (const probe of this.#probes.values()) {
       probe.indirectAt += ms
@@ -114,18 +117,18 @@ export class Prober {
     }
   }
 
-  /** Somebody else suspects a member. About as many as are wanted look for themselves; who, the names decide. */
+  /** Another node suspects a member. About `confirmers` nodes, selected by the hash of the names, probe it themselves. */
   confirm(member: Member, now: number): void {
     const { profile, table, limits, self, isLeaving } = this.#state
     if (profile.confirmers === 0 || isLeaving || this.#isProbing(member)) return
     const share = hashUnits(self.node, hashUnits(member.node, member.incarnation)) / 0x1_0000_0000
     if (share * (table.size - 2) >= profile.confirmers) return
     if (this.#probes.size >= limits.maxConfirming + 2) return void this.#state.skippedProbes++
-    // The stream at once, too: it is what tells a process that is gone from one that stands still.
+    // Open the stream at once too: it tells a process that is gone from a stalled one.
     this.#openStream(this.#start('confirm', member, now), now)
   }
 
-  /** Whether the ack is one for this prober. */
+  /** Returns whether the ack belongs to one of the probes. */
   handleAck({ sequence, payload, tableHash }: Ack, from: Endpoint, now: number): boolean {
     const probe = this.#probes.get(sequence)
     if (probe === undefined) return false
@@ -142,12 +145,12 @@ export class Prober {
     return true
   }
 
-  /** A relay got no answer. Only those that were asked for nacks count, each once. */
+  /** A relay got no answer. Only relays that were asked count, each once. */
   handleNack(sequence: number, from: Endpoint, now: number): void {
     const probe = this.#probes.get(sequence)
     if (probe === undefined) return
     const key = endpointKey(from)
-    // A relay with several addresses may answer from another one than it was asked at.
+    // A relay with several addresses may answer from a different one.
     const isKnown = probe.paths.some((path) => path.key === key)
     const path = isKnown ? waiting(probe, key) : probe.paths.find(({ kind, outcome }) => kind === 'indirect' && outcome === 'silent')
     if (path?.kind !== 'indirect') return
@@ -155,7 +158,7 @@ export class Prober {
     this.#endEarly(probe, now)
   }
 
-  /** A packet could not be sent; which one is not known, but to whom. */
+  /** A packet could not be sent. Only its destination is known, not which packet it was. */
   sendFailed(to: Endpoint, reason: string, now: number): void {
     const key = endpointKey(to)
     for (const probe of [...this.#probes.values()]) {
@@ -167,7 +170,7 @@ export class Prober {
     }
   }
 
-  /** Whether the stream is one of this prober's. */
+  /** Returns whether the stream belongs to one of the probes. */
   streamAnswered(stream: number, message: StreamMessage, now: number): boolean {
     return this.#streamEnded(stream, (probe, path) => {
       const isAck = message.type === 'ack' && message.sequence === probe.sequence
@@ -229,7 +232,7 @@ export class Prober {
       healthScore: awareness.score,
       paths: [pathTo('direct', member, now)],
       startedAt: now,
-      // memberlist's own time for the direct ping does not grow with the doubt; one that was shortened does.
+      // memberlist's timeout for the direct ping does not grow with the doubt. A shortened timeout does, up to memberlist's.
       indirectAt: now + Math.min(awareness.scale(patienceMs), Math.max(patienceMs, profile.probeTimeoutMs)),
       endsAt: now + awareness.scale(profile.probeIntervalMs),
       isIndirect: false,
@@ -270,7 +273,7 @@ export class Prober {
     this.#state.emit({ type: 'open-stream', stream: probe.stream, to: member.endpoint, node: member.node, message })
   }
 
-  /** Ends a probe that can learn nothing more: the process is gone, and somebody else bears it out or can say nothing. */
+  /** Ends a probe that can learn nothing more: the stream was refused, and another member bears that out or no relay can. */
   #endEarly(probe: Probe, now: number): boolean {
     const { member, paths, isIndirect } = probe
     if (this.#state.profile.refusedSuspicionMs === Infinity || !isIndirect || !isRefused(probe)) return false
@@ -281,7 +284,7 @@ export class Prober {
     return true
   }
 
-  /** The end without an ack by packet; an answer on the stream is good, but is told. */
+  /** Ends a probe that got no ack by packet. An ack on the stream still counts as success, but the lost packets are reported. */
   #fail(probe: Probe, now: number): void {
     const { awareness } = this.#state
     const evidence = this.#evidenceOf(probe, now)
@@ -293,9 +296,9 @@ export class Prober {
       return this.#state.emit({ type: 'packets-lost', node: member.node, evidence })
     }
     const nacks = paths.filter(({ outcome }) => outcome === 'nack').length
-    // A host that refuses was heard: whatever is missing, it is not this member's ears.
+    // A refusal was heard, so this member's own reception works, and its doubt does not grow.
     if (!isRefused(probe)) awareness.apply(probe.expectedNacks > 0 ? Math.max(probe.expectedNacks - nacks, 0) : 1)
-    // Silence seen twice at once is hardly more than silence: it is noted, and confirmed only by who meets it in the round.
+    // A second silence at the same moment adds little. It is only noted; a later probe of the round may confirm the suspicion.
     if (probe.why === 'confirm' && !isRefused(probe)) return this.#state.suspicions.noteProbe(member.node, evidence, now)
     this.#listener.accuse(member, incarnation, evidence, now)
   }
@@ -309,7 +312,7 @@ export class Prober {
     this.#state.emit({ type: 'forgotten', member: recordOf(member) })
   }
 
-  /** To a member that understands it, only with what the ack is to have: the ack goes to where the ping came from. */
+  /** A ping to a Polycast member only says which parts the ack should have. It needs no source: the ack goes back to the sender. */
   #pingFor({ why, sequence, member }: Probe): Ping {
     const { options, source, profile } = this.#state
     const ping = { type: 'ping', sequence, node: member.node } as const
@@ -351,7 +354,7 @@ function isRefused({ paths }: Probe): boolean {
   return paths.some(({ outcome }) => outcome === 'refused')
 }
 
-/** The way by packet to an endpoint on which nothing has come yet. */
+/** The packet path to an endpoint that has had no answer yet. */
 function waiting(probe: Probe, key: string): Path | undefined {
   return probe.paths.find((path) => path.key === key && path.kind !== 'stream' && path.outcome === 'silent')
 }

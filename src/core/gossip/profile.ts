@@ -1,63 +1,65 @@
 /**
- * The times of the membership protocol, for kinds of networks. docs/specs/04-gossip.md §7.8.
+ * The timing of the membership protocol, for different kinds of network. docs/specs/04-gossip.md §7.8.
  *
- * `serf` has memberlist's times and rules alone. The others find a process that has ended sooner, by evidence and not by waiting less: a
- * process that stands still, or a network that drops packets, has more time than with memberlist.
+ * The profile `serf` has exactly memberlist's times and rules. The others detect an ended process sooner, by evidence and not by shorter
+ * timeouts. A stalled process, or one behind a network that drops packets, even gets more time than with memberlist.
  */
 
 export interface GossipProfile {
-  /** How long a probe takes until it accuses, ms, and the unit of the times for refuting. Shorter: failures are found sooner. */
+  /** How long a probe runs before it accuses, and the unit of the suspicion timeouts. Shorter finds failures sooner. */
   readonly probeIntervalMs: number
-  /** How often the next member of the round is probed, ms: in turn, each probes all others. Shorter: costs a ping and an ack each. */
+  /** The interval between probes of the round, in which each member probes all others in turn. Each costs a ping and an ack. */
   readonly roundIntervalMs: number
   /**
-   * How often the next member on the ring of names is probed, ms; Infinity for never. Each member has one that watches it so, whatever
-   * the size of the cluster: that is what bounds when a failure is found first.
+   * The interval between probes of the successor on the ring of names; Infinity for never. Each member is watched by one other, in a
+   * cluster of any size. This bounds the time until a failure is first detected.
    */
   readonly watchIntervalMs: number
-  /** How long the direct ping has before others are asked, ms. Shorter than a round trip under load: needless indirect pings. */
+  /** The timeout of the direct ping, after which others are asked. If it is below a round trip under load, indirect pings are wasted. */
   readonly probeTimeoutMs: number
-  /** It has a few times the last round trip to the member instead, and no less than this, ms. */
+  /** If the member's last round trip is known, the timeout is a few times that instead, but at least this. */
   readonly minProbeTimeoutMs: number
   /** How many others are asked to ping a member that does not answer. */
   readonly indirectChecks: number
-  /** A suspected member has this many probe intervals, times the logarithm of the cluster's size, once enough others suspect it too. */
+  /** Once enough members suspect a member, it has this many probe intervals to refute, times the logarithm of the cluster's size. */
   readonly suspicionMult: number
-  /** How many times longer it has when nobody else does. */
+  /** It has this many times longer if no other member confirms the suspicion. */
   readonly suspicionMaxTimeoutMult: number
   /**
-   * The least time that a suspected member has, however many suspect it, ms; unless its process is gone. Longer: whoever stands still
-   * for so long and comes again was never declared failed; a host that lost its power is, so much later.
+   * The least time that a suspected member has to refute, however many suspect it, unless its process is gone. A member that stalls for
+   * less than this is never declared failed. But a host that lost power is declared failed that much later.
    */
   readonly leastSuspicionMs: number
   /**
-   * The time for refuting of a member whose process is gone, ms: its host refuses connections, and another member could not reach it
-   * either. Shorter than news need to reach it and come back: it is wrong where something else refuses connections in its place.
+   * The time to refute for a member whose process is gone: its host refuses connections, and another member could not reach it either. It
+   * must cover the round trip of the news, in case something else refuses connections in the member's place.
    */
   readonly refusedSuspicionMs: number
   /**
-   * About how many members probe at once one of whom they hear that it is suspected; they confirm it where its process is gone. More:
-   * confirmed sooner; costs a probe each.
+   * About this many members probe a member as soon as they hear that it is suspected. They confirm the suspicion if its process is gone.
+   * More confirm it sooner, and each costs a probe.
    */
   readonly confirmers: number
-  /** How many members are told at once that this one is alive, when it was held up for longer than the probe interval. */
+  /** After a stall longer than the probe interval, this member tells this many others at once that it is alive. */
   readonly heldUpTells: number
-  /** The health score stays below this; probes of a member that doubts itself take up to so many times longer. */
+  /** The health score stays below this. Probes of a member that doubts itself take up to this many times longer. */
   readonly awarenessMaxMultiplier: number
-  /** How often broadcasts go out of themselves, ms, and to how many members. More: faster spreading, more copies. */
+  /**
+   * The interval of gossip packets, and the number of members that each round goes to. More gossip spreads news faster, with more copies.
+   */
   readonly gossipIntervalMs: number
   readonly gossipNodes: number
-  /** The time between two gossips while somebody is accused, dead, or contradicts, ms. */
+  /** The interval of gossip while a suspicion, a death or a refutation is being spread. */
   readonly urgentGossipMs: number
-  /** For how long a member that is dead still gets gossip, so that one which is not can refute, ms; then it is forgotten. */
+  /** How long a dead member still gets gossip, so that it can refute if it is alive. After that it is forgotten. */
   readonly gossipToTheDeadMs: number
   /** Each broadcast is sent this many times, times the logarithm of the cluster's size. */
   readonly retransmitMult: number
-  /** How often two members exchange all that they know, ms, in clusters of up to 32. Repairs what gossip missed; costs the whole table. */
+  /** The interval of push/pull in clusters of up to 32 members. It repairs the losses of gossip, and costs the whole table each time. */
   readonly pushPullIntervalMs: number
-  /** With members that tell the hash of their tables, as long as it is the same as here, only each n-th of these exchanges is made. */
+  /** With members that send the hash of their table: while the hashes agree, only every n-th push/pull is made. */
   readonly agreedExchangeEvery: number
-  /** How long a stream may take, ms. */
+  /** The timeout of a stream. */
   readonly streamTimeoutMs: number
 }
 
@@ -102,7 +104,7 @@ const LAN: GossipProfile = {
 }
 
 export const GOSSIP_PROFILES: Readonly<Record<ProfileName, GossipProfile>> = {
-  /** One site: round trips of a millisecond, hosts that are busy at times. */
+  /** One site: round trips of a millisecond, and hosts that are sometimes busy. */
   lan: LAN,
   /** Sites far apart. */
   wan: {
@@ -133,19 +135,19 @@ export const GOSSIP_PROFILES: Readonly<Record<ProfileName, GossipProfile>> = {
     pushPullIntervalMs: 15_000,
     streamTimeoutMs: 1000,
   },
-  /** memberlist's for one site, and its rules: all that the others have beside those is off. */
+  /** memberlist's times for one site, and only its rules. All additions of the other profiles are off. */
   serf: SERF,
 }
 
-/** How often one broadcast is sent by one member, in a cluster of so many. */
+/** How often one member sends a broadcast, in a cluster of this size. */
 export function retransmitLimit(profile: GossipProfile, members: number): number {
   return profile.retransmitMult * Math.ceil(Math.log10(members + 1))
 }
 
-/** Of the last round trip, that an answer may take: round trips differ by a few times, and seldom by more. */
+/** An answer may take this many times the last round trip. Round trips seldom vary by more. */
 const MOST_ROUND_TRIPS = 4
 
-/** How long a ping is waited for where the last round trip took so long, ms; undefined: none is known. */
+/** The timeout of a ping, given the last round trip to the member (undefined if none is known). */
 export function pingPatienceMs({ probeTimeoutMs, minProbeTimeoutMs }: GossipProfile, lastRttMs: number | undefined): number {
   if (lastRttMs === undefined) return probeTimeoutMs
   return Math.min(Math.max(MOST_ROUND_TRIPS * lastRttMs, minProbeTimeoutMs), probeTimeoutMs)
@@ -153,7 +155,7 @@ export function pingPatienceMs({ probeTimeoutMs, minProbeTimeoutMs }: GossipProf
 
 const PUSH_PULL_SCALE_FROM = 32
 
-/** The push/pull interval in a cluster of so many, ms: longer for each doubling above 32, as each exchange is longer too. */
+/** The push/pull interval for a cluster of this size. It grows with each doubling above 32, since each exchange grows too. */
 export function pushPullIntervalMs(profile: GossipProfile, members: number): number {
   if (members <= PUSH_PULL_SCALE_FROM) return profile.pushPullIntervalMs
   return profile.pushPullIntervalMs * (Math.ceil(Math.log2(members) - Math.log2(PUSH_PULL_SCALE_FROM)) + 1)

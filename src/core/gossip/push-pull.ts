@@ -1,16 +1,16 @@
 /**
- * Push/pull: two members tell each other all that they know, on a stream. It is how a member joins, and it repairs what gossip missed.
+ * Push/pull: two members exchange their whole tables on a stream. A member joins this way, and it repairs the losses of gossip.
  * docs/specs/04-gossip.md §6, §7.
  *
- * What the other one says is weighed, not copied: alive counts by the rule of alive; who left has left; but whom the other thinks dead
- * is only suspected here, so that one which is alive can refute. Before anything is merged, the protocols of all live members on both
- * sides must go together; else nothing is.
+ * The other side's table is merged by the usual rules, not copied. An alive record is applied like an alive message, and a member that has
+ * left has left. But a member that the other side considers dead is only suspected here, so that it can refute. Nothing is merged unless
+ * the protocol versions of all live members on both sides are compatible.
  *
- * When the other side's table accuses this member, it refutes to the other side at once, beside spreading it. Else two halves of a
- * cluster that hold each other for dead would need a second exchange until they gossip with each other: neither sends to the dead.
+ * If the other side's table accuses this member, it sends its refutation straight to that side, besides gossiping it. Otherwise two halves
+ * of a cluster that consider each other dead would need a second exchange to merge, since neither gossips to the dead.
  *
- * Members of this project tell each other the hashes of their tables with some acks. As long as they are the same, most of the exchanges
- * that would be due are left out; where one differs, and goes on to while nothing changes here, there is an exchange with that member soon.
+ * Polycast members put the hash of their table into some acks. While the hashes agree, most of the periodic exchanges are skipped. If a
+ * member's hash differs and the local table then stays unchanged, an exchange with that member follows soon.
  */
 import { aliveMessage, type Member } from './member-table.ts'
 import type { MembershipRules } from './membership-rules.ts'
@@ -18,9 +18,9 @@ import type { Endpoint, MemberRecord, Ping, ProtocolVersions, PushPull, StreamMe
 import { pushPullIntervalMs } from './profile.ts'
 import type { SwimState } from './swim-state.ts'
 
-/** Gossip intervals within which news are everywhere. */
+/** News reaches all members within this many gossip intervals. */
 const SETTLE_GOSSIPS = 10
-/** The least time between two exchanges because of differences, in shares of the interval of exchanges. */
+/** The least time between two repairing exchanges, as a share of the push/pull interval. */
 const REPAIR_SHARE = 0.1
 
 interface Exchange {
@@ -28,23 +28,23 @@ interface Exchange {
   readonly node: string | undefined
   readonly isJoin: boolean
   readonly endsAt: number
-  /** Of the ping that comes before it; undefined for the exchange itself. */
+  /** The sequence number of the ping that precedes the exchange; undefined for the exchange itself. */
   readonly ping?: number
 }
 
 export class PushPullExchanges {
   readonly #state: SwimState
   readonly #rules: MembershipRules
-  /** By stream; the first ends first. */
+  /** By stream, in the order of their timeouts. */
   readonly #exchanges: Map<number, Exchange> = new Map()
   #nextAt: number
-  /** A member whose table is another one, since when, and when that is looked at. */
+  /** A member whose table differs from this one, since when, and when to check on it. */
   #differing: { readonly member: Member; readonly since: number; readonly dueAt: number } | undefined
-  /** Whether the last table that this one was compared with is the same. */
+  /** Whether the last compared table was the same as this one. */
   #isAgreed = false
   /** Exchanges left out since the last one. */
   #skipped: number
-  /** When the next exchange may be made because of a difference. */
+  /** The earliest time for the next repairing exchange. */
   #repairAt = -Infinity
 
   constructor(state: SwimState, rules: MembershipRules, now: number) {
@@ -80,7 +80,7 @@ export class PushPullExchanges {
     this.#open(partner.endpoint, partner.node, false, now)
   }
 
-  /** A member has told the hash of its table. What differs may be news on their way: it is looked at again when they would be there. */
+  /** A member has sent the hash of its table. A difference may be news that is still spreading, so it is checked again later. */
   compare(member: Member, tableHash: number, now: number): void {
     const { table } = this.#state
     this.#isAgreed = tableHash === table.hash
@@ -91,7 +91,7 @@ export class PushPullExchanges {
     }
   }
 
-  /** Nothing came that would have made the tables one. */
+  /** Exchanges with the differing member, unless news has changed the local table in the meantime. */
   #repair({ member, since }: { member: Member; since: number }, now: number): void {
     const { table, profile } = this.#state
     this.#differing = undefined
@@ -104,15 +104,15 @@ export class PushPullExchanges {
     return SETTLE_GOSSIPS * this.#state.profile.gossipIntervalMs
   }
 
-  /** No more exchanges of this member's own: it leaves. */
+  /** Stops this member's own exchanges, because it leaves. */
   stop(): void {
     this.#nextAt = Infinity
     this.#differing = undefined
   }
 
   /**
-   * Joins these. With a name, only where the member of that name answers: a member that was away for long may have lost its address to one of another
-   * cluster, and whoever exchanges everything with that one makes one cluster of both.
+   * Joins through these endpoints. If `node` is given, it joins only where a member of that name answers a ping. A member that was away for
+   * long may have lost its address to a node of another cluster, and a push/pull with that node would merge the two clusters.
    */
   join(endpoints: readonly Endpoint[], node: string | undefined, now: number): void {
     for (const endpoint of endpoints) {
@@ -121,13 +121,13 @@ export class PushPullExchanges {
     }
   }
 
-  /** Another one opened a stream: it gets what was known before it told anything. */
+  /** Answers another member's push/pull with the table as it was before the merge. */
   requested(request: number, from: Endpoint, message: PushPull, now: number): void {
     this.#state.emit({ type: 'answer', request, message: this.#local(message.isJoin) })
     this.#merge(message, from, now)
   }
 
-  /** Whether the stream is one of an exchange. */
+  /** Returns whether the stream belongs to an exchange. */
   answered(stream: number, message: StreamMessage, now: number): boolean {
     const exchange = this.#exchanges.get(stream)
     if (exchange === undefined) return false
@@ -165,7 +165,7 @@ export class PushPullExchanges {
     return true
   }
 
-  /** Merges an answer; what this member then had to refute, the one that said it hears first. */
+  /** Merges an answer. If that made this member refute, the other side is told directly. */
   #take(message: PushPull, { to, node }: Exchange, now: number): string | undefined {
     const { self } = this.#state
     const lastIncarnation = self.incarnation
@@ -179,7 +179,7 @@ export class PushPullExchanges {
     return { type: 'push-pull', isJoin, members: table.records(), userState: options.layer?.localState(isJoin) ?? new Uint8Array(0) }
   }
 
-  /** @returns why nothing was merged, or undefined when all was. */
+  /** @returns the reason why nothing was merged, or undefined on success. */
   #merge({ members, isJoin, userState }: PushPull, from: Endpoint, now: number): string | undefined {
     const { table } = this.#state
     const problem = versionProblem(members, table.records())
@@ -207,7 +207,7 @@ function whyNot(message: StreamMessage): string {
   return message.type === 'error' ? `refused: ${message.reason}` : `answered by a message of type ${message.type}`
 }
 
-/** What of a member matters here. */
+/** The fields of a member that matter for the check of versions. */
 interface Speaker {
   readonly node: string
   readonly state: MemberRecord['state']
@@ -215,8 +215,8 @@ interface Speaker {
 }
 
 /**
- * What keeps two sets of members from being one cluster: a live one that speaks a version, of the membership protocol or of the layer
- * above, that not all others understand.
+ * Explains why two sets of members cannot form one cluster, or returns undefined if they can. They cannot if a live member speaks a version
+ * that not all others understand, of the membership protocol or of the layer above.
  */
 export function versionProblem(theirs: readonly Speaker[], ours: readonly Speaker[]): string | undefined {
   const speakers = [...theirs, ...ours].filter(({ state, versions }) => state === 'alive' && versions !== undefined)

@@ -1,31 +1,33 @@
 /**
- * Pings for others: the relay's side of an indirect ping. SWIM §3.1, Lifeguard §IV-A.
+ * The relay's side of an indirect ping. SWIM §3.1, Lifeguard §IV-A.
  *
- * It pings under a number of its own, and passes the ack on under the asker's, if it comes within the probe time-out. Short of that it
- * says that it got none within the time that it would give a ping of its own, to an asker that understands it: memberlist says so at the very end, when in a cluster in good health the
- * asker has just given up, and takes the missing nack for a fault of its own.
+ * The relay pings the target under its own sequence number. If the ack comes within the probe timeout, it passes it on under the asker's
+ * number. If no ack comes within the time that it would give its own ping, it sends a nack, provided that the asker understands nacks.
+ *
+ * memberlist sends the nack only at the very end of the timeout. In a healthy cluster the asker has just given up by then, and takes the
+ * missing nack for its own fault.
  */
 import { isEndpoint, replyEndpoint } from './endpoint.ts'
 import type { Endpoint, IndirectPing } from './messages.ts'
 import { pingPatienceMs } from './profile.ts'
 import type { SwimState } from './swim-state.ts'
 
-/** The share of the probe time-out after which the asker is told; the paper's. */
+/** The nack is sent after this share of the ping's timeout, as in the paper. */
 const NACK_SHARE = 0.8
 
 interface Relayed {
-  /** The asker's number, and where it is. */
+  /** The asker's sequence number, endpoint and name. */
   readonly sequence: number
   readonly asker: Endpoint
   readonly askerNode: string | undefined
-  /** When a nack is sent; Infinity for none, or none any more. */
+  /** When to send a nack; Infinity if none is wanted or it was already sent. */
   nackAt: number
   readonly endsAt: number
 }
 
 export class Relay {
   readonly #state: SwimState
-  /** By this member's own number of the ping. */
+  /** By the sequence number of this member's own ping. */
   readonly #relayed: Map<number, Relayed> = new Map()
 
   constructor(state: SwimState) {
@@ -64,13 +66,13 @@ export class Relay {
     this.#state.send(target, request.node, [{ type: 'ping', sequence, node: request.node, ...source }])
   }
 
-  /** As the asker has waited already, no longer for one whose round trip is not known here than the least. */
+  /** The asker has already waited, so a target with an unknown round trip gets only the shortest timeout. */
   #patienceMs(node: string): number {
     const { profile, table } = this.#state
     return pingPatienceMs(profile, table.get(node)?.lastRttMs ?? 0)
   }
 
-  /** Whether the ack is one for a ping that was made for another. */
+  /** Returns whether the ack belongs to a relayed ping. */
   handleAck(sequence: number): boolean {
     const relayed = this.#relayed.get(sequence)
     if (relayed === undefined) return false

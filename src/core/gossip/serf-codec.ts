@@ -1,9 +1,11 @@
 /**
- * The messages of Serf as bytes (docs/specs/04-gossip.md §7): a type byte and a map of the fields by their names in Go, or, for a relay, a
- * map and then another message. They travel in memberlist's user messages and push/pull, and some as payloads of others. Also what Serf
- * puts into a member's meta (tags) and into the payload of an ack (a coordinate).
+ * Encodes and decodes Serf's messages (docs/specs/04-gossip.md §7). A message is a type byte and a map of its fields, keyed by their names
+ * in Go. A relay has another message after its map. They travel in memberlist's user messages and push/pull, and some as payloads of
+ * others.
  *
- * Decoding gives a value or a `WireError`, and never throws; payloads are views into the bytes. Empty payloads are written as nil.
+ * This file also encodes the tags in a member's meta, and the coordinate in the payload of an ack.
+ *
+ * Decoding returns a value or a `WireError`, and never throws. Payloads are views into the bytes. Empty payloads are written as nil.
  */
 import { concatBytes, utf8Decode } from '../lib/bytes.ts'
 import { wireError, type WireError } from '../wire/wire-error.ts'
@@ -44,9 +46,9 @@ export const SERF_TYPES = {
   relay: 9,
 } as const
 
-/** Slots of the ring of events in a push/pull; Serf has 512. */
+/** The most slots in a push/pull's ring of events. Serf has 512. */
 export const MAX_EVENT_SLOTS = 8192
-/** Filters of one query, and names in one filter. */
+/** The most filters in one query, and the most names in one filter. */
 export const MAX_FILTERS = 256
 const MAX_FILTER_NODES = 8192
 const MAX_STATUS_TIMES = 131_072
@@ -57,9 +59,9 @@ const MAX_TAGS = 256
 const MAX_KEYS = 256
 const MAX_DIMENSIONS = 32
 
-/** Before the tags in a meta; a meta without it is a role. */
+/** The byte before the tags in a meta. A meta without it is a role. */
 const TAGS_MAGIC = 0xff
-/** Before the coordinate in the payload of an ack. */
+/** The byte before the coordinate in the payload of an ack. */
 const COORDINATE_VERSION = 1
 const FILTER_NODES = 0
 const FILTER_TAG = 1
@@ -278,7 +280,7 @@ function encodeFilter(filter: QueryFilter): Uint8Array {
   }
 }
 
-/** A filter that cannot be read is unknown, so that the query can be passed on to those who know it. */
+/** An unreadable filter is kept as `unknown`, so that the query can still be passed on to members that understand it. */
 function decodeFilter(bytes: Uint8Array): QueryFilter {
   const reader = new MsgpackReader(bytes, 1)
   let filter: QueryFilter | undefined
@@ -327,12 +329,12 @@ function encodeRelay({ address, port, zone, node, message }: Relay): Uint8Array 
 
 // ---- in the fields of memberlist ----
 
-/** Tags as a member's meta; the caller sees to it that they come to at most `MAX_META_BYTES`. */
+/** Encodes tags as a member's meta. The caller must check that the result is at most `MAX_META_BYTES`. */
 export function encodeTags(tags: ReadonlyMap<string, string>): Uint8Array {
   return encode(TAGS_MAGIC, TAGS, tags)
 }
 
-/** The tags in a meta; one that has none is a role, as members of old said it. */
+/** Decodes the tags in a meta. A meta without tags is a role, as old versions of Serf sent it. */
 export function decodeTags(meta: Uint8Array): ReadonlyMap<string, string> | WireError {
   if (meta[0] !== TAGS_MAGIC) {
     const role = utf8Decode(meta)

@@ -1,11 +1,11 @@
 /**
- * What Serf's members say to each other inside memberlist's user messages, as values (docs/specs/04-gossip.md §7). Names are Serf's field
- * names in this project's case. The bytes are `serf-codec.ts`.
+ * Serf's messages as values (docs/specs/04-gossip.md §7). They travel inside memberlist's user messages. The field names are Serf's, in
+ * this project's casing. `serf-codec.ts` encodes them.
  *
- * Times are Lamport times: counters of the cluster, for members, for events and for queries.
+ * All times are Lamport times. The cluster has three such counters: for members, for events and for queries.
  */
 
-/** Somebody is going to leave, or is made to. */
+/** A member is about to leave, or is forced to. */
 export interface LeaveIntent {
   readonly type: 'leave'
   readonly time: number
@@ -25,25 +25,25 @@ export interface UserEvent {
   readonly time: number
   readonly name: string
   readonly payload: Uint8Array
-  /** Of several with this name, the last one will do. */
+  /** Of several events with this name, only the last one needs to be handled. */
   readonly canCoalesce: boolean
 }
 
-/** Which members a query is for: those that all its filters match. */
+/** A query is for the members that match all its filters. */
 export type QueryFilter =
   | { readonly type: 'nodes'; readonly nodes: readonly string[] }
   /** A regular expression (Go's) for the value of a tag. */
   | { readonly type: 'tag'; readonly tag: string; readonly expression: string }
-  /** One that this version does not know, whole: it matches nobody. */
+  /** The bytes of a filter that this version does not know. It matches no member. */
   | { readonly type: 'unknown'; readonly bytes: Uint8Array }
 
 /** Bits of a query's flags. */
 export const QUERY_FLAGS = {
-  /** Of a query: an acknowledgement is wanted. Of a response: it is one. */
+  /** In a query: an acknowledgement is wanted. In a response: this is an acknowledgement. */
   ack: 1,
   /** Do not pass it on. */
   noBroadcast: 2,
-  /** Polycast's own. Of a query: who gives no answer says what became of it. Of a response: it is that, and no answer. */
+  /** Polycast's own. In a query: a member that gives no answer reports the outcome. In a response: this is an outcome, not an answer. */
   outcome: 0x1_0000,
 } as const
 
@@ -57,7 +57,7 @@ export interface Query {
   readonly sourceNode: string
   readonly filters: readonly QueryFilter[]
   readonly flags: number
-  /** Members that responses are sent through as well. */
+  /** The number of members through which each response is also relayed. */
   readonly relayFactor: number
   readonly timeoutNs: number
   readonly name: string
@@ -73,7 +73,7 @@ export interface QueryResponse {
   readonly payload: Uint8Array
 }
 
-/** A member as the answer to "who has this name" tells it. */
+/** A member as it appears in the answer to a query for a name. */
 export interface ConflictMember {
   readonly name: string
   readonly address: Uint8Array
@@ -81,11 +81,11 @@ export interface ConflictMember {
   readonly tags: ReadonlyMap<string, string>
   /** 0 none, 1 alive, 2 leaving, 3 left, 4 failed. */
   readonly status: number
-  /** Least, greatest and spoken version of memberlist's protocol, then of Serf's. */
+  /** The lowest, highest and current version of memberlist's protocol, then of Serf's. */
   readonly versions: readonly [number, number, number, number, number, number]
 }
 
-/** The payload of a response to the query for a name; undefined where nobody is known by it. */
+/** The payload of a response to the query for a name. `member` is undefined if the name is unknown. */
 export interface ConflictResponse {
   readonly type: 'conflict-response'
   readonly member: ConflictMember | undefined
@@ -106,12 +106,12 @@ export interface KeyResponse {
   readonly primaryKey: string
 }
 
-/** A message that the receiver is to pass on to somebody. */
+/** A message that the receiver should pass on to another member. */
 export interface Relay {
   readonly type: 'relay'
   readonly address: Uint8Array
   readonly port: number
-  /** Of an IPv6 address that needs one. */
+  /** The zone of an IPv6 address that needs one. */
   readonly zone: string
   readonly node: string
   /** A whole Serf message, as it will arrive. */
@@ -128,11 +128,11 @@ export interface EventsAt {
 export interface SerfState {
   readonly type: 'push-pull'
   readonly time: number
-  /** When each member last changed its mind. */
+  /** The Lamport time of each member's last join or leave intent. */
   readonly statusTimes: ReadonlyMap<string, number>
   readonly leftMembers: readonly string[]
   readonly eventTime: number
-  /** A ring: what is at an index has that time modulo the ring's length. */
+  /** A ring buffer. An entry's index is its time modulo the ring's length. */
   readonly events: readonly (EventsAt | undefined)[]
   readonly queryTime: number
 }

@@ -1,8 +1,9 @@
 /**
- * Nobody misses an event for ever: from time to time a node compares with one neighbour what they have. docs/specs/06-broadcast.md §6.
+ * Anti-entropy makes sure that no node misses an event for good. From time to time a node compares its seen events with those of one
+ * neighbour. docs/specs/06-broadcast.md §6.
  *
- * First a hash of it, a handful of bytes, the same however many events there were. Only when the hashes differ follow the digests, and
- * then the ids of what the other has not. A newcomer says so, and takes its neighbour's digest for its own past.
+ * The two first exchange a hash, which takes a few bytes however many events there were. Only if the hashes differ do digests follow, and
+ * then the ids of the events that the other side lacks. A newcomer marks itself as such, and adopts its neighbour's digest as its own past.
  */
 import type { Digest, EventId, Summary } from './broadcast-messages.ts'
 import type { BroadcastState } from './broadcast-state.ts'
@@ -73,7 +74,7 @@ export class AntiEntropy {
     this.#state.send(node, { type: 'summary', hash: this.#seen.hash, isNew: this.#seen.isNew, isReply })
   }
 
-  /** For a newcomer, without the events that are young enough for it: it will find that it lacks them. */
+  /** A digest for a newcomer leaves out the recent events that it is meant to get. It then finds them missing and asks for them. */
   #digest(isForNewcomer: boolean, now: number): Digest {
     const origins = this.#seen.digest()
     const { newcomerMs } = this.#state.settings
@@ -92,7 +93,7 @@ export class AntiEntropy {
     }
   }
 
-  /** What is here with its payload, and not in a digest; the newest of it. */
+  /** The newest events that are cached here and missing from the digest. */
   #lacking(origins: Digest['origins']): EventId[] {
     const theirs = new Map(origins.map((origin) => [origin.origin, origin]))
     const lacking: EventId[] = []
@@ -106,7 +107,7 @@ export class AntiEntropy {
     return lacking.slice(-MAX_IDS)
   }
 
-  /** So that nodes which start at once do not compare at once for ever. */
+  /** The interval is jittered, so that nodes which start together do not stay in lockstep. */
   #intervalMs(): number {
     return this.#state.settings.antiEntropyMs * (0.75 + this.#state.random.float() / 2)
   }

@@ -15,7 +15,7 @@
  *   13 receipts-ack  id, varint part
  *   14 ask        id
  *
- * A gap is the distance from the end of what came before it: in a digest from `upTo` or the last range (1 or more), in receipts from the
+ * A gap is the distance from the end of the previous item: in a digest from `upTo` or the last range (1 or more), in receipts from the
  * last hash (the first is the hash itself). Decoding gives a value or a `WireError` and never throws; a payload is a view into the bytes.
  */
 import { Reader } from '../../wire/reader.ts'
@@ -23,16 +23,16 @@ import { wireError, type WireError } from '../../wire/wire-error.ts'
 import { Writer } from '../../wire/writer.ts'
 import type { BroadcastMessage, BroadcastMessageType, EventId, OriginDigest, Wish } from './broadcast-messages.ts'
 
-/** Ids in one message. */
+/** The most ids in one message. */
 export const MAX_IDS = 256
-/** Origins in one digest, and ranges of one of them. */
+/** The most origins in one digest, and the most ranges per origin. */
 export const MAX_DIGEST_ORIGINS = 1024
 export const MAX_DIGEST_RANGES = 64
-/** Receipts in one message. */
+/** The most receipts in one message. */
 export const MAX_RECEIPTS = 16_384
-/** UTF-8 of a node's name. */
+/** The longest name of a node, in UTF-8. */
 export const MAX_NODE_BYTES = 255
-/** Largest payload that any decoder takes. */
+/** The largest payload that the decoder accepts. */
 export const MAX_EVENT_BYTES: number = 1024 * 1024
 const MAX_HOPS = 1000
 const MAX_PULSES = 2 ** 40
@@ -146,7 +146,7 @@ function writeOrigin(writer: Writer, { origin, upTo, ahead }: OriginDigest): voi
   }
 }
 
-/** The message of the bytes, or what is wrong with them. */
+/** Decodes a message, or returns an error for malformed bytes. */
 export function decodeBroadcastMessage(bytes: Uint8Array): BroadcastMessage | WireError {
   const reader = new Reader(bytes)
   const message = readBody(reader, TYPES[reader.u8() - 1])
@@ -159,7 +159,7 @@ function readBody(reader: Reader, type: BroadcastMessageType | undefined): Broad
     case undefined:
       return undefined
     case 'neighbour': {
-      // A later version may have more fields, but not another meaning.
+      // A later version may add fields, but must not change the meaning of these.
       if (reader.u8() < VERSION) return undefined
       const wish = WISHES[reader.u8()]
       return wish === undefined ? undefined : { type, wish }

@@ -1,11 +1,20 @@
 /**
- * The broadcast machine: brings an event to all members in about one copy each, within the time of some links. docs/specs/06-broadcast.md.
+ * The broadcast machine brings an event to all members within a few link latencies, at about one copy per member.
+ * docs/specs/06-broadcast.md.
  *
- * Membership says who is there; each node keeps a few of them as neighbours (`neighbourhood.ts`, after HyParView), a tree is laid over
- * these links before it is needed (`tree.ts`), events go along it and ids along the rest (`dissemination.ts`, Plumtree), neighbours compare
- * from time to time what they have (`anti-entropy.ts`), and receipts come back the way the event went (`receipts.ts`). Where multicast
- * reaches others, an event goes past the tree (`shortcut.ts`). This file takes
- * inputs and hands them to the parts that they concern. Not here: who is a member, sockets, ciphers, and what events mean.
+ * Plain gossip sends each event to each member many times. A spanning tree sends it once, but breaks when a node fails. This machine uses a
+ * tree for the payloads, and cheap announcements on the remaining links to repair it. It has six parts:
+ *
+ * 1. Neighbours (`neighbourhood.ts`, after HyParView). Membership says which members exist. Each node keeps links to a few of them.
+ * 2. The tree (`tree.ts`). Small pulses from a root lay a tree over these links before the first event needs it. The links in the tree are
+ * called eager, the others lazy.
+ * 3. Dissemination (`dissemination.ts`, after Plumtree). Payloads travel on eager links, and their ids on all links. A node that hears an
+ * id but does not get the payload asks for it.
+ * 4. Anti-entropy (`anti-entropy.ts`). Neighbours compare their seen events from time to time, which catches any remaining loss.
+ * 5. Receipts (`receipts.ts`). If the origin wants a report, receipts are merged on the way back along the event's path.
+ * 6. The shortcut (`shortcut.ts`). If multicast reaches enough members, an event goes out in one datagram, and the tree serves the rest.
+ *
+ * This file only hands inputs to the parts. Membership, sockets, encryption and the meaning of events are handled elsewhere.
  */
 import { utf8Encode } from '../../lib/bytes.ts'
 import { isWireError } from '../../wire/wire-error.ts'
@@ -33,7 +42,7 @@ export class BroadcastMachine {
   readonly #dissemination: Dissemination
   readonly #antiEntropy: AntiEntropy
   readonly #receipts: ReceiptCollector
-  /** The number of this life, in the ids of its events. */
+  /** The random id of this life of the node. It is part of the ids of its events. */
   readonly #origin: string
   #sequence = 0
 
@@ -67,7 +76,7 @@ export class BroadcastMachine {
     this.#antiEntropy = new AntiEntropy(state, this.#neighbourhood, this.#seen, this.#log, this.#dissemination)
   }
 
-  /** Takes what is to be done; the caller owns the list. */
+  /** Takes the pending outputs; the caller owns the list. */
   drain(): BroadcastOutput[] {
     return this.#state.drain()
   }
@@ -116,12 +125,12 @@ export class BroadcastMachine {
     }
   }
 
-  /** Those that events are exchanged with, and whether payloads go there unasked. */
+  /** The neighbours, and whether each gets payloads without asking. */
   neighbours(): { node: string; isEager: boolean }[] {
     return [...this.#neighbourhood.values()].map(({ node, isEager }) => ({ node, isEager }))
   }
 
-  /** Whether an event may be sent with a report now: there are as many at a time as the settings say. */
+  /** Whether an event can be sent with a report now. `maxReports` limits the reports under way. */
   get canReport(): boolean {
     return this.#receipts.canBegin
   }
@@ -174,12 +183,12 @@ export class BroadcastMachine {
     }
     this.#state.bytesReceived[message.type] += bytes.length
     if (this.#state.members.has(from)) return this.#message(from, message, now)
-    // Its coming may be known here a little later than there: it asks again.
+    // The sender may be a new member that is not known here yet. It will ask again.
     this.#state.dropped.strangers++
     if (message.type === 'neighbour') this.#state.send(from, { type: 'refuse' })
   }
 
-  /** Only events come by multicast, and of their origins. */
+  /** Multicast carries only events, and only straight from their origins. */
   #multicast(bytes: Uint8Array, now: number): void {
     const message = decodeBroadcastMessage(bytes)
     if (isWireError(message) || message.type !== 'gossip' || !message.isMulticast || message.isRepair || message.hops > 0) {
@@ -187,7 +196,7 @@ export class BroadcastMachine {
       const reason = isWireError(message) ? message.message : `a message of type ${message.type} by multicast`
       return this.#state.emit({ type: 'refused', from: MULTICAST_SENDER, reason })
     }
-    // Its own, which the network has brought back; or of a former life, which is no news.
+    // Skip this node's own events: the network has looped them back, or they are from a former life.
     if (message.originNode === this.#state.node) return
     if (!this.#state.members.has(message.originNode)) {
       this.#state.dropped.strangers++
@@ -245,10 +254,10 @@ export class BroadcastMachine {
   }
 }
 
-/** Who is named where something by multicast is refused: it does not say of whom it is before it can be read. */
+/** The sender named in a refusal of a multicast datagram. An unreadable datagram does not tell its real sender. */
 const MULTICAST_SENDER = 'multicast'
 
-/** A UTF-16 unit takes three bytes at most, so that most names need no encoding to be judged. */
+/** Whether a name fits into a message. A UTF-16 unit takes at most three bytes, so most names need not be encoded for the check. */
 function isName(node: string): boolean {
   return 3 * node.length <= MAX_NODE_BYTES || utf8Encode(node).length <= MAX_NODE_BYTES
 }

@@ -2,16 +2,16 @@
  * The messages of the broadcast trees as values; as bytes they are in `broadcast-codec.ts`. docs/specs/06-broadcast.md §2.
  */
 
-/** Names one event: the number of a life of its origin (four 16-bit units, as a text of four), and a count from 1 on. */
+/** Identifies an event by the id of its origin's life (64 bits, as a string of four UTF-16 units) and a sequence number from 1. */
 export interface EventId {
   readonly origin: string
   readonly sequence: number
 }
 
-/** Why a neighbour is wanted: to have enough, to have one at all, or as the next of the ring. */
+/** The reason for a neighbour request: the sender has too few, has none at all, or the receiver is its successor on the ring. */
 export type Wish = 'more' | 'lonely' | 'ring'
 
-/** Which events of an origin somebody has: all up to `upTo`, and ranges [first, count] above. */
+/** The events of one origin that a node has seen: all up to `upTo`, and the ranges [first, count] above that. */
 export interface OriginDigest {
   readonly origin: string
   readonly upTo: number
@@ -21,11 +21,11 @@ export interface OriginDigest {
 export interface Gossip extends EventId {
   readonly type: 'gossip'
   readonly hops: number
-  /** Sent again or on request: says nothing about the tree. */
+  /** A resent or requested copy. It says nothing about the tree. */
   readonly isRepair: boolean
-  /** Whether its origin has sent it by multicast as well, or this is that copy. */
+  /** Whether the origin has sent the event by multicast. It is also set in the multicast copy itself. */
   readonly isMulticast: boolean
-  /** How long the receiver may gather receipts for the sender, ms; undefined when nobody wants a report. */
+  /** How long the receiver may gather receipts before it answers; undefined if no report is wanted. */
   readonly reportMs: number | undefined
   readonly originNode: string
   readonly payload: Uint8Array
@@ -42,7 +42,7 @@ export interface Pulse {
 
 export interface Digest {
   readonly type: 'digest'
-  /** Whether the sender has just come, and wants nothing of what was before. */
+  /** Whether the sender has just joined, and wants no earlier events. */
   readonly isNew: boolean
   readonly origins: readonly OriginDigest[]
 }
@@ -56,9 +56,9 @@ export interface Summary {
 
 export interface Ihave {
   readonly type: 'ihave'
-  /** Whether the sender waits to hear that the receiver has them, too. */
+  /** Whether the sender waits for a confirmation that the receiver has these events. */
   readonly isAgain: boolean
-  /** Whether the receiver should have had them by multicast by now. */
+  /** Whether multicast should already have brought these events to the receiver. */
   readonly isOverdue: boolean
   readonly ids: readonly EventId[]
 }
@@ -70,12 +70,12 @@ export interface Graft {
   readonly ids: readonly EventId[]
 }
 
-/** Receipts: the hashes of the names of who has an event. */
+/** Receipts: the hashes of the names of the nodes that have an event. */
 export interface Receipts extends EventId {
   readonly type: 'receipts'
-  /** Counts the receipts from one sender for this event. */
+  /** Numbers the receipt messages of one sender for this event. */
   readonly part: number
-  /** Whether no more are expected from there. */
+  /** Whether this sender expects to send no more. */
   readonly isLast: boolean
   /** Ascending. */
   readonly hashes: readonly number[]
@@ -95,7 +95,7 @@ export type BroadcastMessage =
   | Digest
   | Receipts
   | ({ readonly type: 'receipts-ack'; readonly part: number } & EventId)
-  /** The origin asks a member of which it got no receipt. */
+  /** The origin asks a member directly, because it has no receipt from it. */
   | ({ readonly type: 'ask' } & EventId)
 
 export type BroadcastMessageType = BroadcastMessage['type']

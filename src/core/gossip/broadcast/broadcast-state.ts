@@ -1,6 +1,4 @@
-/**
- * What the parts of the broadcast machine share: who it is, the members, the counters, and the way out.
- */
+/** The state that the parts of the broadcast machine share: the node's name, the members, the counters, and the outputs. */
 import type { Random } from '../../lib/random.ts'
 import { encodeBroadcastMessage } from './broadcast-codec.ts'
 import type { BroadcastMessage, BroadcastMessageType } from './broadcast-messages.ts'
@@ -71,7 +69,7 @@ export class BroadcastState {
     return this.#roundTripMs
   }
 
-  /** How long a question may go unanswered before it is asked again, ms. */
+  /** The timeout after which an unanswered request is repeated. */
   get answerMs(): number {
     return Math.min(Math.max(2.5 * this.#roundTripMs, this.#roundTripMs + 4 * this.#roundTripDeviationMs, 8), 1000)
   }
@@ -93,7 +91,7 @@ export class BroadcastState {
 
   drain(): BroadcastOutput[] {
     const outputs = this.#outputs
-    // An empty list is the caller's too: what is said while it is gone through must not turn up in it.
+    // Replace even an empty list: the caller owns it, and new outputs must not appear in it while the caller iterates.
     this.#outputs = []
     return outputs
   }
@@ -102,14 +100,14 @@ export class BroadcastState {
     this.sendBytes(to, message.type, encodeBroadcastMessage(message))
   }
 
-  /** Sends a message that was encoded already, for one that goes to many. */
+  /** Sends an encoded message, so that a message for many is encoded only once. */
   sendBytes(to: string, type: BroadcastMessageType, bytes: Uint8Array): void {
     this.bytesSent[type] += bytes.length
     this.emit({ type: 'send', to, bytes })
   }
 }
 
-/** How much each member took within the current second; who is over its quota is refused until the next one begins. */
+/** A quota per member and second. A member that has used it up is refused until the next second. */
 export class Quota {
   readonly #perSec: number
   readonly #taken: Map<string, number> = new Map()
@@ -119,7 +117,7 @@ export class Quota {
     this.#perSec = perSec
   }
 
-  /** Whether one more is within the quota; members beyond the first thousand of a second are not. */
+  /** Takes one unit of the member's quota, if any is left. Only the first `MAX_QUOTA_MEMBERS` members of a second get a quota. */
   take(member: string, now: number): boolean {
     if (now >= this.#windowEndsAt) {
       this.#taken.clear()

@@ -1,102 +1,106 @@
-/**
- * What goes into and comes out of the broadcast machine, what can be set, and what it counts. docs/specs/06-broadcast.md.
- */
+/** The inputs, outputs, settings and counters of the broadcast machine. docs/specs/06-broadcast.md. */
 import type { Random } from '../../lib/random.ts'
 import type { BroadcastMessageType } from './broadcast-messages.ts'
 
-/** What the machine is told. */
+/** The inputs of the machine. */
 export type BroadcastInput =
-  /** Bytes of another machine's `send` came in; nothing of them is kept. */
+  /** The bytes of another machine's `send` have arrived. The machine keeps no reference to them. */
   | { type: 'message'; from: string; bytes: Uint8Array }
   /** A member that speaks this protocol is there. */
   | { type: 'member-up'; node: string }
-  /** A member is gone, or thought to be. */
+  /** A member is gone, or is believed to be. */
   | { type: 'member-down'; node: string }
   /** An event for all; `broadcast` is the caller's own number and comes back in the report. */
   | { type: 'broadcast'; broadcast: number; payload: Uint8Array; wantsReport: boolean }
-  /** Bytes of another machine's `multicast` came in; nothing of them is kept. */
+  /** The bytes of another machine's `multicast` have arrived. The machine keeps no reference to them. */
   | { type: 'multicast'; bytes: Uint8Array }
   /**
-   * Which members this node's multicast reaches now, with so many bytes at the most; nobody changes `names`, which may be shared.
-   * `isLossless`: multicast to this node has lost nothing of late.
+   * The members that this node's multicast reaches now, and the largest datagram. `names` may be shared and must not be changed.
+   * `isLossless` says that multicast to this node has lost nothing lately.
    */
   | { type: 'reached'; names: ReadonlySet<string>; maxBytes: number; isLossless?: boolean }
 
-/** What the machine wants done. */
+/** The outputs of the machine. */
 export type BroadcastOutput =
   /** Bytes for another member; they may be lost, delayed, doubled or reordered. */
   | { type: 'send'; to: string; bytes: Uint8Array }
   /** Bytes for all members that multicast reaches, in one datagram; they may be lost for any of them. */
   | { type: 'multicast'; bytes: Uint8Array }
-  /** An event of another member, once each; nobody changes `payload`. */
+  /** An event of another member, delivered once. `payload` must not be changed. */
   | { type: 'deliver'; origin: string; payload: Uint8Array; hops: number }
-  /** Who has an event that a report was wanted of: `reached` of `of` other members, without the origin. */
+  /** The report on an event: `reached` of the `of` other members have it. The origin is not counted. */
   | { type: 'report'; broadcast: number; reached: number; of: number; missing: readonly string[] }
-  /** Something of a member, or of the caller (then `from` is this node), that is not taken. */
+  /** A member's message was refused, or an input of the caller. In the latter case `from` is this node. */
   | { type: 'refused'; from: string; reason: string }
 
 export interface BroadcastSettings {
-  /** Neighbours that a node looks for. More: the tree is flatter and survives more, and each event costs more announcements. */
+  /** The number of neighbours that a node looks for. More make the tree flatter and more robust, but cost more announcements per event. */
   readonly activeView: number
   /** Neighbours beyond `activeView` that a node accepts. */
   readonly viewSlack: number
-  /** How long members' comings are gathered before neighbours are looked for, ms; also the pause before one more is asked. */
+  /** How long a node collects new members before it looks for neighbours. Also the pause before it asks one more. */
   readonly settleMs: number
-  /** How long a request for neighbourhood waits for its answer, ms. */
+  /** The timeout of a neighbour request. */
   readonly requestTimeoutMs: number
-  /** How long ids gather before they are announced, ms. More: fewer messages, later repair. */
+  /** How long ids are batched before they are announced. Longer means fewer messages but later repair. */
   readonly announceDelayMs: number
-  /** The same for ids of events that went by multicast, to neighbours that should have them. More: later repair. Less: some are asked for needlessly. */
+  /**
+   * The same for events that went by multicast, towards neighbours that should have them. Longer means later repair; shorter causes
+   * needless requests.
+   */
   readonly multicastAnnounceDelayMs: number
-  /** The same where multicast loses nothing, and ids only go down the tree. More: later repair of a first loss. Less: ids compete with the event. */
+  /**
+   * The same if multicast loses nothing, so that ids only go down the tree. Longer means later repair of a first loss; shorter lets ids
+   * compete with the event.
+   */
   readonly losslessAnnounceDelayMs: number
-  /** For so long a neighbour that had to ask for such an event is told as where multicast gets lost, ms. */
+  /** A neighbour that had to ask for a multicast event counts as lossy for this long. */
   readonly lossMemoryMs: number
-  /** Events go by multicast where it reaches so many members; with fewer, the tree costs no more. */
+  /** Events go by multicast only if it reaches this many members. With fewer, the tree is just as cheap. */
   readonly multicastMinMembers: number
-  /** The longest wait for a payload that was announced, unless 2.5 round trips are longer, ms; experience shortens it. */
+  /** The longest wait for an announced payload, unless 2.5 round trips are longer. Measured delays shorten it. */
   readonly patienceMs: number
   /** The round trip assumed before one was measured, ms. */
   readonly firstRoundTripMs: number
-  /** How often what one has is compared with a neighbour's, ms. */
+  /** The interval at which a node compares its seen events with a neighbour's. */
   readonly antiEntropyMs: number
-  /** How often the root pulses through the tree when nothing changes, ms. */
+  /** The interval of the root's pulses while nothing changes. */
   readonly pulseIntervalMs: number
-  /** How soon after a change of the members it does, ms, and four times that between two pulses. */
+  /** The delay of a pulse after the members have changed. Two pulses are at least four times this apart. */
   readonly pulseDelayMs: number
-  /** When a report is given at the latest, ms. */
+  /** A report is given after this time at the latest. */
   readonly reportTimeoutMs: number
-  /** How long a gap in an origin's numbers is looked for, ms. */
+  /** How long a node tries to fill a gap in an origin's sequence numbers. */
   readonly gapTimeoutMs: number
-  /** How long a payload is kept for others, ms; what is known of its origin is kept twice as long. */
+  /** How long a payload is cached for other nodes. An origin's seen numbers are kept twice as long. */
   readonly cacheMs: number
-  /** How old the events are that a newcomer gets, ms; 0: only those after it came. */
+  /** A newcomer gets the events up to this age. With 0 it gets only those sent after it joined. */
   readonly newcomerMs: number
-  /** The largest payload that is sent again unasked where no acknowledgement came, bytes; larger ones are announced again. */
+  /** An unacknowledged payload up to this size is resent. A larger one is only announced again. */
   readonly resendBytes: number
-  /** Largest payload; a larger one is refused. By default 64 KiB of name and payload of an event, and what they are wrapped in. */
+  /** Larger payloads are refused. The default allows 64 KiB for an event's name and payload, plus their wrapping. */
   readonly maxPayloadBytes: number
-  /** Payloads kept; the oldest goes. */
+  /** The most cached payloads. The oldest is evicted. */
   readonly maxCachedMessages: number
-  /** Their bytes; the oldest goes. */
+  /** The most cached bytes. The oldest payload is evicted. */
   readonly maxCachedBytes: number
-  /** Origins remembered; the one silent for longest goes. */
+  /** The most remembered origins. The one that has been silent longest is evicted. */
   readonly maxOrigins: number
-  /** Numbers of an origin above its first gap that are remembered; more, and the gap is given up. */
+  /** How far an origin's numbers may run ahead of its first gap. Beyond that the gap is given up. */
   readonly maxAhead: number
-  /** Ids announced and waited for; further ones are passed over. */
+  /** The most announced ids that a node waits for. Further ones are ignored. */
   readonly maxMissing: number
-  /** Of these, ids that one member was the first to announce. */
+  /** The most of those ids that one member was the first to announce. */
   readonly maxMissingPerMember: number
-  /** Payloads that one member can ask for in a second; further ones are not answered. */
+  /** The most payloads that one member may request per second. Further requests get no answer. */
   readonly maxGraftsPerSec: number
-  /** Requests for neighbourhood that one member can make in a second; further ones are refused. */
+  /** The most neighbour requests that one member may make per second. Further ones are dropped. */
   readonly maxRequestsPerSec: number
-  /** Reports under way at the origin; a further event goes without, and a report says at once that none was made. */
+  /** The most reports under way at the origin. A further event is sent without one, and a `refused` output says so at once. */
   readonly maxReports: number
-  /** Reports under way for others; the oldest is sent on early. */
+  /** The most reports that are gathered for other origins. The oldest is passed on early. */
   readonly maxRelayedReports: number
-  /** Members that the origin asks itself at the end. */
+  /** The most missing members that the origin asks directly in one round. */
   readonly maxAsked: number
 }
 
@@ -137,12 +141,12 @@ export const DEFAULT_BROADCAST_SETTINGS: BroadcastSettings = {
 export interface BroadcastOptions {
   /** This node's own name, as the others know it. */
   readonly node: string
-  /** Must differ between two lives of a node: the id of its events is drawn from it. */
+  /** Must differ between two lives of a node, since the origin id of its events is drawn from it. */
   readonly random: Random
   readonly settings?: Partial<BroadcastSettings>
 }
 
-/** Counters since the start, and sizes of now. */
+/** Counters since the start, and present sizes. */
 export interface BroadcastStats {
   /** Own events that went by multicast. */
   readonly multicastsSent: number
@@ -150,7 +154,7 @@ export interface BroadcastStats {
   readonly multicastsReceived: number
   readonly payloadsSent: number
   readonly payloadsReceived: number
-  /** Payloads that were here already. */
+  /** Received payloads that were already here. */
   readonly duplicates: number
   /** Payloads sent again or on request. */
   readonly repairs: number
@@ -158,15 +162,15 @@ export interface BroadcastStats {
   readonly graftsReceived: number
   readonly prunesSent: number
   readonly prunesReceived: number
-  /** Ids announced, not messages. */
+  /** Counts announced ids, not messages. */
   readonly ihavesSent: number
   readonly ihavesReceived: number
   readonly bytesSent: Readonly<Record<BroadcastMessageType, number>>
   readonly bytesReceived: Readonly<Record<BroadcastMessageType, number>>
-  /** The smoothed time from question to answer, ms. */
+  /** The smoothed round-trip time. */
   readonly roundTripMs: number
   readonly members: number
-  /** Members that multicast reaches, as it was told. */
+  /** The number of members that multicast reaches, by the last `reached` input. */
   readonly reached: number
   readonly neighbours: number
   readonly eagerNeighbours: number
@@ -177,15 +181,15 @@ export interface BroadcastStats {
   readonly dropped: Readonly<BroadcastDrops>
 }
 
-/** What was let go because of a limit, or as broken. */
+/** Counts the items that were dropped at a limit or because they were malformed. */
 export interface BroadcastDrops {
   malformed: number
   oversized: number
-  /** Messages of who is no member. */
+  /** Messages from senders that are not members. */
   strangers: number
   evictedMessages: number
   evictedOrigins: number
-  /** Numbers of an origin that nobody had any more. */
+  /** Sequence numbers that were given up because no neighbour had the event any more. */
   gaps: number
   announcements: number
   grafts: number

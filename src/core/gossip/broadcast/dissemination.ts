@@ -1,23 +1,24 @@
 /**
- * How events get from node to node. Plumtree (Leitão, Pereira, Rodrigues, SRDS 2007), docs/specs/06-broadcast.md §5.
+ * Passes events from node to node, after Plumtree (Leitão, Pereira, Rodrigues, SRDS 2007). docs/specs/06-broadcast.md §5.
  *
- * Payloads go along the eager links at once; over all others goes only the id, a little later and together with others. Who hears of an
- * id and does not get the payload in time asks for it (graft). A payload that was here already tells that the link closes a circle, and
- * is pruned. Beyond the paper:
+ * A payload goes along the eager links at once. The other links get only its id, a little later and batched with others. A node that hears
+ * an id and does not get the payload in time asks for it (graft). A duplicate payload shows that its link closes a cycle, so the link is
+ * pruned. This implementation goes beyond the paper in four ways.
  *
- * An id is told over every link in both directions, along the tree as well, where it acknowledges the payload. Who has not said that it
- * has an event is told again a few times, by the payload itself if it is small and the link eager, so that a loss costs one round trip.
+ * Ids travel on every link in both directions, also along the tree, where they acknowledge the payload. A neighbour that has not confirmed
+ * an event is told again a few times. If the payload is small and the link eager, the payload itself is resent, so a loss costs one round
+ * trip.
  *
- * A graft is first of all a question for the payload. Only who asks its parent, has none, or had to ask for two events in a row makes
- * the link part of the tree by it: a message that got lost is no reason to move.
+ * A graft is mainly a request for the payload, because one lost message is no reason to change the tree. It makes the link eager only if
+ * the node asks its parent, has no parent, or had to ask for two events in a row.
  *
- * Where multicast reaches enough members, an own event goes out by it, and the tree has only what is left (`shortcut.ts`, §11): along an
- * eager link the payload goes down, from parent to child, to who is not reached; whoever is gets the id soon after, and asks at once if
- * it lacks the event. Of such an event nothing is learnt for the tree, and nothing pruned: pulses keep it for the day when multicast ends.
+ * If multicast reaches enough members, the origin sends its event that way, and the tree serves only the rest (`shortcut.ts`, §11). A
+ * parent sends the payload to the children that multicast does not reach. The others get the id soon, and ask at once if they lack the
+ * event. Such an event neither teaches nor prunes the tree. Pulses keep the tree ready for the day when multicast stops working.
  *
- * Where multicast loses nothing, ids over every link would wake each node a dozen times for an event that all have. So a node that got
- * the event by multicast there takes its covered neighbours to have it, and tells only its children, later and without an answer.
- * The origin, and a node that had to ask, tell all as ever: where multicast has ended unnoticed, the event is no slower for this.
+ * If multicast loses nothing, ids on every link would wake each node a dozen times for an event that all have. So a node that got the event
+ * by lossless multicast assumes that its covered neighbours have it. It tells only its children, later, and expects no answer. The origin,
+ * and any node that had to ask, still tell all neighbours. So an event is no slower if multicast has stopped unnoticed.
  */
 import { copyBytes } from '../../lib/bytes.ts'
 import { encodeBroadcastMessage, MAX_IDS } from './broadcast-codec.ts'
@@ -30,18 +31,18 @@ import type { SeenEvents } from './seen-events.ts'
 import type { Shortcut } from './shortcut.ts'
 import type { Tree } from './tree.ts'
 
-/** How often who has not said that it has an event is told again; each time after half as long again as the last. */
+/** How often a neighbour that has not confirmed an event is told again. Each wait is half as long again as the one before. */
 const TELL_AGAIN = 6
 const TELL_AGAIN_FACTOR = 1.5
-/** A report's time that is left for a child: the rest is for its receipts to come back. */
+/** The share of a report's remaining time that a child gets. The rest is for its receipts to travel back. */
 const CHILD_SHARE = 0.85
 
 export interface DisseminationEvents {
-  /** A new event is here, and these are to send their receipts here. */
+  /** A new event has arrived. The nodes in `below` are expected to send their receipts here. */
   received(event: LoggedEvent, below: readonly string[], now: number): void
-  /** The payload went to one more. */
+  /** The payload was sent to one more node. */
   passedOn(event: LoggedEvent, to: string): void
-  /** One has sent a payload that was here already. */
+  /** A node has sent a payload that was already here. */
   duplicate(event: EventId, from: string, wantsReport: boolean, now: number): void
 }
 
@@ -57,17 +58,17 @@ export class Dissemination {
   readonly #grafts: Quota
   /** Events whose ids were not announced yet. */
   readonly #fresh: Set<LoggedEvent> = new Set()
-  /** Those that went by multicast, and whose ids those that it reaches were not told yet. */
+  /** Multicast events whose ids have not been announced to the covered neighbours yet. */
   readonly #freshCovered: Set<LoggedEvent> = new Set()
-  /** Those that came by multicast that loses nothing, and whose ids the children were not told yet. */
+  /** Events that came by lossless multicast, and whose ids have not been announced to the children yet. */
   #freshLossless: LoggedEvent[] = []
-  /** Events that some neighbour has not said to have. */
+  /** Events that some neighbour has not confirmed. */
   readonly #unsettled: Set<LoggedEvent> = new Set()
   #announceAt = Infinity
   #announceCoveredAt = Infinity
   #announceLosslessAt = Infinity
   #tellAgainAt = Infinity
-  /** Events in a row that came only because they were asked for. */
+  /** The number of consecutive events that arrived only on request. */
   #asked = 0
 
   constructor(
@@ -106,11 +107,11 @@ export class Dissemination {
     for (const question of this.#missing.takeDue(now)) this.#graft(question)
   }
 
-  /** An event of this node's own. */
+  /** Sends an event of this node. */
   publish(id: EventId, payload: Uint8Array, reportAt: number | undefined, now: number): void {
     this.#seen.add(id, now)
     const event = { ...id, originNode: this.#state.node, payload, hops: 0, from: undefined, reportTo: undefined, reportAt }
-    // Without a tree nothing would bring it to those that multicast does not reach.
+    // Multicast needs the tree, which serves the members that it does not reach.
     const bytes = this.#tree.isMade && this.#shortcut.takes(payload.length) ? this.#encode(event, true, false, now) : undefined
     if (bytes === undefined || !this.#shortcut.takes(bytes.length)) return this.#take({ ...event, coverage: 'tree' }, false, now)
     this.#state.counts.multicastsSent++
@@ -119,7 +120,7 @@ export class Dissemination {
     this.#take({ ...event, coverage: 'here' }, false, now)
   }
 
-  /** A slot is given to somebody else: of older events it hears by comparing. */
+  /** A new neighbour has taken a slot. It learns of older events by anti-entropy, not by announcements. */
   linked({ slot }: Neighbour): void {
     for (const event of this.#unsettled) {
       event.knownBy |= 1 << slot
@@ -132,7 +133,7 @@ export class Dissemination {
     this.#missing.memberDown(node)
   }
 
-  /** A payload of a member; `isShortcut`: it came by multicast, of its origin. */
+  /** Handles a payload from a member. `isShortcut` means that it came by multicast, straight from its origin. */
   handleGossip(from: string, neighbour: Neighbour | undefined, message: Gossip, isShortcut: boolean, now: number): void {
     const { counts, settings, dropped } = this.#state
     counts.payloadsReceived++
@@ -145,13 +146,13 @@ export class Dissemination {
     if (!message.isMulticast) this.#asked = message.isRepair && wasAsked ? this.#asked + 1 : 0
     if (neighbour !== undefined && !message.isRepair) neighbour.isEager = true
     const { origin, sequence, originNode, hops } = message
-    // The message may lie in a buffer that is large or used again.
+    // Copy, because the message may lie in a large or reused buffer.
     const payload = copyBytes(message.payload)
-    // Of a former life of this node nothing is news to it.
+    // Events from a former life of this node are not delivered.
     if (originNode !== this.#state.node) this.#state.emit({ type: 'deliver', origin: originNode, payload, hops: hops + 1 })
     const isHere = isShortcut || isOverdue || this.#shortcut.reaches(originNode)
     const coverage = message.isMulticast ? (isHere ? 'here' : 'elsewhere') : 'tree'
-    // Who got it by multicast has it from its origin, who cannot hear all of them: receipts go up the tree, and from its root to the origin.
+    // The origin of a multicast cannot take receipts from all receivers. So they go up the tree, and from its root to the origin.
     const reportTo = coverage === 'tree' ? from : (this.#tree.parent ?? originNode)
     const reportMs = message.reportMs === undefined ? undefined : message.reportMs * (isShortcut ? CHILD_SHARE ** this.#tree.hops : 1)
     const reportAt = reportMs === undefined ? undefined : now + reportMs
@@ -173,7 +174,7 @@ export class Dissemination {
         continue
       }
       event.knownBy |= 1 << neighbour.slot
-      // Its sender has not heard that it is here, though it was told.
+      // The sender has missed the confirmation, so confirm again.
       if (isAgain) {
         event.told &= ~(1 << neighbour.slot)
         this.#fresh.add(event)
@@ -207,17 +208,17 @@ export class Dissemination {
     if (neighbour.pulse !== undefined) neighbour.pulse = { ...neighbour.pulse, isParent: false }
   }
 
-  /** What a neighbour has and this node not; it may be on its way. */
+  /** Notes events that a member has and this node lacks. They may still be on their way. */
   wanted(ids: readonly EventId[], from: string, isUrgent: boolean, now: number): void {
     for (const id of ids) this.#missing.announced(id, from, isUrgent, false, now)
   }
 
-  /** Tells one member of ids at once. */
+  /** Announces ids to one member at once. */
   tell(to: string, ids: readonly EventId[]): void {
     this.#sendIds(to, ids, false, false)
   }
 
-  // ---- a payload that comes in, or begins here ----
+  // ---- new payloads, received or published ----
 
   #take(
     { from, ...content }: Omit<LoggedEvent, 'key' | 'at' | 'knownBy' | 'told' | 'tries' | 'retryAt'>,
@@ -241,7 +242,10 @@ export class Dissemination {
     this.#events.received(event, event.coverage === 'tree' ? receivers : this.#below(event), now)
   }
 
-  /** Takes the covered neighbours to have the event and to know that it is here. Not its origin, which waits for a word, nor one that loses some. */
+  /**
+   * Assumes that the covered neighbours have the event and need no announcement. This excludes the origin, which waits for a confirmation,
+   * and lossy neighbours.
+   */
   #presume(event: LoggedEvent, now: number): void {
     let isAnyTold = false
     for (const neighbour of this.#neighbourhood.values()) {
@@ -259,7 +263,7 @@ export class Dissemination {
     return node !== event.from && event.at >= lossyUntil && this.#shortcut.covers(event, node)
   }
 
-  /** Each node hears from its parent. The root has none, and hears from its children. */
+  /** Whether this node announces lossless events to the neighbour. Each node hears from its parent, and the root from its children. */
   #looksAfter({ node, isEager }: Neighbour): boolean {
     const { parent, root } = this.#tree
     return isEager && (node !== parent || node === root)
@@ -276,14 +280,14 @@ export class Dissemination {
     this.#announceCoveredAt = Math.min(this.#announceCoveredAt, now + multicastAnnounceDelayMs)
   }
 
-  /** Whether the payload goes over a link unasked. One that went by multicast goes down the tree alone: all above have parents of their own. */
+  /** Whether the payload is pushed over a link. A multicast event only goes down the tree, since the nodes above have their own parents. */
   #goesTo(event: LoggedEvent, neighbour: Neighbour): boolean {
     const { isMade, parent } = this.#tree
     if (event.coverage === 'tree') return neighbour.isEager || !isMade
     return neighbour.isEager && neighbour.node !== parent && !this.#shortcut.covers(event, neighbour.node)
   }
 
-  /** The root has no parent that would send it what multicast did not bring. */
+  /** Sends the payload to the root if multicast does not reach it. The root has no parent that would do so. */
   #feedRoot(event: LoggedEvent, now: number): void {
     const { root } = this.#tree
     if (root === undefined || root === this.#state.node || this.#shortcut.reaches(root) || !this.#state.members.has(root)) return
@@ -295,7 +299,7 @@ export class Dissemination {
     this.#sendPayload(event, [root], true, now)
   }
 
-  /** Who sends its receipts of an event that went by multicast here: the children in the tree, and to the origin the root. */
+  /** The nodes that send their receipts for a multicast event here: the children in the tree and, at the origin, the root. */
   #below({ originNode, from }: LoggedEvent): string[] {
     const below: string[] = []
     for (const neighbour of this.#neighbourhood.values()) {
@@ -306,7 +310,7 @@ export class Dissemination {
     return below
   }
 
-  /** The link closes a circle: it is taken out of the tree at both ends, unless what came was asked for. */
+  /** A duplicate shows that the link closes a cycle. The link is pruned at both ends, unless the copy was a repair. */
   #duplicate(from: string, neighbour: Neighbour | undefined, message: Gossip, isShortcut: boolean, now: number): void {
     this.#state.counts.duplicates++
     const event = this.#log.get(message)
@@ -314,14 +318,15 @@ export class Dissemination {
     if (neighbour === undefined) return
     if (event !== undefined) event.knownBy |= 1 << neighbour.slot
     if (message.isRepair) {
-      // It is told again, as it seems not to know that this node has the event.
+      // The sender does not seem to know that this node has the event, so confirm again.
       if (event !== undefined) event.told &= ~(1 << neighbour.slot)
       if (event !== undefined) this.#fresh.add(event)
       if (event !== undefined) this.#announceBy(event.at)
       return
     }
     if (!this.#tree.isMade || message.isMulticast) return
-    // What the pulses have made stays: the other link is a leftover, or there is none and the network has doubled the message.
+    // Never prune a link that the pulses have chosen. Prune the other link, a leftover; if there is none, the network has duplicated the
+    // message.
     const first = event?.from === undefined ? undefined : this.#neighbourhood.get(event.from)
     const pruned = this.#tree.holds(neighbour) ? first : neighbour
     if (pruned === undefined || this.#tree.holds(pruned)) return
@@ -358,7 +363,9 @@ export class Dissemination {
 
   // ---- announcing ----
 
-  /** Those that multicast reaches hear soon of what came by it: who lacks it need not wait for anything. */
+  /**
+   * Announces multicast events early to the covered neighbours. One that lacks an event can ask at once, since nothing else will bring it.
+   */
   #announceCovered(): void {
     this.#announceCoveredAt = Infinity
     const fresh = [...this.#freshCovered]
@@ -382,7 +389,7 @@ export class Dissemination {
     }
   }
 
-  /** Each neighbour gets the ids that it was not told, those that it told itself with them: that is how it knows that they are here. */
+  /** Sends each neighbour the ids that it was not told yet. This includes events that it sent or announced itself, as a confirmation. */
   #announce(): void {
     this.#announceAt = Infinity
     const fresh = [...this.#fresh]

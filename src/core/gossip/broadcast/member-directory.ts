@@ -1,10 +1,11 @@
 /**
- * The names of all members, cheap enough that ten thousand machines with ten thousand names each fit into one process: two dozen bytes
- * per name beside the text itself, which machines can share. Also the ring: members in the order of the hashes of their names.
+ * The names of all members, stored so compactly that ten thousand machines with ten thousand names each fit into one process. A name costs
+ * two dozen bytes plus its text, which machines can share. The directory also defines the ring: the members in the order of their names'
+ * hashes.
  *
- * Names lie in a dense array, found by a table with open addressing and linear probing; the last name takes the place of one that goes.
- * Who comes before and after this node on the ring, and who has the least hash of all, is kept up to date as members come, in O(1); only
- * when one of these three goes all names are looked through.
+ * Names lie in a dense array, indexed by a hash table with open addressing and linear probing. The last name fills the place of a removed
+ * one. Three members are tracked: this node's successor and predecessor on the ring, and the member with the lowest hash. Adding a member
+ * updates them in O(1). All names are scanned only when one of the three is removed.
  */
 import type { Random } from '../../lib/random.ts'
 import { hashText } from '../../lib/text-hash.ts'
@@ -20,7 +21,7 @@ export class MemberDirectory {
   #predecessor: string | undefined
   #first: string
 
-  /** Without any member but `self`, which is not counted. */
+  /** Starts with no members. `self` is never counted as one. */
   constructor(self: string) {
     this.#self = self
     this.#selfHash = hashText(self)
@@ -36,12 +37,12 @@ export class MemberDirectory {
     return this.#successor
   }
 
-  /** The one before. */
+  /** The member before this node on the ring. */
   get predecessor(): string | undefined {
     return this.#predecessor
   }
 
-  /** Who has the least hash, this node with them. */
+  /** The member with the lowest hash, this node included. */
   get first(): string {
     return this.#first
   }
@@ -50,7 +51,7 @@ export class MemberDirectory {
     return this.#places[this.#placeOf(name, hashText(name))] !== 0
   }
 
-  /** Whether the name was not there before; never this node itself. */
+  /** Adds a name and returns whether it is new. This node's own name is never added. */
   add(name: string): boolean {
     if (name === this.#self) return false
     const hash = hashText(name)
@@ -64,7 +65,7 @@ export class MemberDirectory {
     return true
   }
 
-  /** Whether the name was there before. */
+  /** Removes a name and returns whether it was there. */
   delete(name: string): boolean {
     const place = this.#placeOf(name, hashText(name))
     const entry = this.#places[place] as number
@@ -84,7 +85,7 @@ export class MemberDirectory {
     return true
   }
 
-  /** Any one of them; undefined when there is none. */
+  /** A random member; undefined if there is none. */
   pick(random: Random): string | undefined {
     return this.#names.length === 0 ? undefined : this.#names[random.below(this.#names.length)]
   }
@@ -108,7 +109,7 @@ export class MemberDirectory {
     if (isBefore(hash, name, this.#first)) this.#first = name
   }
 
-  /** The place of a name, or the free one where it would be. */
+  /** The place of a name, or the free place where it would go. */
   #placeOf(name: string, hash: number): number {
     const mask = this.#places.length - 1
     for (let place = hash & mask; ; place = (place + 1) & mask) {
@@ -117,7 +118,7 @@ export class MemberDirectory {
     }
   }
 
-  /** Empties a place and moves up what had to go past it (Knuth, vol. 3, 6.4 R). */
+  /** Empties a place and moves up the entries that had probed past it (Knuth, vol. 3, 6.4 R). */
   #free(start: number): void {
     const mask = this.#places.length - 1
     let hole = start
@@ -158,7 +159,7 @@ function isNearer(from: number, hash: number, name: string, other: string, self:
   return distance === otherDistance ? name < other : distance < otherDistance
 }
 
-/** Names with this node's own hash are right after it or, as they are ordered by name, right before it. */
+/** A name with the same hash as this node's comes right after or right before it, by the order of the names. */
 function ringDistance(from: number, hash: number, name: string, self: string): number {
   return hash === from && name < self ? 0x100000000 : (hash - from) >>> 0
 }

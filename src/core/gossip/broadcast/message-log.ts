@@ -1,38 +1,40 @@
 /**
- * The events of late with their payloads, for those that ask for one, and what is known of which neighbour has them. Bounded by count,
- * bytes and age; the oldest goes first.
+ * A cache of recent events with their payloads, for nodes that ask for one. It also tracks which neighbours have each event. It is bounded
+ * by count, bytes and age, and evicts the oldest first.
  */
 import type { EventId } from './broadcast-messages.ts'
 import type { BroadcastState } from './broadcast-state.ts'
 
 /**
- * How an event goes to all: along the tree alone; by multicast, in the network that this node is in; or by multicast in another network,
- * so that here the tree has to bring it.
+ * How an event reaches the members:
+ * - `tree`: along the tree only.
+ * - `here`: by multicast in this node's network.
+ * - `elsewhere`: by multicast in another network, so the tree must bring it here.
  */
 export type Coverage = 'tree' | 'here' | 'elsewhere'
 
-/** An event that is here; neighbours are bits by their slots. */
+/** A cached event. Sets of neighbours are bit masks, indexed by slot. */
 export interface LoggedEvent extends EventId {
   readonly key: string
   readonly originNode: string
   readonly payload: Uint8Array
-  /** Links from the origin to here. */
+  /** The number of links from the origin to here. */
   readonly hops: number
-  /** Whom it came from; undefined at its origin. */
+  /** The node that sent it here; undefined at its origin. */
   readonly from: string | undefined
   readonly coverage: Coverage
-  /** Who gets the receipts of this node and those below it; undefined at its origin. */
+  /** The node that gets the receipts of this node and its subtree; undefined at the origin. */
   readonly reportTo: string | undefined
   readonly at: number
-  /** Neighbours that said that they have it, or sent it. */
+  /** Neighbours that have announced or sent it. */
   knownBy: number
   /** Neighbours that were told of it, by the payload or its id. */
   told: number
-  /** How often those that said nothing were told again. */
+  /** How often the unconfirmed neighbours were told again. */
   tries: number
-  /** When that is done next; Infinity for never. */
+  /** The time of the next retry; Infinity for never. */
   retryAt: number
-  /** When the receipts have to be there; undefined when nobody wants any. */
+  /** The deadline for the receipts; undefined if no report is wanted. */
   readonly reportAt: number | undefined
 }
 

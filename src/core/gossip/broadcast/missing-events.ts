@@ -1,9 +1,10 @@
 /**
- * Events that were announced and are not here: when they are asked for, and of whom. Plumtree's timers.
+ * Tracks events that were announced but have not arrived, and decides when and from which neighbour to request them. These are Plumtree's
+ * timers.
  *
- * How long to wait is learnt: a payload comes along the tree as fast as it comes, and later than an id from a neighbour that is nearer to
- * the origin. What came by itself after it had been announced says how much later (smoothed as RFC 6298 §2 does round trips). So in quiet
- * times hardly anything is asked for twice, and where much gets lost a node waits only as long as it must.
+ * The wait is adaptive. An id from a neighbour nearer to the origin often arrives before the payload from the tree. Each payload that
+ * arrives unrequested after its announcement measures that lag, which is smoothed like a round trip (RFC 6298 §2). So a quiet network
+ * causes hardly any needless requests, and under loss a node waits only as long as it must.
  */
 import { MAX_IDS } from './broadcast-codec.ts'
 import type { EventId } from './broadcast-messages.ts'
@@ -12,38 +13,38 @@ import { eventKey } from './message-log.ts'
 
 interface MissingEvent {
   readonly id: EventId
-  /** Who has it, those who said so first; the next to be asked comes first. */
+  /** The members that have announced it. The next one to be asked comes first. */
   readonly announcers: string[]
-  /** Who said so first of all, and owes a place in the table. */
+  /** The first announcer. The entry counts against its quota. */
   readonly first: string
   readonly announcedAt: number
-  /** Whether somebody says that it should have come by multicast. */
+  /** Whether an announcer says that multicast should have brought it. */
   isOverdue: boolean
   dueAt: number
   asked: number
   askedAt: number
 }
 
-/** What is asked of one member. */
+/** The ids to request from one member. */
 export interface Question {
   readonly to: string
   readonly ids: EventId[]
-  /** Whether all of them should have come by multicast: then nothing is wrong with the tree. */
+  /** Whether multicast should have brought all of them. In that case the tree is not at fault. */
   isOverdue: boolean
 }
 
-/** Members remembered to have one event. */
+/** The most announcers that are remembered per event. */
 const MAX_ANNOUNCERS = 8
-/** Questions for one event; then only comparing with neighbours brings it up again. */
+/** The most requests for one event. After that only anti-entropy brings it up again. */
 const MAX_ASKED = 24
-/** Questions before the pauses between them grow. */
+/** After this many requests the pauses between them grow. */
 const QUICK_QUESTIONS = 8
 
 export class MissingEvents {
   readonly #state: BroadcastState
   readonly #missing: Map<string, MissingEvent> = new Map()
   readonly #owed: Map<string, number> = new Map()
-  /** No event is due before. */
+  /** No event is due before this time. */
   #dueAt = Infinity
   #lagMs = 0
   #lagDeviationMs = 0
@@ -60,7 +61,7 @@ export class MissingEvents {
     return this.#dueAt
   }
 
-  /** Somebody has an event that is not here; one that is urgent or overdue is asked for at once. */
+  /** Notes that a member has an event that is missing here. An urgent or overdue event is requested at once. */
   announced(id: EventId, from: string, isUrgent: boolean, isOverdue: boolean, now: number): void {
     const key = eventKey(id)
     let missing = this.#missing.get(key)
@@ -84,11 +85,11 @@ export class MissingEvents {
       }
       this.#missing.set(key, missing)
     } else if (!missing.announcers.includes(from) && missing.announcers.length < MAX_ANNOUNCERS) {
-      // Who was not asked yet comes before those who were.
+      // Members that were not asked yet come before those that were.
       missing.announcers.splice(Math.max(0, missing.announcers.length - missing.asked), 0, from)
     }
     missing.isOverdue ||= isOverdue
-    // Who says so again waits for an answer: it is there, and it is asked, unless another may still be about to answer.
+    // A member that repeats its announcement is alive and waiting. Ask it now, unless an earlier request may still be answered.
     if ((isUrgent || isOverdue) && (missing.asked === 0 || now - missing.askedAt >= this.#state.answerMs)) {
       missing.dueAt = now
       const at = missing.announcers.indexOf(from)
@@ -97,7 +98,10 @@ export class MissingEvents {
     this.#dueAt = Math.min(this.#dueAt, missing.dueAt)
   }
 
-  /** An event is here: whether it had been asked for, and should have come by multicast. One that went by multicast says nothing about the tree. */
+  /**
+   * Notes an arrival. Returns whether the event had been requested, and whether multicast should have brought it. A multicast event says
+   * nothing about the tree's lag.
+   */
   arrived(key: string, from: string, isMulticast: boolean, now: number): { readonly wasAsked: boolean; readonly isOverdue: boolean } {
     const missing = this.#missing.get(key)
     if (missing === undefined) {
@@ -107,7 +111,7 @@ export class MissingEvents {
     this.#delete(key, missing)
     const wasAsked = missing.asked > 0
     if (missing.asked === 1 && missing.announcers.at(-1) === from) this.#state.noticeRoundTrip(now - missing.askedAt)
-    // Asked for too early: it came from one that had not been asked.
+    // The payload came from a member that was not asked, so it measures the tree's lag, even if a request went out too early.
     if (!isMulticast && (!wasAsked || (missing.asked === 1 && missing.announcers.at(-1) !== from)))
       this.#noticeLag(now - missing.announcedAt)
     return { wasAsked, isOverdue: missing.isOverdue }
@@ -121,7 +125,7 @@ export class MissingEvents {
     }
   }
 
-  /** What is to be asked for now, by whom to ask. */
+  /** The requests that are due now, grouped by the member to ask. */
   takeDue(now: number): Question[] {
     if (now < this.#dueAt) return []
     const questions: Question[] = []

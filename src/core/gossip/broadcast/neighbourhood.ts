@@ -1,13 +1,13 @@
 /**
- * The active view: the few members that this node exchanges events with, and how they become so. After HyParView (Leitão, Pereira,
- * Rodrigues, DSN 2007), docs/specs/06-broadcast.md §3.
+ * The active view: the few members with which this node exchanges events, and how it chooses them. After HyParView (Leitão, Pereira,
+ * Rodrigues, DSN 2007). docs/specs/06-broadcast.md §3.
  *
- * Links are symmetric by a handshake. Membership takes the place of the passive view: all members are known, so that any of them can be
- * asked, and there are no shuffles and no walks. Beside the random neighbours each node asks the next on the ring of hashed names, so
- * that the links of all nodes together hold a ring and the network is whole whatever chance does.
+ * A handshake makes links symmetric. Membership replaces HyParView's passive view: all members are known and any can be asked, so there are
+ * no shuffles and no random walks. Besides its random neighbours, each node links to its successor on the ring of hashed names. The links
+ * therefore contain a ring, and the network is connected however the random choices fall.
  *
- * Half a link (an answer was lost, or a node came back under its name) mends itself: whoever gets a neighbour's message from a member
- * that is none either takes it as one, if there is room, or tells it so.
+ * A link can be half open, after a lost answer or a restart under the same name. That mends itself. A node that gets a neighbour's message
+ * from a non-neighbour accepts the sender if it has room, and otherwise tells it to disconnect.
  */
 import { assert } from '../../lib/assert.ts'
 import type { Wish } from './broadcast-messages.ts'
@@ -15,16 +15,16 @@ import { Quota, type BroadcastState } from './broadcast-state.ts'
 
 export interface Neighbour {
   readonly node: string
-  /** Its place in sets of neighbours, 0 to 31. */
+  /** Its bit in masks of neighbours, 0 to 31. */
   readonly slot: number
   readonly since: number
-  /** Whether it was the one that asked. */
+  /** Whether the neighbour requested the link. */
   readonly hasAsked: boolean
-  /** Whether payloads go there unasked. */
+  /** Whether it gets payloads without asking. */
   isEager: boolean
-  /** Until then it counts as one that loses multicast, since it had to ask for an event. */
+  /** It counts as losing multicast until this time, because it had to ask for an event. */
   lossyUntil: number
-  /** The pulse that it sent last, when it first came, how far it is from the root by it, and whether it has this node for its parent. */
+  /** Its latest pulse, with its distance from the root, whether this node is its parent, and when the pulse first arrived. */
   pulse:
     | { readonly root: string; readonly sequence: number; readonly hops: number; readonly isParent: boolean; readonly at: number }
     | undefined
@@ -35,17 +35,17 @@ interface Request {
   readonly sentAt: number
 }
 
-/** What happens to links; the parts that care are told. */
+/** Callbacks that tell the other parts about new and closed links. */
 export interface NeighbourhoodEvents {
   linked(neighbour: Neighbour, now: number): void
   unlinked(neighbour: Neighbour, now: number): void
 }
 
-/** Neighbours beyond the usual most, that the ring needs. */
+/** Extra slots for the ring's links, beyond the usual maximum. */
 const RING_SLOTS = 2
-/** Members that are looked at to find one that can be asked. */
+/** The number of random picks made to find a member that can be asked. */
 const PICKS = 8
-/** A refusal by the next of the ring is respected for so many pauses. */
+/** After the successor on the ring has refused, it is not asked again for this many pauses. */
 const RING_PAUSES = 20
 
 export class Neighbourhood {
@@ -56,7 +56,7 @@ export class Neighbourhood {
   readonly #quota: Quota
   #slots = 0
   #fillAt = Infinity
-  /** The next of the ring had no room, so that it is not asked again before. */
+  /** The successor had no room, and is not asked again before this time. */
   #ringAt = -Infinity
 
   constructor(state: BroadcastState, events: NeighbourhoodEvents) {
@@ -118,7 +118,7 @@ export class Neighbourhood {
       if (!this.#makeRoom(from, wish, now)) return this.#state.send(from, { type: 'refuse' })
       this.#link(from, now, true)
     } else if (neighbour.pulse !== undefined && now - neighbour.since > this.#state.settings.requestTimeoutMs) {
-      // It has lost what it knew, or thinks that it has lost this node: it is told all as for the first time.
+      // The neighbour has lost its state, or believes that the link is gone. Link anew, so that it is told everything again.
       this.#unlink(neighbour, now)
       this.#link(from, now, true)
     }
@@ -133,7 +133,7 @@ export class Neighbourhood {
       this.#state.noticeRoundTrip(now - request.sentAt)
     }
     if (this.#neighbours.has(from)) return
-    // An answer to nothing, or one that comes too late, is like half a link.
+    // An unrequested or late accept is treated like a half-open link.
     if (request === undefined) this.neighbourOf(from, now)
     else this.#link(from, now)
     if (this.size < this.#state.settings.activeView) this.#fillBy(now + this.#pauseMs() / 2)
@@ -154,7 +154,10 @@ export class Neighbourhood {
     this.#fillBy(now + this.#pauseMs())
   }
 
-  /** The sender of what only neighbours send, made one if there is room; undefined when it is none, which it is told. */
+  /**
+   * Looks up the sender of a message that only neighbours send. A non-neighbour is linked if there is room. Otherwise it is told to
+   * disconnect, and the result is undefined.
+   */
   neighbourOf(from: string, now: number): Neighbour | undefined {
     const neighbour = this.#neighbours.get(from)
     if (neighbour !== undefined) return neighbour
@@ -167,7 +170,9 @@ export class Neighbourhood {
     return undefined
   }
 
-  /** Who was accepted compares at once: for one who was only asked so far, that is its first round trip. */
+  /**
+   * A neighbour sends a summary as soon as it is accepted. That gives a first round trip to a node that has made no request of its own yet.
+   */
   noticeSummary({ since, hasAsked }: Neighbour, now: number): void {
     if (hasAsked && !this.#state.hasRoundTrip && now - since < this.#state.settings.requestTimeoutMs)
       this.#state.noticeRoundTrip(now - since)
@@ -175,7 +180,7 @@ export class Neighbourhood {
 
   // ---- looking for neighbours ----
 
-  /** Asks the next of the ring, and others until there are enough; again after a while, as long as there are not. */
+  /** Asks the successor on the ring, and other members until there are enough neighbours. Retries later while there are too few. */
   #fill(now: number): void {
     this.#fillAt = Infinity
     const { activeView, requestTimeoutMs } = this.#state.settings
@@ -186,7 +191,7 @@ export class Neighbourhood {
       else this.#fillBy(this.#ringAt)
     }
     const wish = this.size === 0 ? 'lonely' : 'more'
-    // Half of them at a time: others ask this node meanwhile.
+    // Ask only half of the missing number at a time, since others ask this node meanwhile.
     for (let wanted = Math.ceil((activeView - this.size - this.#requests.size) / 2); wanted > 0; wanted--) {
       const node = this.#candidate()
       if (node === undefined) break
@@ -214,7 +219,7 @@ export class Neighbourhood {
     this.#state.send(node, { type: 'neighbour', wish })
   }
 
-  /** Half to one and a half times the pause, so that nodes which start at once do not ask at once. */
+  /** The pause, jittered from 0.5 to 1.5 times, so that nodes which start together do not ask together. */
   #pauseMs(): number {
     return this.#state.settings.settleMs * (0.5 + this.#state.random.float())
   }
@@ -223,7 +228,7 @@ export class Neighbourhood {
     this.#fillAt = Math.min(this.#fillAt, at)
   }
 
-  // ---- room ----
+  // ---- making room ----
 
   #most(): number {
     const { activeView, viewSlack } = this.#state.settings
@@ -234,16 +239,16 @@ export class Neighbourhood {
     return node === this.#state.members.successor || node === this.#state.members.predecessor
   }
 
-  /** Who is alone is taken in at another's expense (HyParView's high priority), and so is the one before on the ring. */
+  /** Whether there is room for the sender. A lonely node (HyParView's high priority) or a neighbour on the ring may displace another. */
   #makeRoom(from: string, wish: Wish, now: number): boolean {
-    // Those that were asked may all accept.
+    // Count pending requests too: they may all be accepted.
     const taken = this.size + this.#requests.size
     if (taken < this.#most()) return true
     if (wish === 'ring' && taken < this.#most() + RING_SLOTS) return true
     return (wish === 'lonely' || this.#isRing(from)) && this.#dropOne(now)
   }
 
-  /** Ends the link to any neighbour that the ring does not need; one that is not in the tree if there is one. */
+  /** Drops a random neighbour that the ring does not need, if possible one outside the tree. */
   #dropOne(now: number): boolean {
     const all = [...this.#neighbours.values()].filter(({ node }) => !this.#isRing(node))
     const lazy = all.filter(({ isEager }) => !isEager)

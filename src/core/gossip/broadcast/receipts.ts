@@ -1,14 +1,17 @@
 /**
- * Who has an event: receipts that are gathered on the way back to its origin. docs/specs/06-broadcast.md §7.
+ * Finds out which members have an event, by gathering receipts on the way back to its origin. docs/specs/06-broadcast.md §7.
  *
- * A node answers to the one that it first got the event from, once all to whom it passed it on have answered or said that they had it
- * already, or when its time is up; the time gets shorter with each link, so that those far out give up first. An answer holds the hashes
- * of the names of all below, three bytes or so each, and is acknowledged, so that one that is lost is sent again. What comes late is passed
- * on as it comes. The origin hears from its neighbours alone, compares with the members it knew when it sent the event, and asks those
- * directly of which nobody spoke; they get the event this way, too, if they lack it.
+ * A node answers the node from which it first got the event. It does so once every node that it passed the event to has answered or
+ * reported a duplicate, or when its time is up. That time shrinks with each link, so the farthest nodes give up first.
  *
- * Two names with one hash count as one: with 10,000 members that is so for some pair in one cluster of a hundred, and then hides a missing
- * one only if it is of that pair.
+ * An answer holds the hashes of all names in the subtree, at about three bytes each. It is acknowledged, and resent if it was lost. Late
+ * answers are passed on as they come.
+ *
+ * So the origin hears only from its neighbours. It compares the receipts with the members that it knew when it sent the event, and asks the
+ * missing ones directly. That also brings them the event if they lack it.
+ *
+ * Two names with the same hash count as one. With 10,000 members, one cluster in a hundred has such a pair. It hides a missing member only
+ * if that member is one of the pair.
  */
 import { MAX_RECEIPTS } from './broadcast-codec.ts'
 import type { EventId, Receipts } from './broadcast-messages.ts'
@@ -26,15 +29,15 @@ interface Unacknowledged {
 /** The receipts of one event at a node that passes them on. */
 interface Relayed {
   readonly id: EventId
-  /** To whom they go. */
+  /** The node that gets them. */
   readonly to: string
-  /** Gathered and not sent. */
+  /** Hashes gathered but not yet sent. */
   readonly hashes: Set<number>
-  /** Those that have not answered yet. */
+  /** The nodes that have not answered yet. */
   readonly waiting: Set<string>
-  /** When the answer goes out at the latest; Infinity when there is nothing to say. */
+  /** The deadline of the answer; Infinity if there is nothing to send. */
   sendAt: number
-  /** Until when late answers are passed on. */
+  /** Late answers are passed on until this time. */
   readonly endsAt: number
   isAnswered: boolean
   parts: number
@@ -46,14 +49,14 @@ interface Report {
   readonly id: EventId
   readonly broadcast: number
   readonly of: number
-  /** Names of those nobody has spoken of, by their hashes. */
+  /** The members without a receipt so far, by hash. */
   readonly missing: Map<number, string>
   readonly waiting: Set<string>
   askAt: number
   readonly endsAt: number
 }
 
-/** The share of the report's time after which the origin asks itself. */
+/** After this share of the report's time, the origin asks the missing members directly. */
 const TREE_SHARE = 0.5
 /** The origin asks again after this share of the time. */
 const ASK_SHARE = 0.1
@@ -66,7 +69,7 @@ export class ReceiptCollector {
   readonly #reports: Map<string, Report> = new Map()
   readonly #relayed: Map<string, Relayed> = new Map()
   readonly #ownHash: number
-  /** Nothing is due before. */
+  /** Nothing is due before this time. */
   #dueAt = Infinity
 
   constructor(state: BroadcastState) {
@@ -90,7 +93,7 @@ export class ReceiptCollector {
     return this.#reports.size < this.#state.settings.maxReports
   }
 
-  /** When the receipts for an event that begins here have to be back; undefined when there are too many reports already. */
+  /** Begins the report on an own event. Returns the deadline for its receipts, or undefined if too many reports are under way. */
   begin(id: EventId, broadcast: number, now: number): number | undefined {
     const { reportTimeoutMs } = this.#state.settings
     if (!this.canBegin) {
@@ -114,7 +117,7 @@ export class ReceiptCollector {
     return now + treeMs
   }
 
-  /** An event that somebody wants a report of is here, or begins here; those below are to send receipts. */
+  /** An event has arrived or was published. If it wants a report, receipts are expected from the nodes in `below`. */
   received(event: LoggedEvent, below: readonly string[], now: number): void {
     if (event.reportAt === undefined) return
     const report = this.#reports.get(event.key)
@@ -129,13 +132,13 @@ export class ReceiptCollector {
     this.#relay(event, event.reportTo, below, now)
   }
 
-  /** A payload was sent to one more, on request. */
+  /** The payload was sent to one more node, on request. */
   passedOn(event: LoggedEvent, to: string): void {
     const waiting = this.#waitingOf(event)
     if (waiting !== undefined && to !== event.reportTo) waiting.add(to)
   }
 
-  /** One that was thought to be below has the event from elsewhere; and it learns that this node is not below it. */
+  /** A duplicate shows that neither node is below the other. Tell the sender so, and stop waiting for its receipts. */
   handleDuplicate(id: EventId, from: string, wantsReport: boolean, now: number): void {
     if (!wantsReport) return
     const relayed = this.#relayed.get(eventKey(id))
@@ -144,7 +147,9 @@ export class ReceiptCollector {
     this.#answered(id, from, now)
   }
 
-  /** `isSeen`: whether the event is here. Who has it by multicast may answer before; then it is to say so again. */
+  /**
+   * `isSeen` says whether the event is here. A node that got it by multicast may answer before that; it gets no ack, and so sends again.
+   */
   handleReceipts(from: string, message: Receipts, isSeen: boolean, now: number): void {
     const key = eventKey(message)
     const report = this.#reports.get(key)
@@ -180,7 +185,7 @@ export class ReceiptCollector {
     relayed.unacknowledged.delete(part)
   }
 
-  /** The origin asks for this node alone. */
+  /** Answers the origin's direct question with this node's own receipt. */
   handleAsk(from: string, id: EventId): void {
     this.#state.send(from, { type: 'receipts', ...pick(id), part: 0, isLast: false, hashes: [this.#ownHash] })
   }
@@ -190,7 +195,7 @@ export class ReceiptCollector {
       if (waiting.has(node)) this.#answered(id, node, now)
   }
 
-  // ---- at those in between ----
+  // ---- at relaying nodes ----
 
   #relay(event: LoggedEvent, to: string, below: readonly string[], now: number): void {
     const { reportTimeoutMs } = this.#state.settings
@@ -243,7 +248,7 @@ export class ReceiptCollector {
     }
   }
 
-  /** What has waited longest says now what it knows. */
+  /** Drops the oldest relayed report, after sending the receipts that it has so far. */
   #dropOldest(now: number): void {
     for (const [key, relayed] of this.#relayed) {
       if (!relayed.isAnswered) {
@@ -287,7 +292,7 @@ export class ReceiptCollector {
     const key = eventKey(id)
     const report = this.#reports.get(key)
     if (report !== undefined) {
-      // All have answered: whoever is missing now was missed by the tree.
+      // All have answered, so the tree has missed every member that is still missing.
       if (report.waiting.delete(from) && report.waiting.size === 0 && now + LATE_MS < report.askAt) {
         report.askAt = now + LATE_MS
         this.#due(report.askAt)
@@ -305,7 +310,7 @@ export class ReceiptCollector {
   }
 }
 
-/** The id alone, of something that has more. */
+/** Copies only the id out of a larger object. */
 function pick({ origin, sequence }: EventId): EventId {
   return { origin, sequence }
 }

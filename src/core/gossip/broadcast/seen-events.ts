@@ -1,9 +1,9 @@
 /**
- * Which events were here, by origin: all up to a number, and some above it. It says what is new, what a neighbour has that is missing
- * here, and, in one hash, whether two nodes have seen the same.
+ * Remembers which events this node has seen. For each origin these are all up to some number, and some above it. This tells whether an
+ * event is new, which of a neighbour's events are missing here, and by one hash whether two nodes have seen the same.
  *
- * The hash is the exclusive-or of one hash per origin, kept up to date with each event, so that it costs the same however many there are.
- * A gap that nobody could fill in time, or that lies too far back, is given up: it counts as seen from then on.
+ * That hash is the XOR of one hash per origin. It is updated with each event, so its cost does not depend on the number of origins. A gap
+ * that is not filled in time, or lies too far back, is given up and counts as seen from then on.
  */
 import { MAX_DIGEST_ORIGINS, MAX_DIGEST_RANGES } from './broadcast-codec.ts'
 import type { EventId, OriginDigest } from './broadcast-messages.ts'
@@ -13,7 +13,7 @@ interface Origin {
   readonly key: string
   upTo: number
   readonly ahead: Set<number>
-  /** Exclusive-or of the hashes of what is in `ahead`. */
+  /** The XOR of the hashes of the numbers in `ahead`. */
   aheadHash: number
   hash: number
   usedAt: number
@@ -26,7 +26,7 @@ export class SeenEvents {
   /** In the order of their last use. */
   readonly #origins: Map<string, Origin> = new Map()
   #hash = 0
-  /** Until a neighbour has said what there was before, whatever comes first of an origin is taken for its first. */
+  /** True until a neighbour has described the past. Until then, the first event received from an origin counts as its first. */
   #isNew = true
   #evictedAt = -Infinity
 
@@ -38,7 +38,7 @@ export class SeenEvents {
     return this.#isNew
   }
 
-  /** 0 as long as there is nothing. */
+  /** 0 while no event has been seen. */
   get hash(): number {
     return this.#hash >>> 0
   }
@@ -47,7 +47,7 @@ export class SeenEvents {
     return this.#origins.size
   }
 
-  /** From now on, what comes before the first event of a new origin is missed. */
+  /** Ends the newcomer's state. From now on, the earlier events of a new origin count as missing. */
   settle(): void {
     this.#isNew = false
   }
@@ -57,10 +57,10 @@ export class SeenEvents {
     return known !== undefined && (sequence <= known.upTo || known.ahead.has(sequence))
   }
 
-  /** Notes an event; false when it was here before. */
+  /** Notes an event. Returns false if it was seen before. */
   add({ origin, sequence }: EventId, now: number): boolean {
     const { maxAhead } = this.#state.settings
-    // An origin that is not known may also be one that had to be forgotten: its past must not come again.
+    // An unknown origin may be one that was evicted. Its earlier events must not be delivered again.
     const hasPast = this.#isNew || now - this.#evictedAt <= 2 * this.#state.settings.cacheMs
     const known = this.#use(origin, hasPast ? sequence - 1 : Math.max(0, sequence - 1 - maxAhead), now)
     if (sequence <= known.upTo || known.ahead.has(sequence)) return false
@@ -73,7 +73,7 @@ export class SeenEvents {
     return true
   }
 
-  /** Takes what a neighbour has as the state from which this newcomer starts. */
+  /** Adopts a neighbour's digest as this newcomer's starting point. */
   adopt(origins: readonly OriginDigest[], now: number): void {
     for (const { origin, upTo, ahead } of origins) {
       const last = ahead.at(-1)
@@ -85,7 +85,7 @@ export class SeenEvents {
     this.settle()
   }
 
-  /** What a neighbour has and this node not, at most `most` ids. */
+  /** The events in a neighbour's digest that this node lacks, at most `most` ids. */
   missing(origins: readonly OriginDigest[], most: number): EventId[] {
     const ids: EventId[] = []
     for (const { origin, upTo, ahead } of origins) {
@@ -97,7 +97,7 @@ export class SeenEvents {
     return ids
   }
 
-  /** Those used last come first. */
+  /** The most recently used origins come first. */
   digest(): OriginDigest[] {
     const origins: OriginDigest[] = []
     for (const known of [...this.#origins.values()].slice(-MAX_DIGEST_ORIGINS).reverse()) {
@@ -106,7 +106,7 @@ export class SeenEvents {
     return origins
   }
 
-  /** Forgets origins that were silent for twice the time that payloads are kept, and gives up gaps that were looked for long enough. */
+  /** Forgets origins that were silent for twice `cacheMs`, and gives up gaps older than `gapTimeoutMs`. */
   expire(now: number): void {
     const { cacheMs, gapTimeoutMs } = this.#state.settings
     for (const known of this.#origins.values()) {
@@ -119,7 +119,7 @@ export class SeenEvents {
   }
 
   #collect(origin: string, from: number, to: number, ids: EventId[], most: number): void {
-    // A range that ends far above is a lie or older than what is remembered: only its last numbers can still be had.
+    // A very long range is bogus or reaches back beyond all caches. Only its last numbers can still be fetched.
     for (let sequence = Math.max(from, to - this.#state.settings.maxAhead); sequence <= to && ids.length < most; sequence++) {
       if (!this.has({ origin, sequence })) ids.push({ origin, sequence })
     }

@@ -1,9 +1,12 @@
 /**
- * The way past the tree: an event of this node's own goes out once, by multicast, where that reaches enough members. docs/specs/06-broadcast.md §11.
+ * The shortcut past the tree: if multicast reaches enough members, this node sends its own events that way, once.
+ * docs/specs/06-broadcast.md §11.
  *
- * Whom multicast reaches from here is told from outside, and may be wrong: what is here decides only how soon a neighbour gets what, never
- * whether. Who is reached from one node is mostly reached from all in the same network, as it is the receiver's port that lets multicast
- * through or not. So a node that is told who hears *it* also knows, of an event that somebody of its network sent, which of its neighbours have it.
+ * The set of reached members comes from outside and may be wrong. It only decides how soon a neighbour gets an event, never whether.
+ *
+ * The receiver's switch port decides whether multicast gets through. So a member that one node reaches is usually reached from the whole
+ * network. The set of members that hear this node therefore also tells which neighbours have an event that another node of the network
+ * sent.
  */
 import type { BroadcastState } from './broadcast-state.ts'
 import type { LoggedEvent } from './message-log.ts'
@@ -23,7 +26,7 @@ export class Shortcut {
     return this.#names.size
   }
 
-  /** Whether multicast to this node has lost nothing of late. */
+  /** Whether multicast to this node has lost nothing lately. */
   get isLossless(): boolean {
     return this.#isLossless
   }
@@ -38,7 +41,7 @@ export class Shortcut {
     return this.#names.has(node)
   }
 
-  /** Whether an own event whose message has so many bytes goes by it. */
+  /** Whether an own event with a message of this size goes by multicast. */
   takes(bytes: number): boolean {
     return bytes <= this.#maxBytes && this.#names.size >= this.#state.settings.multicastMinMembers
   }

@@ -1,15 +1,17 @@
 /**
- * The tree along which payloads go, made before the first of them by pulses. docs/specs/06-broadcast.md §4.
+ * The tree along which payloads travel. Pulses build it before the first event. All origins share it. docs/specs/06-broadcast.md §4.
  *
- * The member whose name has the least hash is the root; as all know all members, all agree on it without a vote. From time to time, and
- * soon after members came or went, it sends a pulse, a few bytes, to its neighbours, and each node passes the first of a number on to all
- * of its own. A little later it chooses its parent among those from whom it heard: fewest hops from the root, then the parent it has, then
- * who was first; and tells it. A link is eager where one end is the parent of the other; all others become lazy. That is Plumtree's first
- * flood, done with some bytes in place of an event, and with its optimisation by hops (§3.8) done beforehand. All origins share the tree.
+ * The root is the member whose name has the lowest hash. Every node knows all members, so all agree on it without a vote. The root sends a
+ * numbered pulse of a few bytes to its neighbours, periodically and soon after the members change. Each node passes the first copy of a
+ * pulse on to its own neighbours.
  *
- * A parent's hops are always fewer than those that its child has told the others, so that parents never form a circle. Losses leave links
- * whose ends disagree, and nodes without a parent. Events get through all the same (`dissemination.ts`), mend what they meet by grafts
- * and prunes, and the next pulse makes all anew.
+ * A little later the node chooses its parent among the senders, and tells it. It prefers the fewest hops from the root, then its present
+ * parent, then the earliest sender. A link between parent and child is eager, and all others become lazy. This is Plumtree's first flood,
+ * with a few bytes in place of an event, and with its optimisation by hops (§3.8) done in advance.
+ *
+ * A parent always has fewer hops than its child has announced, so parents never form a cycle. Losses can leave links whose ends disagree,
+ * and nodes without a parent. Events still get through (`dissemination.ts`) and mend such faults by grafts and prunes. The next pulse
+ * rebuilds the whole tree.
  */
 import type { Pulse } from './broadcast-messages.ts'
 import type { BroadcastState } from './broadcast-state.ts'
@@ -19,17 +21,17 @@ import type { Neighbour, Neighbourhood } from './neighbourhood.ts'
 export class Tree {
   readonly #state: BroadcastState
   readonly #neighbourhood: Neighbourhood
-  /** The newest pulse that came here, with this node's own distance. */
+  /** The newest pulse received, with this node's own distance from the root. */
   #pulse: { readonly root: string; readonly sequence: number; readonly hops: number } | undefined
   #isMade = false
-  /** The highest number of a pulse of this node's own that it knows of, from this life or one before. */
+  /** The highest known number of this node's own pulses, from this life or an earlier one. */
   #sequence = 0
   #parent: string | undefined
   #pulsedAt = -Infinity
   #pulseAt = Infinity
-  /** When the parent is chosen among those whose pulses came. */
+  /** When to choose the parent among the senders of the pulse. */
   #chooseAt = Infinity
-  /** When the links that no pulse has made part of the tree become lazy. */
+  /** When to make all links outside the tree lazy. */
   #trimAt = Infinity
   #changed = false
 
@@ -38,7 +40,7 @@ export class Tree {
     this.#neighbourhood = neighbourhood
   }
 
-  /** Whether a pulse has come through, so that which links are eager means something. */
+  /** Whether a pulse has completed, so that the eager links form a tree. */
   get isMade(): boolean {
     return this.#isMade
   }
@@ -52,12 +54,12 @@ export class Tree {
     return this.#pulse?.root
   }
 
-  /** Links from the root to here, by the newest pulse. */
+  /** The number of links from the root to here, by the newest pulse. */
   get hops(): number {
     return this.#pulse?.hops ?? 0
   }
 
-  /** Whether the link is one of a parent and its child, by the newest pulse. */
+  /** Whether the neighbour is this node's parent or child, by the newest pulse. */
   holds(neighbour: Neighbour): boolean {
     return neighbour.node === this.#parent || this.isChild(neighbour)
   }
@@ -77,7 +79,7 @@ export class Tree {
     if (now >= this.#trimAt) this.#trim()
   }
 
-  /** Members came or went, or links did: the root pulses soon, others do not. */
+  /** Members or links have changed. If this node is the root, it sends a pulse soon. */
   noticeChange(now: number): void {
     const { pulseDelayMs } = this.#state.settings
     if (!this.#isRoot()) {
@@ -89,7 +91,7 @@ export class Tree {
   }
 
   memberDown(node: string): void {
-    // What the next root sends is older than nothing.
+    // Forget the lost root's pulse, or the next root's pulses would lose against it.
     if (this.#pulse?.root === node) this.#pulse = undefined
   }
 
@@ -97,7 +99,7 @@ export class Tree {
     if (this.#pulse !== undefined) this.#tell(neighbour, false)
   }
 
-  /** Without its parent a node takes the next best at once. */
+  /** A node that loses its parent takes the next best at once. */
   unlinked({ node }: Neighbour, now: number): void {
     if (node !== this.#parent) return
     this.#parent = undefined
@@ -106,7 +108,7 @@ export class Tree {
 
   handlePulse(neighbour: Neighbour, { root, sequence, hops, isParent }: Pulse, now: number): void {
     const { pulse } = neighbour
-    // Messages overtake each other: who has chosen this node in a pulse takes it back by a prune, not by an older copy of the pulse.
+    // Messages can be reordered. So a child's choice is undone only by a prune, not by an older copy of the same pulse.
     const isSame = pulse?.root === root && pulse.sequence === sequence
     neighbour.pulse = { root, sequence, hops, isParent: isParent || (isSame && pulse.isParent), at: isSame ? pulse.at : now }
     if (root === this.#state.node && sequence > this.#sequence) return this.#continueFrom(sequence, now)
@@ -140,7 +142,7 @@ export class Tree {
     this.#trimAt = now + 2 * this.#state.answerMs
   }
 
-  /** By hops, then the present parent, then who was first. */
+  /** Prefers fewer hops, then the present parent, then the earlier pulse. */
   #isBetter(a: Pulsed, b: Pulsed): boolean {
     if (a.pulse.hops !== b.pulse.hops) return a.pulse.hops < b.pulse.hops
     if (a.node === this.#parent || b.node === this.#parent) return a.node === this.#parent
@@ -157,13 +159,13 @@ export class Tree {
     return this.#pulse !== undefined && root === this.#pulse.root && sequence === this.#pulse.sequence
   }
 
-  /** The others still have a pulse of a former life of this node: its own have to be newer. */
+  /** Other nodes still hold a pulse from a former life of this node. Its new pulses must have higher numbers. */
   #continueFrom(sequence: number, now: number): void {
     this.#sequence = sequence
     this.noticeChange(now)
   }
 
-  /** Above 0 when a pulse is newer than the one here: of a root with a lesser hash, or of the same and later. */
+  /** Positive if a pulse beats the present one: its root has a lower hash, or it is a later pulse of the same root. */
   #compare(root: string, sequence: number): number {
     const own = this.#pulse
     if (own === undefined) return 1
@@ -181,7 +183,7 @@ export class Tree {
     this.#pulseAt = Infinity
     if (!this.#isRoot()) return
     this.#pulsedAt = now
-    // After a change once more, when links have settled.
+    // After a change, pulse once more when the links have settled.
     this.#pulseAt = now + (this.#changed ? 4 * this.#state.settings.pulseDelayMs : this.#state.settings.pulseIntervalMs)
     this.#changed = false
     this.#parent = undefined
