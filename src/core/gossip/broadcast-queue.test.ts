@@ -1,4 +1,4 @@
-/** What is spread, in which order and how often. */
+/** Which messages are spread, in which order and how often. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'

@@ -1,4 +1,4 @@
-/** What the profiles beside `serf` do to find a process that has ended soon, and to accuse nobody else: rule by rule. */
+/** The rules by which the profiles other than `serf` find an ended process soon, without accusing other members. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SwimOptions } from './swim-types.ts'
@@ -8,7 +8,7 @@ import type { Ping } from './messages.ts'
 
 const { lan, serf } = GOSSIP_PROFILES
 const OTHERS = ['a', 'b', 'c', 'd', 'e']
-/** A probe of the round alone, so that each ping is of the one probe that a test is about. */
+/** Only the round probes, so that each ping belongs to the probe under test. */
 const ONE_PROBE = { ...lan, watchIntervalMs: Infinity, roundIntervalMs: 60_000, confirmers: 0 }
 
 function probing(profile = ONE_PROBE, options: Partial<SwimOptions> = {}): { script: ScriptedMachine; ping: Sent<Ping> } {
@@ -16,7 +16,7 @@ function probing(profile = ONE_PROBE, options: Partial<SwimOptions> = {}): { scr
   return { script, ping: script.awaitSent('ping') }
 }
 
-/** Goes on until others are asked, and has the stream refused; gives whom it asked. */
+/** Advances until the indirect pings go out, and refuses the stream. Returns the relays. */
 function refuse(script: ScriptedMachine): string[] {
   script.advance(501)
   const relays = script.takeSent('indirect-ping').map(({ to }) => to)
@@ -253,9 +253,9 @@ test('peers are pinged without who asks, and asked for the payload by the round 
   )
 })
 
-// ---- exchanges of everything ----
+// ---- push/pull ----
 
-/** Answers the pings that ask for it with a hash, for so long; gives with whom everything was exchanged, and when. */
+/** For a while, answers the pings that ask for it with a hash. Returns the partners and times of the push/pulls. */
 function exchangesOf(
   script: ScriptedMachine,
   forMs: number,
@@ -277,7 +277,7 @@ function exchangesOf(
   return exchanges
 }
 
-/** What a machine that knows the others says of its table, asked by a ping. */
+/** The hash of a machine's table, fetched by a ping. */
 function hashOf(script: ScriptedMachine): number {
   script.takeSent('ack')
   script.hear({ type: 'ping', sequence: 9, node: SELF, wantsTableHash: true }, 'a')

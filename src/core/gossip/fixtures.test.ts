@@ -1,6 +1,7 @@
 /**
- * What the tests of the codecs share: AES-GCM, the vectors of docs/specs/04-gossip.md §10, messages of all kinds, and faults to put into
- * bytes. Named as a test so that it is compiled with Node's types; the test here holds the cipher to a published vector.
+ * Shared fixtures for the tests of the codecs: AES-GCM, the vectors of docs/specs/04-gossip.md §10, messages of all kinds, and ways to
+ * corrupt bytes. The file is named as a test so that it is compiled with Node's types. Its one test checks the cipher against a published
+ * vector.
  */
 import * as fc from 'fast-check'
 import assert from 'node:assert/strict'
@@ -68,7 +69,7 @@ export const CIPHER: Cipher = {
     try {
       return concatBytes([plaintext, decipher.final()])
     } catch {
-      // The tag does not fit, which is an answer.
+      // The tag does not match, which is a normal result.
       return undefined
     }
   },
@@ -157,7 +158,7 @@ export const anyPacketMessage: fc.Arbitrary<PacketMessage> = fc.oneof(...Object.
 
 // ---- faults ----
 
-/** Every way to cut `bytes` off, and to set one of them to anything. */
+/** Every truncation of `bytes`, and every change of one byte. */
 export function* broken(bytes: Uint8Array): Generator<Uint8Array> {
   for (let length = 0; length < bytes.length; length++) yield bytes.slice(0, length)
   for (let at = 0; at < bytes.length; at++) {
@@ -169,7 +170,7 @@ export function* broken(bytes: Uint8Array): Generator<Uint8Array> {
   }
 }
 
-/** What claims to be, or to have, more than there is. */
+/** Headers that claim huge lengths, counts or values. */
 const HUGE = ['dbffffffff', 'ddffffffff', 'dfffffffff', 'c6ffffffff', 'dc7fff', 'de7fff', 'daffff', 'cfffffffffffffffff', 'c9ffffffff'].map(
   bytesOf,
 )

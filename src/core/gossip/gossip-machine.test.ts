@@ -1,4 +1,4 @@
-/** What the layers do together: events of all sizes by the tree, and their reports. */
+/** The layers together: events of all sizes by the tree, and their reports. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DEFAULT_BROADCAST_SETTINGS } from './broadcast/broadcast-types.ts'

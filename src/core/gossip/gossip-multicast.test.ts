@@ -1,4 +1,4 @@
-/** Whole nodes and multicast: an event or query goes out as one datagram, ends in Serf's rules as ever, and agents of Serf get it by gossip. */
+/** Whole nodes with multicast. An event or query goes out as one datagram and still passes Serf's rules. Serf agents get it by gossip. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { VirtualGossipCluster } from './testing/virtual-gossip-cluster.ts'
@@ -6,7 +6,7 @@ import { VirtualGossipCluster } from './testing/virtual-gossip-cluster.ts'
 const NODES = ['n0', 'n1', 'n2', 'n3']
 const SERF = 'serf'
 
-/** Four nodes, of which each reaches all others by multicast, and one that speaks as an agent of Serf does. */
+/** Four nodes that all reach each other by multicast, and one that acts as a Serf agent. */
 function clusterOf(seed: string): VirtualGossipCluster {
   const cluster = new VirtualGossipCluster(seed)
   for (const node of NODES) cluster.add(node)
@@ -19,7 +19,7 @@ function clusterOf(seed: string): VirtualGossipCluster {
   return cluster
 }
 
-/** What was put out for multicast since the mark comes to these nodes. */
+/** Delivers the multicast outputs since the mark to these nodes. */
 function carry(cluster: VirtualGossipCluster, mark: number, nodes: readonly string[]): number {
   const datagrams = cluster.eventsOf('multicast').slice(mark)
   for (const { output } of datagrams) for (const node of nodes) cluster.input(node, { type: 'multicast', bytes: output.bytes })

@@ -1,4 +1,4 @@
-/** What a node with all its layers sends when nothing happens. */
+/** The traffic of an idle node with all its layers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { VirtualGossipCluster } from './testing/virtual-gossip-cluster.ts'

@@ -1,4 +1,4 @@
-/** Keys of a ring, and what is encrypted with them (docs/specs/04-gossip.md §5). */
+/** The key ring and the format of encrypted messages (docs/specs/04-gossip.md §5). */
 import * as fc from 'fast-check'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,4 @@
-/** LZW comes back, takes anything, and never gives more than it may (docs/specs/04-gossip.md §4.3). */
+/** LZW makes round trips, survives any input, and never exceeds its limit (docs/specs/04-gossip.md §4.3). */
 import * as fc from 'fast-check'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

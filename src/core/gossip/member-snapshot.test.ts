@@ -1,4 +1,4 @@
-/** Members that are known from the start on. */
+/** Members that are known from the start. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
@@ -58,7 +58,7 @@ test('a table with a snapshot is as one to which its members were added, whateve
             for (let i = 0; i <= names.length; i++) table.nextToProbe(now, 3, ({ node }) => forgotten.push(node))
             return forgotten
           })
-          // The rounds are in orders of their own, so that only one of the two may have come to its end.
+          // The two rounds have different orders, so only one of them may have ended.
           if (seen[0]!.length !== seen[1]!.length) return
         } else {
           for (const table of [shared, plain]) {

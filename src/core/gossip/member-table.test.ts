@@ -1,4 +1,4 @@
-/** Whom a member turns to. */
+/** The orders in which a member picks other members. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'

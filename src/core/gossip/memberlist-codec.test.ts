@@ -1,6 +1,6 @@
 /**
- * Every message of a packet: what is said arrives, and bytes that nobody honest sends give an error or another message that could have been
- * sent. Nothing throws (docs/specs/04-gossip.md §3, §8).
+ * Every message of a packet survives a round trip. Hostile bytes give an error or another valid message, and nothing throws
+ * (docs/specs/04-gossip.md §3, §8).
  */
 import * as fc from 'fast-check'
 import assert from 'node:assert/strict'
@@ -22,7 +22,7 @@ import {
 import { decodePacketMessage, encodePacketMessage, MAX_META_BYTES, MAX_NAME_BYTES } from './memberlist-codec.ts'
 import type { PacketMessage } from './messages.ts'
 
-/** Bytes are dropped with a reason, or are a message that can be said again. */
+/** Bytes either give an error, or a message that can be encoded again. */
 function check(bytes: Uint8Array): void {
   const message = decodePacketMessage(bytes)
   if (isWireError(message)) {

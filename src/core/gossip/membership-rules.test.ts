@@ -22,7 +22,7 @@ function among(...nodes: string[]): ScriptedMachine {
   return script
 }
 
-/** Whose word about a member the machine passes on within a second; not what it tells a suspected one with its pings. */
+/** The accusations about a member that the machine passes on within a second, by sender. Those that go with pings do not count. */
 function spread(script: ScriptedMachine, node: string): Set<string> {
   script.advance(1000)
   const messages = script.takeOutputs('send').flatMap((output) => output.messages)
@@ -308,7 +308,7 @@ test('what a member says of itself changes by its next incarnation', () => {
   assert.deepEqual(script.awaitSent('alive').message, aliveOf(SELF, { incarnation: 2, meta: META }))
 })
 
-// ---- whatever comes ----
+// ---- arbitrary messages ----
 
 const node = fc.constantFrom('a', 'b', 'c', SELF)
 const incarnation = fc.oneof(fc.nat(5), fc.constantFrom(0xfffffffe, 0xffffffff))
@@ -327,7 +327,7 @@ test('whatever is heard, no incarnation decreases, this member lives, and each s
         script.hear(message)
         script.advance(passMs)
         for (const { node, incarnation, state } of script.machine.members()) {
-          // Who has been forgotten begins anew.
+          // A forgotten member starts anew.
           assert.ok(incarnation >= (known.get(node) ?? 0), `${node} from ${known.get(node)} to ${incarnation}`)
           known.set(node, incarnation)
           const verdict = script.machine.verdict(node)

@@ -29,7 +29,7 @@ function write(work: (writer: MsgpackWriter) => void): string {
   return toHex(writer.finish())
 }
 
-/** What a kind reads, or undefined if it fails; it must have read everything. */
+/** The value that a kind reads, or undefined if it fails. It must consume all bytes. */
 function readAs<T>(kind: Kind<T>, hex: string): T | undefined {
   const bytes = bytesOf(hex)
   const reader = new MsgpackReader(bytes)

@@ -1,6 +1,6 @@
 /**
- * Layers of packets: what is put together comes apart in every framing, within the bytes that were counted; one bad part takes no other
- * with it; and what a packet can make its receiver do has bounds (docs/specs/04-gossip.md §4, §8).
+ * The layers of packets. Every framing survives a round trip and keeps to its counted size. One bad part does not spoil the others, and the
+ * work that a packet can cause is bounded (docs/specs/04-gossip.md §4, §8).
  */
 import * as fc from 'fast-check'
 import assert from 'node:assert/strict'
@@ -252,7 +252,7 @@ test('another algorithm, and compressed bytes that are none, are refused', () =>
   assert.match(errorsIn(bytesOf('0982 a4416c676f 00 a3427566 dbffffffff'))[0]!, /wrong or cut off/)
 })
 
-/** Whatever comes is an error, or messages and errors within the bounds. */
+/** Any packet gives an error, or messages and errors within the bounds. */
 function check(packet: Uint8Array, framing: Framing): void {
   const content = peelPacket(packet, framing)
   if (isWireError(content)) return

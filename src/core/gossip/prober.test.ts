@@ -1,4 +1,4 @@
-/** A probe step by step, with what it leaves as evidence. */
+/** A probe step by step, and the evidence that it leaves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Ping } from './messages.ts'

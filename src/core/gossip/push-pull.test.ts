@@ -1,4 +1,4 @@
-/** Exchanges of everything: who with whom, what is merged and what is not. */
+/** Push/pull: the choice of partners, and which records are merged. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { MemberRecord, MemberState, ProtocolVersions, PushPull, StreamMessage } from './messages.ts'

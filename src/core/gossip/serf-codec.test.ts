@@ -1,6 +1,6 @@
 /**
- * Every message of Serf, tags and coordinates: what is said arrives, as Serf's agents write it; bytes that nobody honest sends give an error or
- * another message that could have been sent. Nothing throws (docs/specs/04-gossip.md §7, §8).
+ * Every Serf message, tags and coordinates survive a round trip, in the form that Serf's agents write. Hostile bytes give an error or
+ * another valid message, and nothing throws (docs/specs/04-gossip.md §7, §8).
  */
 import * as fc from 'fast-check'
 import assert from 'node:assert/strict'
@@ -94,7 +94,7 @@ const MESSAGES: { readonly [Type in SerfMessage['type']]: fc.Arbitrary<SerfMessa
 }
 const anyMessage: fc.Arbitrary<SerfMessage> = fc.oneof(...Object.values(MESSAGES))
 
-/** Bytes are dropped with a reason, or are a message that can be said again. */
+/** Bytes either give an error, or a message that can be encoded again. */
 function check(bytes: Uint8Array): void {
   const message = decodeSerfMessage(bytes)
   if (isWireError(message)) {

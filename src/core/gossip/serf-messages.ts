@@ -149,7 +149,7 @@ export type SerfMessage =
   | KeyResponse
   | Relay
 
-/** Where a member is in the space of round-trip times (Dabek et al., Vivaldi, SIGCOMM 2004), in seconds. */
+/** A position in the space of round-trip times (Dabek et al., Vivaldi, SIGCOMM 2004), in seconds. */
 export interface Coordinate {
   readonly vector: readonly number[]
   readonly height: number

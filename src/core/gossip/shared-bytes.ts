@@ -1,18 +1,18 @@
 /**
- * Bytes that many members have alike, kept once: what most nodes of a cluster say of themselves is the same but for their names, and as
- * an array of its own it costs each of ten thousand members a quarter of a kilobyte.
+ * Interns byte arrays that many members have in common. Most nodes of a cluster have the same meta, and a separate array would cost each of
+ * ten thousand members a quarter of a kilobyte.
  *
- * A table of the values seen, by their hash. It is no cache that must be right: when it is full it starts anew, and what is in use stays.
+ * The table holds the values seen, by hash. It need not be complete: when it is full it starts empty, and arrays in use stay valid.
  */
 import { copyBytes, equalBytes } from '../lib/bytes.ts'
 
-/** Values that are remembered. */
+/** The most values in the table. */
 const MAX_VALUES = 512
 
 export class SharedBytes {
   readonly #byHash: Map<number, Uint8Array> = new Map()
 
-  /** These bytes, as those have them that had the same before; never to be changed. */
+  /** Returns a shared array with these bytes. It must never be changed. */
   share(bytes: Uint8Array): Uint8Array {
     const hash = hashBytes(bytes)
     const known = this.#byHash.get(hash)

@@ -1,6 +1,6 @@
 /**
- * Streams: what is said arrives in every framing and in whatever pieces, and ends where it should; what nobody honest sends gives an error
- * that ends the connection; and nothing makes a member keep more than its limits say (docs/specs/04-gossip.md §6, §8).
+ * Streams. A message survives a round trip in every framing and in pieces of any size, and ends where it should. Hostile bytes give an
+ * error that ends the connection. No input makes a member buffer more than its limits allow (docs/specs/04-gossip.md §6, §8).
  */
 import * as fc from 'fast-check'
 import assert from 'node:assert/strict'
@@ -68,7 +68,7 @@ interface Given {
   readonly limits?: StreamLimits
 }
 
-/** What a decoder makes of a stream that comes in these pieces. */
+/** Decodes a stream that comes in these pieces. */
 function decodeAll(pieces: Iterable<Uint8Array>, { framing = PLAIN, isFromOpener = true, limits = DEFAULT_STREAM_LIMITS }: Given = {}) {
   const decoder = new StreamDecoder(framing, isFromOpener, limits)
   let result: ReturnType<StreamDecoder['push']>
@@ -227,7 +227,7 @@ test('types that no stream has are refused', () => {
   for (const type of [1, 3, 4, 5, 7, 11, 12, 14, 255]) assert.match(refused(Uint8Array.of(type, 0x80)), new RegExp(`type ${type},`))
 })
 
-/** Whatever comes is an error, or a message that can be said again, or waited for. */
+/** Any stream gives an error, a message that can be encoded again, or a wait for more bytes. */
 function check(stream: Uint8Array, given: Given): void {
   const result = decodeAll([stream], given)
   if (result === undefined) return

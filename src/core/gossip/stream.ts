@@ -1,16 +1,16 @@
 /**
- * TCP streams of memberlist: one message for each direction of a connection, with the layers around it (docs/specs/04-gossip.md §6). Not
- * who connects to whom, nor for how long one waits.
+ * The format of memberlist's TCP streams: one message in each direction of a connection, with its layers (docs/specs/04-gossip.md §6).
+ * Connections and timeouts are handled elsewhere.
  *
- *   stream     = label header?, ( frame | inner )       the label from who opened the connection only
+ *   stream     = label header?, ( frame | inner )       only the opener of the connection sends the label
  *   frame      = 0a, u32 length, sealed                 sealed: `keyring.ts`, around an inner; it authenticates the 5 bytes and the label
  *   inner      = 09, {Algo, Buf} around a message | message
  *   message    = push/pull | user | ping | ack | error
  *   push/pull  = 06, {Join, Nodes, UserStateLen}, Nodes times a member, UserStateLen bytes
  *   user       = 08, {UserMsgLen}, UserMsgLen bytes
  *
- * Only a frame says beforehand how long it is. A plain push/pull ends where its fields say, so the decoder keeps what came and goes on
- * after the last member that was whole.
+ * Only a frame states its length in advance. A plain push/pull ends where its fields say, so the decoder buffers the bytes and resumes
+ * after the last complete member.
  */
 import { concatBytes } from '../lib/bytes.ts'
 import { Reader } from '../wire/reader.ts'
@@ -34,19 +34,19 @@ import { MESSAGE_TYPES } from './message-types.ts'
 import type { MemberRecord, StreamMessage } from './messages.ts'
 import { MsgpackReader } from './msgpack.ts'
 
-/** What nobody may make a member keep. */
+/** Limits on the memory that a peer can make a member use. */
 export interface StreamLimits {
-  /** Members of a push/pull. */
+  /** The most members in a push/pull. */
   readonly maxMembers: number
-  /** The layer above's part of a push/pull, and its message. */
+  /** The limit for the user state of a push/pull, and for a user message. */
   readonly maxUserBytes: number
-  /** An encrypted frame. */
+  /** The limit for an encrypted frame. */
   readonly maxFrameBytes: number
-  /** A message without its layers, and so everything that is kept of a stream. */
+  /** The limit for a message without its layers, and so for all that is buffered of a stream. */
   readonly maxMessageBytes: number
 }
 
-/** As memberlist has them, but for the members: that many fill a frame. */
+/** memberlist's limits, plus one for members: that many fill a frame. */
 export const DEFAULT_STREAM_LIMITS: StreamLimits = {
   maxMembers: 131_072,
   maxUserBytes: 20 * 1024 * 1024,
@@ -55,10 +55,10 @@ export const DEFAULT_STREAM_LIMITS: StreamLimits = {
 }
 
 const FRAME_HEADER_BYTES = 5
-/** Everything that is read in one go: a header, a member, a short message. */
+/** The limit for an item that is read in one go: a header, a member, or a short message. */
 const MAX_ITEM_BYTES = 8192
 
-/** What one direction of a connection carries. `isOpener` says that the sender opened it. */
+/** Encodes the bytes for one direction of a connection. `isOpener` says that the sender opened it. */
 export function composeStream(message: StreamMessage, { label, isCompressing, encryption }: Framing, isOpener: boolean): Uint8Array {
   const plain = encodeStreamMessage(message)
   let stream = isCompressing ? compress(plain) : plain
@@ -72,7 +72,7 @@ export function composeStream(message: StreamMessage, { label, isCompressing, en
   return isOpener ? addLabel(stream, label) : stream
 }
 
-/** Takes one direction of a connection, in whatever pieces it comes, and gives its message. */
+/** Decodes the message in one direction of a connection, from pieces of any size. */
 export class StreamDecoder {
   readonly #framing: Framing
   readonly #limits: StreamLimits
@@ -91,7 +91,7 @@ export class StreamDecoder {
     this.#isLabelDue = isFromOpener
   }
 
-  /** The message, an error, or undefined while more bytes are needed. What comes after either is not looked at. */
+  /** Returns the message, an error, or undefined while more bytes are needed. Bytes after a message or an error are ignored. */
   push(bytes: Uint8Array): StreamMessage | WireError | undefined {
     if (this.#result !== undefined) return this.#result
     if (this.#length + bytes.length > this.#limits.maxMessageBytes) {
@@ -144,7 +144,7 @@ export class StreamDecoder {
     return this.#inner(plain, true)
   }
 
-  /** `isWhole` says that nothing follows. */
+  /** `isWhole` says that no more bytes follow. */
   #inner(bytes: Uint8Array, isWhole: boolean): StreamMessage | WireError | undefined {
     if (bytes[0] !== MESSAGE_TYPES.compressed) return this.#message(bytes, isWhole)
     const reader = new MsgpackReader(bytes, 1)
@@ -161,7 +161,7 @@ export class StreamDecoder {
   }
 }
 
-/** Reads a message without layers from bytes that become more. */
+/** Reads a message without layers from a growing buffer. */
 class BodyReader {
   readonly #limits: StreamLimits
   readonly #members: MemberRecord[] = []
@@ -174,7 +174,7 @@ class BodyReader {
     this.#limits = limits
   }
 
-  /** Undefined while more is needed; `bytes` begins with what it began with the last time. */
+  /** Returns undefined while more bytes are needed. `bytes` must begin with the bytes of the previous call. */
   read(bytes: Uint8Array): StreamMessage | WireError | undefined {
     switch (bytes[0]) {
       case undefined:
@@ -225,7 +225,7 @@ class BodyReader {
     return { type: 'push-pull', isJoin, members: this.#members, userState: bytes.subarray(this.#at, end) }
   }
 
-  /** Reads one thing, and moves on if it is whole. It may begin again as often as bytes come, so it must not be long. */
+  /** Reads one item, and advances if it is complete. It is parsed anew whenever more bytes come, so it must be short. */
   #item<T>(bytes: Uint8Array, read: (reader: MsgpackReader) => T): T | WireError | undefined {
     const reader = new MsgpackReader(bytes.subarray(0, this.#at + MAX_ITEM_BYTES), this.#at)
     const item = read(reader)

@@ -1,29 +1,31 @@
 /**
  * Suspicion timers: how long a suspected member has to refute. Lifeguard §IV-B (arXiv 1707.00788).
  *
- * One accuser may be the one that is slow, so that a member begins with a long time. Each further member that suspects it on its own
- * shortens that, the first ones most, down to the least time when `wantedConfirmations` have done so.
+ * A single accuser may itself be the slow one, so a suspicion starts with a long timeout. Each further independent accuser shortens it, the
+ * first ones most. It reaches its minimum after `wantedConfirmations`.
  *
- * Beside the paper: all of that is for silence, which a process that stands still, a lossy network and a dead host have in common. Where
- * this member was refused a connection, which only a host without the process does, and somebody else could not reach it either (a relay
- * that said so, or another accuser), the rest of the time is `refusedMs`: enough for a contradiction, should it be wrong after all. Where
- * there is nobody else, a second probe that was refused bears out the first.
+ * The paper only deals with silence, which looks the same for a stalled process, a lossy network and a dead host. This implementation also
+ * uses refused connections, which only a host without the process gives.
+ *
+ * If this member was refused, and another one (a relay that sent a nack, or another accuser) could not reach the target either, only
+ * `refusedMs` remain. That is enough for a refutation, in case the evidence is wrong. If there is no other member, a second refused probe
+ * confirms the first.
  */
 import type { GossipProfile } from './profile.ts'
 import type { Accusation, ProbeEvidence } from './verdict.ts'
 
 export interface SuspicionBounds {
-  /** Accusers beyond the first after which the time is the least one; 0 in clusters that are too small to have them. */
+  /** The number of further accusers that bring the timeout to its minimum; 0 in clusters too small to have them. */
   readonly wantedConfirmations: number
   readonly minMs: number
   readonly maxMs: number
-  /** The time from when the process is known to be gone; Infinity where that counts for nothing. */
+  /** The time that remains once the process is known to be gone; Infinity if refusals are not used. */
   readonly refusedMs: number
-  /** There is nobody but this member and the suspected one. */
+  /** The cluster consists only of this member and the suspected one. */
   readonly isAlone: boolean
 }
 
-/** The bounds in a cluster of so many members. */
+/** The bounds for a cluster of this size. */
 export function suspicionBounds(profile: GossipProfile, members: number): SuspicionBounds {
   const wanted = profile.suspicionMult - 2
   const classicMs = profile.suspicionMult * Math.max(1, Math.log10(Math.max(1, members))) * profile.probeIntervalMs
@@ -38,14 +40,14 @@ export function suspicionBounds(profile: GossipProfile, members: number): Suspic
   }
 }
 
-/** The time from the first accusation on, ms, when so many have confirmed it. */
+/** The timeout, counted from the first accusation, after this many confirmations. */
 export function suspicionTimeoutMs({ wantedConfirmations, minMs, maxMs }: SuspicionBounds, confirmations: number): number {
   if (wantedConfirmations < 1) return minMs
   const share = Math.log(confirmations + 1) / Math.log(wantedConfirmations + 1)
   return Math.max(Math.floor(maxMs - (maxMs - minMs) * share), minMs)
 }
 
-/** Refused probes after which a process is gone by the word of this member alone. */
+/** After this many refused probes, a member that is alone with the target considers its process gone. */
 const LONE_REFUSALS = 2
 
 /** The suspicion against one member. */
@@ -53,9 +55,9 @@ export class Suspicion {
   readonly startedAt: number
   readonly bounds: SuspicionBounds
   #probe: ProbeEvidence | undefined = undefined
-  /** Probes of this member's own that were refused. */
+  /** The number of this member's own probes that were refused. */
   #refusals = 0
-  /** When it was known first that the process is gone; undefined while it is not. */
+  /** When the process was first known to be gone; undefined until then. */
   #goneAt: number | undefined = undefined
   readonly #accusers: Map<string, number> = new Map()
   #postponedMs = 0
@@ -70,7 +72,7 @@ export class Suspicion {
     return [...this.#accusers].map(([by, at]) => ({ by, at }))
   }
 
-  /** This member's own last probe of the suspected one, when it failed. */
+  /** This member's last failed probe of the suspected member. */
   get probe(): ProbeEvidence | undefined {
     return this.#probe
   }
@@ -88,14 +90,14 @@ export class Suspicion {
     return this.startedAt + this.timeoutMs + this.#postponedMs
   }
 
-  /** Notes this member's own probe, which failed. */
+  /** Notes a failed probe by this member. */
   noteProbe(probe: ProbeEvidence, now: number): void {
     this.#probe = probe
     if (isRefused(probe)) this.#refusals++
     this.#weigh(now)
   }
 
-  /** Notes a further accuser; whether it is a new one that still counts, and so is worth telling others. */
+  /** Notes a further accuser. Returns whether it is new and still shortens the timeout, and so is worth passing on. */
   confirm(from: string, now: number): boolean {
     if (this.#accusers.has(from) || this.#accusers.size > this.bounds.wantedConfirmations) return false
     this.#accusers.set(from, now)
@@ -103,7 +105,7 @@ export class Suspicion {
     return true
   }
 
-  /** Whether the process is gone by all that is known: refused here, and unreachable for somebody else. */
+  /** Marks the process as gone if this member was refused and another could not reach it either. */
   #weigh(now: number): void {
     if (this.#goneAt !== undefined || this.bounds.refusedMs === Infinity || this.#probe === undefined) return
     const { paths, by } = this.#probe
@@ -122,10 +124,10 @@ function isRefused({ paths }: ProbeEvidence): boolean {
   return paths.some(({ outcome }) => outcome === 'refused')
 }
 
-/** All suspicions of one member, by the name of the suspected. */
+/** All suspicions that this member holds, by the name of the suspected member. */
 export class Suspicions {
   readonly #byNode: Map<string, Suspicion> = new Map()
-  /** Undefined when it has to be looked for again. */
+  /** The cached earliest deadline; undefined after a change. */
   #earliest: number | undefined = Infinity
 
   get(node: string): Suspicion | undefined {
@@ -139,7 +141,7 @@ export class Suspicions {
     return suspicion
   }
 
-  /** As `Suspicion.noteProbe`; nothing when there is no suspicion. */
+  /** As `Suspicion.noteProbe`; does nothing if there is no suspicion. */
   noteProbe(node: string, probe: ProbeEvidence, now: number): void {
     this.#earliest = undefined
     this.#byNode.get(node)?.noteProbe(probe, now)
@@ -155,7 +157,7 @@ export class Suspicions {
     if (this.#byNode.delete(node)) this.#earliest = undefined
   }
 
-  /** All have that much longer: this member was held up, and refutations may wait to be read. */
+  /** Extends all suspicions after this member was stalled, since refutations may be waiting to be read. */
   postpone(ms: number): void {
     for (const suspicion of this.#byNode.values()) suspicion.postpone(ms)
     this.#earliest = undefined
@@ -169,7 +171,7 @@ export class Suspicions {
     return earliest
   }
 
-  /** The names of those whose time is over. */
+  /** The names of the members whose timeout has expired. */
   due(now: number): string[] {
     if (this.nextDeadline() > now) return []
     return [...this.#byNode].flatMap(([node, suspicion]) => (suspicion.deadline <= now ? [node] : []))

@@ -1,6 +1,6 @@
 /**
- * A hundred machines through one life: they join all at once, one crashes, one is accused, the network breaks in two and heals, all of it
- * on a network that loses packets, and then on one that does not.
+ * The life of a hundred machines: they all join at once, one crashes, one is accused, and the network splits and heals. It runs once with
+ * packet loss and once without.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -17,7 +17,7 @@ function joinStorm(cluster: VirtualCluster): void {
   for (let i = 1; i < SIZE; i++) cluster.join(`n${i}`, `n${i < 3 ? 0 : i % 3}`)
 }
 
-/** All know nearly all by gossip within seconds; the few that it passed by come with the exchanges of everything. */
+/** Gossip introduces nearly all members within seconds. Push/pull brings the few that it missed. */
 function comesTogether(cluster: VirtualCluster): void {
   cluster.run(5000)
   const known = [...cluster.hosts.values()].map(({ machine }) => machine.status().alive)
@@ -41,7 +41,7 @@ test('without loss: all know all soon, nobody is suspected, a crash is found in 
 
   cluster.crash('n42')
   const crashedAt = cluster.now
-  // The first probe that meets it is there within moments; two more confirm; the rest is the least time, and spreading.
+  // The first probe comes within moments, and two more confirm. The rest is the minimum timeout and the time to spread.
   assert.ok(
     cluster.runUntil(() => cluster.allSee('n42', 'dead'), minMs + 6000),
     'all know of the crash',
@@ -81,7 +81,7 @@ test('with loss: all know all, a crash is found, nobody else is held for dead, a
   cluster.run(2 * minMs)
   assert.ok(failures(cluster).length > 1, 'the halves hold each other for dead')
   cluster.isOpen = () => true
-  // What the layer above does from time to time: a member tries one that it holds for dead.
+  // The layer above does this from time to time: a member retries one that it considers dead.
   cluster.join('n0', 'n99')
   assert.ok(
     cluster.runUntil(() => cluster.isWhole(), 30_000),

@@ -1,6 +1,6 @@
 /**
- * What the parts of a `SwimMachine` share: the members, the queue of broadcasts, the suspicions, the doubt about itself, and the list
- * of outputs. It decides nothing; it puts packets together, because every packet takes broadcasts along.
+ * The state that the parts of a `SwimMachine` share: the members, the queue of broadcasts, the suspicions, the awareness, and the outputs.
+ * It makes no decisions. It does assemble packets, because every packet carries broadcasts along.
  */
 import type { Random } from '../lib/random.ts'
 import { equalBytes } from '../lib/bytes.ts'
@@ -22,16 +22,16 @@ export class SwimState {
   readonly awareness: Awareness
   readonly broadcasts: BroadcastQueue<PacketMessage>
   readonly suspicions: Suspicions = new Suspicions()
-  /** What members say of themselves. */
+  /** Interns the members' meta. */
   readonly metas: SharedBytes = new SharedBytes()
-  /** For the moments at which things begin. */
+  /** Staggers the start of the timers. */
   readonly random: Random
-  /** How this member names itself as the one to answer. */
+  /** The source fields of this member's pings, which say where to answer. */
   source: Required<PingSource>
-  /** Whether the others know this member as it is, so that there is nothing to tell of it. */
+  /** Whether the others already know this member as it is, so that it need not announce itself. */
   readonly isKnown: boolean
   isLeaving = false
-  /** Whether something waits that is to be told before the next gossip of itself. */
+  /** Whether a queued broadcast should go out before the next regular gossip. */
   isUrgent = false
   refusedMessages = 0
   refusedRelays = 0
@@ -86,7 +86,7 @@ export class SwimState {
     return outputs
   }
 
-  /** A number for a ping; 32 bits, never 0. */
+  /** The next sequence number for a ping; 32 bits, never 0. */
   nextSequence(): number {
     this.#sequence = this.#sequence === 0xffffffff ? 1 : this.#sequence + 1
     return this.#sequence
@@ -104,8 +104,8 @@ export class SwimState {
   }
 
   /**
-   * Sends broadcasts alone; whether there were any. Those of the layer above are sent a few times only, and not spent on the dead: where
-   * several died at once, they would reach nobody.
+   * Sends a packet of broadcasts only, and returns whether there were any. A dead member does not get those of the layer above. They are
+   * sent only a few times, and if several members died at once, they might reach no live one.
    */
   sendBroadcasts(member: Member): boolean {
     const room = this.options.packetBytes
@@ -126,7 +126,7 @@ export class SwimState {
   }
 }
 
-/** Whether a record says of a member what it says of itself. */
+/** Whether a record matches this member's own options. */
 function isAs({ address, port, meta, state, versions }: MemberRecord, now: SwimOptions): boolean {
   if (state !== 'alive' || !sameEndpoint({ address, port }, now.endpoint) || !equalBytes(meta, now.meta)) return false
   return versions !== undefined && versions.every((version, index) => version === now.versions[index])

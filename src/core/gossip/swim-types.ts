@@ -1,4 +1,4 @@
-/** What goes into and comes out of a `SwimMachine`, and what can be set. */
+/** The inputs, outputs, options and limits of a `SwimMachine`. */
 import type { Random } from '../lib/random.ts'
 import type { MemberSnapshot } from './member-snapshot.ts'
 import type { Endpoint, MemberRecord, PacketMessage, Ping, ProtocolVersions, PushPull, StreamMessage, User } from './messages.ts'
@@ -6,25 +6,25 @@ import type { GossipProfile } from './profile.ts'
 import type { ProbeEvidence, Verdict } from './verdict.ts'
 
 export type SwimInput =
-  /** A packet came; its messages in their order. */
+  /** A packet has arrived with these messages, in order. */
   | { readonly type: 'packet'; readonly from: Endpoint; readonly messages: readonly PacketMessage[] }
   /** A packet could not even be sent. */
   | { readonly type: 'send-failed'; readonly to: Endpoint; readonly reason: string }
-  /** Somebody opened a stream and sent this; `request` is the shell's name for it, to answer it by. */
+  /** A peer opened a stream and sent this. `request` is the driver's number for the stream, used in the answer. */
   | { readonly type: 'stream-opened'; readonly request: number; readonly from: Endpoint; readonly message: StreamMessage }
-  /** The answer on a stream that this machine asked for. */
+  /** The answer on a stream that this machine opened. */
   | { readonly type: 'stream-answered'; readonly stream: number; readonly message: StreamMessage }
-  /** Such a stream could not be opened, or broke before the answer. `isRefused`: the host is there, and nothing listens at the port. */
+  /** Such a stream could not be opened, or broke before the answer. `isRefused` means that the host is up but nothing listens there. */
   | { readonly type: 'stream-failed'; readonly stream: number; readonly reason: string; readonly isRefused?: boolean }
-  /** Exchange everything with these, to become a member of their cluster; with `node` only if the member of that name answers there. */
+  /** Join by a push/pull with these endpoints. With `node`, only if the member of that name answers there. */
   | { readonly type: 'join'; readonly endpoints: readonly Endpoint[]; readonly node?: string | undefined }
-  /** Tell all that this member goes. */
+  /** Announce that this member leaves. */
   | { readonly type: 'leave' }
-  /** What this member says of itself has changed. */
+  /** This member's meta has changed. */
   | { readonly type: 'meta'; readonly meta: Uint8Array }
-  /** This member is to be reached at another endpoint from now on. */
+  /** This member has a new endpoint. */
   | { readonly type: 'move'; readonly endpoint: Endpoint }
-  /** Look whether anybody answers by this member's name at these endpoints. */
+  /** Check whether any of these endpoints answers to this member's name. */
   | { readonly type: 'check-claimants'; readonly endpoints: readonly Endpoint[] }
 
 export type SwimOutput =
@@ -38,35 +38,35 @@ export type SwimOutput =
       readonly node: string | undefined
       readonly message: Ping | PushPull
     }
-  /** The answer does not matter any more. */
+  /** The answer is no longer needed. */
   | { readonly type: 'close-stream'; readonly stream: number }
-  /** Send this on a stream that another one opened, and close it. */
+  /** Send this on a stream that a peer opened, and close it. */
   | { readonly type: 'answer'; readonly request: number; readonly message: StreamMessage }
   /** Close such a stream without an answer. */
   | { readonly type: 'refuse'; readonly request: number }
-  /** A member is there that was not, or is there again. */
+  /** A member is new, or is back. */
   | { readonly type: 'joined'; readonly member: MemberRecord }
-  /** A member says something else of itself. */
+  /** A member's meta or endpoint has changed. */
   | { readonly type: 'updated'; readonly member: MemberRecord }
   /** A member may be gone. */
   | { readonly type: 'suspected'; readonly member: MemberRecord; readonly verdict: Verdict }
   /** A suspected member has refuted. */
   | { readonly type: 'cleared'; readonly member: MemberRecord }
-  /** A member is gone without having said so. */
+  /** A member is gone without having announced it. */
   | { readonly type: 'failed'; readonly member: MemberRecord; readonly verdict: Verdict }
-  /** A member went as it had said. */
+  /** A member has left, as it announced. */
   | { readonly type: 'left'; readonly member: MemberRecord; readonly verdict: Verdict }
-  /** A member that was gone for long is not in the table any more. */
+  /** A member that has been gone for long was removed from the table. */
   | { readonly type: 'forgotten'; readonly member: MemberRecord }
-  /** Two claim one name: the one known by it, and another with another address. */
+  /** Two nodes claim one name: the known member, and another at a different address. */
   | { readonly type: 'conflict'; readonly member: MemberRecord; readonly other: MemberRecord }
-  /** The first of the endpoints to be checked that answers by this member's name; undefined when none does. */
+  /** The first checked endpoint that answered to this member's name; undefined if none did. */
   | { readonly type: 'claimants-checked'; readonly answering: Endpoint | undefined }
-  /** Somebody said that this member is suspect, dead, or another than it is, and it has contradicted. */
+  /** This member has refuted a message that called it suspect or dead, or described it wrongly. */
   | { readonly type: 'refuted'; readonly accusation: 'suspect' | 'dead' | 'alive'; readonly by: string; readonly incarnation: number }
   /**
-   * A member answered a probe. `rttMs` is undefined unless the direct ping was answered in time, without which it says nothing about the
-   * network; `payload` is the layer's above.
+   * A member answered a probe. `rttMs` is set only if the direct ping was answered in time; otherwise the delay says nothing about the
+   * network. `payload` is for the layer above.
    */
   | {
       readonly type: 'probed'
@@ -74,9 +74,9 @@ export type SwimOutput =
       readonly rttMs: number | undefined
       readonly payload: Uint8Array | undefined
     }
-  /** A member answers on streams and not to packets: something between the two drops them. */
+  /** A member answers on streams but not to packets, so something between the two drops them. */
   | { readonly type: 'packets-lost'; readonly node: string; readonly evidence: ProbeEvidence }
-  /** An exchange of everything has ended; `error` says why it failed. */
+  /** A push/pull has ended. `error` says why it failed. */
   | {
       readonly type: 'exchanged'
       readonly to: Endpoint
@@ -88,74 +88,74 @@ export type SwimOutput =
   | { readonly type: 'user'; readonly from: Endpoint; readonly bytes: Uint8Array }
   /** The other side's state of the layer above. */
   | { readonly type: 'user-state'; readonly from: Endpoint; readonly isJoin: boolean; readonly bytes: Uint8Array }
-  /** This machine was called that much too late: nobody is accused for what may have come meanwhile. */
+  /** This machine was called that much too late. No member is accused for answers that may have arrived meanwhile. */
   | { readonly type: 'held-up'; readonly forMs: number }
-  /** The end of a leave: the others know, or the time for telling them is over. */
+  /** The leave is over: the others were told, or the time for that has run out. */
   | { readonly type: 'departed'; readonly isTold: boolean }
 
-/** What the machine asks of the layer above while it puts together a message. */
+/** Callbacks to the layer above, used while the machine assembles a message. */
 export interface GossipLayer {
-  /** Messages for a packet, of at most so many bytes in sum by `messageBytes`. */
+  /** Messages for a packet, of at most `freeBytes` in total as `messageBytes` counts. */
   broadcasts(freeBytes: number, sendLimit: number): readonly User[]
-  /** Whether it has any. */
+  /** Whether it has any messages to spread. */
   hasBroadcasts(): boolean
-  /** What an ack carries. */
+  /** The payload for an ack. */
   ackPayload(): Uint8Array | undefined
-  /** Whether the next ack of a member that would leave it out is to carry it. */
+  /** Whether the next probe of the round should ask for the payload, which Polycast members otherwise leave out. */
   wantsPayload(): boolean
-  /** What an exchange of everything carries. */
+  /** The user state for a push/pull. */
   localState(isJoin: boolean): Uint8Array
 }
 
 export interface SwimOptions {
-  /** The name, one of its kind in the cluster. */
+  /** The member's name, unique in the cluster. */
   readonly node: string
   /** Where others reach this member. */
   readonly endpoint: Endpoint
-  /** What it says of itself. */
+  /** The member's metadata. */
   readonly meta: Uint8Array
   readonly versions: ProtocolVersions
   readonly profile: GossipProfile
   readonly random: Random
-  /** The bytes that a message takes in a packet, with what a packet adds for it. */
+  /** The bytes that a message takes in a packet, including the packet's overhead for it. */
   readonly messageBytes: (message: PacketMessage) => number
-  /** The bytes of messages that a packet holds. */
+  /** The room for messages in one packet. */
   readonly packetBytes: number
   readonly layer?: GossipLayer
-  /**
-   * Whether a member understands what pings and acks have beside memberlist's fields, and answers to where a packet came from; without
-   * it, none does.
-   */
+  /** Whether a member understands Polycast's extra fields in pings and acks, and answers to a packet's source. By default none does. */
   readonly isPeer?: (node: string) => boolean
-  /** 32 bits by chance, others at each start: by it the others know this member when it moves. Without it, it is one that they must miss first. */
+  /**
+   * 32 random bits, new at each start. They let the others recognise this member when it moves. Without them, the others must first declare
+   * it failed.
+   */
   readonly instance?: number
   /**
-   * For how long a member must have been dead before another one may come by its name at another address, ms; never unless it is given.
-   * The name of one that left is free at once.
+   * How long a member must have been dead before a node at another address may take its name; never by default. The name of a member that
+   * left is free at once.
    */
   readonly reclaimAfterMs?: number | undefined
   /**
-   * Members that are known from the start. Where this member itself is among them, its incarnation follows on; and if it is alive there
-   * and says the same of itself, the others are taken to know it, and it doesn't announce itself. Not held to `maxMembers`.
+   * Members that are known from the start. `maxMembers` does not apply to them. If this member is among them, its incarnation continues
+   * from there. If its record is also alive and unchanged, the others are assumed to know it, and it does not announce itself.
    */
   readonly members?: MemberSnapshot
   readonly limits?: Partial<SwimLimits>
 }
 
 export interface SwimLimits {
-  /** Members at the most; more are not taken in. */
+  /** The most members. Further ones are ignored. */
   readonly maxMembers: number
-  /** UTF-16 units of a name. */
+  /** The longest name, in UTF-16 units. */
   readonly maxNameLength: number
-  /** Bytes of what a member says of itself. */
+  /** The largest meta of a member. */
   readonly maxMetaBytes: number
-  /** Messages waiting to be spread; then those that were sent most often give way. */
+  /** The most queued broadcasts. The most often sent ones are dropped. */
   readonly maxBroadcasts: number
-  /** Pings made for others at a time; more are not made. */
+  /** The most simultaneous pings for other members. Further requests are ignored. */
   readonly maxRelayed: number
-  /** Probes under way, beside the one of the round and the one on the ring; more suspicions are left to others to confirm. */
+  /** The most simultaneous probes besides the round's and the ring's. Further suspicions are left to other members to confirm. */
   readonly maxConfirming: number
-  /** Exchanges that wait for an answer; more joins fail at once. */
+  /** The most push/pulls that wait for an answer. Further joins fail at once. */
   readonly maxExchanges: number
   /** How long a leave may take, ms. */
   readonly leaveTimeoutMs: number
@@ -172,7 +172,7 @@ export const DEFAULT_SWIM_LIMITS: SwimLimits = {
   leaveTimeoutMs: 5000,
 }
 
-/** How a member stands, for diagnosis. */
+/** The status of this member, for diagnosis. */
 export interface SwimStatus {
   readonly alive: number
   readonly suspect: number

@@ -1,4 +1,4 @@
-/** Few machines on a virtual network: what they find out about each other together. */
+/** A few machines on a virtual network, and how they learn of each other. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
@@ -30,7 +30,7 @@ test('a member that crashed is found dead by all, within what the profile says, 
   const cluster = clusterOf(5)
   const crashedAt = cluster.now
   cluster.crash('n4')
-  // A round of probes, each of them a second; then the least time of a suspicion; then what spreading takes.
+  // A round of probes at one per second, then the minimum timeout of a suspicion, then the time to spread.
   assert.ok(cluster.runUntil(() => cluster.allSee('n4', 'dead'), 5000 + 1000 + 4000 + 1500))
   assert.ok(cluster.now - crashedAt > 4000)
   const failed = cluster.eventsOf('failed')

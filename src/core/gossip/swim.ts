@@ -1,15 +1,24 @@
 /**
- * The membership machine: who is in the cluster, found out and told by gossip. SWIM (Das, Gupta, Motivala, DSN 2002) with Lifeguard
- * (Dadgar, Phillips, Currey, arXiv 1707.00788), by the rules of memberlist. docs/specs/04-gossip.md §7.8.
+ * The membership machine finds out which members of the cluster are alive, and spreads that knowledge by gossip. It implements SWIM (Das,
+ * Gupta, Motivala, DSN 2002) with Lifeguard (Dadgar, Phillips, Currey, arXiv 1707.00788), by the rules of memberlist.
+ * docs/specs/04-gossip.md §7.8.
  *
- * Each member probes the others in turn (`prober.ts`), for others on their behalf (`relay.ts`), and judges what it hears of them
- * (`membership-rules.ts`). News goes along with all packets and with gossip of its own; from time to time two members exchange
- * everything (`push-pull.ts`), which is also how one joins. This file takes inputs and hands them to the parts that they concern.
- * Not here: bytes, sockets, keys, events and queries.
+ * **Detecting failures.** Each member pings the others in turn (`prober.ts`). If a ping gets no ack, the member asks a few others to ping
+ * the target for it (`relay.ts`), and tries a stream. If all of that fails, the target is suspected. It is declared dead unless it refutes
+ * in time (`suspicion.ts`). A member that misses many answers doubts itself, and waits longer before it accuses (`awareness.ts`).
  *
- * A machine that is called much later than it had asked for was held up, by a busy event loop or a suspended host. What it should have
- * heard meanwhile may still wait in its socket, so that the time counts neither against those whom it probes nor against suspected ones.
- * If it was for longer than a probe takes, others may doubt it by now: it says by a new incarnation that it lives.
+ * **Agreeing on a state.** Every message about a member carries that member's incarnation, a counter that only the member itself raises.
+ * The higher incarnation wins. So an accused member refutes by announcing that it is alive with the next one (`membership-rules.ts`).
+ *
+ * **Spreading news.** Each member passes a new message on a limited number of times (`broadcast-queue.ts`). It rides on pings and acks, and
+ * on gossip packets to a few random members. From time to time two members exchange their whole tables, which repairs losses and is also
+ * how a member joins (`push-pull.ts`).
+ *
+ * **Stalls.** If the machine is called much later than it asked for, a busy event loop or a suspended host has held it up. Answers may
+ * still be waiting in its socket, so the lost time counts against neither probed nor suspected members. If the stall was longer than a
+ * probe, others may suspect this member by now, so it announces a new incarnation.
+ *
+ * This file hands inputs to the parts, answers pings, and times the gossip. Bytes, sockets, keys, events and queries are handled elsewhere.
  */
 import { ClaimantCheck } from './claimant-check.ts'
 import { replyEndpoint } from './endpoint.ts'
@@ -25,8 +34,8 @@ import type { Verdict } from './verdict.ts'
 import { assert } from '../lib/assert.ts'
 
 /**
- * A host that is held up again and again tells so at most once in that many probe intervals: each time costs the whole cluster a message,
- * and a cluster on one busy host would be kept busy by them.
+ * A host that stalls repeatedly announces a new incarnation at most once in this many probe intervals. Each one costs the whole cluster a
+ * message, and a cluster on one busy host would be kept busy by them.
  */
 const REASSERT_PROBES = 5
 
@@ -39,11 +48,11 @@ export class SwimMachine {
   readonly #claimants: ClaimantCheck
   #gossipAt: number
   #gossipedAt = -Infinity
-  /** When this member told last that it had been held up. */
+  /** When this member last announced a new incarnation after a stall. */
   #reassertedAt = -Infinity
-  /** When a leave ends at the latest; Infinity when there is none. */
+  /** The deadline of a leave; Infinity if there is none. */
   #departAt = Infinity
-  /** When this machine is to be called at the latest. */
+  /** The time at which this machine expects its next call at the latest. */
   #dueAt: number
 
   constructor(options: SwimOptions, now: number) {
@@ -68,7 +77,7 @@ export class SwimMachine {
     this.#dueAt = this.nextDeadline()
   }
 
-  /** All that are known, this member and those that are gone since not long with them. */
+  /** All known members, including this one and those that died or left recently. */
   members(): MemberRecord[] {
     return this.#state.table.records()
   }
@@ -78,7 +87,7 @@ export class SwimMachine {
     return member === undefined ? undefined : recordOf(member)
   }
 
-  /** Why a member is not alive; undefined for one that is, or is not known. */
+  /** Why a member is not alive; undefined if it is alive or unknown. */
   verdict(node: string): Verdict | undefined {
     return this.#state.table.get(node)?.verdict
   }
@@ -105,7 +114,7 @@ export class SwimMachine {
     }
   }
 
-  /** Takes what is to be done; the caller owns the list. */
+  /** Takes the pending outputs; the caller owns the list. */
   drain(): SwimOutput[] {
     return this.#state.drain()
   }
@@ -145,20 +154,20 @@ export class SwimMachine {
     this.#dueAt = Math.max(this.nextDeadline(), now)
   }
 
-  /** A deadline may have moved into the past by what came last; late is only what is later than this machine could have asked for. */
+  /** Detects a stall. It measures from `#dueAt`, not from the deadline, since the last input may have moved a deadline into the past. */
   #noticeDelay(now: number): void {
     const lateMs = now - this.#dueAt
     if (lateMs <= this.#state.profile.probeTimeoutMs) return
     const { awareness, suspicions, profile } = this.#state
     awareness.apply(1)
-    // And a moment more, in which what waits in the socket is heard before anybody is judged.
+    // Add a moment, so that the packets waiting in the socket are read before any member is judged.
     suspicions.postpone(lateMs + profile.gossipIntervalMs)
     this.#prober.postpone(lateMs + profile.gossipIntervalMs)
     this.#state.emit({ type: 'held-up', forMs: lateMs })
     this.#reassert(lateMs, now)
   }
 
-  /** After a hold-up in which others may have begun to doubt this member it says so first, to some of them directly. */
+  /** After a stall long enough to raise suspicions, announces a new incarnation, and sends it to some members directly. */
   #reassert(lateMs: number, now: number): void {
     const { profile, table, self, isLeaving } = this.#state
     if (profile.heldUpTells === 0 || isLeaving || lateMs <= profile.probeIntervalMs) return
@@ -169,7 +178,7 @@ export class SwimMachine {
     for (const { endpoint, node } of receivers) this.#state.send(endpoint, node, [aliveMessage(self)])
   }
 
-  /** What is urgent does not wait for the next gossip of itself. */
+  /** Brings the next gossip forward if urgent news is queued. */
   #hurry(now: number): void {
     if (!this.#state.isUrgent) return
     this.#gossipAt = Math.min(this.#gossipAt, Math.max(now, this.#gossipedAt + this.#state.profile.urgentGossipMs))
@@ -178,7 +187,7 @@ export class SwimMachine {
   #input(input: SwimInput, now: number): void {
     switch (input.type) {
       case 'packet':
-        // News first: an ack then carries the refutation of what came along with its ping.
+        // Handle news first, so that an ack carries the refutation of an accusation that came with its ping.
         for (const message of input.messages) if (isNews(message)) this.#message(message, input.from, now)
         for (const message of input.messages) if (!isNews(message)) this.#message(message, input.from, now)
         break
@@ -250,7 +259,7 @@ export class SwimMachine {
     this.#state.send(replyEndpoint(message, from), message.sourceNode, [answer])
   }
 
-  /** A ping names whom it is for, as another member may have had this address before. */
+  /** A ping names its target, since another member may have had this address before. */
   #isForMe(ping: Ping): boolean {
     return ping.node === '' || (ping.node === this.#state.self.node && !this.#claimants.isOwn(ping))
   }
@@ -274,7 +283,7 @@ export class SwimMachine {
 
   // ---- gossip ----
 
-  /** When gossip is due: never while there is nothing to tell or nobody to tell it to, so that a quiet member is not woken for it. */
+  /** When gossip is due. Never while there is no news or no receiver, so that an idle member is not woken. */
   #gossipDue(): number {
     return this.#hasGossip() ? this.#gossipAt : Infinity
   }
@@ -283,7 +292,10 @@ export class SwimMachine {
     return (this.#state.hasBroadcasts && this.#state.table.size > 1) || this.#departAt < Infinity
   }
 
-  /** Each member keeps to intervals of its own, idle or not: where all told at once what came to all at once, they would tell each other the same. */
+  /**
+   * Keeps this member's own gossip phase while it is idle. Otherwise news that reaches all at once would make all gossip at once, and tell
+   * each other the same thing.
+   */
   #passIdleGossip(now: number): void {
     const { gossipIntervalMs } = this.#state.profile
     if (now < this.#gossipAt || this.#hasGossip()) return
@@ -297,12 +309,12 @@ export class SwimMachine {
     this.#state.isUrgent = false
     const receivers = table.pick(profile.gossipNodes, (member) => this.#getsGossip(member, now))
     for (const member of receivers) if (!this.#state.sendBroadcasts(member) && member.state !== 'dead') break
-    // All others may have left since this member began to: then its word would wait for a receiver until the time is over.
+    // All others may have left meanwhile. The leave message would then wait for a receiver until the timeout.
     const isTold = receivers.length === 0 || !this.#state.broadcasts.has(this.#state.self.node)
     if (this.#departAt < Infinity && isTold) this.#depart(true)
   }
 
-  /** Also those that died lately: they may not be dead, and have to know that they are thought to be. */
+  /** Recently dead members get gossip too: they may be alive, and must hear the accusation to refute it. */
   #getsGossip(member: Member, now: number): boolean {
     const { self, profile } = this.#state
     if (member === self) return false
@@ -319,7 +331,7 @@ export class SwimMachine {
 
   // ---- leaving ----
 
-  /** Says that it goes, probes nobody any more, and answers as before until the shell stops it. */
+  /** Announces the leave and stops probing. The machine keeps answering until its driver stops it. */
   #leave(now: number): void {
     const { limits, isLeaving } = this.#state
     if (isLeaving) return
@@ -336,7 +348,7 @@ export class SwimMachine {
   }
 }
 
-/** What is said about members. */
+/** Whether a message is about the state of a member. */
 function isNews({ type }: PacketMessage): boolean {
   return type === 'alive' || type === 'suspect' || type === 'dead'
 }

@@ -9,7 +9,7 @@ import { composePacket, peelPacket } from './packet.ts'
 import { composeStream, StreamDecoder } from './stream.ts'
 import { unreadableCause } from './unreadable.ts'
 
-/** Puts the first byte of the key behind the text instead of encrypting it: enough for one key not to open another's. */
+/** Appends the first byte of the key instead of encrypting. That is enough to keep one key from opening another's messages. */
 const CIPHER: Cipher = {
   seal: (key, _nonce, plain) => Uint8Array.from([...plain, ...new Uint8Array(TAG_BYTES).fill(key[0] ?? 0)]),
   open: (key, _nonce, sealed) => (sealed.at(-1) === key[0] ? sealed.subarray(0, -TAG_BYTES) : undefined),

@@ -1,11 +1,14 @@
 /**
- * What it says about the other side that its bytes cannot be read, for diagnosis: decoders give a reason in words, and the words of
- * memberlist's agents are the same. The test makes each of these reasons with the decoders themselves, so that the two cannot part.
+ * Diagnoses why another node's bytes cannot be read. It goes by the decoders' error texts, which match those of memberlist's agents. The
+ * test produces each reason with the real decoders, so the texts and the patterns cannot drift apart.
  */
 
 /**
- * `label`: it belongs to another cluster. `key`: it has other keys. `plain`: it does not encrypt and is to. `sealed`: it encrypts and is not
- * to. `damaged`: anything else.
+ * - `label`: the other node belongs to another cluster.
+ * - `key`: it has other keys.
+ * - `plain`: it does not encrypt, but should.
+ * - `sealed`: it encrypts, but should not.
+ * - `damaged`: anything else.
  */
 export type UnreadableCause = 'label' | 'key' | 'plain' | 'sealed' | 'damaged'
 
@@ -16,7 +19,7 @@ const CAUSES: readonly (readonly [RegExp, UnreadableCause])[] = [
   [/remote state is encrypted and encryption is not configured/i, 'sealed'],
 ]
 
-/** What a reason says. */
+/** The cause behind a decoder's error text. */
 export function unreadableCause(reason: string): UnreadableCause {
   return CAUSES.find(([pattern]) => pattern.test(reason))?.[1] ?? 'damaged'
 }

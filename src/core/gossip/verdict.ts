@@ -1,35 +1,39 @@
 /**
- * Why a member is thought to be gone, as a value: what an operator asks first, and what logs of other detectors don't say.
+ * The evidence for why a member is thought to be gone. That is an operator's first question, and the logs of other failure detectors do not
+ * answer it.
  */
 
-/** One way by which a probe tried to reach its target. */
+/** One path by which a probe tried to reach its target. */
 export interface ProbePath {
-  /** A ping by packet, a ping by way of another member, or a ping on a stream. */
+  /** A ping by packet, through another member, or on a stream. */
   readonly kind: 'direct' | 'indirect' | 'stream'
-  /** The member that was sent to: the target itself unless the way is indirect. */
+  /** The member that the packet or stream went to: the relay if the path is indirect, else the target. */
   readonly via: string
   readonly sentAt: number
   /**
-   * `ack`: the target answered. `nack`: the relay answered, the target did not answer it. `failed`: it could not be sent, or the stream
-   * broke. `refused`: the host answered that nothing listens there, so that the process is gone. `silent`: nothing came.
+   * - `ack`: the target answered.
+   * - `nack`: the relay answered that the target had not.
+   * - `failed`: the ping could not be sent, or the stream broke.
+   * - `refused`: the host said that nothing listens there, so the process is gone.
+   * - `silent`: no answer came.
    */
   readonly outcome: 'ack' | 'nack' | 'failed' | 'refused' | 'silent'
-  /** From sending to what came, ms; undefined when nothing did. */
+  /** The time from sending to the outcome; undefined if the path stayed silent. */
   readonly afterMs: number | undefined
-  /** What went wrong, where something said so. */
+  /** The error text, if there was one. */
   readonly reason: string | undefined
 }
 
-/** A probe, with all its ways and what became of them. */
+/** A probe, with all its paths and their outcomes. */
 export interface ProbeEvidence {
-  /** Who probed: always the member that tells it. */
+  /** The member that probed, which is always the one that reports this. */
   readonly by: string
   readonly about: string
   readonly startedAt: number
   readonly endedAt: number
-  /** The prober's own health score when it began: above 0, it waited longer because it doubted itself. */
+  /** The prober's health score at the start. Above 0, it waited longer because it doubted itself. */
   readonly healthScore: number
-  /** The last round trip to the target that went well before, ms. */
+  /** The last successful round trip to the target before this probe. */
   readonly lastRttMs: number | undefined
   readonly paths: readonly ProbePath[]
 }
@@ -40,26 +44,26 @@ export interface Accusation {
   readonly at: number
 }
 
-/** Where a verdict came from: a probe of this member's own, a suspicion that ran out here, a packet, or another's whole table. */
+/** The source of a verdict: this member's own probe, a suspicion that expired here, a packet, or another member's push/pull. */
 export type VerdictSource = 'probe' | 'time-out' | 'packet' | 'push-pull'
 
 export interface Verdict {
   readonly about: string
   readonly state: 'suspect' | 'dead' | 'left'
   readonly incarnation: number
-  /** Who says so; the member itself when it left. */
+  /** The member that says so; the member itself if it left. */
   readonly from: string
   readonly source: VerdictSource
   readonly at: number
-  /** Who suspected it, in the order in which that was heard here; empty when it was not suspected here. */
+  /** The accusers, in the order in which they were heard here; empty if it was not suspected here. */
   readonly accusers: readonly Accusation[]
   /**
-   * Why it had the time that it had: its process is `gone`, by a refused connection that another member bears out, so that a short one is
-   * enough; or it is `silent`, which may pass. Undefined when it was not suspected here.
+   * The reason for the length of its timeout. `gone`: a connection was refused and another member bears that out, so a short one is enough.
+   * `silent`: the trouble may pass. Undefined if it was not suspected here.
    */
   readonly grounds: 'gone' | 'silent' | undefined
-  /** How long it had to refute, ms, by what is known at `at`; undefined when it was not suspected here. */
+  /** The time that it had to refute, as known at `at`; undefined if it was not suspected here. */
   readonly timeoutMs: number | undefined
-  /** This member's own last probe of it, where it failed. */
+  /** This member's last failed probe of it, if any. */
   readonly probe: ProbeEvidence | undefined
 }

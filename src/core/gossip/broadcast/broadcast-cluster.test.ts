@@ -1,6 +1,6 @@
 /**
- * Broadcast machines together on a virtual network: how soon an event is everywhere, in how many copies, what losses, crashes and partitions
- * do to it, and what is reported.
+ * Broadcast machines together on a virtual network: how soon an event reaches all and in how many copies, the effects of losses, crashes
+ * and partitions, and the reports.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { DEFAULT_BROADCAST_SETTINGS } from './broadcast-types.ts'
 
 const SMALL = new Uint8Array(100)
 
-/** One event, and what became of it. */
+/** Sends one event and measures its spread. */
 function broadcast(cluster: BroadcastCluster, node: string, payload: Uint8Array = SMALL, ms: number = 3000) {
   const before = cluster.deliveries.length
   const sentBefore = cluster.sum(({ payloadsSent }) => payloadsSent)

@@ -6,7 +6,7 @@ import { isWireError } from '../../wire/wire-error.ts'
 import { decodeBroadcastMessage, encodeBroadcastMessage, MAX_IDS, MAX_RECEIPTS } from './broadcast-codec.ts'
 import type { BroadcastMessage } from './broadcast-messages.ts'
 
-/** Plain objects, as those of the decoder are. */
+/** Makes plain objects, like the decoder's. */
 function record<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
   return fc.record(model, { noNullPrototype: true }) as fc.Arbitrary<T>
 }

@@ -1,6 +1,4 @@
-/**
- * One machine and what others, some of them hostile, do to it.
- */
+/** One machine and its reactions to other members, some of them hostile. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
@@ -11,7 +9,7 @@ import { BroadcastMachine } from './broadcast-machine.ts'
 import type { BroadcastMessage, Gossip } from './broadcast-messages.ts'
 import type { BroadcastOutput, BroadcastSettings } from './broadcast-types.ts'
 
-/** A machine with a clock, and eyes for what it sends. */
+/** A machine with a clock, whose messages the test can inspect. */
 class Subject {
   readonly machine: BroadcastMachine
   now = 0
@@ -47,7 +45,7 @@ class Subject {
     })
   }
 
-  /** Makes neighbours of members, by their asking. */
+  /** Makes members neighbours by sending their requests. */
   link(...nodes: string[]): void {
     for (const node of nodes) this.get(node, { type: 'neighbour', wish: 'ring' })
     this.outputs()
@@ -225,7 +223,7 @@ test('an event is delivered once, whoever sends it how often; the cache holds th
   assert.equal(subject.machine.stats().cachedMessages, 0)
 })
 
-/** In a tree: b is its parent, c its child, a neither; and none of what was sent so far is left to be seen. */
+/** A machine in a tree: b is its parent, c its child, and a neither. The messages sent so far are discarded. */
 function inTree(): Subject {
   const subject = new Subject(['a', 'b', 'c', 'root'])
   subject.link('a', 'b', 'c')

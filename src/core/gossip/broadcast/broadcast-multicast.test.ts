@@ -1,6 +1,6 @@
 /**
- * Events past the tree, by multicast: machines together on a virtual network in which some hear no multicast, much gets lost, or multicast
- * ends; and one machine, told by hand what comes.
+ * Events by multicast, past the tree. First whole clusters on a virtual network, in which some nodes hear no multicast, many packets are
+ * lost, or multicast stops. Then one machine with scripted inputs.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -18,18 +18,18 @@ const SMALL = new Uint8Array(100)
 const numberOf = (node: string): number => Number(node.slice(1))
 
 interface Spread {
-  /** How often each node but the origin had it. */
+  /** How often each node except the origin delivered it. */
   readonly times: ReadonlySet<number>
   readonly lastMs: number
   readonly multicasts: number
-  /** Payloads that came, for each node but the origin. */
+  /** Payloads received per node, without the origin. */
   readonly copies: number
-  /** Payloads that went to single members. */
+  /** Payloads sent by unicast. */
   readonly sent: number
   readonly sentByOrigin: number
 }
 
-/** Nodes with a tree, whose multicast is heard as it is said. */
+/** Nodes with a tree. `isHeard` says which nodes each one's multicast reaches. */
 function clusterOf(seed: string, nodes: number, isHeard: BroadcastCluster['isHeard']): BroadcastCluster {
   const cluster = new BroadcastCluster(seed)
   cluster.start(nodes)
@@ -39,7 +39,7 @@ function clusterOf(seed: string, nodes: number, isHeard: BroadcastCluster['isHea
   return cluster
 }
 
-/** One event, and what became of it. */
+/** Sends one event and measures its spread. */
 function publish(cluster: BroadcastCluster, node: string, payload: Uint8Array = SMALL, ms: number = 3000): Spread {
   const count = (): { received: number; sent: number; own: number } => ({
     received: cluster.sum(({ payloadsReceived }) => payloadsReceived),
@@ -78,7 +78,7 @@ test('where multicast reaches all, one datagram is the whole event', () => {
   assert.deepEqual([...new Set(cluster.deliveries.map(({ hops }) => hops))], [1])
 })
 
-/** The same, where all take multicast to lose nothing. */
+/** The same, but all nodes assume that multicast loses nothing. */
 function losslessClusterOf(seed: string, nodes: number, isHeard: BroadcastCluster['isHeard'] = () => true): BroadcastCluster {
   const cluster = clusterOf(seed, nodes, isHeard)
   cluster.seemsLossless = true
@@ -155,7 +155,7 @@ test('5 % loss and every tenth unreached: all once, in one copy and little more,
       const { times, copies, lastMs } = publish(cluster, node)
       assert.deepEqual(times, ONCE)
       assert.ok(copies <= 1.06, `${copies} copies`)
-      // The longest wait is for an id of a payload that got lost on the way to one that is not reached, and it may have to be said twice.
+      // The slowest case: a payload is lost on its way to a node that multicast misses, and its id may have to be announced twice.
       assert.ok(lastMs <= 200, `the last after ${lastMs} ms`)
     }
     assert.equal(
@@ -186,7 +186,7 @@ test('when multicast ends, what is sent before anybody knows is repaired by ids,
   assert.ok(unaware.copies <= 1.1, `${unaware.copies} copies`)
   assert.ok(unaware.lastMs <= 250, `the last after ${unaware.lastMs} ms`)
   cluster.tellReached()
-  // What is lost of pulses leaves circles, which multicast does not mend: they are gone with the next pulse, as after silence.
+  // Lost pulses leave cycles, which multicast events do not prune. The next pulse removes them, as after a time without events.
   cluster.run(16_000)
   for (const node of ['n2', 'n60']) {
     const { times, multicasts, copies, lastMs } = publish(cluster, node)
@@ -287,7 +287,7 @@ test('1,000 events of five origins in 10 s, with losses: all everywhere once', (
 
 // ---- one machine ----
 
-/** One that has members a, b and c for neighbours, and is told by hand what comes. */
+/** A machine with the neighbours a, b and c, and scripted inputs. */
 class Subject {
   readonly machine: BroadcastMachine = new BroadcastMachine({ node: 'self', random: new Random('subject') })
   now = 0
@@ -310,7 +310,7 @@ class Subject {
     this.tell({ type: 'multicast', bytes: encodeBroadcastMessage(message) })
   }
 
-  /** Lets time pass; what the machine sent, as `to type`. */
+  /** Lets time pass, and returns the messages sent, as `to type`. */
   pass(ms: number): string[] {
     const until = this.now + ms
     while (this.machine.nextDeadline() <= until) {
@@ -321,7 +321,7 @@ class Subject {
     return this.#outputs()
   }
 
-  /** Gossip, ids and questions alone. */
+  /** Only payloads, ids and requests. */
   #outputs(): string[] {
     return this.machine.drain().flatMap((output) => {
       if (output.type === 'deliver') return [`deliver ${output.origin}`]

@@ -1,4 +1,4 @@
-/** Base64 with padding, RFC 4648 §4: how keys are shown. */
+/** Base64 with padding (RFC 4648 §4), the form in which keys are shown. */
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/'
 
 export function toBase64(bytes: Uint8Array): string {

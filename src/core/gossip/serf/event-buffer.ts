@@ -1,9 +1,10 @@
 /**
- * Which events and queries were there before. docs/specs/04-gossip.md §7.3.
+ * Deduplicates events and queries. docs/specs/04-gossip.md §7.3.
  *
- * A ring of slots by Lamport time, `length` of them: what is older than that below the clock may or may not have been there, and does not
- * count. Of the same time, events are told apart by name and payload, queries by their number. All ways by which something comes (gossip,
- * a push/pull, another way of spreading) end here, so that it counts once.
+ * It is a ring of `length` slots, indexed by Lamport time. An item that lies more than `length` behind the clock may or may not have been
+ * seen, and is dropped. Within one time, events differ by name and payload, and queries by their id.
+ *
+ * Every path by which an item can arrive (gossip, push/pull, the trees) ends here, so each item is delivered once.
  */
 import type { LamportClock } from './lamport.ts'
 import { isLamportTime } from './lamport.ts'
@@ -13,14 +14,14 @@ interface Slot<Item> {
   readonly items: Item[]
 }
 
-/** What became of something that came: it counts, it was there before, or it is too old, or too much, to tell. */
+/** The verdict on an item. `stale` means that it is too old to tell, or that its time has too many items. */
 export type Admission = 'new' | 'seen' | 'stale'
 
 export interface SeenRingOptions<Item> {
   readonly length: number
-  /** Items of one time; further ones do not count. */
+  /** The most items of one time. Further ones are dropped. */
   readonly maxAtOnce: number
-  /** In sum over the ring. */
+  /** The limit for the whole ring. */
   readonly maxBytes: number
   readonly bytesOf: (item: Item) => number
   readonly isSame: (a: Item, b: Item) => boolean
@@ -40,7 +41,7 @@ export class SeenRing<Item> {
     this.#slots = Array.from({ length: options.length })
   }
 
-  /** What is before this time does not count from now on. */
+  /** From now on, items before this time are dropped. */
   raiseMinTime(time: number): void {
     if (isLamportTime(time)) this.#minTime = Math.max(this.#minTime, time)
   }
@@ -67,7 +68,7 @@ export class SeenRing<Item> {
     return 'new'
   }
 
-  /** The ring as it is told to others. */
+  /** The slots, for a push/pull. */
   slots(): readonly (Readonly<Slot<Item>> | undefined)[] {
     return this.#slots
   }
@@ -82,7 +83,7 @@ export class SeenRing<Item> {
     this.#slots[index] = undefined
   }
 
-  /** Whether there was one before `time`. */
+  /** Evicts the oldest slot if it lies before `time`. Returns whether it did. */
   #forgetOldest(time: number): boolean {
     let oldest: Slot<Item> | undefined
     for (const slot of this.#slots) if (slot !== undefined && (oldest === undefined || slot.time < oldest.time)) oldest = slot

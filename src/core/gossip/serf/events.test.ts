@@ -1,4 +1,4 @@
-/** Which events a machine tells, and what it makes of those that it is told. */
+/** Which events a machine sends, and how it handles those that it receives. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { EventsAt, UserEvent } from '../serf-messages.ts'

@@ -1,8 +1,8 @@
 /**
- * User events: something that one member tells all, each of whom has it once. docs/specs/04-gossip.md §7.3.
+ * User events: one member sends an event, and every member delivers it once. docs/specs/04-gossip.md §7.3.
  *
- * By gossip it goes to those who know no other way; where all alive members have another one (a tree), it goes by that alone and may be
- * larger. What gossip missed comes with the ring of events in a push/pull, as far as that goes back.
+ * An event is gossiped as long as some live member has no other way to get it. If all live members use the trees, it goes only by those,
+ * and may be larger. Events that gossip misses arrive with the ring of events in a push/pull, as far back as the ring reaches.
  */
 import { copyBytes, equalBytes, utf8Encode } from '../../lib/bytes.ts'
 import { encodeSerfMessage } from '../serf-codec.ts'
@@ -17,9 +17,9 @@ interface SeenEvent {
   readonly payload: Uint8Array
 }
 
-/** What an event costs in memory beside name and payload, about. */
+/** The approximate memory that an event takes beyond its name and payload. */
 const OVERHEAD_BYTES = 64
-/** The bytes of events in one push/pull; the oldest are left out. */
+/** The most bytes of events in one push/pull. The oldest are left out. */
 const MAX_TOLD_BYTES = 2 * 1024 * 1024
 
 export class Events {
@@ -42,12 +42,12 @@ export class Events {
     return this.#ring.staleCount
   }
 
-  /** Events from before are none for this member. */
+  /** Ignores all events before this time. */
   ignoreBefore(time: number): void {
     this.#ring.raiseMinTime(time)
   }
 
-  /** This member's own; @returns why it is not told, or undefined. */
+  /** Sends an event of this member. @returns the reason why it was not sent, or undefined. */
   publish({ name, payload, canCoalesce }: Extract<SerfInput, { type: 'event' }>): string | undefined {
     const problem = this.#problem(name, payload)
     if (problem !== undefined) return problem
@@ -59,15 +59,15 @@ export class Events {
     return undefined
   }
 
-  /** One that came by gossip, or by another way. */
+  /** Handles an event that came by gossip or by the trees. */
   received(event: UserEvent, bytes: Uint8Array, isGossip: boolean): void {
     if (this.#admit({ ...event, payload: copyBytes(event.payload) }) !== 'new') return
     if (isGossip || this.#state.hasForeigners()) this.#queue(copyBytes(bytes))
   }
 
-  /** Those of another member's ring. */
+  /** Merges the ring of another member. */
   merge(slots: readonly (EventsAt | undefined)[]): void {
-    // Oldest first, so that the clock does not run past those that follow.
+    // Oldest first, or the newer events would advance the clock and make the older ones stale.
     const known = slots.filter((slot) => slot !== undefined).toSorted((a, b) => a.time - b.time)
     for (const { time, events } of known) {
       for (const { name, payload } of events) {
@@ -76,7 +76,7 @@ export class Events {
     }
   }
 
-  /** The ring, for another member. */
+  /** The ring, as it is sent in a push/pull. */
   told(): (EventsAt | undefined)[] {
     const slots = this.#ring.slots()
     const told: (EventsAt | undefined)[] = slots.map((slot) => slot && { time: slot.time, events: slot.items })
@@ -98,7 +98,7 @@ export class Events {
     return admission
   }
 
-  /** What does not fit into a packet is left to push/pulls. */
+  /** Queues an event for gossip. One that does not fit into a packet spreads only by push/pull. */
   #queue(bytes: Uint8Array): void {
     if (this.#state.fitsPacket(bytes)) this.#state.queues.events.add(undefined, { type: 'user', bytes })
   }

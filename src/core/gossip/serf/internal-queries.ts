@@ -1,6 +1,6 @@
 /**
- * The queries that members answer by themselves: whether they are there, whom they know by a name, and the changes of keys. Their names
- * begin with `_serf_`. docs/specs/04-gossip.md §7.4.
+ * The queries that every member answers by itself: ping, the lookup of a name, and the operations on keys. Their names begin with `_serf_`.
+ * docs/specs/04-gossip.md §7.4.
  */
 import { utf8Decode } from '../../lib/bytes.ts'
 import { isWireError } from '../../wire/wire-error.ts'
@@ -14,14 +14,14 @@ import type { SerfState } from './serf-state.ts'
 import type { SerfStatus } from './serf-types.ts'
 
 export const INTERNAL_PREFIX = '_serf_'
-/** Queries of the layer above, which no handler of an application is to see; members that do not know them leave them alone. */
+/** The prefix of Polycast's own queries. Handlers of applications never see them, and members that do not know them ignore them. */
 export const OWN_PREFIX: string = `${INTERNAL_PREFIX}polycast_`
 export const CONFLICT_QUERY: string = `${INTERNAL_PREFIX}conflict`
 
 const STATUS_NUMBERS: Readonly<Record<SerfStatus, number>> = { alive: 1, leaving: 2, left: 3, failed: 4 }
 const NO_VERSIONS = [0, 0, 0, 0, 0, 0] as const
 
-/** Answers an internal query; one that is not known is left alone. */
+/** Answers an internal query, or ignores it if it is unknown. */
 export function answerInternal(state: SerfState, queries: Queries, request: number, query: Query, now: number): void {
   const payload = answerTo(state, queries, query)
   if (payload === undefined || queries.respond(request, payload, now) !== undefined) queries.ignore(request)
@@ -40,12 +40,12 @@ function answerTo(state: SerfState, queries: Queries, query: Query): Uint8Array 
     case 'list-keys':
       return listKeys(state, queries.payloadRoom(query))
     default:
-      // A ping among them: its ack is the answer.
+      // This includes ping, whose ack is the answer.
       return undefined
   }
 }
 
-/** Who is known by a name; about itself, a member says nothing. */
+/** Answers with the member that is known by a name. A member does not answer about itself. */
 function conflictAnswer({ self, members }: SerfState, { payload }: Query): Uint8Array | undefined {
   const name = utf8Decode(payload)
   if (name === undefined || name === self.name) return undefined
@@ -66,7 +66,7 @@ const CHANGES: Readonly<Record<KeyOperation, (keyring: Keyring, key: Uint8Array)
   remove: (keyring, key) => (keyring.remove(key) ? undefined : 'removing the primary key is not allowed'),
 }
 
-/** Serf's own words where it has such, as its tools show them. */
+/** Errors use Serf's own texts where it has any, since its tools show them. */
 function changeKey(state: SerfState, operation: KeyOperation, payload: Uint8Array): KeyResponse {
   const { keyring } = state.options
   if (keyring === undefined) return keyResponse('No keyring to modify (encryption not enabled)')
@@ -83,7 +83,7 @@ function keyResponse(problem: string | undefined): KeyResponse {
   return { type: 'key-response', isOk: problem === undefined, message: problem ?? '', keys: [], primaryKey: '' }
 }
 
-/** As many keys as one response has room for. */
+/** Lists as many keys as fit into one response. */
 function listKeys({ options }: SerfState, room: number): Uint8Array {
   const { keyring } = options
   if (keyring === undefined) return encodeSerfMessage(keyResponse('Keyring is empty (encryption not enabled)'))

@@ -1,27 +1,28 @@
 /**
- * The counter of a cluster that orders what members say without their clocks (Lamport, CACM 21/7, 1978). docs/specs/04-gossip.md §7.2.
+ * A Lamport clock: a counter that orders the messages of a cluster without wall clocks (Lamport, CACM 21/7, 1978). docs/specs/04-gossip.md
+ * §7.2.
  *
- * Serf has three: of what members intend, of events, and of queries. A time that is beyond any that honest members reach is not taken
- * over: it would be told to all, and leave nothing to count to.
+ * Serf has three: for the intents of members, for events, and for queries. A time beyond any that honest members reach is not adopted. It
+ * would spread to all members and leave no room to count on.
  */
 
-/** Times above this are nobody's; 2^53 is where counting ends. */
+/** Higher times are invalid. Exact counting ends at 2^53. */
 export const MAX_LAMPORT_TIME: number = 2 ** 52
 
 export class LamportClock {
-  /** Zero is "never": the first time is 1. */
+  /** Zero means "never", so the first time is 1. */
   #time = 1
 
   get time(): number {
     return this.#time
   }
 
-  /** The time for something new, which is over with it. */
+  /** Returns the time for a new message, and advances the clock. */
   next(): number {
     return this.#time++
   }
 
-  /** Something of this time was heard; what is said from now on is later. */
+  /** Advances the clock past a time seen in a message. */
   witness(time: number): void {
     if (time >= this.#time && isLamportTime(time)) this.#time = time + 1
   }

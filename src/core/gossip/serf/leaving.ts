@@ -1,16 +1,17 @@
 /**
  * A member's own leave, from the intent to the end. docs/specs/04-gossip.md §7.2.
  *
- * It is told twice: first as an intent, which gets its time to spread, then to membership. In one packet Serf's agents may take them the
- * wrong way round, and hold the member for failed. Then it stays for a moment, as not all have heard of it yet, and some may still have
- * something to ask.
+ * The leave is announced twice: first as an intent, which gets time to spread, and then to membership. If both came in one packet, Serf
+ * agents might handle them in the wrong order and consider the member failed. Afterwards the member stays for a moment, since not all have
+ * heard the news yet and some may still have questions.
  *
- * The intent is spent only on members that are there. When the last of them goes, as in a cluster that stops at once, the leave goes on without it.
+ * The intent can only be sent to members that are present. If the last of them goes, as when a whole cluster stops, the leave continues
+ * without it.
  */
 import type { MemberRules } from './member-rules.ts'
 import type { SerfState } from './serf-state.ts'
 
-/** The membership below, as a leave needs it. */
+/** The part of the membership machine that a leave needs. */
 export interface LeftMembership {
   leave(now: number): void
   /** Whether another member is alive or suspected. */
@@ -21,10 +22,10 @@ export class Leaving {
   readonly #state: SerfState
   readonly #rules: MemberRules
   readonly #membership: LeftMembership
-  /** When membership is told at the latest; Infinity when there is no leave, or it was told. */
+  /** The deadline for telling membership; Infinity if there is no leave, or membership was told. */
   #leaveAt = Infinity
   #departure: { readonly at: number; readonly isTold: boolean } | undefined
-  /** Whether there was anybody to tell. */
+  /** Whether there was any member to tell. */
   #isHeard = false
 
   constructor(state: SerfState, rules: MemberRules, membership: LeftMembership) {
@@ -51,7 +52,7 @@ export class Leaving {
     else this.#tellMembership(now)
   }
 
-  /** Tells membership once the intent was sent often enough, or nobody is left to hear it; whether it did so now. */
+  /** Tells membership once the intent was sent often enough, or no member is left to hear it. Returns whether it did so now. */
   goOn(now: number): boolean {
     const { queues, self } = this.#state
     if (this.#leaveAt === Infinity || (queues.intents.has(self.name) && this.#membership.hasOthers())) return false
@@ -59,7 +60,7 @@ export class Leaving {
     return true
   }
 
-  /** Membership has told it, or has had its time. */
+  /** Membership has spread the leave, or has run out of time. */
   departed(isTold: boolean, now: number): void {
     const { self, times } = this.#state
     self.status = 'left'

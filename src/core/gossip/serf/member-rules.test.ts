@@ -156,7 +156,7 @@ test('a state tells times, who has left, and clocks; what another one tells is t
   assert.equal(own.statusTimes.get('a'), 5)
   assert.equal(own.time, 6)
   const { memberTime, eventTime, queryTime } = script.machine.stats()
-  // What they told by time 21 is later than what their clock says less one.
+  // Their intent at time 21 is later than their clock minus one.
   assert.deepEqual([memberTime, eventTime, queryTime], [30, 9, 8])
   assert.equal(script.machine.member('b')?.statusTime, 20)
   script.meet('x')

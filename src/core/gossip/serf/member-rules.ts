@@ -1,12 +1,14 @@
 /**
- * What membership and intents make of a member: alive, leaving, left, failed. docs/specs/04-gossip.md §7.2.
+ * Derives a member's status (alive, leaving, left, failed) from membership and from intents. docs/specs/04-gossip.md §7.2.
  *
- * Membership alone cannot tell a member that left from one that crashed when it hears of it late. So a member that goes says so before,
- * as an intent with a Lamport time; who left and by which time is told in each push/pull. Of two intents about a member the later counts. An
- * intent about somebody unknown waits until he is known. A member that hears that it has left, and has not, joins again by a later time.
+ * If membership hears late that a member is gone, it cannot tell a leave from a crash. So a member first announces its leave as an intent
+ * with a Lamport time. Each push/pull also lists the members that have left, with their times.
  *
- * Beside Serf's rules: a member's own word to membership that it leaves counts as that even where the intent did not come; and a member
- * whose forgetting was asked for while it was leaving is forgotten only if it has gone.
+ * Of two intents about a member, the later one wins. An intent about an unknown member is kept until the member is known. A member that
+ * hears of its own leave without having left joins again with a later time.
+ *
+ * Two rules go beyond Serf. A member's own leave message to membership counts as a leave even if its intent was lost. And a member that is
+ * pruned while it is leaving is forgotten only once it has gone.
  */
 import { sameEndpoint } from '../endpoint.ts'
 import type { Endpoint, MemberRecord } from '../messages.ts'
@@ -22,31 +24,31 @@ interface RecentIntent {
   readonly at: number
 }
 
-/** One of an earlier run that is missing. */
+/** A missing member from an earlier run of this node. */
 interface RecalledMember {
   readonly name: string
   readonly endpoint: Endpoint
   readonly tags: ReadonlyMap<string, string>
   /** When it failed, ms. */
   readonly since: number
-  /** The least Lamport time by which it is told to others. */
+  /** The lowest Lamport time with which it is reported to others. */
   readonly statusTime: number
 }
 
 const NO_META = new Uint8Array(0)
 
-/** Who else has to know. */
+/** Callbacks to the other parts of the machine. */
 export interface MemberHooks {
   /** A member was taken out of the table. */
   forgotten(member: Entry): void
-  /** One that had failed is there again. */
+  /** A failed member is back. */
   returned(failedAt: number, now: number): void
 }
 
 export class MemberRules {
   readonly #state: SerfState
   readonly #hooks: MemberHooks
-  /** Of names that are not known; the oldest first. */
+  /** Intents about unknown members, oldest first. */
   readonly #recent: Map<string, RecentIntent> = new Map()
   #reapAt: number
 
@@ -77,12 +79,12 @@ export class MemberRules {
 
   // ---- members of an earlier run ----
 
-  /** What was last said of somebody who is not known. */
+  /** The last intent about an unknown member. */
   wordOf(name: string): Pick<RecentIntent, 'type' | 'time'> | undefined {
     return this.#recent.get(name)
   }
 
-  /** Takes in one that has failed, some time ago; it is no news. One that is to be forgotten by now stays forgotten. */
+  /** Adds a member that failed some time ago, without reporting a change. It is skipped if it would have been reaped by now. */
   recall({ name, endpoint, tags, since, statusTime }: RecalledMember, now: number): void {
     const known = this.#state.members.get(name)
     if (known !== undefined) known.statusTime = Math.max(known.statusTime, statusTime)
@@ -96,16 +98,16 @@ export class MemberRules {
     this.#state.emit({ type: 'recalled', member: memberOf(entry) })
   }
 
-  /** One of an earlier run is not missing: it has left, or was forgotten. */
+  /** A member of an earlier run is not missing after all: it has left, or was forgotten. */
   unrecall(name: string): void {
     const entry = this.#state.members.get(name)
     if (entry !== undefined) this.#erase(entry)
     else this.#state.noteGone(name)
   }
 
-  // ---- what this member says ----
+  // ---- this member's own intents ----
 
-  /** Says that this member is here, by the present time: when it has joined, and against what says that it left. */
+  /** Spreads a join intent with the present time. This follows a join, and refutes a false leave intent. */
   announceJoin(now: number): void {
     const { memberClock, self } = this.#state
     const intent: JoinIntent = { type: 'join', time: memberClock.time, node: self.name }
@@ -113,7 +115,7 @@ export class MemberRules {
     this.#state.spreadIntent(self.name, intent)
   }
 
-  /** Says that this member is going to leave; whether there is anybody to tell. */
+  /** Spreads this member's leave intent. Returns whether there is any member to tell. */
   announceLeave(now: number): boolean {
     const { memberClock, self } = this.#state
     const intent: LeaveIntent = { type: 'leave', time: memberClock.next(), node: self.name, isPrune: false }
@@ -123,7 +125,7 @@ export class MemberRules {
     return isHeard
   }
 
-  /** Has another member, a failed one, count as left. */
+  /** Marks another member, a failed one, as left. */
   forceLeave(node: string, isPrune: boolean, now: number): void {
     const intent: LeaveIntent = { type: 'leave', time: this.#state.memberClock.next(), node, isPrune }
     this.leave(intent, now)
@@ -132,7 +134,7 @@ export class MemberRules {
 
   // ---- intents ----
 
-  /** @returns whether it is news, to be passed on. */
+  /** @returns whether the intent is new and should be passed on. */
   join({ time, node }: JoinIntent, now: number): boolean {
     const entry = this.#admit('join', time, node, now)
     if (typeof entry === 'boolean') return entry
@@ -142,7 +144,7 @@ export class MemberRules {
     return true
   }
 
-  /** @returns whether it is news, to be passed on. */
+  /** @returns whether the intent is new and should be passed on. */
   leave({ time, node, isPrune }: LeaveIntent, now: number): boolean {
     const entry = this.#admit('leave', time, node, now)
     if (typeof entry === 'boolean') return entry
@@ -157,7 +159,7 @@ export class MemberRules {
     return true
   }
 
-  /** The member that an intent is about, if the intent is later than what is known; else whether to pass it on. */
+  /** Returns the member's entry if the intent is newer than its status. Otherwise returns whether to pass the intent on. */
   #admit(type: 'join' | 'leave', time: number, node: string, now: number): Entry | boolean {
     if (!isLamportTime(time) || node.length === 0) {
       this.#state.refusedMessages++
@@ -205,7 +207,7 @@ export class MemberRules {
     this.#state.changed(isSuspect ? 'suspected' : 'cleared', entry, verdict)
   }
 
-  /** Membership knows it as dead, or as left by its own word. */
+  /** Membership reports the member as dead, or as having left. */
   gone(record: MemberRecord, hasLeft: boolean, verdict: Verdict, now: number): void {
     const entry = this.#state.members.get(record.node)
     if (entry === undefined || isGone(entry)) return
@@ -213,7 +215,7 @@ export class MemberRules {
     entry.incarnation = record.incarnation
     const status = hasLeft || entry.status === 'leaving' ? 'left' : 'failed'
     if (status === 'failed' && entry.statusTime === 0) {
-      // It ended before its own word that it joined came here. The time 0 would say that it is only remembered; a leave counts from a later one.
+      // It ended before its join intent arrived. Time 0 would mean "only remembered", so use 1. A forced leave then gets a later time.
       entry.statusTime = 1
       this.#state.memberClock.witness(1)
     }
@@ -240,7 +242,7 @@ export class MemberRules {
 
   // ---- forgetting ----
 
-  /** Forgets one that is gone; one that is still leaving, when it had its time for that. */
+  /** Forgets a member that is gone. One that is still leaving first gets the time to finish. */
   #prune(entry: Entry, now: number): void {
     if (isGone(entry)) return this.#erase(entry)
     const { broadcastTimeoutMs, leavePropagateDelayMs } = this.#state.times

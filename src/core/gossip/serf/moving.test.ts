@@ -1,10 +1,10 @@
-/** Members that get another address while they run, and others that come by their names. */
+/** Members that change their address while they run, and other nodes that claim their names. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { sameEndpoint } from '../endpoint.ts'
 import { otherEndpoint, VirtualSerfCluster } from '../testing/virtual-serf-cluster.ts'
 
-/** Members n0 to n(count − 1); those from `told` on tell no instance, as agents of Serf. */
+/** Members n0 to n(count − 1). Those from `told` on send no instance, like Serf agents. */
 function clusterOf(count: number, seed: string, told: number = count): VirtualSerfCluster {
   const cluster = new VirtualSerfCluster(seed)
   for (let i = 0; i < count; i++) cluster.add(`n${i}`, i < told ? { instance: i + 1 } : {})

@@ -1,4 +1,4 @@
-/** A machine that hears of another by its name. */
+/** A machine that hears of another node with its name. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isWireError } from '../../wire/wire-error.ts'
@@ -8,7 +8,7 @@ import { sameEndpoint } from '../endpoint.ts'
 import { aliveOf, endpointOf, SELF } from '../testing/scripted-machine.ts'
 import { ScriptedSerf } from '../testing/scripted-serf.ts'
 
-/** The query by which it asks, when it hears of its name at another address. */
+/** Tells the machine of its name at another address, and returns the query of its vote. */
 function asks(script: ScriptedSerf): Query {
   script.packet([aliveOf(SELF, { ...endpointOf('oth') })])
   const messages = script.take('spread').map(({ bytes }) => decodeSerfMessage(bytes))
@@ -18,7 +18,7 @@ function asks(script: ScriptedSerf): Query {
   return query
 }
 
-/** An answer means the own address, the other's, or nobody. */
+/** Each answer names the machine's own address, the other node's, or no member. */
 function answers(script: ScriptedSerf, { time, id }: Query, meant: readonly ('own' | 'other' | 'nobody')[]): void {
   for (const [index, whom] of meant.entries()) {
     const place = endpointOf(whom === 'own' ? SELF : 'oth')
@@ -27,11 +27,11 @@ function answers(script: ScriptedSerf, { time, id }: Query, meant: readonly ('ow
     script.hear({ type: 'query-response', time, id, from: `m${index}`, flags: 0, payload })
   }
   script.hear({ type: 'query-response', time, id, from: 'liar', flags: 0, payload: Uint8Array.of(1, 2) })
-  // Until the time for answers is over, and not until that for pings is.
+  // Long enough for the vote to end, but not for the pings to time out.
   script.advance(3500)
 }
 
-/** What comes of the look at the other one: it answers the ping by packet or the one on a stream, refuses, or is silent. */
+/** Plays the check of the other claimant: it answers by packet or on the stream, refuses, or stays silent. */
 function isLost(script: ScriptedSerf, how: 'packet' | 'stream' | 'refusal' | 'silence'): boolean | undefined {
   const ping = script
     .take('send')
@@ -46,7 +46,7 @@ function isLost(script: ScriptedSerf, how: 'packet' | 'stream' | 'refusal' | 'si
   if (how === 'packet') script.packet([ack], endpointOf('oth'))
   else if (how === 'stream') script.input({ type: 'stream-answered', stream, message: ack })
   else if (how === 'refusal') script.input({ type: 'stream-failed', stream, reason: 'refused', isRefused: true })
-  // A probe's time is longer for one that doubts itself, as this one does whom nobody answers.
+  // This machine gets no answers, so it doubts itself and its probes take longer.
   else
     for (let i = 0; i < 100 && !script.outputs.some(({ type }) => type === 'name-kept' || type === 'conflict-lost'); i++)
       script.advance(100)
@@ -111,7 +111,7 @@ test('who pings itself, at what turns out to be another address of its own, is n
     [[], []],
   )
   assert.equal(script.take('refuse').length, 1)
-  // The same from another of this name is.
+  // The same ping from another node of this name is answered.
   script.packet([{ ...opened.message, sourceAddress: endpointOf('oth').address }], endpointOf('oth'))
   assert.equal(script.take('send').flatMap(({ messages }) => messages.filter(({ type }) => type === 'ack')).length, 1)
 })

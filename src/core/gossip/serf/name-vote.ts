@@ -1,16 +1,17 @@
 /**
- * Two members by one name: each of them asks all others whom they know by it, and the one that most do not mean stops.
- * docs/specs/04-gossip.md §7.4.
+ * Resolves a conflict between two members with the same name. Each asks all others which endpoint they know by that name. The one without a
+ * majority stops. docs/specs/04-gossip.md §7.4.
  *
- * Who has lost looks for itself whether the other one answers. A member that was killed, and is back at once at another endpoint, has
- * lost to what it was before, which the others have not missed yet. It then stays, says again what it is, and asks anew until they mean
- * it, or somebody does answer. A Serf agent stops.
+ * Before it stops, the loser checks whether the winner answers. A member that was killed and restarts at once at another endpoint loses to
+ * its own former self, which the others have not missed yet. It then stays, announces itself, and repeats the vote until it wins or the
+ * other claimant answers. A Serf agent would stop.
  *
- * The question goes by gossip, even where all members have trees: a tree is made of names, and who has none of its own is in no tree.
+ * The question always goes by gossip, even if all members use the trees. A tree is made of names, and a member without a name of its own is
+ * in no tree.
  *
- * Where nobody answers, because the two are alone, the one that was there first stays: who has started lately, and found the other in
- * the answer of one that it had asked to be let in, is the newcomer. If both asked each other, the lower endpoint stays. Otherwise a vote
- * without answers decides nothing; Serf stops then, so that one stray packet stops a member that is alone.
+ * If the two are alone, nobody votes, and the one that was there first stays. The newcomer is the one that started recently and found its
+ * name in the answer to its own join. If both joined each other, the lower endpoint stays. In all other cases a vote without answers
+ * decides nothing. Serf stops in that case, so one stray packet can stop a member that is alone.
  */
 import { utf8Encode } from '../../lib/bytes.ts'
 import { endpointKey } from '../endpoint.ts'
@@ -21,21 +22,21 @@ import { CONFLICT_QUERY } from './internal-queries.ts'
 import type { Queries } from './queries.ts'
 import type { SerfState } from './serf-state.ts'
 
-/** Who runs for longer than that is no newcomer, ms. */
+/** A member that has run longer than this is not a newcomer. */
 const NEWCOMER_MS = 60_000
 
-/** Between two votes of one that stays though others still know it at another endpoint, ms. */
+/** The pause between two votes of a member that stays although the others know its name at another endpoint. */
 const AGAIN_MS = 1000
 
-/** What a vote has done outside of it. */
+/** The actions that a vote needs from the machine. */
 export interface VoteActions {
-  /** Looks whether anybody answers by this member's name there; what comes of it is given to `checked`. */
+  /** Checks whether any of these endpoints answers to this member's name. The result goes to `checked`. */
   check(endpoints: readonly Endpoint[], now: number): void
-  /** Tells all members what this one is. */
+  /** Announces this member to all others. */
   announce(now: number): void
 }
 
-/** By what another one of this member's name was seen: an answer to this one's exchange, another's request for one, or neither. */
+/** Where the other claimant was seen: in the answer to this member's push/pull, in another member's push/pull request, or in a packet. */
 export type ClaimSource = 'answer' | 'request' | 'packet'
 
 export class NameVote {
@@ -44,11 +45,11 @@ export class NameVote {
   readonly #actions: VoteActions
   readonly #startedAt: number
   #isOpen = false
-  /** The claims by the same name since the vote began. */
+  /** The claims to this member's name since the vote began. */
   readonly #claims: Map<ClaimSource, Endpoint> = new Map()
-  /** Why this member stops if the other one answers; while it looks. */
+  /** Set during the check of the claimants: the reason for stopping if one of them answers. */
   #lostBecause: string | undefined
-  /** When to ask anew; Infinity unless this member stays against a vote. */
+  /** When to vote again; Infinity unless this member stays despite a lost vote. */
   #againAt = Infinity
 
   constructor(state: SerfState, queries: Queries, actions: VoteActions, now: number) {
@@ -58,7 +59,7 @@ export class NameVote {
     this.#startedAt = now
   }
 
-  /** Asks whom the others know by this member's name, unless it is being asked. */
+  /** Notes a claim, and starts a vote unless one is open or planned. */
   start(other: Endpoint, source: ClaimSource, now: number): void {
     this.#claims.set(source, other)
     if (!this.#isOpen && this.#againAt === Infinity && !this.#state.isLeaving) this.#ask(now)
@@ -72,12 +73,12 @@ export class NameVote {
     if (now < this.#againAt) return
     this.#againAt = Infinity
     if (this.#state.isLeaving) return
-    // The first word may have come while the others still held the name for taken.
+    // The first announcement may have arrived while the others still considered the name taken.
     this.#actions.announce(now)
     this.#ask(now)
   }
 
-  /** Which of the claimants answers, if one does. */
+  /** Takes the result of the check: the claimant that answered, if any. */
   checked(answering: Endpoint | undefined, now: number): void {
     const reason = this.#lostBecause
     this.#lostBecause = undefined
@@ -121,7 +122,7 @@ export class NameVote {
     this.#claims.clear()
   }
 
-  /** undefined where this member keeps the name. */
+  /** The reason why this member has lost the name; undefined if it keeps it. */
   #whyLost(answers: number, own: number, seenAt: number): string | undefined {
     const { name } = this.#state.self
     if (answers > 0) return own > answers / 2 ? undefined : `the name ${name} is taken: ${own} of ${answers} members know this one by it`

@@ -1,10 +1,10 @@
 /**
- * Queries: a question that one member asks all that its filters match, who acknowledge it and answer, straight to whom it names.
+ * Queries: one member asks all members that match its filters. They acknowledge and answer directly to the endpoint that the query names.
  * docs/specs/04-gossip.md §7.4.
  *
- * Both sides are here. The asker gathers, each ack and each response of a member once, until the time is over. The asked one counts each
- * query once, passes it on, acknowledges where that is wanted, and answers once; with a relay factor, also by way of some others, as the
- * straight way may be the one that loses packets.
+ * This file has both sides. The asker gathers acks and responses, one of each per member, until the timeout. A receiver deduplicates the
+ * query, passes it on, acknowledges it if that is wanted, and answers once. With a relay factor it also sends the answer through some other
+ * members, in case the direct path loses packets.
  */
 import { compileExpression } from '../../lib/expression.ts'
 import { copyBytes, utf8Encode } from '../../lib/bytes.ts'
@@ -18,7 +18,7 @@ import { isLamportTime } from './lamport.ts'
 import type { SerfState } from './serf-state.ts'
 import type { SerfInput } from './serf-types.ts'
 
-/** What is done with what comes for a query of this member's own. */
+/** Callbacks for the replies to one of this member's queries. */
 export interface Gatherer {
   ack(from: string): void
   response(from: string, payload: Uint8Array): void
@@ -39,11 +39,11 @@ interface Gathering {
 interface Request {
   readonly query: Query
   readonly deadlineAt: number
-  /** It stays for who wants to know what became of it: there may be a handler that fails after another one has answered. */
+  /** An answered request is kept if the asker wants outcomes: one handler may fail after another has answered. */
   isAnswered: boolean
 }
 
-/** A response that is sent once more. */
+/** A response that is to be sent again. */
 interface Repeat {
   readonly at: number
   readonly query: Query
@@ -53,18 +53,18 @@ interface Repeat {
 
 type QueryInput = Omit<Extract<SerfInput, { type: 'query' }>, 'type' | 'query'>
 
-/** How the protocol of a member must be at least for it to relay, Serf's. */
+/** The lowest version of Serf's protocol in which a member can relay. */
 const RELAY_DELEGATE = 5
-/** So long after a response it is sent again, ms, give or take half of that: those of many members are not to come at once. */
+/** The delays after which a response is repeated. Each is jittered by half, so that the repeats of many members do not arrive together. */
 const REPEATS_MS = [200, 600, 1200]
-/** No query of this member's own is open for longer. */
+/** The upper limit for the timeout of this member's queries. */
 const MAX_TIMEOUT_MS = 24 * 3600 * 1000
 
 export class Queries {
   readonly #state: SerfState
   readonly #ring: SeenRing<number>
   readonly #deliver: (request: number, query: Query, deadlineAt: number) => void
-  /** By the query's Lamport time, which no other of this member's has. */
+  /** By the query's Lamport time, which is unique among this member's queries. */
   readonly #gatherings: Map<number, Gathering> = new Map()
   /** The oldest first. */
   readonly #requests: Map<number, Request> = new Map()
@@ -73,7 +73,7 @@ export class Queries {
   strayResponses = 0
   droppedRequests = 0
 
-  /** `deliver` takes queries for this member. */
+  /** `deliver` is called with each query that is meant for this member. */
   constructor(state: SerfState, deliver: (request: number, query: Query, deadlineAt: number) => void) {
     this.#state = state
     this.#deliver = deliver
@@ -114,7 +114,7 @@ export class Queries {
     }
   }
 
-  /** How long a query is open unless it says otherwise: by how many there are to hear of it, ms. */
+  /** The default timeout of a query. It grows with the number of members that must hear it. */
   #defaultTimeoutMs(): number {
     const { times, options, members } = this.#state
     let count = 0
@@ -124,7 +124,7 @@ export class Queries {
 
   // ---- asking ----
 
-  /** @returns why it is not asked, or undefined. */
+  /** Sends a query. @returns the reason why it was not sent, or undefined. */
   ask(
     { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs }: QueryInput,
     gatherer: Gatherer,
@@ -174,11 +174,11 @@ export class Queries {
     const isOutcome = (flags & QUERY_FLAGS.outcome) !== 0
     const known = isAck ? gathering?.acks : isOutcome ? gathering?.outcomes : gathering?.responses
     if (gathering === undefined || known === undefined || gathering.id !== id || known.has(from)) {
-      // Those who say what became of it repeat that, and their answers.
+      // If outcomes are wanted, members repeat their outcomes and answers, so those duplicates are expected.
       if (!isOutcome && gathering?.wantsOutcome !== true) this.strayResponses++
       return
     }
-    // No more can honestly answer than there are; with some more who have just come.
+    // Honest replies cannot outnumber the members. The margin is for members that have just joined.
     if (known.size >= 2 * this.#state.members.size + 64) return void this.strayResponses++
     known.add(from)
     if (isAck) gathering.gatherer.ack(from)
@@ -188,14 +188,14 @@ export class Queries {
 
   // ---- being asked ----
 
-  /** A query that came by gossip, by another way, or from this member itself. */
+  /** Handles a query that came by gossip, by the trees, or from this member itself. */
   received(query: Query, bytes: Uint8Array, isGossip: boolean, now: number): void {
     const { self, queues, limits } = this.#state
     if (!isLamportTime(query.time)) this.#state.refusedMessages++
     if (this.#ring.admit(query.time, query.id) !== 'new') return
     this.#state.emit({ type: 'snapshot', line: `query-clock: ${query.time}` })
-    // Who asks whose its name is may be in no tree, as those are made of names; and a key must not wait for a tree's repair, which comes
-    // under the next one.
+    // Internal queries are always gossiped. A member in a name conflict may be in no tree, since trees are made of names. And a change of
+    // keys must not wait for a tree's repair, which would be encrypted with the next key.
     const isToSpread =
       (query.flags & QUERY_FLAGS.noBroadcast) === 0 && (isGossip || query.name.startsWith(INTERNAL_PREFIX) || this.#state.hasForeigners())
     if (isToSpread && this.#state.fitsPacket(bytes)) queues.queries.add(undefined, { type: 'user', bytes: copyBytes(bytes) })
@@ -215,7 +215,7 @@ export class Queries {
     this.#deliver(request, kept, deadlineAt)
   }
 
-  /** @returns why it is not answered, or undefined. */
+  /** Answers a query. @returns the reason why it was not answered, or undefined. */
   respond(request: number, payload: Uint8Array, now: number): string | undefined {
     const known = this.#requests.get(request)
     if (known === undefined || known.isAnswered) return 'it was answered before, or there was no such query'
@@ -232,10 +232,10 @@ export class Queries {
   }
 
   /**
-   * Says what became of a query, to who wants to know that; it can still be answered. It goes by way of nobody else: what a command has
-   * complained of is for the asker alone.
+   * Sends the outcome of a query, if the asker wants outcomes. The query can still be answered afterwards. An outcome is never relayed,
+   * since a command's error output is meant only for the asker.
    *
-   * @returns why it is not said, or undefined.
+   * @returns the reason why it was not sent, or undefined.
    */
   explain(request: number, payload: Uint8Array, now: number): string | undefined {
     const known = this.#requests.get(request)
@@ -246,7 +246,7 @@ export class Queries {
     return problem
   }
 
-  /** Who wants to know what became of a query would take a lost response for silence: it is sent several times, and counts once. */
+  /** An asker that wants outcomes would take a lost response for silence. So the response is sent several times, and counts once. */
   #repeat(query: Query, flags: number, payload: Uint8Array, now: number): void {
     const { random, limits } = this.#state
     if (this.#state.isOwnEndpoint({ address: query.address, port: query.port })) return
@@ -256,15 +256,15 @@ export class Queries {
     }
   }
 
-  /** Nothing will be answered. */
+  /** Drops a request that will not be answered. */
   ignore(request: number): void {
     this.#requests.delete(request)
   }
 
-  /** Bytes of a response's payload at the most. */
+  /** The largest payload of a response to this query. */
   payloadRoom({ time, id }: Query): number {
     const empty = encodeSerfMessage({ type: 'query-response', time, id, from: this.#state.self.name, flags: 0, payload: new Uint8Array(0) })
-    // A payload of that length has three bytes before it, instead of one for none.
+    // A payload of this size has a header of three bytes, where the empty one has one.
     return this.#state.limits.maxQueryBytes - empty.length - 2
   }
 
@@ -286,7 +286,7 @@ export class Queries {
     return undefined
   }
 
-  /** Sends it by way of so many others, if there are more than that. */
+  /** Sends a response through `relayFactor` other members, if the cluster has more than that many. */
   #relay(relayFactor: number, relay: Relay): void {
     const { members, self, random, limits } = this.#state
     if (members.size < relayFactor + 1) return
@@ -298,7 +298,7 @@ export class Queries {
     for (const { address, port, name } of random.shuffle(able).slice(0, relayFactor)) this.#state.sendUser({ address, port }, name, bytes)
   }
 
-  /** A response that this member is to pass on. Nothing else is relayed: a relay hides who sends. */
+  /** Passes on a relayed response. Other messages are refused, since a relay hides the sender. */
   handleRelay({ address, port, node, message }: Relay, isResponse: boolean): void {
     const to = { address, port }
     if (!isResponse || !isEndpoint(to) || message.length > this.#state.limits.maxQueryBytes) return void this.#state.refusedMessages++
@@ -306,7 +306,7 @@ export class Queries {
   }
 }
 
-/** About what a filter takes; never less than the text in it. */
+/** The approximate size of a filter; never less than its text. */
 function filterBytes(filter: QueryFilter): number {
   switch (filter.type) {
     case 'nodes':

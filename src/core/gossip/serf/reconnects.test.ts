@@ -1,4 +1,4 @@
-/** What a machine makes of failed members, and of one that comes back. */
+/** How a machine retries failed members, and reacts when one comes back. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { GOSSIP_PROFILES } from '../profile.ts'
@@ -8,7 +8,7 @@ import { CLASSIC_SERF_TIMES, SERF_TIMES } from './serf-profile.ts'
 
 const NEVER = 1e9
 
-/** Knows a to d, of whom those given have failed, each at its time. */
+/** A machine that knows a to d. The given members have failed, each at its time. */
 function withFailed(times: typeof SERF_TIMES, failedAt: Readonly<Record<string, number>>): ScriptedSerf {
   const script = new ScriptedSerf({ times, profile: { ...GOSSIP_PROFILES.serf, probeIntervalMs: NEVER } }).meet('a', 'b', 'c', 'd')
   for (const [node, at] of Object.entries(failedAt)) {
@@ -19,7 +19,7 @@ function withFailed(times: typeof SERF_TIMES, failedAt: Readonly<Record<string, 
   return script
 }
 
-/** Whom it tries in the next seconds, and when. */
+/** The members that it tries in the next seconds, with the times. */
 function tries(script: ScriptedSerf, ms: number): [string, number][] {
   const found: [string, number][] = []
   const start = script.now

@@ -1,28 +1,28 @@
 /**
- * Failed members are tried again: membership forgets them, so that two halves of a parted cluster would never find each other.
+ * Retries failed members. Membership forgets them, so without this the halves of a partitioned cluster would never find each other again.
  * docs/specs/04-gossip.md §7.2.
  *
- * From time to time each member tries one, with the probability of failed to alive members: that all of them together make about one attempt
- * for each failed member, however large the cluster. One push/pull that gets through is enough for both halves to hear of each other.
+ * At each interval a member tries one failed member, with a probability of failed to live members. So the whole cluster, whatever its size,
+ * makes about one attempt per failed member. One successful push/pull is enough for both halves to hear of each other.
  *
- * Gossip then tells nearly everyone of nearly everyone, and some few are left failed in the eyes of some few. So when one comes back, those
- * that failed about when it did are likely back too, and are tried one after the other for some seconds, once gossip had its time.
+ * Gossip then brings almost everyone back, but a few members stay failed in the eyes of a few others. If one member returns, those that
+ * failed at about the same time are probably back too. So after a pause for gossip they are tried one by one for some seconds.
  */
 import { endpointKey } from '../endpoint.ts'
 import type { Endpoint } from '../messages.ts'
 import type { Entry, SerfState } from './serf-state.ts'
 
-/** Those count as failed together that failed within this time of each other: what finding out takes. */
+/** Members that failed within this time of each other count as having failed together. Detection can take that long. */
 const TOGETHER_MS = 30_000
-/** For how long they are tried. */
+/** How long those members are tried. */
 const HEAL_FOR_MS = 10_000
-/** Where nobody has failed, a look waits so long for something else that wakes this member. */
+/** While no member has failed, a check may wait this long for another timer to wake this member. */
 const MAX_WAIT_MS = 10_000
-/** Heal intervals that gossip has for telling, after the first that has come back. */
+/** After the first return, gossip gets at most this many heal intervals before the attempts begin. */
 const MAX_QUIET = 4
 
 interface Healing {
-  /** When those failed that are tried. */
+  /** The range of failure times of the members to try. */
   from: number
   to: number
   readonly startedAt: number
@@ -32,10 +32,10 @@ interface Healing {
 export class Reconnects {
   readonly #state: SerfState
   readonly #join: (endpoint: Endpoint, node: string, now: number) => void
-  /** Attempts by endpoint. */
+  /** The endpoints of the attempts under way. */
   readonly #open: Set<string> = new Set()
   #nextAt: number
-  /** Somebody had failed at the last look. */
+  /** Whether the last check found a failed member. */
   #hasFailed = true
   #healing: Healing | undefined
   #healAt = Infinity
@@ -56,7 +56,7 @@ export class Reconnects {
     if (now >= this.#nextAt) this.#reconnect(now)
   }
 
-  /** One that had failed is there again. */
+  /** A failed member is back. */
   returned(failedAt: number, now: number): void {
     const { healIntervalMs } = this.#state.times
     if (healIntervalMs === Infinity) return
@@ -68,7 +68,7 @@ export class Reconnects {
     this.#healAt = Math.max(now, Math.min(now + healIntervalMs, healing.startedAt + MAX_QUIET * healIntervalMs))
   }
 
-  /** Whether an exchange that has ended was such an attempt. */
+  /** Notes the end of an exchange. Returns whether it was one of these attempts. */
   ended(to: Endpoint, error: string | undefined): boolean {
     const isOne = this.#open.delete(endpointKey(to))
     if (isOne && error !== undefined) this.failedCount++

@@ -1,4 +1,4 @@
-/** A member that begins anew, and those that were there before and are not now. */
+/** A restarted member, and the members of its earlier run that are absent now. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aliveOf, endpointOf } from '../testing/scripted-machine.ts'
@@ -65,7 +65,7 @@ test('where nobody is there, all are missing; the next start looks for them agai
   script.advance(3000)
   assert.deepEqual(recalled(script), ['web1', 'web2', 'web3'])
   assert.deepEqual(new ScriptedSerf({ snapshot: script.machine.snapshotLines() }).machine.rejoinEndpoints().length, 2)
-  // Somebody comes who knows one of them no more.
+  // A member joins that no longer knows one of them.
   script.meet('web1')
   script.pushPull({
     statusTimes: new Map([
@@ -106,7 +106,7 @@ test('others that only remember somebody as well forget nobody', () => {
   assert.deepEqual(recalled(script), [])
   script.advance(11_000)
   assert.deepEqual(recalled(script), ['web2', 'web3'])
-  // From now on it is this member's word that they are missing, by which the next one to begin anew knows it at once.
+  // This member now vouches that they are missing, so the next member to restart knows it at once.
   assert.ok(script.pushPull({}).statusTimes.get('web3')! > 0)
 })
 

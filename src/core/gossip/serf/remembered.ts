@@ -1,29 +1,33 @@
 /**
- * The members of an earlier run that are not there now: who is missing is known after a restart, too. docs/specs/04-gossip.md §7.6.
+ * Tracks the members of an earlier run that are absent now, so that missing members are still known after a restart.
+ * docs/specs/04-gossip.md §7.6.
  *
- * The snapshot names them, and is not enough: some may have left, or been forgotten on purpose, while this member was off. The others know.
- * With each push/pull comes a time for every member that they know, failed ones included, and a list of those that left. So one that they
- * know and that is not alive has failed, one that left is dropped, and so is one that some of them don't know and nobody does.
- * Where nobody is there to ask, all of them are missing, until somebody says otherwise.
+ * The snapshot names them, but it may be out of date: some may have left or been pruned while this member was off. The other members know.
+ * Each push/pull brings a time for every member that the sender knows, failed ones included, and a list of those that left. From that:
  *
- * Others begin anew as well, after a power failure all at once. Whom a member only remembers it tells with the time 0, which stands for never:
- * that confirms nothing, and forgets nobody.
+ * - A member that another knows, and that is not alive, has failed.
+ * - A member that has left is dropped.
+ * - A member is also dropped if some sender did not know it and no other did.
+ * - If there is no member to ask, all count as missing until one says otherwise.
+ *
+ * The others may have restarted too, as after a power failure. So a member that is only remembered is reported with the time 0, which means
+ * "never". Such a report neither confirms a member nor drops it.
  */
 import type { MemberRules } from './member-rules.ts'
 import type { SerfState } from './serf-state.ts'
 import type { SerfMember } from './serf-types.ts'
 import { formerMemberLines, type FormerMember } from './snapshot.ts'
 
-/** How long a member that begins anew waits for the first of the others until it calls them missing, and then for the word of further ones, ms. */
+/** How long a restarted member waits for a first push/pull before it counts the others as missing, and then how long for further ones. */
 const ALONE_MS = 2500
 const TOLD_MS = 10_000
 
 export class Remembered {
   readonly #state: SerfState
   readonly #rules: MemberRules
-  /** What is to be found out about these. */
+  /** The remembered members whose status is still open. */
   readonly #open: Map<string, FormerMember>
-  /** Whom one of the others did not know. */
+  /** The members that some push/pull did not list. */
   readonly #unknown: Set<string> = new Set()
   #isTold = false
   #dueAt: number
@@ -39,7 +43,7 @@ export class Remembered {
     return this.#open.size === 0 ? Infinity : this.#dueAt
   }
 
-  /** Those of whom nothing is known yet but that they were there. */
+  /** The members that are known only from the snapshot so far. */
   names(): string[] {
     return [...this.#open.keys()].filter((name) => {
       const { status = 'failed' } = this.#state.members.get(name) ?? {}
@@ -47,7 +51,7 @@ export class Remembered {
     })
   }
 
-  /** Another member has said by which time each that it knows changed its mind; all else that it said was taken before. */
+  /** Takes the status times from another member's push/pull. The rest of that push/pull must have been merged already. */
   told(statusTimes: ReadonlyMap<string, number>, now: number): void {
     if (this.#open.size === 0) return
     if (!this.#isTold) this.#dueAt = now + TOLD_MS
@@ -68,19 +72,19 @@ export class Remembered {
     if (this.#isTold) this.#open.clear()
   }
 
-  /** What the snapshot says of them, as long as they are in question. */
+  /** The snapshot's lines for the members whose status is still open. */
   lines(): string[] {
     return this.names().flatMap((name) => formerMemberLines(name, this.#open.get(name)!))
   }
 
-  /** One was taken out of the table. Unless somebody has said something of it, the next start looks for it all the same. */
+  /** A member was removed from the table. Unless some other member has reported on it, the next start still looks for it. */
   forgotten({ name, statusTime }: SerfMember): void {
     const member = this.#open.get(name)
     if (statusTime > 0) this.#open.delete(name)
     else if (member !== undefined) this.#note(name, member)
   }
 
-  /** Looks whether it is known by now how a member stands. */
+  /** Settles a member's status if it is known by now. */
   #find(name: string, member: FormerMember, now: number): void {
     const entry = this.#state.members.get(name)
     const word = this.#rules.wordOf(name)
@@ -97,7 +101,7 @@ export class Remembered {
   #recall(name: string, member: FormerMember, now: number): void {
     const { endpoint, tags, downSince } = member
     const since = downSince === undefined ? now : Math.min(now, this.#state.fromWall(downSince) ?? now)
-    // The time 0 stays where nobody else has been asked; the first time above it says that this member knows.
+    // The time stays 0 if no other member was asked. Time 1 says that this member knows of the failure.
     this.#rules.recall({ name, endpoint, tags, since, statusTime: this.#isTold ? 1 : 0 }, now)
     const missing = { endpoint, tags, downSince: this.#state.toWall(since), isAsked: member.isAsked && !this.#isTold }
     if (!this.#isTold) this.#open.set(name, missing)

@@ -1,4 +1,4 @@
-/** Whole clusters of `SerfMachine`s on a virtual network: what they make of members, events, queries, keys and names together. */
+/** Whole clusters of `SerfMachine`s on a virtual network: members, events, queries, keys and names. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { utf8Encode } from '../../lib/bytes.ts'
@@ -74,7 +74,7 @@ test('who leaves has left for all, by its intent and its word, and was never fai
   assert.ok(changes.every(({ output }) => output.change !== 'failed' && output.change !== 'suspected'))
   const whoSaw = (change: string): number => new Set(changes.filter(({ output }) => output.change === change).map(({ node }) => node)).size
   assert.equal(whoSaw('left'), 8)
-  // An intent that one of them did not get in time is made good for by the word itself.
+  // A member that missed the intent still learns of the leave from membership.
   assert.ok(whoSaw('leaving') >= 7)
   assert.ok(cluster.eventsOf('snapshot').some(({ node, output }) => node === 'n3' && output.line === 'leave'))
   assert.ok(cluster.eventsOf('snapshot').some(({ node, output }) => node === 'n1' && output.line === 'not-alive: n3'))

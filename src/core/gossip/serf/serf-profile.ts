@@ -1,31 +1,31 @@
 /** The times of the Serf layer. docs/specs/04-gossip.md §7.7. */
 
 export interface SerfTimes {
-  /** How often a failed member is tried again, ms. Shorter: a parted cluster is one sooner; costs a connection attempt each. */
+  /** The interval between retries of failed members. Shorter heals a partition sooner; each retry costs a connection attempt. */
   readonly reconnectIntervalMs: number
-  /** How often those that failed together with one that has come back are tried, ms; Infinity for never. */
+  /** After a failed member has returned: the interval between retries of those that failed with it. Infinity for never. */
   readonly healIntervalMs: number
-  /** For how long failed members are tried again; then they are taken out of the table, ms. */
+  /** How long a failed member is retried before it is removed from the table. */
   readonly reconnectTimeoutMs: number
-  /** For how long it is remembered that a member left, ms. */
+  /** How long a member that has left stays in the table. */
   readonly tombstoneTimeoutMs: number
-  /** How often the table is looked through for those, ms. */
+  /** The interval at which the table is checked for such expired members. */
   readonly reapIntervalMs: number
-  /** For how long what somebody intends is kept before he is known, ms. */
+  /** How long an intent about an unknown member is kept. */
   readonly recentIntentTimeoutMs: number
-  /** How long the intent to leave has for spreading before the leave itself, ms. */
+  /** How long the leave intent may spread before membership is told. */
   readonly broadcastTimeoutMs: number
-  /** How long a member stays after its leave was told, to tell it to all and to answer, ms. */
+  /** How long a member stays after announcing its leave, to spread the news and to answer. */
   readonly leavePropagateDelayMs: number
-  /** A query is open for so many gossip intervals, times the logarithm of the cluster's size. */
+  /** A query's default timeout is this many gossip intervals, times the logarithm of the cluster's size. */
   readonly queryTimeoutMult: number
-  /** Clocks are noted in the snapshot at most that often, ms. */
+  /** The least interval between two clock lines in the snapshot. */
   readonly snapshotClockIntervalMs: number
 }
 
 const DAY_MS = 24 * 3600 * 1000
 
-/** As Serf, but for trying failed members again: Serf's own 30 s are how long a cluster stays parted after the network has healed. */
+/** Serf's times, except for retrying failed members. With Serf's 30 s a cluster stays split that long after the network has healed. */
 export const SERF_TIMES: SerfTimes = {
   reconnectIntervalMs: 2000,
   healIntervalMs: 500,

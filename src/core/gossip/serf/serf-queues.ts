@@ -1,8 +1,8 @@
 /**
- * What the Serf layer has to spread: intents, then queries, then events, each kind in a queue of its own, so that a flood of one kind
- * holds up only those after it. docs/specs/04-gossip.md §7.3.
+ * The gossip queues of the Serf layer: intents first, then queries, then events. Each kind has its own queue, so a flood of one kind delays
+ * only the kinds after it. docs/specs/04-gossip.md §7.3.
  *
- * Of intents about one member only the newest waits: it is the one that counts wherever both arrive. Events and queries replace nothing.
+ * Only the newest intent about a member is queued, since it would win everywhere anyway. Events and queries never replace each other.
  */
 import { BroadcastQueue } from '../broadcast-queue.ts'
 import type { User } from '../messages.ts'
@@ -24,7 +24,7 @@ export class SerfQueues {
     return this.intents.length + this.queries.length + this.events.length === 0
   }
 
-  /** Takes messages of at most `freeBytes` in sum; each is gone after it was taken `sendLimit` times. */
+  /** Takes messages of at most `freeBytes` in total. A message leaves its queue once it was taken `sendLimit` times. */
   take(freeBytes: number, sendLimit: number): User[] {
     const taken: User[] = []
     let free = freeBytes

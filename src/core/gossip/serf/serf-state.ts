@@ -1,6 +1,6 @@
 /**
- * What the parts of a `SerfMachine` share: clocks, the table of members, the queues, and the list of outputs. It decides nothing about
- * members; it knows how messages of this layer go out.
+ * The state that the parts of a `SerfMachine` share: the clocks, the table of members, the queues, and the outputs. It sends this layer's
+ * messages, but makes no decisions about members.
  */
 import { assert } from '../../lib/assert.ts'
 import type { Random } from '../../lib/random.ts'
@@ -26,7 +26,7 @@ import type { Verdict } from '../verdict.ts'
 
 /** A member in the table. */
 export type Entry = { -readonly [Key in keyof SerfMember]: SerfMember[Key] } & {
-  /** When it is to be forgotten because somebody wants it so; Infinity for never. */
+  /** When the member is to be forgotten after a prune; Infinity for never. */
   pruneAt: number
   /** Why it is thought to be gone. */
   verdict: Verdict | undefined
@@ -47,9 +47,9 @@ export class SerfState {
   readonly self: Entry
   isLeaving = false
   refusedMessages = 0
-  /** Alive members that understand gossip alone; undefined when they are to be counted again. */
+  /** Caches whether some live member understands only gossip; undefined after a change. */
   #hasForeigners: boolean | undefined
-  /** Between this machine's time and that since 1970, ms. */
+  /** The offset from this machine's time to ms since 1970. */
   readonly #wallOffsetMs: number | undefined
   #outputs: SerfOutput[] = []
 
@@ -81,7 +81,7 @@ export class SerfState {
     this.#know(options.members?.records ?? [], now)
   }
 
-  /** Takes those that are known from the start; nothing is said of them. */
+  /** Adds the members that are known from the start, without any output. */
   #know(records: readonly MemberRecord[], now: number): void {
     for (const record of records) {
       if (record.node === this.self.name) continue
@@ -102,7 +102,7 @@ export class SerfState {
     return outputs
   }
 
-  /** Says that a member is other than before, and counts anew who understands what. */
+  /** Reports a change of a member, notes it in the snapshot, and resets `#hasForeigners`. */
   changed(change: MemberChange, entry: Entry, verdict?: Verdict): void {
     this.#hasForeigners = undefined
     if (change === 'joined' || change === 'cleared') entry.verdict = undefined
@@ -114,7 +114,7 @@ export class SerfState {
     else if (change === 'updated' && entry.status === 'alive') this.#noteTags(entry)
   }
 
-  /** Where another member is, goes into the snapshot, with what it says of itself. */
+  /** Writes another member's endpoint and tags to the snapshot. */
   noteAlive(entry: Entry): void {
     if (entry === this.self || !isLineSafe(entry.name)) return
     this.emit({ type: 'snapshot', line: aliveLine(entry.name, entry) })
@@ -135,13 +135,13 @@ export class SerfState {
     if (name !== this.self.name && isLineSafe(name)) this.emit({ type: 'snapshot', line: `not-alive: ${name}` })
   }
 
-  /** What the snapshot says of a failed member; undefined where its name does not go there, or nobody knows what time it is. */
+  /** The snapshot's line for a failed member; undefined if its name is not safe for a line, or there is no wall clock. */
   failedLine({ name, tags, address, port, changedAt }: Entry): string | undefined {
     const downSince = this.toWall(changedAt)
     return downSince === undefined || !isLineSafe(name) ? undefined : memberLine(name, tags, downSince, { address, port })
   }
 
-  /** A time of this machine in ms since 1970, and the other way; undefined where nobody knows what time it is. */
+  /** Converts this machine's time to ms since 1970, and `fromWall` back; undefined without a wall clock. */
   toWall(time: number): number | undefined {
     return this.#wallOffsetMs === undefined ? undefined : Math.round(time + this.#wallOffsetMs)
   }
@@ -155,7 +155,7 @@ export class SerfState {
     return false
   }
 
-  /** Whether an alive member understands no other way of spreading than gossip. */
+  /** Whether some live member understands only gossip, and not the trees. */
   hasForeigners(): boolean {
     const { isPolycast } = this.options
     this.#hasForeigners ??= [...this.members.values()].some(
@@ -174,7 +174,7 @@ export class SerfState {
     return sameEndpoint(this.self, endpoint)
   }
 
-  /** Whether a user message with these bytes goes into a packet. */
+  /** Whether a user message with these bytes fits into a packet. */
   fitsPacket(bytes: Uint8Array): boolean {
     return this.options.messageBytes({ type: 'user', bytes }) <= this.options.packetBytes
   }
@@ -186,22 +186,22 @@ export class SerfState {
     else this.emit({ type: 'send-stream', to, node, message })
   }
 
-  /** Queues an intent about a member for all. */
+  /** Queues an intent about a member for gossip. */
   spreadIntent(about: string, message: SerfMessage): void {
     this.queues.intents.add(about, { type: 'user', bytes: encodeSerfMessage(message) })
   }
 }
 
-/** A copy of an entry, for those outside. */
+/** A copy of an entry without its internal fields. */
 export function memberOf(entry: Entry): SerfMember {
   const { pruneAt: _pruneAt, verdict: _verdict, ...member } = entry
   return member
 }
 
-/** What a member of a snapshot counts as. */
+/** The status of a member from a `MemberSnapshot`, by its state there. */
 const KNOWN_STATUS: Readonly<Record<MemberState, SerfStatus>> = { alive: 'alive', suspect: 'alive', dead: 'failed', left: 'left' }
 
-/** A member that was not known, before anything is known of its tags and intents. */
+/** The entry of a new member, still without tags and intents. */
 export function newEntry({ node, address, port, incarnation, versions }: MemberRecord, now: number): Entry {
   return {
     name: node,
@@ -220,7 +220,7 @@ export function newEntry({ node, address, port, incarnation, versions }: MemberR
   }
 }
 
-/** A member as the membership machine tells of it; meta that cannot be read is no tags. */
+/** Updates an entry from a record of the membership machine. Unreadable meta gives no tags. */
 export function takeRecord(entry: Entry, { address, port, meta, incarnation, versions }: MemberRecord): void {
   entry.address = address
   entry.port = port
@@ -229,7 +229,7 @@ export function takeRecord(entry: Entry, { address, port, meta, incarnation, ver
   entry.versions = versions
 }
 
-/** What was read already: the membership machine keeps meta that is the same once, so that the tags of most members are kept once too. */
+/** Caches decoded tags by meta. The membership machine shares equal meta, so most members share their tags too. */
 const TAGS_OF: WeakMap<Uint8Array, ReadonlyMap<string, string>> = new WeakMap()
 
 function readTags(meta: Uint8Array): ReadonlyMap<string, string> {

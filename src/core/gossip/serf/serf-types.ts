@@ -1,4 +1,4 @@
-/** What goes into and comes out of a `SerfMachine`, and what can be set. */
+/** The inputs, outputs, options and limits of a `SerfMachine`. */
 import type { Keyring } from '../keyring.ts'
 import type { Endpoint, MemberRecord, ProtocolVersions, User } from '../messages.ts'
 import type { Query, QueryFilter, UserEvent } from '../serf-messages.ts'
@@ -15,11 +15,11 @@ export interface SerfMember {
   readonly port: number
   readonly tags: ReadonlyMap<string, string>
   readonly status: SerfStatus
-  /** Alive or leaving as it is, it did not answer somebody. */
+  /** It is still alive or leaving, but has failed to answer some member's probe. */
   readonly isSuspect: boolean
   readonly incarnation: number
   readonly versions: ProtocolVersions | undefined
-  /** The Lamport time of the last intent that counted. */
+  /** The Lamport time of the last intent that was applied. */
   readonly statusTime: number
   /** When the status last changed, ms. */
   readonly changedAt: number
@@ -27,7 +27,7 @@ export interface SerfMember {
   readonly lastRttMs: number | undefined
 }
 
-/** What happens on the network: as of the membership machine. */
+/** Inputs from the network, as for the membership machine. */
 export type TransportInput = Extract<
   SwimInput,
   { readonly type: 'packet' | 'send-failed' | 'stream-opened' | 'stream-answered' | 'stream-failed' }
@@ -35,22 +35,22 @@ export type TransportInput = Extract<
 
 export type SerfInput =
   | TransportInput
-  /** Exchange everything with these, to become a member of their cluster; events from before can be left out. With `node` only if that member answers there. */
+  /** Join by a push/pull with these endpoints, optionally ignoring earlier events. With `node`, only if that member answers there. */
   | {
       readonly type: 'join'
       readonly endpoints: readonly Endpoint[]
       readonly ignoreOldEvents: boolean
       readonly node?: string | undefined
     }
-  /** Tell all that this member is about to go, then that it goes. */
+  /** Leave: announce the intent, then the leave itself. */
   | { readonly type: 'leave' }
-  /** What this member says of itself, all of it. */
+  /** Replace all tags of this member. */
   | { readonly type: 'tags'; readonly tags: ReadonlyMap<string, string> }
-  /** This member is to be reached at another endpoint from now on. */
+  /** This member has a new endpoint. */
   | { readonly type: 'move'; readonly endpoint: Endpoint }
-  /** Tell all that something happened. */
+  /** Send an event to all members. */
   | { readonly type: 'event'; readonly name: string; readonly payload: Uint8Array; readonly canCoalesce: boolean }
-  /** Ask all that the filters match; `query` is the caller's number for it. */
+  /** Send a query to all members that match the filters. `query` is the caller's own number for it. */
   | {
       readonly type: 'query'
       readonly query: number
@@ -58,18 +58,20 @@ export type SerfInput =
       readonly payload: Uint8Array
       readonly filters: readonly QueryFilter[]
       readonly wantsAck: boolean
-      /** Members of Polycast that give no answer say what became of it. */
+      /** Polycast members that give no answer report the outcome instead. */
       readonly wantsOutcome?: boolean
       readonly relayFactor: number
       readonly timeoutMs: number | undefined
     }
-  /** Answer a query that came, by its number of the output; or say what became of it, which is no answer, and is sent where that is wanted. */
+  /**
+   * Answer an incoming query by its `request` number. With `isOutcome` the payload is an outcome, sent only if the asker wants outcomes.
+   */
   | { readonly type: 'respond'; readonly request: number; readonly payload: Uint8Array; readonly isOutcome?: boolean }
-  /** Have a failed member count as left; forget it at once where that is wanted. */
+  /** Mark a failed member as left. With `isPrune`, forget it at once. */
   | { readonly type: 'force-leave'; readonly node: string; readonly isPrune: boolean }
-  /** A whole event or query that came by another way than gossip. */
+  /** An encoded event or query that came by a path other than gossip. */
   | { readonly type: 'spread'; readonly bytes: Uint8Array }
-  /** Bytes for the same layer above at another member, by packet where they fit, else by a stream. */
+  /** Send bytes to the layer above at another member: by packet if they fit, else on a stream. */
   | { readonly type: 'send-extension'; readonly to: string; readonly bytes: Uint8Array }
 
 export type MemberChange = 'joined' | 'updated' | 'suspected' | 'cleared' | 'failed' | 'left' | 'leaving' | 'reaped'
@@ -93,82 +95,82 @@ export type SerfOutput =
     >
   /** Open a stream, write this, close it; nothing is answered. A failure comes back as `send-failed`. */
   | { readonly type: 'send-stream'; readonly to: Endpoint; readonly node: string | undefined; readonly message: User }
-  /** A member, this one too, is other than before; the verdict is why it is thought to be gone. */
+  /** A member, possibly this one, has changed. The verdict says why it is thought to be gone. */
   | { readonly type: 'member'; readonly change: MemberChange; readonly member: SerfMember; readonly verdict: Verdict | undefined }
-  /** One of an earlier run is missing: it has failed, before this run or unseen by it. Nobody is told so as news. */
+  /** A member of an earlier run is missing. It failed before this run, or unseen by it. This is not gossiped as news. */
   | { readonly type: 'recalled'; readonly member: SerfMember }
-  /** An event, this member's own too; each comes once. */
+  /** An event, including this member's own. Each is delivered once. */
   | { readonly type: 'event'; readonly event: UserEvent }
-  /** A query for this member, to be answered before its end. */
+  /** A query for this member, to be answered before `deadlineAt`. */
   | { readonly type: 'query'; readonly request: number; readonly query: Query; readonly deadlineAt: number }
   /** A member got the query. */
   | { readonly type: 'query-ack'; readonly query: number; readonly from: string }
   /** A member answered it. */
   | { readonly type: 'query-response'; readonly query: number; readonly from: string; readonly payload: Uint8Array }
-  /** A member says what became of it there. */
+  /** A member reports the outcome of the query there. */
   | { readonly type: 'query-outcome'; readonly query: number; readonly from: string; readonly payload: Uint8Array }
   /** The query's time is over. */
   | { readonly type: 'query-done'; readonly query: number; readonly acks: number; readonly responses: number }
-  /** The key ring was changed by a query; it is to be kept. */
+  /** A query has changed the key ring. The caller should store it. */
   | { readonly type: 'key-change'; readonly operation: 'install' | 'use' | 'remove'; readonly key: Uint8Array }
-  /** An event or query of this member's own, whole, for another way of spreading beside gossip. */
+  /** This member's own event or query, encoded, to be spread by a path other than gossip. */
   | { readonly type: 'spread'; readonly bytes: Uint8Array }
-  /** What the layer above at a member sent by `send-extension`. */
+  /** Bytes that the layer above at another member sent by `send-extension`. */
   | { readonly type: 'extension'; readonly from: string; readonly bytes: Uint8Array }
-  /** Two claim one name: the one known by it, and another with another address. */
+  /** Two nodes claim one name: the known member, and another at a different address. */
   | { readonly type: 'conflict'; readonly member: MemberRecord; readonly other: MemberRecord }
-  /** Most members know another one by this member's name, which does not answer any more: this one stays, until they know. */
+  /** Most members know another node by this member's name, but it no longer answers. This member stays until they learn that. */
   | { readonly type: 'name-kept'; readonly reason: string }
-  /** Most members know another one by this member's name: this one has to stop. */
+  /** Most members know another node by this member's name. This member must stop. */
   | { readonly type: 'conflict-lost'; readonly reason: string }
-  /** A line for the snapshot, without its end. */
+  /** A line for the snapshot, without the line break. */
   | { readonly type: 'snapshot'; readonly line: string }
-  /** An input was not carried out; `query` where it was one. */
+  /** An input was not carried out. `query` is set if it was a query. */
   | { readonly type: 'rejected'; readonly input: SerfInput['type']; readonly reason: string; readonly query: number | undefined }
 
-/** As of the membership machine, but for what this layer fills in. */
+/** The options of the membership machine, less those that this layer fills in, plus its own. */
 export interface SerfOptions extends Omit<SwimOptions, 'meta' | 'layer' | 'isPeer'> {
   readonly tags: ReadonlyMap<string, string>
   /** Changed by queries; undefined where the cluster does not encrypt. */
   readonly keyring: Keyring | undefined
   /** The lines of the snapshot of an earlier run. */
   readonly snapshot?: readonly string[]
-  /** Whether a snapshot counts that ends with a leave. */
+  /** Whether a snapshot that ends with a leave is still used. */
   readonly rejoinsAfterLeave?: boolean
-  /** Milliseconds since 1970 at the start; without them it is not noted since when members are missing, nor read. */
+  /** Milliseconds since 1970 at the start. Without it, the times since when members are missing are neither written nor read. */
   readonly wallClockMs?: number | undefined
-  /** Whether a member also understands this project's ways of spreading; without it, none does. */
+  /** Whether a member also understands Polycast's extensions, such as the trees. By default none does. */
   readonly isPolycast?: (member: SerfMember) => boolean
   readonly times?: Partial<SerfTimes>
   readonly serfLimits?: Partial<SerfLimits>
 }
 
 export interface SerfLimits {
-  /** Name and payload of an event that goes by gossip, bytes; Serf's own agents refuse to send more than 9 KiB. */
+  /** The limit for name plus payload of an event that goes by gossip. Serf's own agents never send more than 9 KiB. */
   readonly maxEventBytes: number
-  /** Name and payload of an event where all members have another way than gossip, bytes. */
+  /** The same limit if all members use the trees. */
   readonly maxSpreadEventBytes: number
-  /** A query, and a response, with all their fields, bytes. */
+  /** The limit for a query, and for a response, with all their fields. */
   readonly maxQueryBytes: number
-  /** Lamport times for which events and queries are remembered, so that each counts once; 8192 at most. */
+  /** The number of Lamport times for which events and queries are remembered for deduplication; at most 8192. */
   readonly eventBuffer: number
-  /** Events, or queries, of one time; further ones are dropped. 1024 at most. */
+  /** The most events, or queries, with one Lamport time; at most 1024. Further ones are dropped. */
   readonly maxEventsAtOnce: number
-  /** Bytes of the events that are remembered; then the oldest are forgotten, and do not count when they come again. */
+  /** The most bytes of remembered events. The oldest are evicted, and are dropped as stale if they come again. */
   readonly maxEventBufferBytes: number
-  /** Members that are not known yet whose intents are kept; then the oldest is forgotten. */
+  /** The most unknown members whose intents are kept. The oldest is evicted. */
   readonly maxIntents: number
-  /** Messages of each kind that wait for being spread; then what was sent most often gives way. */
+  /** The most messages in each gossip queue. The most often sent one is dropped. */
   readonly maxQueued: number
-  /** Queries of this member's own that are open; further ones are rejected. */
+  /** The most open queries of this member. Further ones are rejected. */
   readonly maxOpenQueries: number
-  /** Queries of others that are not answered yet; then the oldest is forgotten. */
+  /** The most incoming queries that wait for an answer. The oldest is dropped. */
   readonly maxOpenRequests: number
-  /** Attempts to reach failed members at a time. */
+  /** The most simultaneous attempts to reach failed members. */
   readonly maxReconnects: number
 }
 
-/** The most that Serf's own agents take of an event, name and payload, bytes. */
+/** The largest event, name plus payload, that Serf's own agents accept. */
 export const SERF_EVENT_CAP_BYTES: number = 9 * 1024
 
 export const DEFAULT_SERF_LIMITS: SerfLimits = {
@@ -185,7 +187,7 @@ export const DEFAULT_SERF_LIMITS: SerfLimits = {
   maxReconnects: 8,
 }
 
-/** What `serf info` tells, and what was dropped. */
+/** The figures of `serf info`, and counters of dropped messages. */
 export interface SerfStats {
   readonly members: number
   readonly failed: number
@@ -196,17 +198,17 @@ export interface SerfStats {
   readonly intentQueue: number
   readonly eventQueue: number
   readonly queryQueue: number
-  /** Messages that gave way in those queues. */
+  /** Messages dropped from those queues because they were full. */
   readonly droppedIntents: number
   readonly droppedEvents: number
   readonly droppedQueries: number
-  /** Messages of this layer that could not be read or that no honest member sends. */
+  /** Messages of this layer that were unreadable, or that no honest member sends. */
   readonly refusedMessages: number
-  /** Events and queries that came too late to know whether they came before. */
+  /** Events and queries that were too old to tell whether they had been seen. */
   readonly staleMessages: number
-  /** Responses beyond the first of a member, and such to no open query. */
+  /** Duplicate responses of a member, and responses to no open query. */
   readonly strayResponses: number
-  /** Queries of others that were forgotten before they were answered. */
+  /** Incoming queries that were dropped before they were answered. */
   readonly droppedRequests: number
   readonly healthScore: number
   readonly isEncrypted: boolean

@@ -268,7 +268,7 @@ test('who meets its own name in the first record of an exchange asks those of th
   script.advance(1000)
   const asked = script.takeSent('query').map(({ to, message }) => [formatEndpoint(to), message.name, message.time])
   assert.ok(asked.length > 0)
-  // Not by the time from before the exchange either, which the others would take for long past.
+  // Nor may the query have the Lamport time from before the exchange, which the others would drop as stale.
   for (const one of asked) assert.deepEqual(one, [formatEndpoint(endpointOf('a')), '_serf_conflict', 600])
 })
 

@@ -1,10 +1,23 @@
 /**
- * The machine of a Serf member: membership with tags and clean leaving, events to all, queries, keys, and a coordinate. It owns a
- * `SwimMachine`, which finds out who is there, and speaks with Serf's own agents as one of them. docs/specs/04-gossip.md §7.
+ * The machine of a Serf member. It talks to HashiCorp's Serf agents as one of them. docs/specs/04-gossip.md §7.
  *
- * The layer puts its messages (intents, queries, events) on the packets that membership sends anyway, its state on the push/pulls, and
- * its coordinate on the acks. What comes is handed to the part that it concerns: `member-rules.ts` for who is in which status, `events.ts`,
- * `queries.ts` with `internal-queries.ts` and `name-vote.ts`, `user-state.ts`, `reconnects.ts`, `leaving.ts`. This file takes inputs and hands them on.
+ * It owns a `SwimMachine`, which finds out which members are alive, and adds these things to it:
+ *
+ * - Tags. They travel as the member's meta.
+ * - Clean leaving (`member-rules.ts`, `leaving.ts`). A member announces its intent to join or leave, so that all can tell a leave from a
+ *   crash.
+ * - Events (`events.ts`), which every member delivers once.
+ * - Queries (`queries.ts`), which matching members answer directly. Internal queries manage the keys (`internal-queries.ts`) and settle
+ *   name conflicts (`name-vote.ts`).
+ * - Recovery. Failed members are retried, so that partitions heal (`reconnects.ts`). A snapshot lets a restarted member find its cluster
+ *   again (`snapshot.ts`, `remembered.ts`).
+ * - A coordinate, from which round trips can be estimated (`vivaldi.ts`).
+ *
+ * The layer sends few packets of its own. Intents, queries and events ride on membership's packets, and the coordinate on its acks. Lamport
+ * clocks order these messages, so that each takes effect once. The layer's state rides on each push/pull (`user-state.ts`), which repairs
+ * the losses of gossip.
+ *
+ * This file only hands inputs, and the outputs of membership, to the parts.
  */
 import { assert } from '../../lib/assert.ts'
 import { concatBytes, copyBytes, utf8Decode, utf8Encode } from '../../lib/bytes.ts'
@@ -31,13 +44,13 @@ import { aliveLine, isLineSafe, memberLine, readSnapshot, type Snapshot } from '
 import { encodeUserState, mergeUserState } from './user-state.ts'
 import { Vivaldi } from './vivaldi.ts'
 
-/** Before the bytes of the layer above; Serf's agents know no message of that type, and leave it alone. */
+/** The first byte of a message of the layer above. Serf agents know no such type, and ignore it. */
 const EXTENSION_TYPE = 0x50
 const MAX_TAGS = 256
-/** Of a coordinate: relative, 1.5 at the start. */
+/** Below this relative error a coordinate counts as settled. The error starts at 1.5. */
 const SURE_ERROR = 0.3
 const PROBES_PER_COORDINATE = 10
-/** With so many everything is exchanged after this member has moved. */
+/** After a move, this member does a push/pull with this many others. */
 const MOVE_EXCHANGES = 3
 
 export class SerfMachine {
@@ -51,18 +64,18 @@ export class SerfMachine {
   readonly #reconnects: Reconnects
   readonly #leaving: Leaving
   readonly #vivaldi: Vivaldi
-  /** Of other members, as they said last. */
+  /** The last coordinate that each other member sent. */
   readonly #coordinates: Map<string, Coordinate> = new Map()
-  /** Joins under way by endpoint, and whether old events count for nothing. */
+  /** Joins under way by endpoint, each with whether it ignores old events. */
   readonly #joins: Map<string, boolean> = new Map()
   readonly #rejoinEndpoints: readonly Endpoint[]
   #probes = 0
   #notedTime = 1
   #noteAt = Infinity
-  /** When this machine was called last. */
+  /** The time of the last call to this machine. */
   #now: number
   #claimSource: ClaimSource = 'packet'
-  /** Another one by this member's name, until it is voted on. */
+  /** Another claimant of this member's name, until the vote starts. */
   #claim: Endpoint | undefined
 
   constructor(options: SerfOptions, now: number) {
@@ -123,14 +136,14 @@ export class SerfMachine {
     state.changed('joined', state.self)
   }
 
-  // ---- what is known ----
+  // ---- lookups ----
 
-  /** All members, those that are gone since not long with them. */
+  /** All members, including those that failed or left recently. */
   members(): SerfMember[] {
     return [...this.#state.members.values()].map(memberOf)
   }
 
-  /** Whether a member is alive: the one of this name, or whoever is at one of these endpoints. */
+  /** Whether the member of this name, or any member at one of these endpoints, is alive. */
   isAlive(name: string, endpoints: readonly Endpoint[]): boolean {
     const { members } = this.#state
     if (members.get(name)?.status === 'alive') return true
@@ -150,22 +163,22 @@ export class SerfMachine {
     return memberOf(this.#state.self)
   }
 
-  /** Why a member is thought to be gone; undefined for one that is not, or is not known. */
+  /** Why a member is thought to be gone; undefined if it is not, or is unknown. */
   verdict(name: string): Verdict | undefined {
     return this.#swim.verdict(name) ?? this.#state.members.get(name)?.verdict
   }
 
-  /** Where a member is among the round-trip times, as it said last; this one itself without a name. */
+  /** A member's last known coordinate; this member's own by default. */
   coordinate(name: string = this.#state.self.name): Coordinate | undefined {
     return name === this.#state.self.name ? this.#vivaldi.own : this.#coordinates.get(name)
   }
 
-  /** Where to look for the cluster after a restart, in an order by chance. */
+  /** The endpoints at which to look for the cluster after a restart, in random order. */
   rejoinEndpoints(): readonly Endpoint[] {
     return this.#rejoinEndpoints
   }
 
-  /** The snapshot as it is, to write a file anew that has grown long. */
+  /** The present state as lines of a snapshot, for compacting a file that has grown long. */
   snapshotLines(): string[] {
     const { members, self, memberClock, eventClock, queryClock, isLeaving } = this.#state
     const others = [...members.values()].filter((entry) => entry !== self && isLineSafe(entry.name))
@@ -183,12 +196,12 @@ export class SerfMachine {
     ]
   }
 
-  /** How membership stands, without what this layer makes of it. */
+  /** The status of the membership machine alone. */
   status(): SwimStatus {
     return this.#swim.status()
   }
 
-  /** How many messages of this layer wait for being spread. */
+  /** The lengths of this layer's gossip queues. */
   get queues(): { readonly intents: number; readonly events: number; readonly queries: number } {
     const { intents, events, queries } = this.#state.queues
     return { intents: intents.length, events: events.length, queries: queries.length }
@@ -223,7 +236,7 @@ export class SerfMachine {
 
   // ---- the machine ----
 
-  /** Takes what is to be done; the caller owns the list. */
+  /** Takes the pending outputs; the caller owns the list. */
   drain(): SerfOutput[] {
     return this.#state.drain()
   }
@@ -266,7 +279,7 @@ export class SerfMachine {
     this.#settle(now)
   }
 
-  /** @returns why the input is not carried out, or undefined. */
+  /** @returns the reason why the input was not carried out, or undefined. */
   #input(input: SerfInput, now: number): string | undefined {
     switch (input.type) {
       case 'packet':
@@ -328,7 +341,7 @@ export class SerfMachine {
     return undefined
   }
 
-  /** Tells all where this member is, and asks some who were there for what it has missed: others too may have moved meanwhile. */
+  /** Announces the new endpoint, and does a push/pull with some members to catch up: others may have moved meanwhile too. */
   #move(endpoint: Endpoint, now: number): undefined {
     const { self, members, random } = this.#state
     self.address = endpoint.address
@@ -341,7 +354,7 @@ export class SerfMachine {
     this.#swim.handle({ type: 'join', endpoints }, now)
   }
 
-  /** Tells all what this member is, by a new incarnation. */
+  /** Announces this member with a new incarnation. */
   #announce(now: number): void {
     const { self } = this.#state
     this.#swim.handle({ type: 'meta', meta: encodeTags(self.tags) }, now)
@@ -359,13 +372,13 @@ export class SerfMachine {
     return undefined
   }
 
-  // ---- what comes ----
+  // ---- outputs of membership ----
 
   #settle(now: number): void {
     for (let outputs = this.#swim.drain(); outputs.length > 0; outputs = this.#swim.drain()) {
       for (const output of outputs) this.#swimOutput(output, now)
     }
-    // Only now: with the rest of an exchange come those who can be asked, and the time that the question is to have.
+    // Start a vote only now. The rest of a push/pull brings the members to ask, and the Lamport time that the query needs.
     const claim = this.#claim
     this.#claim = undefined
     if (claim !== undefined) this.#vote.start(claim, this.#claimSource, now)
@@ -385,7 +398,7 @@ export class SerfMachine {
       case 'packets-lost':
         return this.#state.emit(output)
       case 'held-up':
-        // It may have contradicted before anybody accused it.
+        // Membership may have raised the incarnation without any accusation.
         this.#state.self.incarnation = this.#swim.member(this.#state.self.name)?.incarnation ?? this.#state.self.incarnation
         return this.#state.emit(output)
       case 'refuted':
@@ -403,7 +416,7 @@ export class SerfMachine {
       case 'left':
         return this.#rules.gone(output.member, output.type === 'left', output.verdict, now)
       case 'forgotten':
-        // Serf remembers for longer.
+        // This layer remembers members for longer.
         return
       case 'conflict':
         this.#state.emit(output)
@@ -444,13 +457,13 @@ export class SerfMachine {
     if (this.#vivaldi.update(node, coordinate, rttMs)) this.#coordinates.set(node, coordinate)
   }
 
-  /** Each, until this member knows well where it is; then some, as a coordinate is most of what an idle member would send. */
+  /** Asks for a coordinate in every ack until the own one has settled. After that only in some: they would be most of the idle traffic. */
   #wantsCoordinate(): boolean {
     this.#probes++
     return this.#vivaldi.own.error > SURE_ERROR || this.#probes % PROBES_PER_COORDINATE === 0
   }
 
-  /** A message of this layer, by packet or stream. */
+  /** Handles a message of this layer that came by packet or stream. */
   #user(bytes: Uint8Array, now: number): void {
     if (bytes[0] === EXTENSION_TYPE) return this.#extension(bytes)
     const message = decodeSerfMessage(bytes)
@@ -510,7 +523,7 @@ export class SerfMachine {
     this.#state.emit({ type: 'snapshot', line: `clock: ${time - 1}` })
   }
 
-  /** Takes over an earlier run's clocks, that this one does not begin in the others' past. */
+  /** Restores the clocks of an earlier run, so that this run's messages do not look old to others. Returns the endpoints for rejoining. */
   #restore({ alive, memberTime, eventTime, queryTime }: Snapshot): Endpoint[] {
     const { memberClock, eventClock, queryClock, random, self } = this.#state
     memberClock.witness(memberTime)
@@ -522,7 +535,7 @@ export class SerfMachine {
   }
 }
 
-/** What keeps tags from being a member's meta. */
+/** The reason why these tags do not fit into a member's meta, or undefined. */
 function tagsProblem(tags: ReadonlyMap<string, string>): string | undefined {
   const tooLarge = `the tags of a member may have ${MAX_META_BYTES} bytes`
   if (tags.size > MAX_TAGS) return tooLarge

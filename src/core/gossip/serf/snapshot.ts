@@ -1,14 +1,15 @@
 /**
- * The snapshot: what a member needs to be one of the cluster again after a crash, as lines that are appended to a file, Serf's own.
+ * The snapshot holds all that a member needs to rejoin its cluster after a crash. It is an append-only file of lines in Serf's format.
  * docs/specs/04-gossip.md §7.6.
  *
  *   alive: NAME ADDRESS:PORT | not-alive: NAME | clock: N | event-clock: N | query-clock: N | leave | # remark
- *   # member: {"name", "tags", "downSince"}, after its `alive`; the time, ms since 1970, where it is missing and nobody else is there either
- *   # member: {"name", "tags", "downSince", "address"}, after its `not-alive`, of one that has failed
+ *   # member: {"name", "tags", "downSince"}             after `alive`; downSince (ms since 1970) if it is missing and so are all others
+ *   # member: {"name", "tags", "downSince", "address"}  after `not-alive`, for a failed member
  *
- * The remarks are this project's own: with them a member that begins anew knows who is missing.
- * Members whose names have a line break are left out. The last word on each matter counts. Clocks are the last times that were seen. Lines that are none are gone past: the end of the file
- * may be cut off.
+ * The remarks are Polycast's own. They let a restarted member know which members are missing.
+ *
+ * Members whose names contain a line break are left out. The last line on each subject wins. A clock is the last time that was seen.
+ * Malformed lines are skipped, since the end of the file may be cut off.
  */
 import { assert } from '../../lib/assert.ts'
 import type { Endpoint } from '../messages.ts'
@@ -27,20 +28,20 @@ export interface Snapshot {
 export interface FormerMember {
   readonly endpoint: Endpoint
   readonly tags: ReadonlyMap<string, string>
-  /** Since when it is missing, ms since 1970; undefined for one that was there. */
+  /** Since when it is missing, ms since 1970; undefined if it was present. */
   readonly downSince: number | undefined
-  /** It was alive when others were last there: whoever looks for the cluster asks it. */
+  /** It was alive when this node last saw other members, so a rejoin tries it. */
   readonly isAsked: boolean
 }
 
-/** More members than that are not read: each would be tried. */
+/** Further members are not read, since each of them would be tried. */
 const MAX_MEMBERS = 100_000
 const MEMBER = '# member: '
 const NO_TAGS: ReadonlyMap<string, string> = new Map()
 const LINE =
   /^(?:alive: (?<name>.+) (?<endpoint>\S+)|not-alive: (?<gone>.+)|(?<clock>clock|event-clock|query-clock): (?<time>\d{1,16})|(?<leave>leave))$/
 
-/** @param rejoinsAfterLeave whether what was before a leave counts */
+/** @param rejoinsAfterLeave whether the lines before a `leave` still count */
 export function readSnapshot(lines: readonly string[], rejoinsAfterLeave: boolean): Snapshot {
   const members = new Map<string, FormerMember>()
   const times = { clock: 0, 'event-clock': 0, 'query-clock': 0 }
@@ -70,7 +71,7 @@ function readMember(json: string, members: Map<string, FormerMember>): void {
   try {
     told = JSON.parse(json)
   } catch {
-    return // cut off, or another program's
+    return // truncated, or a remark of another program
   }
   if (typeof told !== 'object' || told === null) return
   const { name, tags, address, downSince } = told as Record<string, unknown>
@@ -83,19 +84,19 @@ function readMember(json: string, members: Map<string, FormerMember>): void {
   members.set(name, { endpoint, tags: new Map(texts), downSince: since, isAsked })
 }
 
-/** What is known of a member beside its `alive`; with the endpoint, that of one that has failed. */
+/** The remark with a member's tags. For a failed member it also has the endpoint. */
 export function memberLine(name: string, tags: ReadonlyMap<string, string>, downSince?: number, endpoint?: Endpoint): string {
   const address = endpoint === undefined ? undefined : formatEndpoint(endpoint)
   return `${MEMBER}${JSON.stringify({ name, tags: Object.fromEntries(tags), downSince, address })}`
 }
 
-/** What a snapshot says of one member. */
+/** The snapshot's lines for one member. */
 export function formerMemberLines(name: string, { endpoint, tags, downSince, isAsked }: FormerMember): string[] {
   if (!isLineSafe(name)) return []
   return isAsked ? [aliveLine(name, endpoint), memberLine(name, tags, downSince)] : [memberLine(name, tags, downSince, endpoint)]
 }
 
-/** Whether a name goes into a line: others choose their names, and would write lines of their own. */
+/** Whether a name is safe inside a line. Other members choose their own names, and could otherwise inject lines. */
 export function isLineSafe(name: string): boolean {
   return !/[\r\n]/.test(name)
 }

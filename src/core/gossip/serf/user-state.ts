@@ -1,5 +1,5 @@
 /**
- * What the Serf layer adds to a push/pull: by which time each member last changed its mind, who has left, the ring of events, and the
+ * The Serf layer's part of a push/pull: the time of each member's last intent, the members that have left, the ring of events, and the
  * clocks. docs/specs/04-gossip.md §7.2.
  */
 import { isWireError } from '../../wire/wire-error.ts'
@@ -9,7 +9,7 @@ import type { MemberRules } from './member-rules.ts'
 import type { Remembered } from './remembered.ts'
 import type { SerfState } from './serf-state.ts'
 
-/** `remembered`: members of whom this one only knows that they were there. */
+/** `remembered` names the members that are known only from the snapshot. */
 export function encodeUserState(state: SerfState, events: Events, remembered: readonly string[]): Uint8Array {
   const { members, memberClock, eventClock, queryClock } = state
   const entries = [...members.values()]
@@ -27,7 +27,7 @@ export function encodeUserState(state: SerfState, events: Events, remembered: re
   })
 }
 
-/** @param ignoresOldEvents whether what happened before this counts for nothing here */
+/** @param ignoresOldEvents whether to drop the events from before this push/pull */
 export function mergeUserState(
   state: SerfState,
   rules: MemberRules,
@@ -39,7 +39,7 @@ export function mergeUserState(
 ): void {
   const theirs = decodeSerfMessage(bytes)
   if (isWireError(theirs) || theirs.type !== 'push-pull') return void state.refusedMessages++
-  // Their clocks say what comes next: nothing was said by that time yet.
+  // A clock holds the next time, which no message has used yet.
   state.memberClock.witness(theirs.time - 1)
   state.eventClock.witness(theirs.eventTime - 1)
   state.queryClock.witness(theirs.queryTime - 1)

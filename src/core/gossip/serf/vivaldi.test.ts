@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Random } from '../../lib/random.ts'
 import { distance, Vivaldi } from './vivaldi.ts'
 
-/** Members on a line, `gapMs` apart, that probe each other by chance. */
+/** Members on a line, `gapMs` apart, that probe each other at random. */
 function line(count: number, gapMs: number, rounds: number): Vivaldi[] {
   const random = new Random('line')
   const all = Array.from({ length: count }, (_, index) => new Vivaldi(random.fork(`${index}`)))

@@ -1,16 +1,16 @@
 /**
- * Where this member is in a space in which distances are round-trip times. Dabek, Cox, Kaashoek, Morris: Vivaldi, SIGCOMM 2004; the
- * adjustment is of Ledlie, Gardner, Seltzer, NSDI 2007. Constants and order of steps are Serf's. docs/specs/04-gossip.md §7.5.
+ * This member's coordinate in a space whose distances are round-trip times. Dabek, Cox, Kaashoek, Morris: Vivaldi, SIGCOMM 2004. The
+ * adjustment is from Ledlie, Gardner, Seltzer, NSDI 2007. The constants and the order of steps are Serf's. docs/specs/04-gossip.md §7.5.
  *
- * Each round trip to a member whose coordinate is known pulls or pushes this one's, the more the surer that one is of its own. A slight
- * gravity keeps the whole from drifting. What is no number, or no plausible round trip, is not taken.
+ * Each round trip to a member with a known coordinate pulls or pushes the own coordinate. The smaller that member's error, the stronger the
+ * effect. A slight gravity keeps the whole cluster from drifting. Non-finite coordinates and implausible round trips are ignored.
  */
 import type { Random } from '../../lib/random.ts'
 import type { Coordinate } from '../serf-messages.ts'
 
 const DIMENSIONS = 8
 const ERROR_MAX = 1.5
-/** How fast the error, and the place, follow what is measured. */
+/** How fast the error, and the position, follow the measurements. */
 const CE = 0.25
 const CC = 0.25
 const ADJUSTMENT_WINDOW = 20
@@ -36,12 +36,12 @@ export class Vivaldi {
     return this.#own
   }
 
-  /** How often this coordinate went beyond all numbers, and began anew. */
+  /** How often this coordinate became non-finite and was reset. */
   get resetCount(): number {
     return this.#resetCount
   }
 
-  /** A round trip to a member with this coordinate; false when one of the two is not taken. */
+  /** Takes a round trip to a member with this coordinate. Returns false if either is invalid. */
   update(node: string, other: Coordinate, rttMs: number): boolean {
     if (!(rttMs >= 0 && rttMs <= MAX_RTT_MS) || !isValid(other)) return false
     const rtt = this.#median(node, rttMs / 1000)
@@ -60,7 +60,7 @@ export class Vivaldi {
     this.#samples.delete(node)
   }
 
-  /** Of the last few, as one that was held up says nothing about the way. */
+  /** The median of the last few round trips, since a single delayed one says nothing about the path. */
   #median(node: string, rtt: number): number {
     const samples = [...(this.#samples.get(node) ?? []), rtt].slice(-LATENCY_FILTER)
     this.#samples.set(node, samples)

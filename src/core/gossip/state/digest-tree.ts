@@ -1,15 +1,17 @@
 /**
- * A hash of how far every node is known, and of those in each part of the space of their names: what two nodes compare so that they talk
- * only of what differs (docs/specs/05-state.md §5).
+ * A tree of hashes over the known versions of all nodes. Two nodes compare these hashes, so that they only talk about the parts that differ
+ * (docs/specs/05-state.md §5).
  *
- * A node's position is a hash of its name. A range is all nodes whose position begins with certain 0 to 3 hexadecimal digits. A range's hash is the sum of its nodes' hashes, in two words of 32 bits, so that a change costs
- * four additions however many nodes there are. Not against an adversary: who can choose versions can make two sums equal.
+ * A node's position is the hash of its name. A range is the set of nodes whose positions begin with the same 0 to 3 hexadecimal digits. A
+ * range's hash is the sum of its nodes' hashes, in two words of 32 bits. So a change costs four additions, however many nodes there are.
+ *
+ * This is not secure against an adversary, who could choose versions that make two sums equal.
  */
 import { assert } from '../../lib/assert.ts'
 import { hashText } from '../../lib/text-hash.ts'
 import type { RangeHash, RangeHashes } from './state-messages.ts'
 
-/** Digits that name the smallest ranges. */
+/** The number of digits that name the smallest ranges. */
 export const TREE_DEPTH = 3
 /** Positions are below this. */
 export const POSITIONS: number = 2 ** 32
@@ -19,9 +21,9 @@ interface Place {
   readonly position: number
 }
 
-/** What the tree wants to know of a node. */
+/** The fields of a node that the tree uses. */
 export interface TreeItem extends Place {
-  /** What was added for it last. */
+  /** The hash that is now in the sums for this node. */
   hash: RangeHash
 }
 
@@ -33,7 +35,7 @@ export class DigestTree<Item extends TreeItem> {
   readonly #high: Uint32Array = new Uint32Array(RANGES)
   readonly #low: Uint32Array = new Uint32Array(RANGES)
   readonly #counts: Uint32Array = new Uint32Array(RANGES)
-  /** In the order of position and name. */
+  /** Sorted by position and name. */
   readonly #items: Item[] = []
 
   get root(): RangeHash {
@@ -52,7 +54,7 @@ export class DigestTree<Item extends TreeItem> {
     this.#change(item.position, item.hash, -1, -1)
   }
 
-  /** Gives an item that was added another hash. */
+  /** Changes the hash of an item that is in the tree. */
   update(item: Item, hash: RangeHash): void {
     this.#change(item.position, item.hash, -1, 0)
     item.hash = hash
@@ -86,7 +88,7 @@ export class DigestTree<Item extends TreeItem> {
     }
   }
 
-  /** Where the first item is that does not come before this one. */
+  /** The index of the first item that is not before this one. */
   #placeOf(item: Place): number {
     let low = 0
     let high = this.#items.length
@@ -115,12 +117,12 @@ export function rangeBounds(depth: number, prefix: number): { first: number; las
   return { first: prefix * size, last: (prefix + 1) * size - 1 }
 }
 
-/** Where a node of this name stands. */
+/** The position of the node with this name. */
 export function positionOf(node: string): number {
   return hashText(node)
 }
 
-/** The hash of how far a node is known. */
+/** The hash of a node's name, generation and version. */
 export function hashDigest(node: string, generation: number, version: number): RangeHash {
   const text = `${generation}/${version}/${node}`
   return { high: hashText(text, 0x9e3779b9), low: hashText(text, 0x7f4a7c15) }

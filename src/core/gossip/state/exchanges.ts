@@ -1,47 +1,47 @@
 /**
- * State that this node fetches from others, piece by piece (docs/specs/05-state.md §5.2).
+ * Fetches state from other nodes, piece by piece (docs/specs/05-state.md §5.2).
  *
- * From each node there is one piece on its way at a time, so that the receiver sets the pace; several nodes are asked at once, but for
- * the same state only one. What a piece has brought forward goes to the end of the queue, so that a large state does not hold up small ones.
+ * Only one piece per peer is on its way at a time, so the receiver sets the pace. Several peers are asked at once, but each node's state is
+ * fetched from only one. A state that has made progress moves to the end of the queue, so a large state does not hold up small ones.
  */
 import { digestBytes } from './state-codec.ts'
 import type { NodeDigest, StateMessage } from './state-messages.ts'
 import type { StateSettings } from './state-types.ts'
 
 interface Fetch {
-  /** How far the other node knows it. */
+  /** How far the peer knows this state. */
   told: NodeDigest
-  /** Whether it was told as news, so that it is passed on. */
+  /** Whether it was announced as news, and so must be passed on. */
   readonly isNews: boolean
 }
 
 interface Exchange {
   readonly peer: string
   readonly queue: Map<string, Fetch>
-  /** What the question that is not answered yet asks for. */
+  /** The nodes in the request that is not answered yet. */
   asked: string[]
   sequence: number
   askedAt: number
   deadline: number
   retries: number
-  /** Of how many nodes something was learnt from this one by reconciliation. */
+  /** How many states this peer has advanced, other than as news. */
   learntCount: number
 }
 
-/** What an exchange needs of the machine. */
+/** The part of the machine that exchanges need. */
 export interface ExchangeHost {
   readonly settings: StateSettings
   send(to: string, message: StateMessage): void
-  /** How far a node is known here. */
+  /** How far a node's state is known here. */
   known(node: string): NodeDigest
   isBehind(told: NodeDigest, now: number): boolean
-  /** All that a node had told of was fetched, and it was much. */
+  /** Everything that a peer had offered is fetched, and it was a lot. */
   finished(peer: string): void
 }
 
 const MIN_TIMEOUT_MS = 50
 const MAX_ASKED = 64
-/** Who has learnt so much from one node may not have heard of everything yet; less is not worth another comparison at once. */
+/** After learning this much from one peer, a node compares with it again at once, since there may be more. Less is not worth it. */
 const MANY_LEARNT = 32
 
 export class Exchanges {
@@ -49,7 +49,7 @@ export class Exchanges {
   unansweredCount = 0
   readonly #host: ExchangeHost
   readonly #exchanges: Map<string, Exchange> = new Map()
-  /** From whom a node's state is being fetched. */
+  /** By node: the peer from which its state is being fetched. */
   readonly #fetching: Map<string, string> = new Map()
   #nextSequence = 0
   #roundTripMs: number
@@ -65,7 +65,7 @@ export class Exchanges {
     return next
   }
 
-  /** Another node knows more of some: they are asked for, unless they are being fetched. */
+  /** A peer knows newer versions of some nodes. Requests them, except those that are being fetched from another peer. */
   fetch(peer: string, told: readonly NodeDigest[], isNews: boolean, now: number): void {
     const { maxExchanges, maxQueuedFetches } = this.#host.settings
     let exchange = this.#exchanges.get(peer)
@@ -89,10 +89,7 @@ export class Exchanges {
     if (exchange !== undefined && exchange.asked.length === 0) this.#ask(exchange, now)
   }
 
-  /**
-   * An answer has come, and what it brought was taken: asks for the rest. Of those nodes that the answer has brought forward, gives those
-   * that were told as news.
-   */
+  /** Called after an answer was applied; requests the next piece. Returns those of the advanced nodes that were announced as news. */
   answered(peer: string, sequence: number, progressed: ReadonlySet<string>, now: number): string[] {
     const exchange = this.#exchanges.get(peer)
     if (exchange === undefined || exchange.sequence !== sequence || exchange.asked.length === 0) return []
@@ -107,7 +104,7 @@ export class Exchanges {
         exchange.queue.delete(node)
         exchange.queue.set(node, fetch)
       } else if (progressed.size === 0) {
-        // It had more to tell, and does not: whatever the reason, a later round asks somebody else.
+        // The peer offered more but sent nothing. A later round will ask another peer.
         this.#remove(exchange, node)
       }
     }
@@ -131,7 +128,7 @@ export class Exchanges {
     }
   }
 
-  /** Nothing is expected from a node any more. */
+  /** Ends the exchange with a peer. */
   drop(peer: string): void {
     const exchange = this.#exchanges.get(peer)
     if (exchange === undefined) return
@@ -139,7 +136,7 @@ export class Exchanges {
     this.#exchanges.delete(peer)
   }
 
-  /** A node's state is not wanted any more. */
+  /** Stops fetching a node's state. */
   forget(node: string): void {
     const peer = this.#fetching.get(node)
     const exchange = peer === undefined ? undefined : this.#exchanges.get(peer)

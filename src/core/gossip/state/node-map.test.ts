@@ -107,7 +107,7 @@ test('who is on the way up to the collected tombstones neither believes nor misl
   assert.equal(apply(walking, section(0, 7, [put('z', 7)], { collectedTo: 11, isLast: false })).result, 'applied')
   assert.deepEqual([walking.version, walking.collectedTo], [7, 11])
   assert.deepEqual(keysOf(walking), ['x', 'y', 'z'])
-  // One that knows up to 10, the tombstone at 11 not.
+  // A copy that knows up to version 10, and so lacks the tombstone at 11.
   const behind = new NodeMap('a', 0, 1)
   behind.isWhole = true
   for (let i = 1; i <= 10; i++) behind.put(`b${i}`, VALUE, undefined, 0)

@@ -1,17 +1,18 @@
 /**
- * What one node says about itself, as far as it is known here: keys with values and versions, and the tombstones of removed keys
- * (docs/specs/05-state.md §3).
+ * One node's state as far as it is known here: keys with values and versions, and tombstones for removed keys (docs/specs/05-state.md §3).
  *
- * Everything up to `version` is known, always: a delta that leaves out versions is not taken. So one number tells what is missing, and
- * any node that knows more can give it. Where that does not hold any more, as this map is older than the collected tombstones or the node
- * has started anew, the map is walked through again from 0; what was known before (`#former`) stays visible until the walk is over, so
- * that keys that are still there do not vanish for a while.
+ * Everything up to `version` is always known, because a delta that skips versions is refused. So one number says how much is missing, and
+ * any node that knows more can supply it.
+ *
+ * That breaks down if the owner has restarted, or has collected tombstones that this copy never saw. The map is then fetched again from
+ * version 0, which is called a walk. The earlier entries (`#former`) stay visible until the walk is over, so that keys which still exist do
+ * not vanish in between.
  */
 import { copyBytes, equalBytes, utf8Encode } from '../../lib/bytes.ts'
 import { entryBytes, sectionHeadBytes } from './state-codec.ts'
 import type { RangeHash, DeltaSection, NodeDigest, StateEntry } from './state-messages.ts'
 
-/** What a key costs beyond its own bytes and the value's. */
+/** The cost of a key beyond its own bytes and its value's. */
 export const ENTRY_OVERHEAD_BYTES = 32
 
 interface Held {
@@ -30,7 +31,7 @@ export interface Change {
   readonly version: number
 }
 
-/** What became of a delta: `gap` says that something between it and what is known is missing; `stale` that it brings nothing. */
+/** The result of a delta. `gap`: versions between the known ones and the delta are missing. `stale`: it brings nothing new. */
 export type ApplyResult = 'applied' | 'gap' | 'stale' | 'too-large'
 
 export class NodeMap {
@@ -40,20 +41,20 @@ export class NodeMap {
   generation: number
   version = 0
   collectedTo = 0
-  /** Whether nothing that was there at `version` is missing. */
+  /** Whether the map has every key that existed at `version`. */
   isWhole = false
-  /** What is kept, former keys with it. */
+  /** The size of all entries, former ones included. */
   bytes = 0
-  /** Of what is kept, former keys not with it. */
+  /** The number and size of the tombstones, without former entries. */
   tombstones = 0
   tombstoneBytes = 0
-  /** Not later than the first expiry; Infinity when nothing expires. */
+  /** A lower bound for the first expiry; Infinity if nothing expires. */
   expiryAt: number = Infinity
   readonly #held: Map<string, Held> = new Map()
   #former: Map<string, Held> = new Map()
   #formerBytes = 0
   #formerGeneration = 0
-  /** Entries by version; some are no longer held. */
+  /** Entries in the order of their versions, including some that were replaced since. */
   #log: Held[] = []
 
   constructor(node: string, position: number, generation: number) {
@@ -67,14 +68,14 @@ export class NodeMap {
     return { node, generation, version, collectedTo }
   }
 
-  /** Keys that have a value. */
+  /** The number of keys that have a value. */
   get keys(): number {
     let keys = this.#held.size - this.tombstones
     for (const { value, key } of this.#former.values()) if (value !== undefined && !this.#held.has(key)) keys++
     return keys
   }
 
-  /** What the keys that have a value take. */
+  /** The size of the keys that have a value. */
   get valueBytes(): number {
     return this.bytes - this.tombstoneBytes
   }
@@ -83,7 +84,7 @@ export class NodeMap {
     return this.#held.get(key) ?? this.#former.get(key)
   }
 
-  /** Whether a key's time ends. */
+  /** Whether a key has a time to live. */
   hasExpiry(key: string): boolean {
     return (this.get(key)?.expiresAt ?? Infinity) < Infinity
   }
@@ -114,7 +115,7 @@ export class NodeMap {
     return this.#log.find((held) => held.value === undefined && this.#held.get(held.key) === held)
   }
 
-  /** The version of the newest tombstone that is not younger; 0 when there is none. */
+  /** The version of the newest tombstone made at or before `time`; 0 if there is none. */
   lastTombstoneBefore(time: number): number {
     let version = 0
     for (const held of this.#held.values()) {
@@ -123,7 +124,7 @@ export class NodeMap {
     return version
   }
 
-  /** Up to which version tombstones are to be collected so that half of what they take is free. */
+  /** The version up to which tombstones must be collected to free half of their bytes. */
   halfOfTombstones(): number {
     let bytes = this.tombstoneBytes / 2
     for (const held of this.#log) {
@@ -134,26 +135,26 @@ export class NodeMap {
     return this.version
   }
 
-  /** By the owner: forgets all tombstones up to a version. That is a change, as others have to know. */
+  /** For the owner: drops all tombstones up to a version. This takes a new version, since the other nodes must learn of it. */
   collect(upTo: number): void {
     this.version++
     this.#raiseFloor(upTo)
   }
 
-  /** By the owner: makes all others, who hold something it has not said, walk through its map again. */
+  /** For the owner: other nodes hold a version that it never made. This forces them to walk its map again. */
   refute(version: number): void {
     this.version = version + 2
     this.#raiseFloor(version + 1)
   }
 
-  /** By the owner: says all that it says in a later generation, whatever others have of an earlier one. */
+  /** For the owner: moves all its keys to a later generation, which replaces any earlier one at other nodes. */
   beginAnew(generation: number): void {
     this.generation = generation
   }
 
   // ---- by others ----
 
-  /** What one who knows as much as the digest is to be told, in about `roomBytes`; undefined when that is nothing or this map can't say. */
+  /** The delta for a node that knows `known`, in about `roomBytes`. Undefined if there is nothing to send, or this map cannot supply it. */
   section(known: NodeDigest, roomBytes: number, isFirst: boolean, now: number): DeltaSection | undefined {
     const from = this.#startFor(known)
     if (from === undefined) return undefined
@@ -179,12 +180,12 @@ export class NodeMap {
     return { node, generation, from, to, collectedTo, isLast: !isCut && this.isWhole, entries }
   }
 
-  /** Whether one who knows as much as the digest can be told something. */
+  /** Whether this map can supply anything to a node that knows `known`. */
   canTell(known: NodeDigest): boolean {
     return this.#startFor(known) !== undefined
   }
 
-  /** How much more a map takes with a delta, at most; Infinity for one that names a key twice, which none does. */
+  /** An upper bound for the bytes that a delta adds. Infinity if it names a key twice, which no valid delta does. */
   growth({ generation, collectedTo, entries }: DeltaSection): number {
     const isWalk = generation !== this.generation || (this.version < collectedTo && this.collectedTo < collectedTo)
     let bytes = 0
@@ -199,7 +200,7 @@ export class NodeMap {
     return bytes
   }
 
-  /** Takes a delta and notes what has changed for those who look at the map. */
+  /** Applies a delta, and appends the visible changes to `changes`. */
   apply(section: DeltaSection, maxBytes: number, changes: Change[], now: number): ApplyResult {
     const { generation } = this
     if (section.generation < generation) return 'stale'
@@ -212,12 +213,12 @@ export class NodeMap {
       if (section.from > 0) return 'gap'
       this.#walkAnew(section.generation, section.collectedTo)
     } else if (section.collectedTo < this.collectedTo && this.version < this.collectedTo) {
-      // The sender may hold keys whose tombstones are collected.
+      // The sender may still hold keys whose tombstones were collected.
       return 'stale'
     } else if (section.from > this.version) {
       return 'gap'
     }
-    // Former keys do not count: they go.
+    // Former entries do not count, since they will be dropped.
     if (this.bytes - this.#formerBytes + this.growth(section) > maxBytes) return 'too-large'
     const before = this.version
     for (const entry of section.entries) if (entry.version > before) this.#take(entry, changes, now)
@@ -230,7 +231,7 @@ export class NodeMap {
     return isNews ? 'applied' : 'stale'
   }
 
-  /** The keys whose time is over; sets the next expiry. */
+  /** Returns the keys that have expired, and sets the next expiry. */
   expired(slackMs: number, now: number): string[] {
     const keys: string[] = []
     this.expiryAt = Infinity
@@ -241,7 +242,7 @@ export class NodeMap {
     return keys
   }
 
-  /** By others than the owner: drops the value of an expired key; its version stays, as it is the owner's. */
+  /** For other nodes than the owner: drops the value of an expired key. The version stays, since only the owner changes versions. */
   dropValue(key: string): Change | undefined {
     const held = this.get(key)
     if (held?.value === undefined) return undefined
@@ -252,20 +253,20 @@ export class NodeMap {
     return { key, value: undefined, version: held.version }
   }
 
-  // ---- the parts ----
+  // ---- internals ----
 
-  /** From which version on to tell; undefined when there is nothing to tell or nothing that can be told safely. */
+  /** The version after which a delta starts; undefined if there is nothing to send, or nothing that is safe to send. */
   #startFor(known: NodeDigest): number | undefined {
     if (known.generation > this.generation) return undefined
     if (known.generation < this.generation) return 0
     const isBehindFloor = known.version > 0 && known.version < this.collectedTo && known.collectedTo < this.collectedTo
-    // While this map is itself on its way up to the floor, it would make others drop what it can't give.
+    // While this map is itself below the floor (`collectedTo`), it would make the other node drop keys that it cannot resupply.
     if (isBehindFloor) return this.version < this.collectedTo ? undefined : 0
     if (this.collectedTo < known.collectedTo && known.version < known.collectedTo) return undefined
     return known.version < this.version ? known.version : undefined
   }
 
-  /** What was known is former from now on, and the map starts at 0. */
+  /** Starts a walk: all entries become former entries, and the map restarts at version 0. */
   #walkAnew(generation: number, collectedTo: number): void {
     for (const held of this.#held.values()) {
       this.#dropFormer(held.key)
@@ -283,7 +284,7 @@ export class NodeMap {
     this.isWhole = false
   }
 
-  /** What is former and was not told again is gone. */
+  /** Ends a walk: former entries that were not sent again are removed. */
   #endWalk(changes: Change[]): void {
     this.isWhole = true
     if (this.#former.size === 0) return
@@ -308,7 +309,7 @@ export class NodeMap {
     const former = this.#former.get(key)
     this.#dropFormer(key)
     if (value === undefined && before?.value === undefined) return
-    // A walk tells again what was known: that is no change.
+    // A walk resends known entries, which is not a change.
     const isAsBefore = before === former && before?.version === version && this.#formerGeneration === this.generation
     if (isAsBefore && before.value !== undefined && value !== undefined && equalBytes(before.value, value)) return
     changes.push({ key, value: this.#held.get(key)?.value, version })
@@ -343,7 +344,7 @@ export class NodeMap {
     for (const held of [...this.#held.values()]) if (held.value === undefined && held.version <= collectedTo) this.#drop(held.key)
   }
 
-  /** Where in the log the first entry beyond a version is. */
+  /** The index of the first log entry after a version. */
   #after(version: number): number {
     let low = 0
     let high = this.#log.length
@@ -356,7 +357,7 @@ export class NodeMap {
   }
 }
 
-/** What a key with this value, or its tombstone, is counted as. */
+/** The bytes that a key with this value, or its tombstone, counts as. */
 export function costBytes(key: string, value: Uint8Array | undefined): number {
   return ENTRY_OVERHEAD_BYTES + keyBytes(key) + (value?.length ?? 0)
 }

@@ -1,7 +1,9 @@
 /**
- * Finds out where two nodes know different things, by hashes of ever smaller ranges (docs/specs/05-state.md §5.1). The exchange of
- * versions is Scuttlebutt's (van Renesse, Dumitriu, Gough, Thomas, LADIS 2008), of which it differs in that versions are told only
- * of ranges whose hashes differ, so that a round costs the same however many nodes there are.
+ * Finds the nodes whose state two peers know to different versions, by comparing hashes of ever smaller ranges (docs/specs/05-state.md
+ * §5.1).
+ *
+ * The exchange of versions is Scuttlebutt's (van Renesse, Dumitriu, Gough, Thomas, LADIS 2008). Unlike there, versions are sent only for
+ * ranges whose hashes differ. So a round costs the same, however many nodes there are.
  */
 import { POSITIONS, rangeBounds, TREE_DEPTH } from './digest-tree.ts'
 import { digestBytes } from './state-codec.ts'
@@ -9,12 +11,12 @@ import type { DigestInterval, NodeDigest, RangeHash, RangeHashes, StateMessage }
 import type { StateStore } from './state-store.ts'
 import type { StateSettings } from './state-types.ts'
 
-/** In a range with so few nodes versions are told rather than hashes of parts, which would take as much. */
+/** For a range with at most this many nodes, their versions are sent. The hashes of its parts would be just as large. */
 const FEW_NODES = 8
-/** What a range with sixteen parts takes. */
+/** The encoded size of a range with sixteen parts. */
 const RANGE_BYTES = 133
 const INTERVAL_BYTES = 12
-/** Nodes of which an answer says that more is known; what is beyond is found by later rounds. */
+/** The most nodes that an answer lists as newer here. Later rounds find the rest. */
 const MOST_TOLD = 4096
 const HEAD_BYTES = 2
 
@@ -31,7 +33,7 @@ export class Reconciler {
     return { type: 'root', hash: this.#store.tree.root }
   }
 
-  /** The answer to the hash of everything; nothing when it is the same here. */
+  /** The answer to a root hash; nothing if the local one is equal. */
   answerRoot(hash: RangeHash): StateMessage[] {
     const { tree } = this.#store
     if (isSame(hash, tree.root)) return []
@@ -39,7 +41,7 @@ export class Reconciler {
     return [{ type: 'ranges', ranges: [tree.parts(0, 0)] }]
   }
 
-  /** The answer to hashes of parts: smaller parts of those that differ, and versions where there are few nodes. */
+  /** The answer to the hashes of ranges. A differing part is split further, or sent as versions if it has few nodes. */
   answerRanges(ranges: readonly RangeHashes[]): StateMessage[] {
     const { tree } = this.#store
     const parts: RangeHashes[] = []
@@ -62,7 +64,7 @@ export class Reconciler {
     return [...messages, ...this.#digests(intervals)].slice(0, maxBurstMessages)
   }
 
-  /** Of which nodes the other one knows more, and the answer: of which nodes this one does. */
+  /** Returns the nodes of which the peer knows more, and an answer that lists those of which this node knows more. */
   compare(intervals: readonly DigestInterval[], isAnswer: boolean, now: number): { behind: NodeDigest[]; answer: StateMessage[] } {
     const behind: NodeDigest[] = []
     const ahead: NodeDigest[] = []
@@ -100,7 +102,7 @@ export class Reconciler {
     return messages
   }
 
-  /** What is known of all nodes of some ranges. What does not fit is found by later rounds, as what was told is then the same. */
+  /** The digests of all nodes in some ranges. Later rounds find those that do not fit, since the ones sent here agree by then. */
   #digests(bounds: readonly Bounds[]): StateMessage[] {
     const { maxMessageBytes, maxBurstMessages } = this.#settings
     const messages: StateMessage[] = []
@@ -118,7 +120,7 @@ export class Reconciler {
       room -= INTERVAL_BYTES
       for (const map of this.#store.tree.between(first, last)) {
         const bytes = digestBytes(map.digest)
-        // An interval ends between two positions, so that who is not named in it is not known.
+        // Split only between two positions, so that a node missing from an interval really is unknown.
         if (bytes > room && map.position > from) {
           intervals.push({ first: from, last: map.position - 1, digests })
           end()
@@ -149,7 +151,7 @@ function isSame(a: RangeHash, b: RangeHash): boolean {
   return a.high === b.high && a.low === b.low
 }
 
-/** Adds a range, as one with the last where they touch. */
+/** Appends a range, and merges it with the last one if they touch. */
 function addBounds(intervals: Bounds[], bounds: Bounds): void {
   const last = intervals.at(-1)
   if (last !== undefined && last.last + 1 === bounds.first) intervals[intervals.length - 1] = { first: last.first, last: bounds.last }

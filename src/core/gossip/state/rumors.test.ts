@@ -10,7 +10,7 @@ function mapOf(node: string, versions = 1, valueBytes = 10): NodeMap {
   return map
 }
 
-/** What each message of one push tells of: `a@1-2` the change itself, `a` that there is one. */
+/** The contents of each message of one push: `a@1-2` is the change itself, `a` only its digest. */
 function push(rumors: Rumors, maps: readonly NodeMap[], maxMessageBytes = 1000, maxMessages = 8): string[] {
   const messages = rumors.push((node) => maps.find((map) => map.node === node), maxMessageBytes, maxMessages, 0)
   return messages.map((message) => {

@@ -1,10 +1,12 @@
 /**
- * News that is passed on at once, so that a change is everywhere long before the rounds would have found it
- * (docs/specs/05-state.md §5.3).
+ * Pushes news at once, so that a change reaches all nodes long before the periodic rounds would find it (docs/specs/05-state.md §5.3).
  *
- * Rumor mongering (Demers et al., PODC 1987; Karp et al., FOCS 2000): who hears news passes it on to `fanout` nodes, first the change
- * itself, once more when few others have told it meanwhile, and then some times only that there is one, so that who missed it asks. The
- * rounds grow with the logarithm of the number of nodes. What is still missed is found by reconciliation; so a rumor may be dropped at any time.
+ * This is rumor mongering (Demers et al., PODC 1987; Karp et al., FOCS 2000). A node that hears news pushes it to `fanout` nodes. The first
+ * push carries the change itself. So does the second, unless enough other nodes have sent it meanwhile. Further pushes only say that there
+ * is a change, so that nodes which missed it can ask.
+ *
+ * The number of pushes grows with the logarithm of the number of nodes. Reconciliation finds anything that is still missed, so a rumor may
+ * be dropped at any time.
  */
 import { digestBytes, sectionBytes } from './state-codec.ts'
 import type { DeltaSection, NodeDigest, StateMessage } from './state-messages.ts'
@@ -12,15 +14,15 @@ import type { NodeMap } from './node-map.ts'
 
 interface Rumor {
   readonly node: string
-  /** From which version on the change is to be told itself; undefined when it is only to be told that there is one. */
+  /** The version after which the change starts; undefined if only the digest is pushed. */
   from: number | undefined
   roundsLeft: number
-  /** How often the change itself was pushed from here, and how often it came from others again. */
+  /** How often this node has pushed the rumor, and how often it has heard it again from others. */
   pushes: number
   heard: number
 }
 
-/** How often the change itself is pushed at most, and after how many times that others tell it again only once. */
+/** The change itself is pushed at most twice, and only once if this node has heard it again that often. */
 const MAX_PUSHES = 2
 const ENOUGH_HEARD = 2
 
@@ -37,10 +39,10 @@ export class Rumors {
     return this.#rumors.size
   }
 
-  /** News of a node, to be told anew. The oldest rumor makes room for one more than the limit. */
+  /** Starts or restarts the rumor about a node. At the limit the oldest rumor is dropped. */
   add(node: string, from: number | undefined, rounds: number): void {
     const before = this.#rumors.get(node)
-    // What was pushed once is not held back for more: who has missed it sees that something is missing before the next change.
+    // A change that was pushed once is not merged into the next. A node that missed it sees the gap and asks.
     const waiting = before?.pushes === 0 ? before.from : undefined
     const first = from === undefined || waiting === undefined ? (from ?? waiting) : Math.min(from, waiting)
     this.#rumors.delete(node)
@@ -51,7 +53,7 @@ export class Rumors {
     this.droppedCount++
   }
 
-  /** Another node has told what is told here. */
+  /** Another node has pushed the same news. */
   heard(node: string): void {
     const rumor = this.#rumors.get(node)
     if (rumor !== undefined) rumor.heard++
@@ -61,7 +63,7 @@ export class Rumors {
     this.#rumors.delete(node)
   }
 
-  /** The messages of one push, newest news first; what does not fit waits for the next. */
+  /** The messages of one push, newest news first. Rumors that do not fit wait for the next push. */
   push(mapOf: (node: string) => NodeMap | undefined, maxMessageBytes: number, maxMessages: number, now: number): StateMessage[] {
     const messages: StateMessage[] = []
     let digests: NodeDigest[] = []
@@ -97,12 +99,12 @@ export class Rumors {
   }
 }
 
-/** Type and count. */
+/** The bytes of a message's type and count. */
 const HEAD_BYTES = 4
 
 type Item = { readonly section: DeltaSection; readonly bytes: number } | { readonly digest: NodeDigest; readonly bytes: number }
 
-/** The change itself where it fits into a message, else that there is one. */
+/** The change itself if it fits into a message, else only the digest. */
 function itemOf({ from }: Rumor, map: NodeMap, roomBytes: number, now: number): Item {
   const { digest } = map
   if (from !== undefined && map.isWhole) {

@@ -37,13 +37,13 @@ import type {
 export const MAX_NODE_NAME_BYTES = 255
 export const MAX_KEY_BYTES = 256
 export const MAX_VALUE_BYTES = 65_536
-/** Far more than a node ever makes; so that one more is always a number. */
+/** Far more than a node ever reaches, and low enough that adding to it stays exact. */
 export const MAX_VERSION: number = 2 ** 48
 export const MAX_TTL_MS: number = 2 ** 48
 export const MAX_STATE_MESSAGE_BYTES: number = 1 << 20
-/** In each list of a message. */
+/** The most items in each list of a message. */
 const MAX_ITEMS = 32_768
-/** Those of 0, 1 and 2 digits. */
+/** The number of ranges with 0, 1 and 2 digits. */
 const MAX_RANGES = 273
 
 const VERSION = 1
@@ -52,7 +52,7 @@ const REMOVED = 0
 const VALUE = 1
 const VALUE_WITH_TTL = 2
 
-/** The bytes of a message; what it says within the limits is the caller's promise. */
+/** Encodes a message. The caller must keep it within the limits. */
 export function encodeStateMessage(message: StateMessage): Uint8Array {
   const writer = new Writer(256)
   writer.u8(VERSION * 16 + TYPES[message.type])
@@ -89,7 +89,7 @@ export function encodeStateMessage(message: StateMessage): Uint8Array {
   return writer.finish()
 }
 
-/** The message in `bytes`, all of them. */
+/** Decodes a message, which must use up all the bytes. */
 export function decodeStateMessage(bytes: Uint8Array): StateMessage | WireError {
   if (bytes.length > MAX_STATE_MESSAGE_BYTES) return wireError('disconnect', 'a message of node state that is too long')
   const reader = new Reader(bytes)
@@ -100,22 +100,22 @@ export function decodeStateMessage(bytes: Uint8Array): StateMessage | WireError 
   return reader.done() ? message : wireError('disconnect', `a message of node state (${message.type}) that is wrong or cut off`)
 }
 
-/** How long a digest is, in bytes. */
+/** The encoded size of a digest. */
 export function digestBytes({ node, generation, version, collectedTo }: NodeDigest): number {
   return textBytes(node) + varintBytes(generation) + varintBytes(version) + varintBytes(collectedTo)
 }
 
-/** How long a section is at most, without its entries. */
+/** An upper bound for the size of a section without its entries. */
 export function sectionHeadBytes(node: string): number {
   return textBytes(node) + 8 * 4 + 1 + 3
 }
 
-/** How long an entry is at most. */
+/** An upper bound for the size of an entry. */
 export function entryBytes({ key, value }: { readonly key: string; readonly value: Uint8Array | undefined }): number {
   return 8 + textBytes(key) + 1 + (value === undefined ? 0 : 8 + 3 + value.length)
 }
 
-/** How long a section is at most. */
+/** An upper bound for the size of a section. */
 export function sectionBytes({ node, entries }: DeltaSection): number {
   return entries.reduce((bytes, entry) => bytes + entryBytes(entry), sectionHeadBytes(node))
 }
@@ -196,7 +196,7 @@ function readBody(reader: Reader, type: number): StateMessage | undefined {
   }
 }
 
-/** Each item takes at least one byte or makes the reader fail, so that this ends. */
+/** Reads items to the end. Each one consumes a byte or makes the reader fail, so the loop ends. */
 function toEnd<T>(reader: Reader, read: (reader: Reader) => T): T[] {
   const items: T[] = []
   while (reader.remaining > 0 && items.length < MAX_ITEMS) items.push(read(reader))
@@ -217,7 +217,7 @@ function readFlag(reader: Reader): boolean {
   return flag === 1
 }
 
-/** A version, or how many there are between two. */
+/** Reads a version, or the difference between two. */
 function readVersion(reader: Reader): number {
   const version = reader.varint()
   if (version > MAX_VERSION) reader.fail()

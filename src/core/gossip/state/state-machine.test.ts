@@ -85,7 +85,7 @@ test('what a node may say is checked, and saying more is a bug', () => {
   set(machine, 'k', new Uint8Array(967))
   assert.equal(machine.ownBytes(), 1000)
   assert.match(machine.check('l', bytesOf(''))!, /at most 1000/)
-  // In the place of what was there.
+  // It replaces the present value.
   assert.equal(machine.check('k', new Uint8Array(900)), undefined)
   assert.throws(() => set(machine, 'l', 'x'), /at most 1000/)
   assert.throws(() => set(machine, 'k', 'x', 0), /time to live/)
@@ -255,7 +255,7 @@ test('among a thousand nodes a round costs as much as among few, and one change 
   cluster.takeBytesPerNode()
   cluster.run(10_000)
   assert.equal(cluster.takeBytesPerNode(), (9 * 10_000) / DEFAULT_STATE_SETTINGS.roundIntervalMs)
-  // Only reconciliation tells of what comes while the two are apart.
+  // Only reconciliation can bring the news that arrives during the partition.
   cluster.isOpen = () => false
   cluster.tell('n0', { type: 'message', from: 'x', bytes: encodeStateMessage(newsOf('node 7', 2, 20, 2)) })
   cluster.run(5000)

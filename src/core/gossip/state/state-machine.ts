@@ -1,10 +1,20 @@
 /**
- * What each node says about itself, known to all nodes: a map of keys to values with versions, as in Cassandra's gossip, at any size
- * (docs/specs/05-state.md).
+ * The state machine replicates every node's own keys and values to all other nodes. It works like Cassandra's gossip, but for clusters and
+ * values of any size (docs/specs/05-state.md).
  *
- * Changes are passed on at once as news (`rumors.ts`). Besides, each node compares the hash of all that it knows with that of one other
- * node from time to time; where they differ, the two find out where (`reconciler.ts`), and each fetches what it lacks (`exchanges.ts`).
- * This file takes inputs and hands them to the parts that they concern. Not here: who is alive (`../swim.ts`), packets and streams.
+ * Each node owns one map, and only the owner writes to it, so there are no conflicts. Every change gets the map's next version, and a
+ * removed key leaves a tombstone. Each start of the owner begins a new generation. A copy always holds everything up to some version. So a
+ * generation and a version (a digest) say exactly how much a node knows, and any node that knows more can send the rest (`node-map.ts`,
+ * `state-store.ts`).
+ *
+ * Changes spread in two ways:
+ *
+ * 1. Rumors (`rumors.ts`). A change is pushed at once to a few random nodes, which push it on. This is fast, but may miss a node.
+ * 2. Rounds. From time to time a node sends one hash of all its digests to a random node. If the hashes are equal, nothing else is sent.
+ * Otherwise the two narrow the difference down (`digest-tree.ts`, `reconciler.ts`), and each fetches the versions that it lacks
+ * (`exchanges.ts`).
+ *
+ * This file only hands inputs to the parts. Membership (`../swim.ts`), packets and streams are handled elsewhere.
  */
 import { assert } from '../../lib/assert.ts'
 import { equalBytes } from '../../lib/bytes.ts'
@@ -39,7 +49,7 @@ export class StateMachine {
   readonly #sent: Record<StateMessageType, SentCount> = noneSent()
   #outputs: StateOutput[] = []
   #refusedMessages = 0
-  /** When it compared last with somebody. */
+  /** When this node last started a round. */
   #comparedAt: number
   #changedAt: number
   #pushedAt = -Infinity
@@ -56,34 +66,34 @@ export class StateMachine {
       send: (to, message) => this.#send(to, message),
       known: (node) => this.#store.get(node)?.digest ?? { node, generation: 0, version: 0, collectedTo: 0 },
       isBehind: (told, at) => this.#store.isBehind(told, at),
-      // There may be more that did not fit into one answer.
+      // The peer may have more that did not fit into one answer.
       finished: (peer) => this.#send(peer, this.#reconciler.root()),
     })
     this.#comparedAt = now + (this.#random.float() - 1) * settings.roundIntervalMs
     this.#changedAt = now
   }
 
-  /** What a node says under a key; undefined when nothing is known. Not to be changed. */
+  /** A node's value for a key; undefined if none is known. It must not be changed. */
   get(node: string, key: string): Uint8Array | undefined {
     return this.#store.get(node)?.get(key)?.value
   }
 
-  /** All that a node says, in no order. */
+  /** All keys and values of a node, in no order. */
   entries(node: string): StateValue[] {
     return [...(this.#store.get(node)?.values() ?? [])].map(({ key, value, version }) => ({ key, value, version }))
   }
 
-  /** The nodes that something is known of, this one with them, and how far. */
+  /** The digests of all nodes whose state is known, this one included. */
   nodes(): NodeDigest[] {
     return this.#store.all().map(({ digest }) => digest)
   }
 
-  /** What this node's keys and values take, as `maxNodeBytes` counts. */
+  /** The size of this node's keys and values, as `maxNodeBytes` counts it. */
   ownBytes(): number {
     return this.#store.own.valueBytes
   }
 
-  /** Why this node may not say that; undefined when it may. */
+  /** The reason why this node may not set this value; undefined if it may. */
   check(key: string, value: Uint8Array): string | undefined {
     return this.#store.check(key, value)
   }
@@ -107,7 +117,7 @@ export class StateMachine {
     }
   }
 
-  /** Takes what is to be done; the caller owns the list. */
+  /** Takes the pending outputs; the caller owns the list. */
   drain(): StateOutput[] {
     const outputs = this.#outputs
     this.#outputs = []
@@ -136,7 +146,7 @@ export class StateMachine {
     if (this.#live.size > 0) this.#send(this.#random.pick([...this.#live]), this.#reconciler.root())
   }
 
-  /** Rounds are rare where nothing changes: who has missed something is asked by those to whom it is new. */
+  /** Rounds are rare while nothing changes. A node that has missed a change is found by the faster rounds of those that got it. */
   #roundAt(): number {
     const { roundIntervalMs, calmRoundIntervalMs, calmAfterMs } = this.#settings
     const isCalm = this.#comparedAt - this.#changedAt > calmAfterMs
@@ -166,7 +176,7 @@ export class StateMachine {
         assert(refusal === undefined, refusal ?? '')
         assert(isTtl(input.ttlMs), 'a time to live in whole milliseconds')
         const before = this.get(this.#store.own.node, input.key)
-        // To say the same again is a change only where it makes a key last longer.
+        // Setting the same value again is a change only if a time to live is involved.
         const isSame = before !== undefined && equalBytes(before, input.value)
         if (isSame && input.ttlMs === undefined && !this.#store.own.hasExpiry(input.key)) return
         return this.#store.put(input.key, input.value, input.ttlMs, now)
@@ -259,7 +269,7 @@ export class StateMachine {
 
   // ---- news ----
 
-  /** What this node has said newly is news, whatever made it say it. */
+  /** Runs a step, and starts a rumor if it has changed this node's own map for any reason. */
   #noticeOwnNews(run: () => void): void {
     const { own } = this.#store
     const { generation, version } = own

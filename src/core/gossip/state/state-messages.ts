@@ -2,13 +2,13 @@
  * The messages of node state, as values; `state-codec.ts` has them as bytes (docs/specs/05-state.md §4).
  */
 
-/** How far one knows a node. */
+/** How far one node's state is known. */
 export interface NodeDigest {
   readonly node: string
   readonly generation: number
   /** Everything up to here is known. */
   readonly version: number
-  /** Removed keys up to here are no longer remembered. */
+  /** Tombstones up to this version have been dropped. */
   readonly collectedTo: number
 }
 
@@ -17,18 +17,18 @@ export interface StateEntry {
   readonly version: number
   /** Undefined: removed. */
   readonly value: Uint8Array | undefined
-  /** How long it is valid still. */
+  /** The remaining time to live. */
   readonly ttlMs: number | undefined
 }
 
-/** All that a node's map has at versions above `from`, up to `to`, in the order of versions. */
+/** All entries of a node's map with versions above `from` and up to `to`, in the order of their versions. */
 export interface DeltaSection {
   readonly node: string
   readonly generation: number
   readonly from: number
   readonly to: number
   readonly collectedTo: number
-  /** Whether the sender knows nothing beyond, and misses nothing before. */
+  /** Whether the sender knows no later version and misses no earlier one. */
   readonly isLast: boolean
   readonly entries: readonly StateEntry[]
 }
@@ -54,17 +54,17 @@ export interface DigestInterval {
 }
 
 export type StateMessage =
-  /** The hash of everything; who has the same does not answer. */
+  /** The hash of all digests. A receiver with the same hash does not answer. */
   | { readonly type: 'root'; readonly hash: RangeHash }
-  /** Ranges that differ, in parts. */
+  /** The hashes of the parts of ranges that differ. */
   | { readonly type: 'ranges'; readonly ranges: readonly RangeHashes[] }
-  /** What is known of all nodes of some intervals; an answer names only those of which the answering node knows more. */
+  /** The digests of all nodes in some intervals. An answer lists only the nodes of which its sender knows more. */
   | { readonly type: 'digests'; readonly isAnswer: boolean; readonly intervals: readonly DigestInterval[] }
-  /** Asks for what is beyond. */
+  /** Requests the versions after these digests. */
   | { readonly type: 'want'; readonly sequence: number; readonly digests: readonly NodeDigest[] }
   /** The answer to `want`: a piece. */
   | { readonly type: 'delta'; readonly sequence: number; readonly sections: readonly DeltaSection[] }
-  /** News, passed on at once: changes, or only that there are some. */
+  /** News that is pushed at once: changes, or only their digests. */
   | { readonly type: 'news'; readonly digests: readonly NodeDigest[]; readonly sections: readonly DeltaSection[] }
 
 export type StateMessageType = StateMessage['type']

@@ -1,8 +1,8 @@
 /**
- * The maps of all nodes, within limits, and the tree of hashes over them (docs/specs/05-state.md §3).
+ * Holds the maps of all nodes within limits, and the tree of hashes over them (docs/specs/05-state.md §3).
  *
- * What a node says about itself is the only truth: what others say about this node is never taken, but refuted when it goes beyond what
- * this node has said itself (after a start with the same generation or an earlier one, or when somebody made it up).
+ * A node is the only authority on its own map, and never adopts other nodes' copies of it. If a copy is ahead of the node's own version,
+ * the node refutes it. That happens after a restart with the same or an earlier generation, or if the copy was forged.
  */
 import { utf8Decode, utf8Encode } from '../../lib/bytes.ts'
 import { assert } from '../../lib/assert.ts'
@@ -12,10 +12,10 @@ import { MAX_KEY_BYTES, MAX_NODE_NAME_BYTES, MAX_STATE_MESSAGE_BYTES, MAX_TTL_MS
 import type { DeltaSection, NodeDigest } from './state-messages.ts'
 import type { StateOptions, StateOutput, StateSettings } from './state-types.ts'
 
-/** As `ApplyResult`; or why this node does not want it (`unwanted`), has no room, or thinks that no honest node says it. */
+/** An `ApplyResult`, or the reason why a delta was not applied: it is unwanted, there is no room, or no honest node would send it. */
 export type TakeResult = ApplyResult | 'unwanted' | 'no-room' | { readonly refused: string }
 
-/** No clock shows it, and numbers beyond would not be exact. */
+/** No clock reaches this, and larger numbers would soon be inexact. */
 const MAX_GENERATION = 2 ** 52
 
 export class StateStore {
@@ -27,13 +27,13 @@ export class StateStore {
   droppedQuarantines = 0
   refutations = 0
   readonly #maps: Map<string, NodeMap> = new Map()
-  /** Nodes that were forgotten: which generation is not taken until when. */
+  /** By forgotten node: the last generation that is refused, and until when. */
   readonly #quarantine: Map<string, { readonly generation: number; readonly until: number }> = new Map()
   readonly #settings: StateSettings
   readonly #emit: (output: StateOutput) => void
-  /** Clock minus `now`; undefined without a clock. */
+  /** The wall clock minus `now`; undefined without a wall clock. */
   readonly #clockOffsetMs: number | undefined
-  /** No expiry is earlier; may be too early. */
+  /** A lower bound for the next expiry. */
   #expiryAt = Infinity
   #collectAt = Infinity
   #refutedAt = -Infinity
@@ -58,9 +58,9 @@ export class StateStore {
     return [...this.#maps.values()]
   }
 
-  // ---- this node's own ----
+  // ---- this node's own map ----
 
-  /** Why this node may not say that; undefined when it may. */
+  /** The reason why this node may not set this value; undefined if it may. */
   check(key: string, value: Uint8Array): string | undefined {
     const { maxNodeBytes } = this.#settings
     if (!isName(key, MAX_KEY_BYTES)) return `a key has 1 to ${MAX_KEY_BYTES} bytes of UTF-8`
@@ -71,7 +71,7 @@ export class StateStore {
     return bytes > maxNodeBytes ? `all that a node says takes at most ${maxNodeBytes} bytes, not ${bytes}` : undefined
   }
 
-  /** Says or takes back something. */
+  /** Sets a key, or removes it if the value is undefined. */
   put(key: string, value: Uint8Array | undefined, ttlMs: number | undefined, now: number): void {
     const { own } = this
     const bytes = own.bytes
@@ -82,12 +82,12 @@ export class StateStore {
     this.#makeRoom()
   }
 
-  /** When the tombstones of this node are to be looked at. */
+  /** When this node's tombstones are next checked. */
   get collectAt(): number {
     return this.#collectAt
   }
 
-  /** Collects what is old enough; whether there was something. */
+  /** Collects the tombstones that are old enough. Returns whether there were any. */
   collect(now: number): boolean {
     if (now < this.#collectAt) return false
     const upTo = this.own.lastTombstoneBefore(now - this.#settings.graceMs)
@@ -97,9 +97,9 @@ export class StateStore {
     return upTo > 0
   }
 
-  // ---- what others say ----
+  // ---- the maps of other nodes ----
 
-  /** Whether this node lacks something that another knows. */
+  /** Whether the digest offers versions that this node lacks and wants. */
   isBehind(told: NodeDigest, now: number): boolean {
     const { node, generation, version } = told
     if (node === this.own.node || this.isQuarantined(node, generation, now) || this.#isTooFarAhead(generation, now)) return false
@@ -118,7 +118,7 @@ export class StateStore {
     return quarantine !== undefined && now < quarantine.until && generation <= quarantine.generation
   }
 
-  /** Why what is told of a node can't be true; this node's own name is held against what it has said. */
+  /** The reason why a digest cannot be true, or undefined. A digest of this node that is ahead of its own map is refuted here. */
   doubt(told: { readonly node: string; readonly generation: number; readonly version: number }, now: number): string | undefined {
     if (this.#isTooFarAhead(told.generation, now)) return `the generation ${told.generation} of ${told.node} is too far ahead of the clock`
     const { own } = this
@@ -149,7 +149,7 @@ export class StateStore {
       }
     }
     const growthBytes = map === undefined ? sectionCostBytes(section) : map.growth(section)
-    // What takes no more room is always taken: a removal, or a smaller value.
+    // A delta that needs no more room, such as a removal or a smaller value, is always applied.
     if (growthBytes > 0 && growthBytes < Infinity && this.bytesHeld + growthBytes > maxTotalBytes) {
       this.overflowedDeltas++
       return 'no-room'
@@ -157,7 +157,7 @@ export class StateStore {
     map ??= this.#add(node, generation)
     const changes: Change[] = []
     const bytes = map.bytes
-    // Twice: until it knows the later versions, a map may hold an old large value beside what has taken its place.
+    // Allow twice the limit: until it has the later versions, a copy may hold an old large value beside its replacement.
     const result = map.apply(section, 2 * maxNodeBytes, changes, now)
     this.#update(map, bytes)
     this.#changed(map, changes)
@@ -181,7 +181,7 @@ export class StateStore {
     this.droppedQuarantines++
   }
 
-  /** A node that is there again may say what it likes. */
+  /** Lifts the quarantine of a node that is back. */
   welcome(node: string): void {
     this.#quarantine.delete(node)
   }
@@ -192,7 +192,7 @@ export class StateStore {
     return this.#expiryAt
   }
 
-  /** Removes what has expired. */
+  /** Removes expired keys. */
   expire(now: number): void {
     if (now < this.#expiryAt) return
     const { expirySlackMs } = this.#settings
@@ -210,7 +210,7 @@ export class StateStore {
     this.#expiryAt = next
   }
 
-  // ---- the parts ----
+  // ---- internals ----
 
   #add(node: string, generation: number): NodeMap {
     const map = new NodeMap(node, positionOf(node), generation)
@@ -226,14 +226,14 @@ export class StateStore {
     this.#update(this.own, bytes)
   }
 
-  /** After a change: counts, the tree, the next expiry. */
+  /** Updates the byte count, the tree and the next expiry after a change. */
   #update(map: NodeMap, bytesBefore: number): void {
     this.bytesHeld += map.bytes - bytesBefore
     this.#expiryAt = Math.min(this.#expiryAt, map.expiryAt + (map === this.own ? 0 : this.#settings.expirySlackMs))
     this.tree.update(map, hashDigest(map.node, map.generation, map.version))
   }
 
-  /** Tombstones go before their time where values need the room: others then walk through the map again, and nothing comes back. */
+  /** Collects tombstones early if values need the room. Other nodes then walk the map again, so no removed key comes back. */
   #makeRoom(): void {
     const { own } = this
     while (own.bytes > this.#settings.maxNodeBytes) this.#change(() => own.collect(own.halfOfTombstones()))
@@ -254,7 +254,7 @@ export class StateStore {
     return this.#clockOffsetMs !== undefined && generation > this.#clockOffsetMs + now + this.#settings.maxGenerationAheadMs
   }
 
-  /** Tombstones are collected several at a time, as each time is a change that all have to learn. */
+  /** Tombstones are collected in batches, since each collection is a change that all nodes must learn. */
   #batchMs(): number {
     return Math.min(60_000, this.#settings.graceMs / 4)
   }
@@ -264,12 +264,12 @@ function sectionCostBytes({ entries }: DeltaSection): number {
   return entries.reduce((bytes, { key, value }) => bytes + costBytes(key, value), 0)
 }
 
-/** Whether a text is a name that others take: not empty, not too long, and the same after UTF-8. */
+/** Whether other nodes accept this name: it is not empty, not too long, and survives a round trip through UTF-8. */
 function isName(text: string, maxBytes: number): boolean {
   return text !== '' && utf8Encode(text).length <= maxBytes && utf8Decode(utf8Encode(text)) === text
 }
 
-/** Whether that may be said with such a time to live. */
+/** Whether this is a valid time to live. */
 export function isTtl(ttlMs: number | undefined): boolean {
   return ttlMs === undefined || (Number.isInteger(ttlMs) && ttlMs > 0 && ttlMs <= MAX_TTL_MS)
 }

@@ -1,29 +1,27 @@
-/**
- * What the state machine is told, what it says, and its limits (docs/specs/05-state.md).
- */
+/** The inputs, outputs and limits of the state machine (docs/specs/05-state.md). */
 import type { Random } from '../../lib/random.ts'
 import type { StateMessageType } from './state-messages.ts'
 
 export type StateInput =
-  /** What another node sent; copied where it is kept. */
+  /** A message from another node. The machine copies the parts that it keeps. */
   | { readonly type: 'message'; readonly from: string; readonly bytes: Uint8Array }
   /** A node that speaks this protocol can be reached. */
   | { readonly type: 'member-up'; readonly node: string }
-  /** A node can't be reached now; what it said is kept. */
+  /** A node cannot be reached now. Its state is kept. */
   | { readonly type: 'member-down'; readonly node: string }
-  /** A node is gone for good: what it said is dropped, and not taken again for a while from those who forget later. */
+  /** A node is gone for good. Its state is dropped, and refused for a while from nodes that forget it later. */
   | { readonly type: 'member-forgotten'; readonly node: string }
-  /** This node says something about itself; `check` says beforehand whether it may. */
+  /** Set one of this node's keys. `check` tells beforehand whether that is allowed. */
   | { readonly type: 'set'; readonly key: string; readonly value: Uint8Array; readonly ttlMs: number | undefined }
-  /** This node takes back what it said. */
+  /** Remove one of this node's keys. */
   | { readonly type: 'remove'; readonly key: string }
 
 export type StateOutput =
-  /** May get lost, come late, twice or in another order. */
+  /** Send bytes to a node. They may be lost, delayed, duplicated or reordered. */
   | { readonly type: 'send'; readonly to: string; readonly bytes: Uint8Array }
   /**
-   * A key has another value, undefined when it was removed; this node's own changes too. Where a key goes without a removal by its owner
-   * (it expired, its node was forgotten, a walk did not find it again), the version is one that was seen before.
+   * A key of some node, this one included, has a new value; undefined if it was removed. A key can also go without a removal by its owner:
+   * it expired, its node was forgotten, or a walk did not find it again. The version is then one that was seen before.
    */
   | {
       readonly type: 'changed'
@@ -36,43 +34,43 @@ export type StateOutput =
   /** A message that no honest node sends. */
   | { readonly type: 'refused'; readonly from: string; readonly reason: string }
 
-/** Times and limits; docs/specs/05-state.md §6 says what each of them weighs. */
+/** Times and limits. docs/specs/05-state.md §6 explains their trade-offs. */
 export interface StateSettings {
-  /** How often the hash of everything is compared with that of one other node. */
+  /** The interval of rounds, in which this node compares its root hash with one other node's. */
   readonly roundIntervalMs: number
-  /** The same where nothing has changed for `calmAfterMs`, here or at whom it spoke with. */
+  /** The interval of rounds once nothing has changed for `calmAfterMs`, here or at the nodes that it compared with. */
   readonly calmRoundIntervalMs: number
   readonly calmAfterMs: number
-  /** How long after a push the next one may follow. */
+  /** The least time between two pushes. */
   readonly pushIntervalMs: number
   /** How many nodes each push goes to. */
   readonly fanout: number
-  /** How large a message gets; a single larger value goes alone in a larger one. */
+  /** The size limit for a message. A single larger value goes alone in a larger message. */
   readonly maxMessageBytes: number
-  /** How many messages answer one message, or make up one push, at most. */
+  /** The most messages in one answer, or in one push. */
   readonly maxBurstMessages: number
-  /** How long an answer is awaited at most before it is asked for again. */
+  /** The longest wait for an answer before the request is repeated. */
   readonly answerTimeoutMs: number
-  /** How often it is asked for again before that node is left alone until a later round. */
+  /** How often a request is repeated before the peer is left alone until a later round. */
   readonly maxRetries: number
-  /** How many nodes are asked for state at the same time. */
+  /** The most peers from which state is fetched at once. */
   readonly maxExchanges: number
-  /** For how many nodes whose state is to be fetched from one node at a time. */
+  /** The most nodes whose state is queued for fetching from one peer. */
   readonly maxQueuedFetches: number
-  /** For how many nodes news is passed on at the same time. */
+  /** The most nodes about which rumors run at once. */
   readonly maxRumors: number
-  /** How long a removed key is remembered. */
+  /** How long the tombstone of a removed key is kept. */
   readonly graceMs: number
-  /** How long after its expiry a key is dropped that its owner has not removed. */
+  /** An expired key that its owner has not removed is dropped this long after its expiry. */
   readonly expirySlackMs: number
-  /** How long the state of a forgotten node is not taken. */
+  /** How long the state of a forgotten node is refused. */
   readonly quarantineMs: number
   readonly maxQuarantined: number
-  /** Of how many nodes state is held. */
+  /** The most nodes whose state is held. */
   readonly maxNodes: number
-  /** Keys and values of one node, with 32 bytes for each key. */
+  /** The limit for one node's keys and values, with 32 bytes added for each key. */
   readonly maxNodeBytes: number
-  /** Keys and values of all nodes, with 32 bytes for each key. */
+  /** The same limit for all nodes together. */
   readonly maxTotalBytes: number
   /** How far a generation may be ahead of this node's clock. */
   readonly maxGenerationAheadMs: number
@@ -103,7 +101,7 @@ export const DEFAULT_STATE_SETTINGS: StateSettings = {
 
 export interface StateOptions {
   readonly node: string
-  /** Grows at each start of this node: milliseconds since 1970 at the start, where the nodes are told their clocks. */
+  /** Grows with each start of this node. If the nodes have wall clocks, it is the time of the start in ms since 1970. */
   readonly generation: number
   readonly random: Random
   /** Milliseconds since 1970 at the start; without it, no generation is too far ahead. */
@@ -111,7 +109,7 @@ export interface StateOptions {
   readonly settings?: Partial<StateSettings>
 }
 
-/** What a node says under one key. */
+/** One key of a node, with its value and version. */
 export interface StateValue {
   readonly key: string
   readonly value: Uint8Array
@@ -127,17 +125,17 @@ export interface StateStats {
   readonly nodes: number
   readonly keys: number
   readonly tombstones: number
-  /** Of all nodes, as `maxTotalBytes` counts. */
+  /** The bytes of all nodes, as `maxTotalBytes` counts them. */
   readonly bytesHeld: number
   readonly sent: Readonly<Record<StateMessageType, Readonly<SentCount>>>
   readonly refusedMessages: number
-  /** What was not taken as `maxNodes` or `maxTotalBytes` was reached. */
+  /** Nodes refused at `maxNodes`, and deltas refused at `maxTotalBytes`. */
   readonly overflowedNodes: number
   readonly overflowedDeltas: number
   readonly droppedRumors: number
   readonly droppedFetches: number
   readonly droppedQuarantines: number
   readonly unansweredFetches: number
-  /** How often others held news of this node that it did not make. */
+  /** How often other nodes held versions of this node's map that it never made. */
   readonly refutations: number
 }

@@ -1,6 +1,6 @@
 /**
- * Broadcast machines on a network without wires, for tests: virtual time, links of 1 to 5 ms, messages that get lost by chance, hosts that
- * crash, and a membership that is told to all or to some. Light enough for ten thousand. The same seed gives the same run.
+ * Broadcast machines on a virtual network, for tests. It has virtual time, links of 1 to 5 ms, random loss, crashes, and membership changes
+ * that reach all or some nodes. It is light enough for ten thousand nodes. The same seed gives the same run.
  */
 import { assert } from '../../lib/assert.ts'
 import { EventQueue } from '../../lib/event-queue.ts'
@@ -26,7 +26,7 @@ export interface Delivery {
 export type ReportOutput = Extract<BroadcastOutput, { type: 'report' }>
 
 interface Task {
-  /** Who is woken, or gets a message. */
+  /** The host that is woken or gets the message. */
   readonly host: BroadcastHost
   readonly from: string
   readonly bytes: Uint8Array | undefined
@@ -40,7 +40,7 @@ export class BroadcastCluster {
   now = 0
   lossShare = 0
   isOpen: (from: string, to: string) => boolean = () => true
-  /** Whether what one sends by multicast comes to another one. */
+  /** Whether one node's multicast reaches another. */
   isHeard: (from: string, to: string) => boolean = () => false
   /** Whether `tellReached` says that multicast loses nothing. */
   seemsLossless = false
@@ -61,7 +61,7 @@ export class BroadcastCluster {
     this.#settings = settings
   }
 
-  /** Starts a node that knows nobody, in place of one of this name if there was one. */
+  /** Starts a node that knows no members. It replaces any node of the same name. */
   add(node: string): BroadcastHost {
     const random = this.#random.fork(`${node}/${this.#lives++}`)
     const host = { node, machine: new BroadcastMachine({ node, random, settings: this.#settings }), isUp: true, wakeAt: Infinity }
@@ -69,14 +69,14 @@ export class BroadcastCluster {
     return host
   }
 
-  /** Starts as many nodes, that know each other from the first moment. */
+  /** Starts `count` nodes that know each other from the first moment. */
   start(count: number): void {
     for (let i = 0; i < count; i++) this.add(`n${i}`)
     for (const observer of this.up())
       for (const { node } of this.up()) if (node !== observer.node) this.input(observer.node, { type: 'member-up', node })
   }
 
-  /** A node comes, and all learn of it, and it of all. */
+  /** Starts a node, and introduces it and all others to each other. */
   join(node: string): void {
     this.add(node)
     for (const other of this.up()) {
@@ -91,12 +91,12 @@ export class BroadcastCluster {
     this.host(node).isUp = false
   }
 
-  /** All that run are told that a node is gone. */
+  /** Tells all running nodes that a node is gone. */
   tellDown(node: string): void {
     for (const other of this.up()) this.input(other.node, { type: 'member-down', node })
   }
 
-  /** Tells all that run, or some of them, that their multicast reaches those of whom `isHeard` says so, in datagrams of up to so many bytes. */
+  /** Tells the running nodes that `tells` accepts which others their multicast reaches, according to `isHeard`. */
   tellReached(maxBytes: number = 1200, tells: (node: string) => boolean = () => true): void {
     for (const { node } of this.up()) {
       if (!tells(node)) continue
@@ -135,7 +135,7 @@ export class BroadcastCluster {
     this.now = until
   }
 
-  /** The sum of one counter over all that run. */
+  /** The sum of one counter over all running nodes. */
   sum(value: (stats: BroadcastStats) => number): number {
     let sum = 0
     for (const { machine } of this.up()) sum += value(machine.stats())

@@ -1,6 +1,4 @@
-/**
- * One machine among members that exist only in what a test says of them: the test is the network, and looks at each message.
- */
+/** One `SwimMachine` among members that a test scripts. The test plays the network and sees every message. */
 import { assert } from '../../lib/assert.ts'
 import { utf8Encode } from '../../lib/bytes.ts'
 import { Random } from '../../lib/random.ts'
@@ -11,7 +9,7 @@ import { SwimMachine } from '../swim.ts'
 import type { SwimInput, SwimOptions, SwimOutput } from '../swim-types.ts'
 import { messageBytes, VERSIONS } from './virtual-cluster.ts'
 
-/** A message that the machine sent, and to whom. */
+/** A message that the machine sent, with its receiver. */
 export interface Sent<Message> {
   readonly at: number
   readonly to: string
@@ -47,7 +45,7 @@ export class ScriptedMachine {
     this.#names.set(endpointKey(endpointOf(SELF)), SELF)
   }
 
-  /** The machine hears of members, by alive messages of incarnation 1 unless they say otherwise; what comes of that is forgotten. */
+  /** Introduces members by alive messages, of incarnation 1 by default, and discards the resulting outputs. */
   meet(...members: (string | Alive)[]): this {
     for (const member of members) {
       const message = typeof member === 'string' ? aliveOf(member) : member
@@ -87,7 +85,7 @@ export class ScriptedMachine {
     this.now = until
   }
 
-  /** Goes on until there is an output that the condition holds for; it and those before it are taken. */
+  /** Advances until there is an output of this type. Takes it and all outputs before it. */
   awaitOutput<Type extends SwimOutput['type']>(type: Type, mostMs = 60_000): Extract<SwimOutput, { type: Type }> {
     for (const until = this.now + mostMs; this.now < until;) {
       const index = this.#outputs.findIndex(({ output }) => output.type === type)
@@ -97,7 +95,7 @@ export class ScriptedMachine {
     throw new Error(`no output ${type} within ${mostMs} ms`)
   }
 
-  /** Goes on until a message of this type is sent; it and the outputs before it are taken. */
+  /** Advances until a message of this type is sent. Takes it and all outputs before it. */
   awaitSent<Type extends PacketMessage['type']>(type: Type, mostMs = 60_000): Sent<Extract<PacketMessage, { type: Type }>> {
     for (const until = this.now + mostMs; this.now <= until;) {
       for (const [index, { at, output }] of this.#outputs.entries()) {
@@ -118,7 +116,7 @@ export class ScriptedMachine {
     return taken.map(({ output }) => output as Extract<SwimOutput, { type: Type }>)
   }
 
-  /** Takes all that was sent, as messages of one type. */
+  /** Takes all sent packets, and returns their messages of one type. */
   takeSent<Type extends PacketMessage['type']>(type: Type): Sent<Extract<PacketMessage, { type: Type }>>[] {
     const sent = this.#outputs.flatMap(({ at, output }) =>
       output.type === 'send' ? output.messages.map((message) => ({ at, to: this.nameOf(output.to), message })) : [],
@@ -148,14 +146,14 @@ export class ScriptedMachine {
   }
 }
 
-/** The endpoint at which a member of that name is: made of the name's first three letters. */
+/** The endpoint of the member with this name, made from the name's first three letters. */
 export function endpointOf(node: string): Endpoint {
   const address = Uint8Array.of(10, 0, 0, 0)
   address.set(utf8Encode(node).subarray(0, 3), 1)
   return { address, port: 7946 }
 }
 
-/** What a member of that name says of itself. */
+/** The alive message of the member with this name. */
 export function aliveOf(node: string, changes: Partial<Alive> = {}): Alive {
   const { address, port } = endpointOf(node)
   return { type: 'alive', incarnation: 1, node, address, port, meta: new Uint8Array(0), versions: VERSIONS, ...changes }

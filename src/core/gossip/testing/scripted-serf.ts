@@ -1,6 +1,4 @@
-/**
- * One `SerfMachine` among members that exist only in what a test says of them: the test is the network, and looks at each message.
- */
+/** One `SerfMachine` among members that a test scripts. The test plays the network and sees every message. */
 import { Random } from '../../lib/random.ts'
 import { isWireError } from '../../wire/wire-error.ts'
 import type { Alive, Endpoint, PacketMessage, StreamMessage } from '../messages.ts'
@@ -12,7 +10,7 @@ import type { SerfInput, SerfOptions, SerfOutput } from '../serf/serf-types.ts'
 import { aliveOf, endpointOf, SELF } from './scripted-machine.ts'
 import { messageBytes, VERSIONS } from './virtual-cluster.ts'
 
-/** A state of a member that knows nothing. */
+/** The push/pull state of a member that knows nothing. */
 export const EMPTY_STATE: SerfState = {
   type: 'push-pull',
   time: 0,
@@ -47,7 +45,7 @@ export class ScriptedSerf {
     )
   }
 
-  /** The machine hears of members; what comes of that is forgotten. */
+  /** Introduces members, and discards the resulting outputs. */
   meet(...members: (string | Alive)[]): this {
     for (const member of members) this.packet([typeof member === 'string' ? aliveOf(member) : member])
     this.outputs = []
@@ -58,7 +56,7 @@ export class ScriptedSerf {
     this.input({ type: 'packet', from, messages })
   }
 
-  /** Messages of this layer come, in one packet. */
+  /** Delivers messages of this layer in one packet. */
   hear(...messages: (SerfMessage | Uint8Array)[]): void {
     this.packet(messages.map((message) => ({ type: 'user', bytes: message instanceof Uint8Array ? message : encodeSerfMessage(message) })))
   }
@@ -96,12 +94,12 @@ export class ScriptedSerf {
     return taken
   }
 
-  /** Takes what changed of members, as `name change`. */
+  /** Takes the changes of members, as `name change`. */
   takeChanges(): string[] {
     return this.take('member').map(({ member, change }) => `${member.name} ${change}`)
   }
 
-  /** Takes all that was sent, as messages of this layer of one type, each with where it went to. */
+  /** Takes all sent packets, and returns their Serf messages of one type, each with its destination. */
   takeSent<Type extends SerfMessage['type']>(type: Type): { to: Endpoint; message: Extract<SerfMessage, { type: Type }> }[] {
     return this.take('send').flatMap(({ to, messages }) =>
       messages.flatMap((one) => {

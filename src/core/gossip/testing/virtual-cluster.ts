@@ -12,7 +12,7 @@ export interface ClusterOptions {
   readonly profile?: GossipProfile
   readonly lossShare?: number
   readonly limits?: Partial<SwimLimits>
-  /** Whether all understand what pings and acks have beside memberlist's fields; false unless given. */
+  /** Whether all members understand Polycast's extra fields in pings and acks; false by default. */
   readonly areAllPeers?: boolean
 }
 
@@ -49,17 +49,17 @@ export class VirtualCluster extends VirtualNetwork<SwimInput, SwimOutput, SwimMa
     this.input(node, { type: 'join', endpoints: [this.host(seed).endpoint] })
   }
 
-  /** What one member thinks of another. */
+  /** The state of a member, as another one sees it. */
   stateOf(observer: string, node: string): string | undefined {
     return this.machine(observer).member(node)?.state
   }
 
-  /** Whether all that run think so of a member. */
+  /** Whether all running members see a member in this state. */
   allSee(node: string, state: string): boolean {
     return [...this.hosts.values()].every((host) => !host.isUp || host.machine.member(node)?.state === state)
   }
 
-  /** Whether all that run see each other alive, and nobody else. */
+  /** Whether all running members see exactly each other as alive. */
   isWhole(): boolean {
     const up = [...this.hosts.values()].filter((host) => host.isUp)
     return up.every(
@@ -68,7 +68,7 @@ export class VirtualCluster extends VirtualNetwork<SwimInput, SwimOutput, SwimMa
   }
 }
 
-/** About what the messages take in msgpack. */
+/** The approximate size of a message in msgpack. */
 export function messageBytes(message: PacketMessage): number {
   switch (message.type) {
     case 'alive':

@@ -1,4 +1,4 @@
-/** `GossipMachine`s, with all their layers, on a virtual network, and the bytes that they send, as encoded. */
+/** `GossipMachine`s with all their layers on a virtual network. It counts the encoded bytes that they send. */
 import { Random } from '../../lib/random.ts'
 import { GossipMachine, type GossipInput, type GossipOutput } from '../gossip-machine.ts'
 import { POLYCAST_TAG } from '../polycast-tag.ts'
@@ -31,7 +31,7 @@ export class VirtualGossipCluster extends VirtualNetwork<GossipInput, GossipOutp
     }
   }
 
-  /** Starts a node; one that is not of Polycast has no tag by which the others would know. */
+  /** Starts a node. Without `isPolycast` it lacks the tag, so the others treat it as a Serf agent. */
   add(node: string, isPolycast = true): void {
     const endpoint = this.freeEndpoint()
     const machine = new GossipMachine(
@@ -63,7 +63,7 @@ export class VirtualGossipCluster extends VirtualNetwork<GossipInput, GossipOutp
     this.streamBytes = 0
   }
 
-  /** Whether all that run see each other alive, and nobody else. */
+  /** Whether all running members see exactly each other as alive. */
   isWhole(): boolean {
     const up = [...this.hosts.values()].filter((host) => host.isUp)
     return up.every(({ machine }) => machine.serf.members().filter(({ status }) => status === 'alive').length === up.length)

@@ -1,6 +1,6 @@
 /**
- * Machines wired by a network without wires, for tests: virtual time, packets that get lost by chance, links that are closed, hosts that
- * crash or stand still for a while. The same seed gives the same run. What kind of machine it is, only the kind's own file knows.
+ * A virtual network for testing machines. It has virtual time, random packet loss, closed links, and hosts that crash or stall. The same
+ * seed gives the same run. Subclasses supply the kind of machine.
  */
 import { assert } from '../../lib/assert.ts'
 import { EventQueue } from '../../lib/event-queue.ts'
@@ -25,7 +25,7 @@ export interface NetworkMachine<Input, Output> {
   drain(): Output[]
 }
 
-/** An output that is not traffic, and who had it when. */
+/** An output that is not traffic, with its node and time. */
 export interface NetworkEvent<Output> {
   readonly at: number
   readonly node: string
@@ -37,9 +37,9 @@ export interface Host<Input, Kind> {
   endpoint: Endpoint
   readonly machine: Kind
   isUp: boolean
-  /** It was told to leave: there may be nothing more that it waits for. */
+  /** It was told to leave, so it may have no deadline any more. */
   hasLeft: boolean
-  /** What came while it stands still; undefined when it does not. */
+  /** The inputs that arrived during a stall; undefined if it is not stalled. */
   waiting: (Input | TransportInput)[] | undefined
   wakeAt: number
 }
@@ -85,7 +85,7 @@ export class VirtualNetwork<
     return { address: Uint8Array.of(10, 0, number >>> 8, number & 0xff), port: 7946 }
   }
 
-  /** A machine is there from now on; the host that was there before by its name, or at its endpoint, is not found any more. */
+  /** Adds a machine. It replaces any earlier host with the same name or endpoint. */
   protected start(node: string, endpoint: Endpoint, machine: Kind): Host<Input, Kind> {
     const host: Host<Input, Kind> = { node, endpoint, machine, isUp: true, hasLeft: false, waiting: undefined, wakeAt: Infinity }
     this.hosts.set(node, host)
@@ -121,7 +121,7 @@ export class VirtualNetwork<
     this.#byEndpoint.set(endpointKey(endpoint), host)
   }
 
-  /** The host does nothing for a while, and gets then what came meanwhile. */
+  /** Stalls the host for a while. Afterwards it gets the inputs that arrived meanwhile. */
   freeze(node: string, ms: number): void {
     const host = this.host(node)
     host.waiting = []
@@ -142,7 +142,7 @@ export class VirtualNetwork<
     this.now = until
   }
 
-  /** Runs until the condition holds, looked at every 50 ms; whether it did within `mostMs`. */
+  /** Runs until the condition holds, checking every 50 ms. Returns whether it did within `mostMs`. */
   runUntil(condition: () => boolean, mostMs: number): boolean {
     for (let passed = 0; passed < mostMs; passed += 50) {
       if (condition()) return true

@@ -36,7 +36,7 @@ export class VirtualSerfCluster extends VirtualNetwork<SerfInput, SerfOutput, Se
     return this.start(node, endpoint, machine)
   }
 
-  /** The host begins anew, at the same place and by the same name. */
+  /** Restarts a member with the same name and endpoint. */
   restart(node: string, options: Partial<SerfOptions> = {}): Host<SerfInput, SerfMachine> {
     const { endpoint } = this.host(node)
     this.crash(node)
@@ -57,12 +57,12 @@ export class VirtualSerfCluster extends VirtualNetwork<SerfInput, SerfOutput, Se
     return [...this.hosts.values()].filter((host) => host.isUp)
   }
 
-  /** Whether all that run have this status for a member. */
+  /** Whether all running members see a member with this status. */
   allSee(node: string, status: SerfStatus | undefined): boolean {
     return this.up().every(({ machine }) => machine.member(node)?.status === status)
   }
 
-  /** Whether all that run see each other alive, and nobody else. */
+  /** Whether all running members see exactly each other as alive. */
   isWhole(): boolean {
     const up = this.up()
     return up.every(
@@ -72,7 +72,7 @@ export class VirtualSerfCluster extends VirtualNetwork<SerfInput, SerfOutput, Se
     )
   }
 
-  /** Who had the user event of that name, and how often. */
+  /** By node: how often it delivered the user event of this name. */
   deliveries(name: string): Map<string, number> {
     const counts = new Map<string, number>()
     for (const { node, output } of this.eventsOf('event')) {
@@ -91,7 +91,7 @@ export function serfClusterOf(count: number, seed: number | string, options: Par
   return cluster
 }
 
-/** An endpoint that differs from all that hosts get by themselves. */
+/** An endpoint that differs from all automatically assigned ones. */
 export function otherEndpoint(last: number): Endpoint {
   return { address: Uint8Array.of(10, 9, 9, last), port: 7946 }
 }

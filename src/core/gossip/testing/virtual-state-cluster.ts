@@ -1,6 +1,6 @@
 /**
- * State machines wired by a network without wires, for tests: virtual time, messages that are late, lost or doubled by chance, and cut
- * off parts. The same seed gives the same run.
+ * State machines on a virtual network, for tests. It has virtual time, partitions, and messages that are randomly delayed, lost or
+ * duplicated. The same seed gives the same run.
  */
 import { assert } from '../../lib/assert.ts'
 import { toHex } from '../../lib/bytes.ts'
@@ -31,7 +31,7 @@ export class VirtualStateCluster {
   readonly faults: string[] = []
   readonly #random: Random
   readonly #settings: Partial<StateSettings>
-  /** The newest that was seen of a key, by who saw it. */
+  /** By observer and key: the newest version seen. */
   readonly #seen: Map<string, { generation: number; version: number; isGone: boolean }> = new Map()
   readonly #agenda: EventQueue<() => void> = new EventQueue()
 
@@ -40,7 +40,7 @@ export class VirtualStateCluster {
     this.#settings = settings
   }
 
-  /** Starts a node, which everybody who is up hears of; or starts it anew. */
+  /** Starts or restarts a node, and introduces it to all running nodes. */
   add(node: string, generation = 1): StateHost {
     const machine = new StateMachine(
       { node, generation, random: this.#random.fork(`${node}/${generation}`), settings: this.#settings },
@@ -97,7 +97,7 @@ export class VirtualStateCluster {
     this.now = until
   }
 
-  /** Runs until the condition holds, looked at every `stepMs`; after how long, or undefined when it takes longer than `mostMs`. */
+  /** Runs until the condition holds, checking every `stepMs`. Returns the time taken, or undefined if it exceeds `mostMs`. */
   runUntil(condition: () => boolean, mostMs: number, stepMs = 50): number | undefined {
     const start = this.now
     while (!condition()) {
@@ -107,7 +107,7 @@ export class VirtualStateCluster {
     return this.now - start
   }
 
-  /** What all know of a node's key, hosts that are down not asked. */
+  /** Whether all running hosts see this value for a node's key. */
   allSee(node: string, key: string, value: string | undefined): boolean {
     const expected = value === undefined ? undefined : toHex(Uint8Array.from(value, (c) => c.charCodeAt(0)))
     return this.#up().every(({ machine }) => {
@@ -116,14 +116,14 @@ export class VirtualStateCluster {
     })
   }
 
-  /** Whether all that are up hold the same of all nodes. */
+  /** Whether all running hosts hold the same state of all nodes. */
   isEqual(): boolean {
-    // Cheap first: in most cases it is the versions that differ.
+    // The cheap check first: usually the versions differ.
     if (new Set(this.#up().map(({ machine }) => versionsOf(machine))).size > 1) return false
     return new Set(this.#up().map(({ machine }) => pictureOf(machine))).size <= 1
   }
 
-  /** Bytes that each node has sent since the last time, on average. */
+  /** The average bytes that a node has sent since the last call. */
   takeBytesPerNode(): number {
     let bytes = 0
     for (const host of this.hosts.values()) {
@@ -201,7 +201,7 @@ export class VirtualStateCluster {
   }
 }
 
-/** How far a machine knows each node, as a text. */
+/** A machine's digests of all nodes, as a text. */
 function versionsOf(machine: StateMachine): string {
   const lines = machine.nodes().map(({ node, generation, version }) => `${node} ${generation}/${version}`)
   return lines.sort().join('\n')
