@@ -7,7 +7,7 @@ import { Network, type NetworkOptions } from './network.ts'
 const LINK: HostOptions = { upBytesPerSec: 1_000_000, downBytesPerSec: 1_000_000 }
 const MIB = 1024 * 1024
 
-/** Sends what it is given, and notes what happens to it. */
+/** A host that sends the frames it is given, and logs its callbacks. */
 class TestHost implements HostHandler {
   readonly index: number
   readonly log: string[] = []

@@ -157,7 +157,7 @@ export class TrustKeeper {
     await gossip.replaceKeys(gossipKeys.map((key) => Buffer.from(key, 'base64')))
   }
 
-  /** Renews what is due; never rejects. */
+  /** Renews the certificate and the state if they are due; never rejects. */
   async #upkeep(): Promise<void> {
     const { gossip, log } = this.#options
     try {

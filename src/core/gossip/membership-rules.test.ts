@@ -22,7 +22,7 @@ function among(...nodes: string[]): ScriptedMachine {
   return script
 }
 
-/** The accusations about a member that the machine passes on within a second, by sender. Those that go with pings do not count. */
+/** The other accusers of a member whose suspicions the machine passes on within a second. */
 function spread(script: ScriptedMachine, node: string): Set<string> {
   script.advance(1000)
   const messages = script.takeOutputs('send').flatMap((output) => output.messages)

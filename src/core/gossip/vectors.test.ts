@@ -1,4 +1,4 @@
-/** Holds code and spec together both ways: each vector of docs/specs/04-gossip.md §10 is what the code writes, and reads. */
+/** Checks the code against the spec both ways: it must write and read each vector of docs/specs/04-gossip.md §10. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { utf8Encode } from '../lib/bytes.ts'

@@ -6,7 +6,8 @@
  *   1 neighbour   u8 version (1), u8 wish (0 more, 1 lonely, 2 ring)
  *   2 accept      3 refuse      4 disconnect      9 prune
  *   5 pulse       text root, varint sequence, varint hops, flag isParent
- *   6 gossip      id, varint hops, u8 bits (1 isRepair, 2 has reportMs, 4 isMulticast), [varint reportMs], text originNode, lengthBytes payload
+ *   6 gossip      id, varint hops, u8 bits (1 isRepair, 2 has reportMs, 4 isMulticast), [varint reportMs],
+ *                 text originNode, lengthBytes payload
  *   7 ihave       u8 bits (1 isAgain, 2 isOverdue), u16 count, count × id
  *   8 graft       flag isLink, u16 count, count × id
  *   10 summary    u32 hash, u8 bits (1 isNew, 2 isReply)

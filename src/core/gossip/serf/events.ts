@@ -47,7 +47,7 @@ export class Events {
     this.#ring.raiseMinTime(time)
   }
 
-  /** Sends an event of this member. @returns the reason why it was not sent, or undefined. */
+  /** Sends an event of this member. Returns the reason why it was not sent, or undefined. */
   publish({ name, payload, canCoalesce }: Extract<SerfInput, { type: 'event' }>): string | undefined {
     const problem = this.#problem(name, payload)
     if (problem !== undefined) return problem

@@ -124,7 +124,7 @@ export class Queries {
 
   // ---- asking ----
 
-  /** Sends a query. @returns the reason why it was not sent, or undefined. */
+  /** Sends a query. Returns the reason why it was not sent, or undefined. */
   ask(
     { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs }: QueryInput,
     gatherer: Gatherer,
@@ -215,7 +215,7 @@ export class Queries {
     this.#deliver(request, kept, deadlineAt)
   }
 
-  /** Answers a query. @returns the reason why it was not answered, or undefined. */
+  /** Answers a query. Returns the reason why it was not answered, or undefined. */
   respond(request: number, payload: Uint8Array, now: number): string | undefined {
     const known = this.#requests.get(request)
     if (known === undefined || known.isAnswered) return 'it was answered before, or there was no such query'

@@ -71,7 +71,7 @@ function runChaos(seed: number): void {
   assert.ok(tookMs !== undefined, `seed ${seed}: all become equal`)
   cluster.run(20_000)
   assert.ok(cluster.runUntil(() => cluster.isEqual(), 20_000) !== undefined, `seed ${seed}: and stay so`)
-  // Equal to each other, and equal to what the owners say.
+  // All copies equal each other and the owner's map.
   for (const owner of cluster.hosts.keys()) {
     const truth = cluster.machine(owner).entries(owner)
     for (const { key, value } of truth) assert.equal(toHex(cluster.machine('n0').get(owner, key)!), toHex(value))
