@@ -15,7 +15,7 @@ export const BYTE_MS: number = 0.1 / 65_536
 /** The share of one core that a process uses for membership and other work outside the model. */
 const IDLE_SHARE = 0.005
 /** The share of all cores that is always left for deliveries. */
-const LEAST_SHARE = 0.1
+const MIN_SHARE = 0.1
 /** The length of a time slice. */
 const SLICE_MS = 3
 
@@ -55,7 +55,7 @@ export class Processor<Process extends Work> {
     const process = this.#waiting.shift()
     if (process === undefined) return undefined
     this.#freeCores--
-    const share = Math.max(LEAST_SHARE, 1 - (this.#processes * IDLE_SHARE) / this.#cores)
+    const share = Math.max(MIN_SHARE, 1 - (this.#processes * IDLE_SHARE) / this.#cores)
     return { process, ms: process.begin(SLICE_MS) / share }
   }
 

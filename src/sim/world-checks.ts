@@ -25,24 +25,24 @@ import { WINDOWS } from './swarm-links.ts'
 import type { SwarmWorld } from './swarm-world.ts'
 
 /** The most violations that are kept. The first one already fails the run. */
-const MOST_KEPT = 20
+const MAX_VIOLATIONS = 20
 /** Frames besides data that may wait at a peer, and at the origin for each peer that it tracks. */
-export const MOST_WAITING_FRAMES = 1024
-export const MOST_WAITING_FRAMES_PER_TRACKED = 8
+export const MAX_WAITING_FRAMES = 1024
+export const MAX_WAITING_FRAMES_PER_TRACKED = 8
 /** The machines' own limits: subscribed runs that wait for one child, and numbers in the ranges that a neighbour has requested. */
-const MOST_FRESH_RUNS = 256
-const MOST_ASKED_NUMBERS = 16_384
+const MAX_FRESH_RUNS = 256
+const MAX_ASKED_NUMBERS = 16_384
 /**
  * The limit for requested bytes that have not arrived: 1 MiB, or as much as the downlink brings in this time. The check allows double,
  * since a chunk may be requested twice.
  */
-const MOST_OUTSTANDING_BYTES = 1024 * 1024
-const MOST_OUTSTANDING_MS = 500
+const MAX_OUTSTANDING_BYTES = 1024 * 1024
+const MAX_OUTSTANDING_MS = 500
 /** In a swarm that cannot finish: how long no chunk may have arrived, and how much each node may still send per sample. */
 const STILL_MS = 5000
 const STILL_BYTES_PER_NODE = 16 * 1024
 /** The most pending network events per node. */
-const MOST_EVENTS_PER_NODE = 512
+const MAX_EVENTS_PER_NODE = 512
 
 export class WorldChecks {
   readonly violations: string[] = []
@@ -117,7 +117,7 @@ export class WorldChecks {
     this.#sentBytes = sent
     if (sent !== received + lost + onTheWay)
       this.#violated(`${sent} bytes sent, ${received} received, ${lost} lost, ${onTheWay} on the way`)
-    this.#limit('events of the network', network.pendingEvents, MOST_EVENTS_PER_NODE * hosts.length)
+    this.#limit('events of the network', network.pendingEvents, MAX_EVENTS_PER_NODE * hosts.length)
     for (const host of hosts) this.#sampleHost(host)
   }
 
@@ -127,19 +127,19 @@ export class WorldChecks {
     if (peer.have.count !== host.disk.count) this.#violated(`${id} counts ${peer.have.count} chunks and has ${host.disk.count}`)
     const tracked = tracker?.peers().length ?? 0
     this.#limit(`peers tracked by ${id}`, tracked, this.#world.hosts.length)
-    this.#limit(`frames waiting at ${id}`, host.waitingFrames, MOST_WAITING_FRAMES + MOST_WAITING_FRAMES_PER_TRACKED * tracked)
+    this.#limit(`frames waiting at ${id}`, host.waitingFrames, MAX_WAITING_FRAMES + MAX_WAITING_FRAMES_PER_TRACKED * tracked)
     this.#limit(`neighbours of ${id}`, peer.neighbours.size, peer.limits.maxNeighbours)
     let outstanding = 0
     for (const neighbour of peer.neighbours.values()) {
       outstanding += neighbour.outstandingBytes
-      this.#limit(`runs waiting at ${id} for ${neighbour.id}`, neighbour.freshCount(), MOST_FRESH_RUNS)
-      this.#limit(`ranges asked of ${id} by ${neighbour.id}`, neighbour.asked.length, MOST_ASKED_NUMBERS)
+      this.#limit(`runs waiting at ${id} for ${neighbour.id}`, neighbour.freshCount(), MAX_FRESH_RUNS)
+      this.#limit(`ranges asked of ${id} by ${neighbour.id}`, neighbour.asked.length, MAX_ASKED_NUMBERS)
     }
     const { downBytesPerSec } = this.#world.network.hosts[host.index]!.options
-    const rated = (downBytesPerSec * MOST_OUTSTANDING_MS) / 1000
+    const rated = (downBytesPerSec * MAX_OUTSTANDING_MS) / 1000
     const run = peer.runChunks * this.#world.options.chunkBytes
     this.#limit(`bytes under way on a link of ${id}`, host.links.mostUnderWay(), WINDOWS.maxWindowBytes + run)
-    this.#limit(`bytes that ${id} has asked for`, outstanding, 2 * (Math.max(MOST_OUTSTANDING_BYTES, rated) + run))
+    this.#limit(`bytes that ${id} has asked for`, outstanding, 2 * (Math.max(MAX_OUTSTANDING_BYTES, rated) + run))
   }
 
   #limit(what: string, value: number, most: number): void {
@@ -174,7 +174,7 @@ export class WorldChecks {
   }
 
   #violated(what: string): void {
-    if (this.violations.length < MOST_KEPT) this.violations.push(`at ${Math.round(this.#world.network.now)} ms: ${what}`)
+    if (this.violations.length < MAX_VIOLATIONS) this.violations.push(`at ${Math.round(this.#world.network.now)} ms: ${what}`)
   }
 }
 

@@ -20,8 +20,8 @@ const MAX_BYTES_PER_SEC = 12_500_000
 /** The threshold when there are too few machines to compare with: 10 Mbit/s. */
 const MAX_ALONE_BYTES_PER_SEC = 1_250_000
 /** A verdict needs at least this many transferred bytes, and a comparison needs at least this many other machines. */
-const LEAST_BYTES = 512 * 1024
-const LEAST_OTHERS = 2
+const MIN_BYTES = 512 * 1024
+const MIN_OTHERS = 2
 /** Older transfers say nothing about the present and are ignored. */
 const INTEREST_MS = 60 * 60_000
 
@@ -58,13 +58,13 @@ function suspectsOf(links: readonly LinkSpeed[], end: 'from' | 'to'): Suspect[] 
   return machines.flatMap((speed, k) => {
     // The machines are sorted by speed, so the median of the others follows from the indexes.
     const middle = Math.floor((machines.length - 1) / 2)
-    const usual = machines.length - 1 < LEAST_OTHERS ? undefined : machines[middle < k ? middle : middle + 1]!.bytesPerSec
+    const usual = machines.length - 1 < MIN_OTHERS ? undefined : machines[middle < k ? middle : middle + 1]!.bytesPerSec
     return isSlow(speed, usual) ? [{ speed, end, usual }] : []
   })
 }
 
 function isSlow({ bytes, bytesPerSec, members }: MachineSpeed, usual: number | undefined): boolean {
-  if (bytes < LEAST_BYTES) return false
+  if (bytes < MIN_BYTES) return false
   if (usual === undefined) return members > 1 && bytesPerSec < MAX_ALONE_BYTES_PER_SEC
   return bytesPerSec < MAX_BYTES_PER_SEC && bytesPerSec * FACTOR < usual
 }

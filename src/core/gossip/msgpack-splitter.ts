@@ -9,12 +9,12 @@
  */
 import { wireError, type WireError } from '../wire/wire-error.ts'
 
-const LEAST_BUFFER_BYTES = 256
+const MIN_BUFFER_BYTES = 256
 
 /** Buffers bytes and returns the values in them. */
 export class MsgpackSplitter {
   readonly #maxBytes: number
-  #buffer: Uint8Array = new Uint8Array(LEAST_BUFFER_BYTES)
+  #buffer: Uint8Array = new Uint8Array(MIN_BUFFER_BYTES)
   /** The end of the buffered bytes. */
   #end = 0
   /** For the value being read: its start, its next header (which may lie beyond `#end`), and the number of nested values still to come. */

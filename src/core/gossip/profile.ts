@@ -145,12 +145,12 @@ export function retransmitLimit(profile: GossipProfile, members: number): number
 }
 
 /** An answer may take this many times the last round trip. Round trips seldom vary by more. */
-const MOST_ROUND_TRIPS = 4
+const MAX_ROUND_TRIPS = 4
 
 /** The timeout of a ping, given the last round trip to the member (undefined if none is known). */
 export function pingPatienceMs({ probeTimeoutMs, minProbeTimeoutMs }: GossipProfile, lastRttMs: number | undefined): number {
   if (lastRttMs === undefined) return probeTimeoutMs
-  return Math.min(Math.max(MOST_ROUND_TRIPS * lastRttMs, minProbeTimeoutMs), probeTimeoutMs)
+  return Math.min(Math.max(MAX_ROUND_TRIPS * lastRttMs, minProbeTimeoutMs), probeTimeoutMs)
 }
 
 const PUSH_PULL_SCALE_FROM = 32

@@ -14,13 +14,13 @@ import type { GossipWorld } from './gossip-world.ts'
 import type { SimOutput } from './sim-node.ts'
 
 /** The most violations that are kept. The first one already fails the run. */
-const MOST_KEPT = 20
+const MAX_VIOLATIONS = 20
 /** The most pending simulator events per node. */
-const MOST_EVENTS_PER_NODE = 512
+const MAX_EVENTS_PER_NODE = 512
 /** The most broadcasts that may be queued at a node, on top of one per member. */
-const MOST_NEWS = 16
+const MAX_NEWS = 16
 /** Above this many nodes, views are compared only by their counts. */
-const MOST_COMPARED = 1000
+const MAX_COMPARED = 1000
 
 /** Records when each node first heard of something. */
 export class Spread {
@@ -206,7 +206,7 @@ export class GossipChecks {
 
   sample(): void {
     const { hosts, pendingEvents } = this.#world
-    this.#limit('events under way', pendingEvents, MOST_EVENTS_PER_NODE * hosts.length)
+    this.#limit('events under way', pendingEvents, MAX_EVENTS_PER_NODE * hosts.length)
     for (const host of hosts) this.#sampleHost(host)
     for (const [host, held] of this.#heldDead) for (const [other, since] of held) this.#sampleHeld(host, other, since)
   }
@@ -220,7 +220,7 @@ export class GossipChecks {
     }
     this.#own[host.index] = { life: host.life, incarnation }
     this.mostQueued = Math.max(this.mostQueued, queuedBroadcasts)
-    this.#limit(`messages queued at ${host.name}`, queuedBroadcasts, this.#world.hosts.length + MOST_NEWS)
+    this.#limit(`messages queued at ${host.name}`, queuedBroadcasts, this.#world.hosts.length + MAX_NEWS)
     this.#limit(`bytes waiting at ${host.name}`, host.waitingBytes, SOCKET_BUFFER_BYTES)
   }
 
@@ -245,7 +245,7 @@ export class GossipChecks {
       const { alive, suspect } = node!.status()
       if (alive + suspect !== up.length || suspect > 0) {
         this.#violated(`${name} sees ${alive} alive and ${suspect} suspected; ${up.length} run`)
-      } else if (up.length <= MOST_COMPARED) {
+      } else if (up.length <= MAX_COMPARED) {
         const missed = up.find((other) => node!.stateOf(other.name) !== 'alive')
         if (missed !== undefined) this.#violated(`${name} holds ${missed.name} for ${node!.stateOf(missed.name) ?? 'unknown'}`)
       }
@@ -257,11 +257,11 @@ export class GossipChecks {
     const up = this.#world.hosts.filter((host) => host.isUp)
     return up.every(({ node }) => {
       const { alive, suspect } = node!.status()
-      return suspect === 0 && alive === up.length && (up.length > MOST_COMPARED || up.every(({ name }) => node!.stateOf(name) === 'alive'))
+      return suspect === 0 && alive === up.length && (up.length > MAX_COMPARED || up.every(({ name }) => node!.stateOf(name) === 'alive'))
     })
   }
 
   #violated(what: string): void {
-    if (this.violations.length < MOST_KEPT) this.violations.push(`at ${Math.round(this.#world.now)} ms: ${what}`)
+    if (this.violations.length < MAX_VIOLATIONS) this.violations.push(`at ${Math.round(this.#world.now)} ms: ${what}`)
   }
 }

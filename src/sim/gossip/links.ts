@@ -20,7 +20,7 @@ export interface LinkOptions {
 const JITTER = 0.1
 /** The timeout after a lost SYN (RFC 6298). It doubles with each retry, up to a number of tries. */
 const SYN_TIMEOUT_MS = 1000
-const MOST_SYNS = 6
+const MAX_SYNS = 6
 
 export class Links {
   readonly options: LinkOptions
@@ -79,7 +79,7 @@ export class Links {
     if (loss === 0) return delayMs
     // If the SYN or its answer is lost, the SYN is sent again.
     for (let tries = 1; this.#random.float() < 1 - (1 - loss) ** 2; tries++) {
-      if (tries === MOST_SYNS) return undefined
+      if (tries === MAX_SYNS) return undefined
       delayMs += SYN_TIMEOUT_MS * 2 ** (tries - 1)
     }
     return delayMs

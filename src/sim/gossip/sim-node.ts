@@ -54,7 +54,7 @@ export const PACKET_BYTES = 1393
 /** The interval at which the layer above SWIM retries a dead member, as in Serf. */
 const RECONNECT_MS = 30_000
 /** The most dead members that it remembers. */
-const MOST_RECONNECTS = 4096
+const MAX_RECONNECTS = 4096
 
 /** A `SwimMachine` plus one feature of the layer above it: retrying dead members. Without that, no partition would ever heal. */
 export class SwimNode implements SimNode {
@@ -86,7 +86,7 @@ export class SwimNode implements SimNode {
   drain(): readonly SimOutput[] {
     const outputs = this.#machine.drain()
     for (const output of outputs) {
-      if (output.type === 'failed' && this.#dead.size < MOST_RECONNECTS) {
+      if (output.type === 'failed' && this.#dead.size < MAX_RECONNECTS) {
         const { node, address, port } = output.member
         this.#dead.set(node, { address, port })
       } else if (output.type === 'joined' || output.type === 'left') this.#dead.delete(output.member.node)

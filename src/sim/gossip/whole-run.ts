@@ -35,7 +35,7 @@ interface SetKey {
 const LAYERS: readonly Layer[] = ['membership', 'serf', 'state', 'trees']
 /** The interval between checks of the queues' lengths. */
 const LOOK_MS = 1000
-const MOST_KEPT = 20
+const MAX_VIOLATIONS = 20
 
 export class WholeRun {
   readonly world: GossipWorld
@@ -137,7 +137,7 @@ export class WholeRun {
   }
 
   #violated(what: string): void {
-    if (this.#violations.length < MOST_KEPT) this.#violations.push(`at ${Math.round(this.world.now)} ms: ${what}`)
+    if (this.#violations.length < MAX_VIOLATIONS) this.#violations.push(`at ${Math.round(this.world.now)} ms: ${what}`)
   }
 
   // ---- figures ----

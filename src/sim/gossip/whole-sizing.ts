@@ -20,7 +20,7 @@ export const MAX_WHOLE_NODES = 1024
 
 /** The time that the trees and the nodes' states need to settle. */
 const SETTLED_MS = 10_000
-const MOST_IDLE_MS = 10_000
+const MAX_IDLE_MS = 10_000
 const EVENTS = 3
 const EVENT_BYTES = 100
 const APART_MS = 1000
@@ -39,7 +39,7 @@ export function sizeWhole({ nodes, loss, profile, seed, idleMs }: SizingOptions,
     meta: WHOLE_META,
   })
   const run = new WholeRun(world)
-  const measuredMs = Math.min(idleMs, MOST_IDLE_MS)
+  const measuredMs = Math.min(idleMs, MAX_IDLE_MS)
   world.run(SETTLED_MS)
   world.measure()
   world.run(SETTLED_MS + measuredMs)

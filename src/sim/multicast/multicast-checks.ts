@@ -12,10 +12,10 @@ import { DEFAULT_RECEIVER_LIMITS } from '../../core/multicast/session-machine-ty
 import { isPayloadOf } from './bytes-only-session.ts'
 import type { MulticastWorld, ReceiverHost } from './multicast-world.ts'
 
-const MOST_KEPT = 20
+const MAX_VIOLATIONS = 20
 /** The limit for pending packets, timers and feedback: a share per receiver, plus the packets of one full queue. */
-const MOST_EVENTS_PER_RECEIVER = 64
-const MOST_EVENTS = 20_000
+const MAX_EVENTS_PER_RECEIVER = 64
+const MAX_EVENTS = 20_000
 
 export class MulticastChecks {
   readonly violations: string[] = []
@@ -51,7 +51,7 @@ export class MulticastChecks {
   /** Checks every receiver, or about a hundred if there are more. */
   sample(): void {
     const { hosts, pendingEvents } = this.#world
-    this.#limit('events under way', pendingEvents, MOST_EVENTS + MOST_EVENTS_PER_RECEIVER * hosts.length)
+    this.#limit('events under way', pendingEvents, MAX_EVENTS + MAX_EVENTS_PER_RECEIVER * hosts.length)
     const most = this.#world.options.receiverLimits?.windowBlocks ?? DEFAULT_RECEIVER_LIMITS.windowBlocks
     const step = Math.ceil(hosts.length / 100)
     for (let at = 0; at < hosts.length; at += step) {
@@ -80,6 +80,6 @@ export class MulticastChecks {
   }
 
   #violated(what: string): void {
-    if (this.violations.length < MOST_KEPT) this.violations.push(`at ${Math.round(this.#world.now)} ms: ${what}`)
+    if (this.violations.length < MAX_VIOLATIONS) this.violations.push(`at ${Math.round(this.#world.now)} ms: ${what}`)
   }
 }

@@ -17,7 +17,7 @@ const FEW_NODES = 8
 const RANGE_BYTES = 133
 const INTERVAL_BYTES = 12
 /** The most nodes that an answer lists as newer here. Later rounds find the rest. */
-const MOST_TOLD = 4096
+const MAX_TOLD = 4096
 const HEAD_BYTES = 2
 
 export class Reconciler {
@@ -73,7 +73,7 @@ export class Reconciler {
     for (const { first, last, digests } of intervals) {
       const told = new Map(digests.map((digest) => [digest.node, digest]))
       for (const map of this.#store.tree.between(first, last)) {
-        if (ahead.length >= MOST_TOLD) break
+        if (ahead.length >= MAX_TOLD) break
         const digest = told.get(map.node)
         if (digest === undefined || (this.#store.isAhead(map, digest) && map.canTell(digest))) ahead.push(map.digest)
       }
