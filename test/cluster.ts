@@ -19,7 +19,7 @@ import type { Readable } from 'node:stream'
 import type { TestContext } from 'node:test'
 import type { DeliveryEvent, DeliveryInfo, GetInfo, Receipt } from '#src/agent/deliveries/delivery-info.js'
 import type { ContentList, MemberList } from '#src/agent/http/api.js'
-import type { ErrorBody } from '#src/agent/errors.js'
+import type { ErrorBody } from '#src/agent/base/errors.js'
 
 export const KIB = 1024
 export const MIB: number = 1024 * KIB

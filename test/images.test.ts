@@ -9,7 +9,7 @@ import type { ImageList } from '#src/agent/images/image-info.js'
 import { tarOf } from '#src/core/layers/testing/tar-fixture.js'
 import { Random } from '#src/core/lib/random.js'
 import { basic, digestOf, MockRegistry, refuse, sendBytes, type Fault } from '#src/agent/images/testing/mock-registry.js'
-import { gate } from '#src/agent/test-time.js'
+import { gate } from '#src/agent/base/testing/test-time.js'
 import { Cluster, eventsOf, MIB, sampleBytes, until, type Agent } from './cluster.ts'
 
 /** The mirrors of agents, and a registry that they are asked for. */

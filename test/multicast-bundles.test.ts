@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { openGroupSocket, type GroupSocket } from '#src/agent/multicast/sockets/group-socket.js'
-import { listInterfaces } from '#src/agent/multicast/sockets/interfaces.js'
+import { listInterfaces } from '#src/agent/network/interfaces.js'
 import { systemCalls } from '#src/agent/multicast/sockets/system-calls.js'
 import { freePort, until } from './cluster.ts'
 

@@ -10,7 +10,7 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { LogRing } from '#src/agent/serf-rpc/log-tap.js'
-import { startSerfRpc, type SerfRpcOptions } from '#src/agent/serf-rpc/server.js'
+import { startSerfRpc, type SerfRpcOptions } from '#src/agent/serf-rpc/rpc-server.js'
 import { FakeGossipCluster, type ClusterGossip } from '#src/agent/gossip/testing/fake-gossip-cluster.js'
 
 const isInstalled = (process.env['PATH'] ?? '').split(':').some((folder) => existsSync(path.join(folder, 'serf')))

@@ -1,5 +1,5 @@
 /**
- * Compiles the kernels (AssemblyScript, `*.as.ts`) into the bytes that core instantiates (`kernel-bytes.ts` beside each).
+ * Compiles the kernels (AssemblyScript, `*.as.ts`) into the bytes that core instantiates (`*-kernel-bytes.ts` beside each).
  * With `--check` it only lists those that are out of date (exit 1).
  *
  * The bytes are committed, so that neither the build nor a node needs the compiler.
@@ -14,16 +14,17 @@ interface KernelSource {
   readonly folder: string
   /** The file that is compiled, with those that it imports. */
   readonly source: string
+  /** The file that gets the bytes. */
+  readonly target: string
   /** Memory in pages of 64 KiB: fixed. */
   readonly pages: number
 }
 
 const ROOT = path.resolve(import.meta.dirname, '../..')
 const KERNELS: readonly KernelSource[] = [
-  { folder: 'src/core/multicast/fec', source: 'kernel.as.ts', pages: CODE_PAGES },
-  { folder: 'src/core/layers/kernel', source: 'main.as.ts', pages: LAYER_PAGES },
+  { folder: 'src/core/multicast/fec', source: 'kernel.as.ts', target: 'fec-kernel-bytes.ts', pages: CODE_PAGES },
+  { folder: 'src/core/layers/kernel', source: 'main.as.ts', target: 'layer-kernel-bytes.ts', pages: LAYER_PAGES },
 ]
-const TARGET = 'kernel-bytes.ts'
 const LINE_DIGITS = 128
 
 async function compile({ folder, source, pages }: KernelSource): Promise<Uint8Array> {
@@ -80,11 +81,11 @@ async function main(isCheck: boolean): Promise<number> {
   let stale = 0
   for (const kernel of KERNELS) {
     const wanted = moduleOf(await compile(kernel), kernel.source)
-    const file = path.join(ROOT, kernel.folder, TARGET)
+    const file = path.join(ROOT, kernel.folder, kernel.target)
     if ((await readIfThere(file)) === wanted) continue
     stale++
     if (!isCheck) await writeFile(file, wanted)
-    process.stdout.write(`${kernel.folder}/${TARGET}: ${isCheck ? 'not up to date, run `npm run docs`' : 'written; build again'}\n`)
+    process.stdout.write(`${kernel.folder}/${kernel.target}: ${isCheck ? 'not up to date, run `npm run docs`' : 'written; build again'}\n`)
   }
   return isCheck && stale > 0 ? 1 : 0
 }

@@ -1,5 +1,5 @@
 /** Lets a command wait for an agent that is away for a while, for example because it restarts. */
-import type { ErrorBody } from '../agent/errors.ts'
+import type { ErrorBody } from '../agent/base/errors.ts'
 import { ConnectionLost } from './api-client.ts'
 import type { Context } from './context.ts'
 import { Failure, failure } from './failure.ts'

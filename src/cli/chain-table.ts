@@ -1,6 +1,6 @@
 /** The table that `topic ls` and `stream ls` print. */
 import type { ChainInfo } from '../agent/chains/overview.ts'
-import { formatLinkRate, formatTable, printable } from './format.ts'
+import { formatLinkRate, formatTable, printable } from './readable.ts'
 
 const NAMED_NODES = 4
 

@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import test from 'node:test'
 import type { EventSent } from '../agent/http/gossip-api.ts'
 
-const { TestApi } = await import('../agent/http/test-api.ts')
-const { until } = await import('../agent/test-time.ts')
-const { fail } = await import('../agent/errors.ts')
-const { jsonLines, run, start } = await import('./test-cli.ts')
+const { TestApi } = await import('../agent/http/testing/test-api.ts')
+const { until } = await import('../agent/base/testing/test-time.ts')
+const { fail } = await import('../agent/base/errors.ts')
+const { jsonLines, run, start } = await import('./testing/test-cli.ts')
 
 const AT = 1_700_000_000_000
 

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import test from 'node:test'
 
-const { TestApi } = await import('../agent/http/test-api.ts')
-const { run } = await import('./test-cli.ts')
+const { TestApi } = await import('../agent/http/testing/test-api.ts')
+const { run } = await import('./testing/test-cli.ts')
 
 test('tokens are made, listed and removed; the last line is for the machine, or for whoever orders', async (t) => {
   const api = await TestApi.open(t, ['s', 'n1'])

@@ -8,11 +8,11 @@ import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import test from 'node:test'
 
-const { TestApi } = await import('../agent/http/test-api.ts')
-const { jsonLines, MAIN, run, start } = await import('./test-cli.ts')
-const { until } = await import('../agent/test-time.ts')
-const { fail } = await import('../agent/errors.ts')
-const { URL_A } = await import('../agent/deliveries/test-bed.ts')
+const { TestApi } = await import('../agent/http/testing/test-api.ts')
+const { jsonLines, MAIN, run, start } = await import('./testing/test-cli.ts')
+const { until } = await import('../agent/base/testing/test-time.ts')
+const { fail } = await import('../agent/base/errors.ts')
+const { URL_A } = await import('../agent/deliveries/testing/test-bed.ts')
 
 const KIB = 1024
 
@@ -293,7 +293,7 @@ test('no command but agent loads anything of the agent before something failed',
     for (const [, specifier = ''] of text.matchAll(/^(?:import|export) [^'"\n(]*['"](\.[^'"]+)['"]/gm))
       await walk(join(file, '..', specifier))
   }
-  for (const name of ['main', 'get', 'send', 'content', 'delivery', 'members', 'cluster', 'messages', 'state', 'keys'])
+  for (const name of ['main', 'get', 'send', 'content', 'delivery', 'members', 'cluster', 'event-commands', 'state', 'key-commands'])
     await walk(join(import.meta.dirname, `${name}.js`))
   const others = [...seen].filter((file) => !file.startsWith(import.meta.dirname))
   assert.deepEqual(

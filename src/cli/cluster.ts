@@ -5,7 +5,7 @@ import type { TagsChange } from '../agent/membership/member.ts'
 import { withContext } from './context.ts'
 import type { CommonOptions } from './context.ts'
 import { failure } from './failure.ts'
-import { formatRtt, printable } from './format.ts'
+import { formatRtt, printable } from './readable.ts'
 
 /** Runs `join`. */
 export async function join(

@@ -1,10 +1,10 @@
 /** `polycast content`: the contents that a node holds. */
-import type { ContentInfo } from '../agent/data-plane/data-plane.ts'
+import type { ContentInfo } from '../agent/store/content-info.ts'
 import type { ContentList, GcResult, VerifyResult } from '../agent/http/api.ts'
 import { withContext } from './context.ts'
 import type { CommonOptions } from './context.ts'
 import { contentPath, findContent, findOnlyContent } from './named.ts'
-import { count, formatBytes, formatTable, formatTime, printable, shortId } from './format.ts'
+import { count, formatBytes, formatTable, formatTime, printable, shortId } from './readable.ts'
 
 /** `content ls`. */
 export async function listContents(options: CommonOptions): Promise<number> {

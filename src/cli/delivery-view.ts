@@ -2,7 +2,7 @@
 import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo } from '../agent/deliveries/delivery-info.ts'
 import type { Context } from './context.ts'
 import { explain } from './failure.ts'
-import { count, formatBytes, formatDuration, formatRate, printable } from './format.ts'
+import { count, formatBytes, formatDuration, formatRate, printable } from './readable.ts'
 import { bar, percent } from './live-lines.ts'
 import { TransferPace } from '../core/lib/transfer-pace.ts'
 

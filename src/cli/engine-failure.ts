@@ -1,5 +1,5 @@
 /** Converts the failures of src/engines to errors of the table. */
-import type { Refusal } from '../engines/failure.ts'
+import type { Refusal } from '../engines/setup-failure.ts'
 import { Failure } from './failure.ts'
 
 /** Runs `work`, and converts its failures. */
@@ -8,10 +8,11 @@ export async function wordedForEngines<T>(work: () => Promise<T>): Promise<T> {
     return await work()
   } catch (error) {
     if (error instanceof Failure) throw error
-    const [{ EngineFailure }, { explainErrno, fail, serialiseError }, { wordedFailure }] = await Promise.all([
-      import('../engines/failure.ts'),
-      import('../agent/errors.ts'),
-      import('../agent/output-failure.ts'),
+    const [{ EngineFailure }, { fail, serialiseError }, { explainErrno }, { wordedFailure }] = await Promise.all([
+      import('../engines/setup-failure.ts'),
+      import('../agent/base/errors.ts'),
+      import('../agent/base/errno.ts'),
+      import('../agent/base/output-failure.ts'),
     ])
     if (!(error instanceof EngineFailure)) {
       const path = error instanceof Error && 'path' in error ? String(error.path) : 'a file of an engine'

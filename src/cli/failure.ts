@@ -1,6 +1,7 @@
 /** How the command line fails: with the same errors as the API, in words on standard error or as JSON, and an exit code. */
-import type { ErrorCode, ErrorParams, ErrorBody } from '../agent/errors.ts'
-import { printable } from './format.ts'
+import type { ErrorParams, ErrorBody } from '../agent/base/errors.ts'
+import type { ErrorCode } from '../agent/base/error-table.ts'
+import { printable } from './readable.ts'
 
 /** A failure that is reported as it stands. */
 export class Failure extends Error {
@@ -18,14 +19,14 @@ export class Failure extends Error {
 
 /** A failure of the command line itself, from the table that the agent uses too; the table is loaded only now. */
 export async function failure<Code extends ErrorCode>(code: Code, params: ErrorParams<Code>): Promise<Failure> {
-  const { fail, serialiseError } = await import('../agent/errors.ts')
+  const { fail, serialiseError } = await import('../agent/base/errors.ts')
   return new Failure(serialiseError(fail(code, params)))
 }
 
 /** Converts any thrown value to a failure. */
 export async function asFailure(error: unknown): Promise<Failure> {
   if (error instanceof Failure) return error
-  const { serialiseError } = await import('../agent/errors.ts')
+  const { serialiseError } = await import('../agent/base/errors.ts')
   return new Failure(serialiseError(error))
 }
 

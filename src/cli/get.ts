@@ -1,11 +1,11 @@
 /** `polycast get`: brings a URL or a content id to this machine. */
 import type { GetEvent, GetResult } from '../agent/deliveries/delivery-info.ts'
-import type { GetOrder } from '../agent/deliveries/gets.ts'
+import type { GetOrder } from '../agent/deliveries/getting/gets.ts'
 import { Absence, eventsToTheEnd } from './absence.ts'
 import { Context } from './context.ts'
 import type { CommonOptions } from './context.ts'
 import { Failure, INTERRUPTED } from './failure.ts'
-import { formatBytes, formatDuration, formatRate, printable, shortId } from './format.ts'
+import { formatBytes, formatDuration, formatRate, printable, shortId } from './readable.ts'
 import { bar, percent } from './live-lines.ts'
 import { sourceFields } from './source-flags.ts'
 import type { SourceFlags } from './source-flags.ts'
@@ -25,7 +25,7 @@ export async function get(source: string, options: GetOptions): Promise<number> 
   const context = await Context.open(options)
   try {
     // Resolved once, because the get is ordered again after a restart of the agent, and the name may have moved by then.
-    const resolved = source.startsWith('name:') ? await (await import('./names.ts')).resolveName(context, source) : source
+    const resolved = source.startsWith('name:') ? await (await import('./name-commands.ts')).resolveName(context, source) : source
     return await run(context, resolved, options)
   } finally {
     context.close()

@@ -21,13 +21,13 @@ export async function readHeaders(flags: readonly string[] | undefined): Promise
 }
 
 async function readLines(path: string): Promise<string[]> {
-  const { textOf } = await import('../agent/text-file.ts')
+  const { textOf } = await import('../agent/base/text-file.ts')
   try {
     return textOf(await readFile(path))
       .split('\n')
       .filter((line) => line.trim() !== '' && !line.startsWith('#'))
   } catch (error) {
-    const { fromErrno } = await import('../agent/errors.ts')
+    const { fromErrno } = await import('../agent/base/errno.ts')
     throw fromErrno(error, { doing: 'read-path', path })
   }
 }

@@ -3,7 +3,7 @@ import type { EngineVerdict, Pull, RegistryVerdict } from '../engines/check.ts'
 import { withContext, type CommonOptions, type Context } from './context.ts'
 import { wordedForEngines } from './engine-failure.ts'
 import { absolutePath } from './exact-paths.ts'
-import { count, printable } from './format.ts'
+import { count, printable } from './readable.ts'
 
 interface CheckOptions extends CommonOptions {
   readonly runtime?: string

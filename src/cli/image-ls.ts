@@ -2,7 +2,7 @@
 import type { ImageBlob, ImageDetail, ImageInfo, ImageList, ImageOrigins } from '../agent/images/image-info.ts'
 import { withContext } from './context.ts'
 import type { CommonOptions, Context } from './context.ts'
-import { formatBytes, formatDuration, formatRate, formatTable, formatTime, printable } from './format.ts'
+import { formatBytes, formatDuration, formatRate, formatTable, formatTime, printable } from './readable.ts'
 
 /** `image ls`. */
 export async function listImages(options: CommonOptions): Promise<number> {

@@ -1,7 +1,7 @@
 /** `polycast image setup`: makes container engines ask the agent's mirror first. `--undo` reverts that. */
 import type { SetupReport } from '../engines/setup.ts'
 import { wordedForEngines } from './engine-failure.ts'
-import { printable } from './format.ts'
+import { printable } from './readable.ts'
 
 interface SetupOptions {
   readonly runtime?: string

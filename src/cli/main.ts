@@ -2,7 +2,7 @@
 /** The command line: parses the arguments, runs the command, and turns a failure into a message and an exit code. */
 import module from 'node:module'
 import { CommanderError } from 'commander'
-import { tuneEngine } from './engine.ts'
+import { tuneEngine } from './v8-tuning.ts'
 import { exactArguments } from './exact-paths.ts'
 import { createProgram } from './program.ts'
 
@@ -57,6 +57,6 @@ function endQuietlyWithoutReader(): void {
 }
 
 async function endWith(error: Error, stream: string): Promise<void> {
-  const { wordedFailure } = await import('../agent/output-failure.ts')
+  const { wordedFailure } = await import('../agent/base/output-failure.ts')
   process.exit(await report(wordedFailure(error, stream), false))
 }

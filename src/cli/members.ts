@@ -3,7 +3,7 @@ import type { MemberList } from '../agent/http/api.ts'
 import type { ListedMember, MemberVerdict } from '../agent/http/gossip-api.ts'
 import { withContext } from './context.ts'
 import type { CommonOptions } from './context.ts'
-import { formatRtt, formatTable, formatTime } from './format.ts'
+import { formatRtt, formatTable, formatTime } from './readable.ts'
 import { verdictText } from './verdict-view.ts'
 
 /** Runs the command; gives its exit code. */

@@ -1,10 +1,10 @@
 /** Finds orders and contents by their names, when no id is given. */
-import type { ContentInfo } from '../agent/data-plane/data-plane.ts'
+import type { ContentInfo } from '../agent/store/content-info.ts'
 import type { DeliveryInfo } from '../agent/deliveries/delivery-info.ts'
 import type { ContentList, DeliveryList } from '../agent/http/api.ts'
 import type { Context } from './context.ts'
 import { Failure, failure } from './failure.ts'
-import { shortId } from './format.ts'
+import { shortId } from './readable.ts'
 
 /** An agent of an earlier version does not list transfers. */
 type Listing = Partial<DeliveryList> & Pick<DeliveryList, 'deliveries'>

@@ -1,6 +1,6 @@
 /** Shows the outcome of an event or a query at each member: one line per kind of problem, with the members that had it. */
-import type { MemberOutcome } from '../agent/gossip/roll-call.ts'
-import { count, printable } from './format.ts'
+import type { MemberOutcome } from '../agent/gossip/events/roll-call.ts'
+import { count, printable } from './readable.ts'
 
 /** Names of members that a line holds. */
 const MAX_NAMES = 20

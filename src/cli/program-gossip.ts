@@ -17,7 +17,7 @@ export function addCluster(program: Command, exit: Exit): void {
     ),
   ).action(async (addresses: string[], options: CommonOptions & { readonly token?: string }) => {
     if (options.token !== undefined) {
-      const { joinByToken } = await import('./secure.ts')
+      const { joinByToken } = await import('./secure-commands.ts')
       return exit(await joinByToken(addresses, { ...options, token: options.token }))
     }
     const { join } = await import('./cluster.ts')
@@ -44,7 +44,7 @@ export function addCluster(program: Command, exit: Exit): void {
     .option('--upload <rate>', 'such as 20mbit or 10MB; 0 is no limit')
     .option('--download <rate>', 'the same for downloads; with a limit the node receives nothing by multicast')
     .action(async (options: object) => {
-      const { rate } = await import('./rate.ts')
+      const { rate } = await import('./rate-command.ts')
       exit(await rate(options))
     })
   common(
@@ -61,7 +61,7 @@ export function addCluster(program: Command, exit: Exit): void {
   )
     .addHelpText('after', '\nExit code: 0 all is well, 3 somebody has a problem.')
     .action(async (target: string | undefined, options: object) => {
-      const { doctor } = await import('./doctor.ts')
+      const { doctor } = await import('./doctor-command.ts')
       exit(await doctor(target, options))
     })
 }
@@ -82,7 +82,7 @@ export function addMessages(program: Command, exit: Exit): void {
       '\nExit code: 0 it is sent; with --to, --report or --timeout 0 all that it was for have got it, 3 somebody has not, or a handler failed.',
     )
     .action(async (name: string, payload: string | undefined, options: object) => {
-      const { event } = await import('./messages.ts')
+      const { event } = await import('./event-commands.ts')
       exit(await event(name, payload, options))
     })
   common(
@@ -97,7 +97,7 @@ export function addMessages(program: Command, exit: Exit): void {
       '\nExit code: 0 all answered, or ended their handler well without output (or --no-ack); 3 somebody is missing or failed, or nobody answered.',
     )
     .action(async (name: string, payload: string | undefined, options: { ack: boolean }) => {
-      const { query } = await import('./messages.ts')
+      const { query } = await import('./event-commands.ts')
       exit(await query(name, payload, options))
     })
   addState(program, exit)
@@ -105,7 +105,7 @@ export function addMessages(program: Command, exit: Exit): void {
     .option('--filter <filter>', 'only these: member-failed,user:deploy (as in the option event-handlers)')
     .option('--count <n>', 'end after this many lines')
     .action(async (options: object) => {
-      const { monitor } = await import('./messages.ts')
+      const { monitor } = await import('./event-commands.ts')
       exit(await monitor(options))
     })
 }
@@ -159,7 +159,7 @@ function addKeys(program: Command, exit: Exit): void {
   common(keys.command('list').description('show which keys the members have, by their fingerprints'))
     .option('--reveal', 'show the keys themselves')
     .action(async (options: object) => {
-      const { listKeys } = await import('./keys.ts')
+      const { listKeys } = await import('./key-commands.ts')
       exit(await listKeys(options))
     })
   const texts = {
@@ -171,7 +171,7 @@ function addKeys(program: Command, exit: Exit): void {
     const known = operation === 'install' ? '' : ', or is named by its fingerprint'
     common(keys.command(`${operation} [file]`).description(`${texts[operation]}; ${KEY_FILE}${known}`)).action(
       async (file: string | undefined, options: object) => {
-        const { changeKeys } = await import('./keys.ts')
+        const { changeKeys } = await import('./key-commands.ts')
         exit(await changeKeys(operation, file, options))
       },
     )
@@ -181,7 +181,7 @@ function addKeys(program: Command, exit: Exit): void {
     .description('print a new key for gossip')
     .option('--json', 'JSON: one document')
     .action(async (options: object) => {
-      const { keygen } = await import('./keys.ts')
+      const { keygen } = await import('./key-commands.ts')
       exit(keygen(options))
     })
 }

@@ -60,16 +60,16 @@ export function addStreams(program: Command, exit: Exit): void {
   )
     .option('--keep <time>', 'how far players can go back; 10m by default')
     .action(async (name: string, source: string | undefined, options: object) => {
-      exit(await (await import('./stream.ts')).sendStream(name, source ?? '-', options))
+      exit(await (await import('./stream-commands.ts')).sendStream(name, source ?? '-', options))
     })
   common(stream.command('play <name>').description('print the addresses for players, or put the stream out'))
     .option('-o, --output <target>', '- for standard output, or udp://GROUP:PORT for set-top boxes')
     .option('--from <time>', 'begin this long ago (2m), or at a time (2026-01-31T12:00)')
     .action(async (name: string, options: object) => {
-      exit(await (await import('./stream.ts')).playStream(name, options))
+      exit(await (await import('./stream-commands.ts')).playStream(name, options))
     })
   common(stream.command('ls').description('list the streams with their viewers, delays and skips')).action(async (options: object) => {
-    exit(await (await import('./stream.ts')).listStreams(options))
+    exit(await (await import('./stream-commands.ts')).listStreams(options))
   })
 }
 

@@ -19,7 +19,7 @@ export function addTrust(program: Command, exit: Exit): void {
     .option('--address <host>', 'where the others find it: HOST or HOST:PORT')
     .option('--json', 'JSON: one document')
     .action(async (options: object) => {
-      const { init } = await import('./secure.ts')
+      const { init } = await import('./secure-commands.ts')
       exit(await init(options))
     })
   addTokens(program, exit)

@@ -41,7 +41,7 @@ export async function createProgram(exit: Exit, withAgent: boolean): Promise<Com
   addSim(program, exit)
   const agent = program.command('agent').description('run a node in the foreground')
   if (withAgent) {
-    const { addAgent } = await import('./agent.ts')
+    const { addAgent } = await import('./agent-command.ts')
     await addAgent(agent, exit)
   }
   return program
@@ -150,14 +150,14 @@ function addContent(program: Command, exit: Exit): void {
   common(content.command('pin <id...>').description('keep contents from being evicted'))
     .option('--copies <n>', 'pin them on this many seeds, which fetch them, and not here; takes name:NAME too')
     .action(async (ids: string[], options: CommonOptions & { copies?: string }) => {
-      if (options.copies !== undefined) return exit(await (await import('./names.ts')).pinCopies(ids, options.copies, options))
+      if (options.copies !== undefined) return exit(await (await import('./name-commands.ts')).pinCopies(ids, options.copies, options))
       const { pinContents } = await import('./content.ts')
       exit(await pinContents(ids, true, options))
     })
   common(content.command('unpin <id...>').description('let contents be evicted again'))
     .option('--copies', 'unpin them on all seeds, undoing pin --copies')
     .action(async (ids: string[], options: CommonOptions & { copies?: boolean }) => {
-      if (options.copies === true) return exit(await (await import('./names.ts')).pinCopies(ids, undefined, options))
+      if (options.copies === true) return exit(await (await import('./name-commands.ts')).pinCopies(ids, undefined, options))
       const { pinContents } = await import('./content.ts')
       exit(await pinContents(ids, false, options))
     })

@@ -1,10 +1,10 @@
 /** `polycast pub`. */
 import type { Published } from '../agent/topics/topic-api.ts'
-import { MAX_PAYLOAD_BYTES } from '../core/live/records.ts'
+import { MAX_PAYLOAD_BYTES } from '../core/live/message-records.ts'
 import type { CommonOptions, Context } from './context.ts'
 import { milliseconds } from './duration.ts'
 import { failure } from './failure.ts'
-import { count, printable } from './format.ts'
+import { count, printable } from './readable.ts'
 import { readInput } from './input.ts'
 import { topicPath } from './topics/topic-path.ts'
 import { untilInterrupted } from './until-interrupted.ts'

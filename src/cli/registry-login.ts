@@ -76,7 +76,7 @@ async function readAuthFile(path: string, isNamed: boolean): Promise<AuthFile | 
     text = await readFile(path, 'utf8')
   } catch (error) {
     if (!isNamed && (error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    const { explainError } = await import('../agent/errors.ts')
+    const { explainError } = await import('../agent/base/errno.ts')
     throw await failure('usage', { reason: `The file of logins ${path} cannot be read: ${explainError(error)}.` })
   }
   try {

@@ -1,7 +1,7 @@
 /** `polycast send`: a delivery with a receipt from each member. */
 import { onAbort } from '../agent/base/waiting.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../agent/deliveries/delivery-info.ts'
-import type { SendOrder } from '../agent/deliveries/orders.ts'
+import type { SendOrder } from '../agent/deliveries/sending/orders.ts'
 import type { Placing } from '../outputs/placing.ts'
 import { Absence, eventsToTheEnd } from './absence.ts'
 import { Context } from './context.ts'

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises'
 import { MAX_SIZED_NODES, MIN_SIZED_NODES, sizeCluster, type Sizing } from '../sim/gossip/sizing.ts'
 import { milliseconds } from './duration.ts'
 import { failure } from './failure.ts'
-import { formatDuration, formatTable } from './format.ts'
+import { formatDuration, formatTable } from './readable.ts'
 import { LiveLines } from './live-lines.ts'
 import { sizingChart } from './sim-chart.ts'
 

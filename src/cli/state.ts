@@ -5,9 +5,9 @@ import { withContext } from './context.ts'
 import type { CommonOptions } from './context.ts'
 import { milliseconds } from './duration.ts'
 import { failure } from './failure.ts'
-import { formatTable, printable } from './format.ts'
+import { formatTable, printable } from './readable.ts'
 import { givenBytes } from './input.ts'
-import { followLines, valueText } from './messages.ts'
+import { followLines, valueText } from './event-commands.ts'
 
 /** `state get`: all keys of a node, or the bytes of one as they are. */
 export async function getState(node: string | undefined, key: string | undefined, options: CommonOptions): Promise<number> {

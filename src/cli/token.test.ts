@@ -6,13 +6,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
 import { ApiClient } from './api-client.ts'
-import { run } from './test-cli.ts'
+import { run } from './testing/test-cli.ts'
 import { readTokenFile } from './token.ts'
 
 const { AgentAccess } = await import('../agent/access/agent-access.ts')
 const { apiTokenFile, makeApiToken } = await import('../agent/access/api-token.ts')
 const { TrustFixture } = await import('../agent/access/testing/trust-fixture.ts')
-const { TestApi } = await import('../agent/http/test-api.ts')
+const { TestApi } = await import('../agent/http/testing/test-api.ts')
 
 test('the command line finds the token of the agent on its machine, and knows a remote one by its certificate', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'polycast-token-'))

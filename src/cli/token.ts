@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { basename } from 'node:path'
-import type { ErrorBody } from '../agent/errors.ts'
+import type { ErrorBody } from '../agent/base/errors.ts'
 import { failure } from './failure.ts'
 
 /** The token in a file. Errors: usage. */
@@ -12,7 +12,7 @@ export async function readTokenFile(path: string): Promise<string> {
   try {
     text = (await readFile(path, 'utf8')).trim()
   } catch (error) {
-    const { explainError } = await import('../agent/errors.ts')
+    const { explainError } = await import('../agent/base/errno.ts')
     throw await failure('usage', { reason: `--token-file ${path} cannot be read: ${explainError(error)}.` })
   }
   if (text === '') throw await failure('usage', { reason: `--token-file ${path} is empty.` })

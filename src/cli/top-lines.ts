@@ -4,7 +4,7 @@ import type { DeliveryView } from '../dashboard/model/shown-delivery-view.ts'
 import type { Flow, NodeView } from '../dashboard/model/shown-node-view.ts'
 import { numberText, type Fact, type NodeState } from '../dashboard/model/view-words.ts'
 import type { Square } from '../dashboard/model/zones-view.ts'
-import { formatTable, printable } from './format.ts'
+import { formatTable, printable } from './readable.ts'
 
 /** Parameters of SGR (ECMA-48 §8.3.117). */
 const STYLES = { bold: '1', quiet: '2', chosen: '7', bad: '1;31', good: '32', warning: '33', busy: '34', turn: '35' } as const

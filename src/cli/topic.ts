@@ -1,9 +1,9 @@
 /** `polycast topic ls|rm|forget`. */
 import type { TopicList } from '../agent/topics/topic-api.ts'
-import { covers } from '../core/live/names.ts'
+import { covers } from '../core/live/topic-names.ts'
 import { chainTable, someNodes } from './chain-table.ts'
 import { withContext, type CommonOptions } from './context.ts'
-import { printable } from './format.ts'
+import { printable } from './readable.ts'
 import { topicPath } from './topics/topic-path.ts'
 
 export function listTopics(pattern: string, options: CommonOptions): Promise<number> {

@@ -5,7 +5,7 @@ import { withContext } from './context.ts'
 import type { CommonOptions, Context } from './context.ts'
 import { milliseconds } from './duration.ts'
 import { failure } from './failure.ts'
-import { formatTable, formatTime, printable } from './format.ts'
+import { formatTable, formatTime, printable } from './readable.ts'
 
 /** The exit code where some members were not told. */
 const SOME_MISSING = 3

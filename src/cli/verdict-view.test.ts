@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { formatTime } from './format.ts'
+import { formatTime } from './readable.ts'
 import { verdictText } from './verdict-view.ts'
 
 const AT = 1_700_000_000_000

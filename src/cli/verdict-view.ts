@@ -1,6 +1,6 @@
 /** Explains why a member is not well, for a reader in the middle of an incident: its state, its accusers, and the evidence. */
 import type { MemberVerdict } from '../agent/http/gossip-api.ts'
-import { formatDuration, formatRtt, formatTime, printable } from './format.ts'
+import { formatDuration, formatRtt, formatTime, printable } from './readable.ts'
 
 type Verdict = NonNullable<MemberVerdict['verdict']>
 type ProbeEvidence = NonNullable<Verdict['probe']>

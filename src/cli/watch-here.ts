@@ -3,7 +3,7 @@
  * with an older version.
  */
 import { basename, dirname, join, resolve } from 'node:path'
-import type { SendOrder } from '../agent/deliveries/orders.ts'
+import type { SendOrder } from '../agent/deliveries/sending/orders.ts'
 import type { AgentInfo } from '../agent/http/api.ts'
 import type { Member } from '../agent/membership/member.ts'
 import { isWithin } from '../outputs/directory.ts'
@@ -12,12 +12,12 @@ import { failure } from './failure.ts'
 
 /** The order as it is, or without `here` where the destination on this machine is the source itself. Errors: usage, selector-invalid. */
 export async function sparingSource(order: SendOrder, agent: AgentInfo): Promise<SendOrder> {
-  const { isReceiver, parseSelector } = await import('../agent/deliveries/selector.ts')
+  const { isReceiver, parseSelector } = await import('../agent/membership/selector.ts')
   const selector = parseSelector(order.selector)
   // A selector looks at name and tags, and at whether the member has a port for deliveries.
   const self: Member = { ...agent, address: '', gossipPort: 0, swarmPort: 1, status: 'alive', incarnation: 0 }
   if (!isReceiver(selector, self, agent.name, order.here)) return order
-  const { wantedPath } = await import('../agent/deliveries/destination.ts')
+  const { wantedPath } = await import('../agent/deliveries/receiving/destination.ts')
   const { dest = '', name = basename(order.source) } = order
   const wanted = resolve(agent.destRoots[0] ?? '/', wantedPath({ dest, name }))
   const [source, target] = await Promise.all([realAsFarAsThere(order.source), realAsFarAsThere(wanted)])

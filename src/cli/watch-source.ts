@@ -13,7 +13,7 @@ import { onAbort } from '../agent/base/waiting.ts'
 import { namesIn } from '../outputs/directory.ts'
 import { errnoName } from '../outputs/failures.ts'
 import { isText, nativePath } from '../outputs/native-path.ts'
-import { printable } from './format.ts'
+import { printable } from './readable.ts'
 
 export interface SourceWatchOptions {
   /** How long the source must be still. */

@@ -1,13 +1,13 @@
 /** `polycast send --watch`: delivers a path at once, and again after each change, one delivery at a time (docs/operating/deliveries.md). */
 import { stat } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
-import type { SendOrder } from '../agent/deliveries/orders.ts'
+import type { SendOrder } from '../agent/deliveries/sending/orders.ts'
 import type { AgentInfo } from '../agent/http/api.ts'
 import { nativePath } from '../outputs/native-path.ts'
 import type { Context } from './context.ts'
 import { milliseconds } from './duration.ts'
 import { asFailure, explain, failure, INTERRUPTED } from './failure.ts'
-import { formatDuration, printable } from './format.ts'
+import { formatDuration, printable } from './readable.ts'
 import { sparingSource } from './watch-here.ts'
 import { SourceWatch } from './watch-source.ts'
 
@@ -65,7 +65,8 @@ function whyNotWatched({ source, id }: SendOrder, { detach }: WatchFlags): strin
 }
 
 async function whyMissing(path: string): Promise<Error> {
-  const { fail, fromErrno } = await import('../agent/errors.ts')
+  const { fail } = await import('../agent/base/errors.ts')
+  const { fromErrno } = await import('../agent/base/errno.ts')
   return stat(nativePath(path)).then(
     () => fail('path-not-found', { path }),
     (error: unknown) => fromErrno(error, { doing: 'read-path', path }),

@@ -1,6 +1,6 @@
 /** Reads lines as they come, many at a time. */
 import { PassThrough, type Readable } from 'node:stream'
-import { MAX_PAYLOAD_BYTES } from '../core/live/records.ts'
+import { MAX_PAYLOAD_BYTES } from '../core/live/message-records.ts'
 import { failure } from './failure.ts'
 
 /** Bytes that are read ahead while the caller is busy. */

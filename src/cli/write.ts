@@ -132,7 +132,10 @@ async function worded<T>(path: string, work: () => Promise<T>): Promise<T> {
     return await work()
   } catch (error) {
     if (error instanceof Failure) throw error
-    const [{ serialiseError }, { wordedFailure }] = await Promise.all([import('../agent/errors.ts'), import('../agent/output-failure.ts')])
+    const [{ serialiseError }, { wordedFailure }] = await Promise.all([
+      import('../agent/base/errors.ts'),
+      import('../agent/base/output-failure.ts'),
+    ])
     throw new Failure(serialiseError(wordedFailure(error, path)))
   }
 }

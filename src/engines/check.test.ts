@@ -4,7 +4,7 @@ import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test, type TestContext } from 'node:test'
 import { checkEngines, whyNoMirror, type RegistryVerdict } from './check.ts'
-import { parseMirror } from './names.ts'
+import { parseMirror } from './image-names.ts'
 import { SampleMachine, type Files } from './testing/sample-machine.ts'
 
 async function verdictOf(

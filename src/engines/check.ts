@@ -4,11 +4,11 @@ import { get } from 'node:http'
 import { Draft } from './draft.ts'
 import type { Action, Engine } from './engine.ts'
 import { engineNames, findEngine } from './engines.ts'
-import { errnoOf } from './failure.ts'
+import { errnoOf } from './setup-failure.ts'
 import { ALL } from './hosts-files.ts'
 import type { Machine } from './machine.ts'
-import { COMMON_REGISTRIES, DEFAULT_MIRROR, parseImage, parseMirror, type Image, type Mirror } from './names.ts'
-import { Store } from './store.ts'
+import { COMMON_REGISTRIES, DEFAULT_MIRROR, parseImage, parseMirror, type Image, type Mirror } from './image-names.ts'
+import { Store } from './change-writer.ts'
 
 /** The arguments of `polycast image check`. */
 export interface CheckOrder {

@@ -4,9 +4,9 @@
  * and how they would behave after the change.
  */
 import type { Machine } from './machine.ts'
-import { unreadable } from './failure.ts'
+import { unreadable } from './setup-failure.ts'
 import { apply, type Edit } from './edit.ts'
-import { digestOf, formerOf, inLineEndsOf, toBytes, toText, type FileRecord, type Former } from './record.ts'
+import { digestOf, formerOf, inLineEndsOf, toBytes, toText, type FileRecord, type Former } from './change-record.ts'
 
 /** One file. */
 interface Page {

@@ -1,7 +1,7 @@
 /** The interface of a container engine, for the commands that set it up and check it. */
 import type { Draft } from './draft.ts'
 import type { Machine } from './machine.ts'
-import type { Image, Mirror } from './names.ts'
+import type { Image, Mirror } from './image-names.ts'
 
 export const ENGINE_NAMES = ['containerd', 'docker', 'podman', 'crio', 'k3s'] as const
 export type EngineName = (typeof ENGINE_NAMES)[number]

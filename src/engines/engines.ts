@@ -4,7 +4,7 @@ import { findDocker } from './docker/docker.ts'
 import { ENGINE_NAMES, type Engine, type EngineName, type FindEngine, type Hints } from './engine.ts'
 import { findK3s } from './k3s/k3s.ts'
 import type { Machine } from './machine.ts'
-import { usage } from './names.ts'
+import { usage } from './image-names.ts'
 import { findCrio, findPodman } from './podman/podman.ts'
 
 const FINDERS: Readonly<Record<EngineName, FindEngine>> = {

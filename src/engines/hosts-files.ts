@@ -6,7 +6,7 @@
  * needs its own entry. The files are read at each pull. The registry itself is asked after all hosts of its file.
  */
 import type { Draft } from './draft.ts'
-import { isLocalHost, type Mirror } from './names.ts'
+import { isLocalHost, type Mirror } from './image-names.ts'
 import { quoted, Toml, type Table } from './toml.ts'
 
 export const DEFAULT_NAME = '_default'

@@ -3,7 +3,7 @@
  */
 import { isMap, isPair, isScalar, isSeq, parseDocument, type Pair, type YAMLSeq } from 'yaml'
 import type { Edit } from './edit.ts'
-import { unreadable } from './failure.ts'
+import { unreadable } from './setup-failure.ts'
 import { isRecord, quoted } from './toml.ts'
 
 export class Json {

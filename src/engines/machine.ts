@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process'
 import { readlinkSync, statSync, type Stats } from 'node:fs'
 import { readFile, readdir, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { errnoOf, unreadable } from './failure.ts'
+import { errnoOf, unreadable } from './setup-failure.ts'
 
 /** No configuration file of an engine comes near to this size. */
 const MAX_CONFIG_BYTES = 4 * 1024 * 1024

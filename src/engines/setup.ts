@@ -7,12 +7,12 @@ import { diffOf } from './diff.ts'
 import { Draft, type Change } from './draft.ts'
 import type { Action, Engine } from './engine.ts'
 import { engineNames, findEngine } from './engines.ts'
-import { EngineFailure } from './failure.ts'
+import { EngineFailure } from './setup-failure.ts'
 import { ALL } from './hosts-files.ts'
 import type { Machine } from './machine.ts'
-import { DEFAULT_MIRROR, parseMirror, parseRegistry } from './names.ts'
-import type { EngineRecord, SetupRecord } from './record.ts'
-import { Store } from './store.ts'
+import { DEFAULT_MIRROR, parseMirror, parseRegistry } from './image-names.ts'
+import type { EngineRecord, SetupRecord } from './change-record.ts'
+import { Store } from './change-writer.ts'
 
 /** The arguments of `polycast image setup`. */
 export interface SetupOrder {

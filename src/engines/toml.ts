@@ -1,7 +1,7 @@
 /** TOML with the offsets of its parts, so that entries can be inserted without changing the rest of a file. */
 import type { AST } from 'toml-eslint-parser'
 import { getStaticTOMLValue, ParseError, parseTOML } from 'toml-eslint-parser'
-import { unreadable } from './failure.ts'
+import { unreadable } from './setup-failure.ts'
 import type { Edit } from './edit.ts'
 
 /** `key = value` */

@@ -5,7 +5,7 @@
  */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
-import { writeInto } from './bytes.ts'
+import { writeInto } from './file-bytes.ts'
 import type { Delivered, DeliveredEntry } from './delivered.ts'
 import type { Directory } from './directory.ts'
 import { about, errnoName, notWritable, OutputFailure } from './failures.ts'

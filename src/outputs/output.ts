@@ -28,7 +28,7 @@ import { ReadOnly } from './read-only.ts'
 import { inherit, orderedRights } from './rights.ts'
 import { deliveredButSpared, withoutSpared } from './spared.ts'
 import { setAttributes, Staging } from './staging.ts'
-import { Turns } from './turns.ts'
+import { Turns } from './place-turns.ts'
 import { planWhole } from './whole.ts'
 
 /** How a content is to be written out. */

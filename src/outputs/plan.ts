@@ -9,7 +9,7 @@
 import * as fs from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import type { TreeEntry } from '../core/content/tree.ts'
-import { hasBytes } from './bytes.ts'
+import { hasBytes } from './file-bytes.ts'
 import { findDelivered, type DeliveredEntry, type Mark } from './delivered.ts'
 import { Directory, isWithin, readLink, type Roots } from './directory.ts'
 import { checkKind } from './early-checks.ts'

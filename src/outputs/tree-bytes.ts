@@ -1,6 +1,6 @@
 /** Finds the length of the tree at the start of a directory's content, for callers that have the bytes but no manifest. */
 import { treeLength } from '../core/content/tree.ts'
-import type { ByteReader } from './bytes.ts'
+import type { ByteReader } from './file-bytes.ts'
 
 export { TREE_MEDIA_TYPE } from '../core/content/tree.ts'
 

@@ -12,10 +12,10 @@
  * error with every command.
  */
 import { readFile, writeFile } from 'node:fs/promises'
-import { GOSSIP_RUNNABLES } from './gossip/scenarios.ts'
+import { GOSSIP_RUNNABLES } from './gossip/gossip-scenarios.ts'
 import { TREE_RUNNABLES } from './gossip/tree-scenarios.ts'
 import { WHOLE_RUNNABLES } from './gossip/whole-scenarios.ts'
-import { MULTICAST_RUNNABLES } from './multicast/scenarios.ts'
+import { MULTICAST_RUNNABLES } from './multicast/multicast-scenarios.ts'
 import type { Figures, Runnable } from './scenario.ts'
 import { SWARM_RUNNABLES } from './simulate.ts'
 

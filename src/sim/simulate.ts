@@ -1,6 +1,6 @@
 /** Runs one swarm scenario. The result has its figures, which are exact for its seed, and its violations. F is the size of the content. */
 import { rounded, type Figures, type Outcome, type Runnable } from './scenario.ts'
-import { SCENARIOS, type Scenario } from './scenarios.ts'
+import { SCENARIOS, type Scenario } from './swarm-scenarios.ts'
 import { SwarmWorld } from './swarm-world.ts'
 
 export interface SwarmFigures extends Figures {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DoctorReport } from '#src/agent/gossip/gossip.js'
-import type { MulticastReport } from '#src/agent/multicast/reach/doctor-report.js'
+import type { MulticastReport } from '#src/agent/gossip/examination/doctor-report.js'
 import { Cluster, until, type Agent } from '../cluster.ts'
 import { keyFlags, startOn } from './host-agents.ts'
 import { Lan, type Querier } from './lan.ts'

@@ -12,12 +12,12 @@ const allowed: [string, string][] = [
   ['src/core/wire/reader.test.ts', "import assert from 'node:assert/strict'"],
   ['src/sim/network.ts', "import { Peer } from '../core/swarm/index.ts'"],
   ['src/agent/store/store.ts', "import { hash } from '@napi-rs/blake-hash'"],
-  ['src/agent/store/output.ts', "import { writeOutput } from '../../outputs/output.ts'"],
+  ['src/agent/store/store-output.ts', "import { writeOutput } from '../../outputs/output.ts'"],
   ['src/agent/contents/openings.ts', "import { fail } from '../errors.ts'"],
-  ['src/agent/deliveries/supply.ts', "import type { Calls } from '../contents/calls.ts'"],
+  ['src/agent/deliveries/sending/supply.ts', "import type { Calls } from '../contents/calls.ts'"],
   ['src/cli/get.ts', "import { writeOutput } from '../outputs/output.ts'"],
   ['src/cli/send.ts', "import type { Delivery } from '../agent/http/types.ts'"],
-  ['src/cli/agent.ts', "const { main } = await import('../agent/main.ts')"],
+  ['src/cli/agent-command.ts', "const { main } = await import('../agent/main.ts')"],
 ]
 
 const refused: [string, string][] = [
@@ -29,9 +29,9 @@ const refused: [string, string][] = [
   ['src/core/swarm/peer.ts', "import '../../agent/config/config.ts'"],
   ['src/sim/network.ts', "import { Store } from '../agent/store/store.ts'"],
   ['src/outputs/output.ts', "import { fail } from '../agent/errors.ts'"],
-  ['src/agent/http/server.ts', "import { main } from '../../cli/main.ts'"],
-  ['src/agent/http/server.ts', "import { createServer } from 'http'"],
-  ['src/agent/http/server.ts', "import { ERRORS } from '#src/agent/errors.js'"],
+  ['src/agent/http/api-server.ts', "import { main } from '../../cli/main.ts'"],
+  ['src/agent/http/api-server.ts', "import { createServer } from 'http'"],
+  ['src/agent/http/api-server.ts', "import { ERRORS } from '#src/agent/base/errors.js'"],
   ['src/agent/contents/openings.ts', "import type { Catalog } from '../deliveries/catalog.ts'"],
   ['src/cli/send.ts', "import { startAgent } from '../agent/main.ts'"],
   ['src/cli/send.ts', "import type { Peer } from '../core/swarm/index.ts'"],

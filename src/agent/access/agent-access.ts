@@ -3,8 +3,8 @@
  * together.
  */
 import type { SecureContext } from 'node:tls'
-import type { TrustMaterial } from '../trust/material.ts'
-import { PeerCheck } from '../trust/peer-check.ts'
+import type { TrustMaterial } from '../certificates/material.ts'
+import { PeerCheck } from '../certificates/peer-check.ts'
 import { ApiAccess } from './api-access.ts'
 import { OrderGuard } from './order-guard.ts'
 import type { OrderGuardOptions } from './order-guard.ts'

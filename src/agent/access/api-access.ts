@@ -2,9 +2,9 @@
  * Authenticates and authorises callers of the API in a secured cluster. A caller shows either the node's own token, which makes it the
  * operator, or a token with a role, which a seed has issued (access-token.ts).
  */
-import { fail } from '../errors.ts'
-import type { Identity, TrustMaterial } from '../trust/material.ts'
-import { PeerCheck } from '../trust/peer-check.ts'
+import { fail } from '../base/errors.ts'
+import type { Identity, TrustMaterial } from '../certificates/material.ts'
+import { PeerCheck } from '../certificates/peer-check.ts'
 import { readAccessToken } from './access-token.ts'
 import type { Credential } from './access-token.ts'
 import { apiTokenFile, isApiToken } from './api-token.ts'

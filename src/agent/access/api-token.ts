@@ -6,8 +6,8 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { chown, link, open, stat, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { errnoOf, fromErrno } from '../errors.ts'
-import { isSameSecret } from '../same-secret.ts'
+import { errnoOf, fromErrno } from '../base/errno.ts'
+import { isSameSecret } from '../base/same-secret.ts'
 
 const OWNER_AND_GROUP = 0o640
 /** A fixed prefix lets secret scanners find the token in code and logs. */

@@ -5,7 +5,7 @@
  * origin decides which bytes a path or URL stands for. The same order from another node is therefore a different order.
  */
 import { sign, verify, X509Certificate } from 'node:crypto'
-import type { Placing } from '../data-plane/placing.ts'
+import type { Placing } from '../data-plane/output-request.ts'
 import type { Credential } from './access-token.ts'
 
 /** The signed fields that an order has in any cluster, secured or not. */

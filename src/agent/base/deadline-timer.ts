@@ -1,5 +1,5 @@
 /** The timer that wakes a machine of core at its `nextDeadline`. It never keeps the process alive. */
-import { timerDelayMs } from '../clock.ts'
+import { timerDelayMs } from './clock.ts'
 
 export interface DeadlineTimerOptions {
   /** The clock of the deadlines, ms. */

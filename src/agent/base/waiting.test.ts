@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
-import { ManualClock } from '../manual-clock.ts'
+import { ManualClock } from './testing/manual-clock.ts'
 import { onAbort, pause, unlessAborted, within } from './waiting.ts'
 
 const never = (): Promise<never> => new Promise(() => undefined)

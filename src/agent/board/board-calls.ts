@@ -1,8 +1,8 @@
 /** The two calls by which one node's board asks other nodes. Neither changes anything. */
 import { z } from 'zod'
-import { bytes, nodeName } from '../contents/messages.ts'
+import { bytes, nodeName } from '../calls/call-fields.ts'
 import type { SwarmDetail } from '../data-plane/data-plane.ts'
-import { deliveryId } from '../deliveries/messages.ts'
+import { deliveryId } from '../deliveries/delivery-messages.ts'
 import type { RegistryBytes } from './board-data.ts'
 
 /** `board.swarm`: the called node's part in the swarm of a delivery, if it knows of one. */

@@ -4,7 +4,7 @@
  * The board itself is loaded when a viewer asks for it, and dropped when nobody has asked for a while. An agent that nobody looks at has
  * no timer and no data for it.
  */
-import { checked, nothing } from '../contents/messages.ts'
+import { checked, nothing } from '../calls/call-fields.ts'
 import type { BoardFocus, BoardUpdate, RegistryBytes } from './board-data.ts'
 import type { BoardParts } from './board-sources.ts'
 import type { ClusterBoard } from './cluster-board.ts'

@@ -1,7 +1,7 @@
 /** Everything that the board reads, as one interface, and how an agent provides it. Tests provide it for a simulated cluster. */
 import type { ChainInfo } from '../chains/overview.ts'
-import type { Clock } from '../clock.ts'
-import { isUnknownCall } from '../contents/calls.ts'
+import type { Clock } from '../base/clock.ts'
+import { isUnknownCall } from '../calls/member-calls.ts'
 import type { DataPlane, SwarmDetail } from '../data-plane/data-plane.ts'
 import type { Deliveries } from '../deliveries/deliveries.ts'
 import type { DeliveryInfo } from '../deliveries/delivery-info.ts'

@@ -1,6 +1,6 @@
 /** The last result of a read that may be slow or fail. It is read again only when a viewer asks and the result is old, and never twice at once. */
-import type { Clock } from '../clock.ts'
-import { asPolycastError } from '../errors.ts'
+import type { Clock } from '../base/clock.ts'
+import { asPolycastError } from '../base/errors.ts'
 
 export class CachedRead<T> {
   /** The last result. It stays when a later read fails. */

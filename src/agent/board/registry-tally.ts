@@ -1,5 +1,5 @@
 /** Adds up the bytes of images of all live nodes. It asks a few nodes in each round, so that a large cluster gets no burst of calls. */
-import { isLive } from '../contents/calls.ts'
+import { isLive } from '../calls/member-calls.ts'
 import type { Board, RegistryBytes } from './board-data.ts'
 import type { BoardSources } from './board-sources.ts'
 

@@ -35,12 +35,6 @@ export interface CopiesOrder {
   copies: number
 }
 
-export interface Copies {
-  contentId: string
-  /** The keepers that have pinned it, or that have let it go. */
-  members: string[]
-}
-
 /** Numbers of subjects, by kind. */
 export interface KindCounts {
   name: number

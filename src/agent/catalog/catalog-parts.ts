@@ -1,10 +1,10 @@
 /** The parts of a node that names, export and import work with, and the checks that they share. */
-import type { Clock } from '../clock.ts'
+import type { Clock } from '../base/clock.ts'
 import type { Deliveries } from '../deliveries/deliveries.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { Decisions } from '../etcd/decisions.ts'
 import { COPIES } from '../records/keepers.ts'
-import type { KindName } from '../records/kinds.ts'
+import type { KindName } from '../records/record-kinds.ts'
 import type { Subject } from '../records/record.ts'
 
 export interface CatalogParts {

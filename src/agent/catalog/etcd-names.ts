@@ -4,8 +4,8 @@
  * A removed name stays as an entry without a content, so that an import of an older export does not bring it back.
  */
 import { z } from 'zod'
-import { bytes, hex, nodeName } from '../contents/messages.ts'
-import { fail } from '../errors.ts'
+import { bytes, hex, nodeName } from '../calls/call-fields.ts'
+import { fail } from '../base/errors.ts'
 import type { Decided, Decisions } from '../etcd/decisions.ts'
 import type { VersionedRecord } from '../records/record.ts'
 import { contentOf, nameRecord } from './name-record.ts'

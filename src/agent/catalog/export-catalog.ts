@@ -1,5 +1,5 @@
 /** Gathers the catalog of the whole cluster, as the lines of a file. */
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { VersionedRecord } from '../records/record.ts'
 import type { ExportEnd } from './catalog-api.ts'
 import { listWhole, mustBeSeed } from './catalog-parts.ts'
@@ -7,7 +7,7 @@ import type { CatalogParts } from './catalog-parts.ts'
 import { endLine, excessOf, EXPORTED_KINDS, headLine, recordLine } from './export-file.ts'
 import type { ExportedKind, FileRecord } from './export-file.ts'
 import { NAME_SUBJECTS } from './name-record.ts'
-import { Names } from './names.ts'
+import { Names } from './moved-names.ts'
 
 /** Records as the cluster has them, by subject. */
 export type Listed = Map<string, (FileRecord & Pick<VersionedRecord, 'isPinned'>)[]>

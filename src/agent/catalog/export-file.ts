@@ -10,8 +10,8 @@
  */
 import { z } from 'zod'
 import { formatBytes } from '../../core/lib/quantities.ts'
-import { bytes, nodeName, time } from '../contents/messages.ts'
-import { fail } from '../errors.ts'
+import { bytes, nodeName, time } from '../calls/call-fields.ts'
+import { fail } from '../base/errors.ts'
 import { MAX_NAME_CHARACTERS, MAX_RECORD_BYTES } from '../records/record-messages.ts'
 import { bytesInCall } from '../records/record-pages.ts'
 import { isNewer } from '../records/record.ts'

@@ -1,5 +1,5 @@
 /** A name as a record: the subject is `name/NAME`, and its one record holds the content id. A removed name leaves a removed record. */
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { valueOf } from '../records/record.ts'
 import type { VersionedRecord } from '../records/record.ts'
 

@@ -4,9 +4,9 @@
  */
 import { z } from 'zod'
 import { decodeBatch, encodeBatch, type Batch, type Tip } from '../../core/live/batch.ts'
-import { streamProblem, topicProblem } from '../../core/live/names.ts'
+import { streamProblem, topicProblem } from '../../core/live/topic-names.ts'
 import { isWireError } from '../../core/wire/wire-error.ts'
-import { bytes as whole, ticket } from '../contents/messages.ts'
+import { bytes as whole, ticket } from '../calls/call-fields.ts'
 import type { Ticket } from '../data-plane/data-plane.ts'
 
 export type ChainKind = 'topic' | 'stream'

@@ -3,10 +3,10 @@
  * (docs/specs/16-chains.md). This class is one node's copy as readers see it. `own-chain.ts` writes one, `replica.ts` gets one from others.
  */
 import { laterTip, MAX_BATCH_BYTES, tipAfter, type Batch, type Tip } from '../../core/live/batch.ts'
-import type { Clock } from '../clock.ts'
-import type { Calls, ServiceLog } from '../contents/calls.ts'
+import type { Clock } from '../base/clock.ts'
+import type { Calls, ServiceLog } from '../calls/member-calls.ts'
 import type { LivePlane } from '../data-plane/live-plane.ts'
-import { asPolycastError, type PolycastError } from '../errors.ts'
+import { asPolycastError, type PolycastError } from '../base/errors.ts'
 import type { ChainGossip } from '../gossip/chain-gossip.ts'
 import {
   batchesOf,
@@ -18,7 +18,7 @@ import {
   type ReadResult,
   type Where,
 } from './chain-messages.ts'
-import type { Directory } from './directory.ts'
+import type { Directory } from './chain-directory.ts'
 import { Window, type WindowBudget } from './window.ts'
 
 /** The ways by which batches come to a node. */

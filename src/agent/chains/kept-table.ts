@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { RecordLog } from '../contents/record-log.ts'
-import { fromErrno } from '../errors.ts'
+import { RecordLog } from '../base/record-log.ts'
+import { fromErrno } from '../base/errno.ts'
 
 export class KeptTable<Value> {
   readonly values: Map<string, Value> = new Map()

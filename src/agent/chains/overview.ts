@@ -1,5 +1,5 @@
 /** Lists the topics or streams of the cluster for the operator, with their publishers, listeners and figures. */
-import { asPolycastError } from '../errors.ts'
+import { asPolycastError } from '../base/errors.ts'
 import { figuresResult, type ChainFigures, type ChainKind } from './chain-messages.ts'
 import type { Chains } from './chains.ts'
 

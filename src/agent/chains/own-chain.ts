@@ -6,8 +6,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Batch, Draft, Tip } from '../../core/live/batch.ts'
-import { joinDrafts } from '../../core/live/records.ts'
-import { fail } from '../errors.ts'
+import { joinDrafts } from '../../core/live/message-records.ts'
+import { fail } from '../base/errors.ts'
 import { Audience } from './audience.ts'
 import { Chain, type Stored } from './chain.ts'
 import type { Head, Place, SharedPart, Where } from './chain-messages.ts'

@@ -4,7 +4,7 @@ import { EMPTY_TIP, encodeBatch, laterTip, tipAfter, type Batch, type Tip } from
 import { CHAIN_DIGITS } from '../../core/live/position.ts'
 import type { ChainHost, Stored } from './chain.ts'
 import { batchesOf, type Head, type SharedPart } from './chain-messages.ts'
-import { keyOf, type Named } from './directory.ts'
+import { keyOf, type Named } from './chain-directory.ts'
 import type { KeptTable } from './kept-table.ts'
 
 interface Part {

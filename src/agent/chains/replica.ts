@@ -5,7 +5,7 @@
  */
 import type { Batch, Tip } from '../../core/live/batch.ts'
 import { pause } from '../base/waiting.ts'
-import { asPolycastError, fail } from '../errors.ts'
+import { asPolycastError, fail } from '../base/errors.ts'
 import { KEEPERS } from './audience.ts'
 import { Chain, type Stored, type Way } from './chain.ts'
 import {

@@ -5,8 +5,8 @@
 
 import { LineCounter, isCollection, isMap, isScalar, isSeq, parseAllDocuments } from 'yaml'
 import type { Document, Node, YAMLMap } from 'yaml'
-import { fail } from '../errors.ts'
-import type { RawValue } from './kinds.ts'
+import { fail } from '../base/errors.ts'
+import type { RawValue } from './option-kinds.ts'
 
 /** One key of the file and the line that it is on, counted from 1. */
 export interface FileEntry {

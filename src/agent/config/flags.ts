@@ -3,7 +3,7 @@
 import { Option } from 'commander'
 import { OPTION_NAMES, flagName, optionRow } from './options.ts'
 import type { Command } from 'commander'
-import type { RawValue } from './kinds.ts'
+import type { RawValue } from './option-kinds.ts'
 import type { OptionRow } from './option.ts'
 
 /** Adds a flag for every option to `command`; a boolean one gets its --no- form too, to override file and environment. */

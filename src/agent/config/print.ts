@@ -1,7 +1,7 @@
 /** The output of `polycast agent --print-config`: the effective configuration, as a valid configuration file. */
 
 import { stringify } from 'yaml'
-import { formatValue } from './kinds.ts'
+import { formatValue } from './option-kinds.ts'
 import { OPTION_NAMES, optionRow } from './options.ts'
 import type { ResolvedConfig } from './resolve.ts'
 

@@ -6,17 +6,17 @@
  */
 
 import { dirname, join } from 'node:path'
-import { fail } from '../errors.ts'
-import { isHandlerVariable } from '../gossip/handler-call.ts'
+import { fail } from '../base/errors.ts'
+import { isHandlerVariable } from '../gossip/handlers/handler-call.ts'
 import { isSeedBy, tagsProblem } from '../membership/member.ts'
 import { isHookVariable } from '../releases/hook-spec.ts'
-import { formatAddress, isLoopback, isUnspecified, parseListenAddress } from '../addresses.ts'
-import { formatValue, readValue, Refusal, withoutUser } from './kinds.ts'
+import { formatAddress, isLoopback, isUnspecified, parseListenAddress } from '../base/addresses.ts'
+import { formatValue, readValue, Refusal, withoutUser } from './option-kinds.ts'
 import { nearest } from './nearest.ts'
 import { OPTION_NAMES, RESERVED_ENVIRONMENT, environmentName, flagName, optionRow } from './options.ts'
-import type { PolycastError } from '../errors.ts'
+import type { PolycastError } from '../base/errors.ts'
 import type { FileEntry } from './file.ts'
-import type { RawValue } from './kinds.ts'
+import type { RawValue } from './option-kinds.ts'
 import type { AgentConfig, OptionName } from './options.ts'
 
 /** The facts of the machine that defaults depend on. */

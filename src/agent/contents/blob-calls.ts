@@ -5,8 +5,8 @@
  * and that keeper decides which node reads the registry. Agents of version 0.1 do not know these calls. They announce no version, so the
  * others skip them.
  */
-import type { Clock } from '../clock.ts'
-import { asPolycastError, isPolycastError } from '../errors.ts'
+import type { Clock } from '../base/clock.ts'
+import { asPolycastError, isPolycastError } from '../base/errors.ts'
 import type { Member } from '../membership/membership.ts'
 import type { BlobLocks } from './blob-locks.ts'
 import { ASK_WAIT_MS, askResult, beginResult, differenceResult, standingResult } from './blob-messages.ts'
@@ -20,9 +20,9 @@ import type {
   Standing,
   StandingParams,
 } from './blob-messages.ts'
-import { isLive, isUnknownCall } from './calls.ts'
-import type { Calls, ServiceLog } from './calls.ts'
-import { rendezvousOrder } from './rendezvous.ts'
+import { isLive, isUnknownCall } from '../calls/member-calls.ts'
+import type { Calls, ServiceLog } from '../calls/member-calls.ts'
+import { rendezvousOrder } from '../base/rendezvous.ts'
 
 /** The number of keepers of a digest. */
 const KEEPERS = 3

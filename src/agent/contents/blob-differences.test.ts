@@ -1,7 +1,7 @@
 /** The next difference is still made after the store has refused one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { BlobDifferences } from './blob-differences.ts'
 import type { DifferencesParts } from './blob-differences.ts'
 

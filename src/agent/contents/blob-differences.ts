@@ -5,12 +5,12 @@
  * Each difference is a content of its own. It can be fetched while it is being made, even while the newer blob is still arriving.
  */
 import type { DataPlane, PublishedContent, Ticket } from '../data-plane/data-plane.ts'
-import { asPolycastError, isPolycastError } from '../errors.ts'
+import { asPolycastError, isPolycastError } from '../base/errors.ts'
 import type { LayerDifferences } from '../layers/layer-differences.ts'
 import type { DifferenceParams, DifferenceResult } from './blob-messages.ts'
-import type { ServiceLog } from './calls.ts'
+import type { ServiceLog } from '../calls/member-calls.ts'
 import { borrowedPieces } from './pieces.ts'
-import { remember } from '../remember.ts'
+import { remember } from '../base/remember.ts'
 import type { Publications } from './publications.ts'
 
 /** A blob of this node, whole or on its way. */

@@ -1,8 +1,8 @@
 /** The bookkeeping at the end of a blob on this node: when it is whole, has a wrong digest, or never arrives. */
 import type { DataPlane } from '../data-plane/data-plane.ts'
-import { asPolycastError } from '../errors.ts'
+import { asPolycastError } from '../base/errors.ts'
 import type { BlobRegister } from './blob-register.ts'
-import type { ServiceLog } from './calls.ts'
+import type { ServiceLog } from '../calls/member-calls.ts'
 import type { KnownContents } from './known-contents.ts'
 
 export interface BlobPartsHost {

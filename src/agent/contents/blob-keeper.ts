@@ -5,16 +5,16 @@
  * The keeper follows a reader with a long poll. If the reader's process ends, the call fails, and the next waiting node reads on. So
  * readers send no heartbeats, and the lease needs no timer.
  */
-import type { Clock } from '../clock.ts'
+import type { Clock } from '../base/clock.ts'
 import type { Caller } from '../data-plane/data-plane.ts'
-import { deserialiseError, fail, serialiseError } from '../errors.ts'
-import type { PolycastError } from '../errors.ts'
+import { deserialiseError, fail, serialiseError } from '../base/errors.ts'
+import type { PolycastError } from '../base/errors.ts'
 import type { Bells } from './bells.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import { ASK_WAIT_MS, askParams, beginParams, STANDING_WAIT_MS } from './blob-messages.ts'
 import type { AskParams, AskResult, BeginParams, BeginResult, BlobTicket, BlobWhereabouts, Standing } from './blob-messages.ts'
 import type { BlobRegister } from './blob-register.ts'
-import type { Calls, ServiceLog } from './calls.ts'
+import type { Calls, ServiceLog } from '../calls/member-calls.ts'
 import { isRefusal } from './url-readings.ts'
 import type { WholeBlobs } from './whole-blobs.ts'
 

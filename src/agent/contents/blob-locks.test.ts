@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test, { type TestContext } from 'node:test'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { LayerDifferences } from '../layers/layer-differences.ts'
-import { gate, until } from '../test-time.ts'
-import { BlobBed, digestOf, readAll } from './blob-bed.ts'
+import { gate, until } from '../base/testing/test-time.ts'
+import { BlobBed, digestOf, readAll } from './testing/blob-bed.ts'
 import { blobKey, keyRanges } from './blob-key.ts'
 import type { AskResult, DifferenceResult } from './blob-messages.ts'
 import type { BlobOrder } from './blob-supply.ts'
-import { idOf } from './fake-content.ts'
+import { idOf } from './testing/fake-content.ts'
 
 const KIB = 1024
 const NODES = ['n1', 'n2', 'n3', 'n4']

@@ -14,8 +14,8 @@ import {
   standingParams,
   standingResult,
 } from './blob-messages.ts'
-import { checked } from './messages.ts'
-import { rendezvousOrder } from './rendezvous.ts'
+import { checked } from '../calls/call-fields.ts'
+import { rendezvousOrder } from '../base/rendezvous.ts'
 
 const DIGEST = `sha256:${'0'.repeat(64)}`
 const CONTENT = 'c'.repeat(64)

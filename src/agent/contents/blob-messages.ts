@@ -4,8 +4,8 @@
  */
 import { z } from 'zod'
 import type { Ticket } from '../data-plane/data-plane.ts'
-import type { ErrorBody } from '../errors.ts'
-import { bytes, errorBody, hex, nodeName, ticket } from './messages.ts'
+import type { ErrorBody } from '../base/errors.ts'
+import { bytes, errorBody, hex, nodeName, ticket } from '../calls/call-fields.ts'
 
 const digest = z.string().regex(/^(?:(?:sha256|blake3):[0-9a-f]{64}|sha512:[0-9a-f]{128})$/)
 

@@ -5,8 +5,8 @@
  * Only a blob that was read to its end with the right digest becomes a content and is recorded by its digest. Other bytes are discarded.
  */
 import type { DataPlane, Ticket } from '../data-plane/data-plane.ts'
-import { asPolycastError, isPolycastError } from '../errors.ts'
-import type { PolycastError } from '../errors.ts'
+import { asPolycastError, isPolycastError } from '../base/errors.ts'
+import type { PolycastError } from '../base/errors.ts'
 import { discard, keepWhole } from './blob-ends.ts'
 import type { Bells } from './bells.ts'
 import type { BlobCalls } from './blob-calls.ts'
@@ -15,10 +15,10 @@ import type { BlobLocks } from './blob-locks.ts'
 import type { BlobWhereabouts } from './blob-messages.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { BlobOrder } from './blob-supply.ts'
-import type { ServiceLog } from './calls.ts'
+import type { ServiceLog } from '../calls/member-calls.ts'
 import type { KnownContents } from './known-contents.ts'
 import type { Publication, Publications, Sealed } from './publications.ts'
-import { remember } from '../remember.ts'
+import { remember } from '../base/remember.ts'
 import { loggable } from './source-name.ts'
 
 /** An order whose blob this node may read itself. */

@@ -5,10 +5,10 @@
  * The records are kept in a log, so that a restarted keeper sends no node to a registry for a blob that the cluster has. Any record may be
  * out of date, so its user checks with the nodes that it names. The log holds no URL and no credential.
  */
-import { asPolycastError } from '../errors.ts'
-import type { ServiceLog } from './calls.ts'
-import { remember } from '../remember.ts'
-import { RecordLog } from './record-log.ts'
+import { asPolycastError } from '../base/errors.ts'
+import type { ServiceLog } from '../calls/member-calls.ts'
+import { remember } from '../base/remember.ts'
+import { RecordLog } from '../base/record-log.ts'
 
 /** A blob that some member has whole. */
 export interface WholeBlob {

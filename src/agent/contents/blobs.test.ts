@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
 import test from 'node:test'
-import { fail, isPolycastError } from '../errors.ts'
-import { gate, pass, until } from '../test-time.ts'
-import { BlobBed, readAll } from './blob-bed.ts'
+import { fail, isPolycastError } from '../base/errors.ts'
+import { gate, pass, until } from '../base/testing/test-time.ts'
+import { BlobBed, readAll } from './testing/blob-bed.ts'
 import type { ArrivingBlob, BlobOrder } from './blob-supply.ts'
 
 const KIB = 1024

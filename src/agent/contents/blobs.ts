@@ -4,9 +4,10 @@
  * The keeper of a digest (blob-keeper.ts) chooses one node of the cluster to read the registry (blob-readings.ts). All other nodes that
  * need the blob fetch it from that node while it arrives (blob-arrival.ts).
  */
-import type { Clock } from '../clock.ts'
-import type { ContentInfo, DataPlane } from '../data-plane/data-plane.ts'
-import { fail, serialiseError } from '../errors.ts'
+import type { Clock } from '../base/clock.ts'
+import type { DataPlane } from '../data-plane/data-plane.ts'
+import type { ContentInfo } from '../store/content-info.ts'
+import { fail, serialiseError } from '../base/errors.ts'
 import { Bells } from './bells.ts'
 import { BlobArrival } from './blob-arrival.ts'
 import type { ArrivalParts } from './blob-arrival.ts'
@@ -20,7 +21,7 @@ import { BlobPaces } from './blob-paces.ts'
 import { BlobReadings } from './blob-readings.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply } from './blob-supply.ts'
-import type { Calls, ServiceLog } from './calls.ts'
+import type { Calls, ServiceLog } from '../calls/member-calls.ts'
 import { parseDigest } from './digest.ts'
 import { HeldBlob } from './held-blob.ts'
 import type { LayerDifferences } from '../layers/layer-differences.ts'

@@ -1,7 +1,7 @@
 /** A user's `--digest`: a hash of a content's bytes. It differs from the content id, which is the hash of the manifest. */
 import { createHash } from 'node:crypto'
 import { Blake3Hasher } from '@napi-rs/blake-hash'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 
 /** A parsed digest. */
 export interface Digest {

@@ -1,5 +1,6 @@
 /** A blob that is whole on this disk. */
-import type { ContentInfo, DataPlane } from '../data-plane/data-plane.ts'
+import type { DataPlane } from '../data-plane/data-plane.ts'
+import type { ContentInfo } from '../store/content-info.ts'
 import type { BlobBytes } from './opened-blob.ts'
 import type { Sealed } from './publications.ts'
 

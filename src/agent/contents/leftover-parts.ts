@@ -2,7 +2,7 @@
  * Removes the partial contents of blobs that never became whole. They are kept for some minutes, because a client whose pull failed usually
  * retries and resumes from them.
  */
-import type { Clock } from '../clock.ts'
+import type { Clock } from '../base/clock.ts'
 import { removeParts } from './blob-ends.ts'
 import type { BlobPartsHost } from './blob-ends.ts'
 

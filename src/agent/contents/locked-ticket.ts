@@ -5,7 +5,7 @@
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto'
 import type { Ticket } from '../data-plane/data-plane.ts'
 import type { BlobTicket } from './blob-messages.ts'
-import { ticket as ticketSchema } from './messages.ts'
+import { ticket as ticketSchema } from '../calls/call-fields.ts'
 
 const CIPHER = 'aes-256-gcm'
 const NONCE_BYTES = 12

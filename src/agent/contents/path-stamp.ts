@@ -5,8 +5,8 @@
  * after the file was read, and the last change is at least one tick old by then.
  */
 import { stat } from 'node:fs/promises'
-import { errnoOf } from '../errors.ts'
-import { nativePath } from '../native-path.ts'
+import { errnoOf } from '../base/errno.ts'
+import { nativePath } from '../../outputs/native-path.ts'
 import { COARSE_TICK_MS, TICK_MS } from '../sources/source-file.ts'
 
 /** The stamp of a regular file, and the time of its last change. */

@@ -7,7 +7,7 @@
  * Like a signature, the signer and the grant are left out of the source's key (source-key.ts).
  */
 import { createHash } from 'node:crypto'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { decodePercent } from '../sources/location.ts'
 import { encodePath, queryText } from '../sources/s3/signature.ts'
 import { loggable } from './source-name.ts'

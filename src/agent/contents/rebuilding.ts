@@ -3,9 +3,10 @@
  * chunk from a peer. Chunks that are missing or wrong come from the peers.
  */
 import { pause } from '../base/waiting.ts'
-import type { Clock } from '../clock.ts'
+import type { Clock } from '../base/clock.ts'
 import type { DataPlane, Ticket } from '../data-plane/data-plane.ts'
-import { asPolycastError, fail, type ErrorCode } from '../errors.ts'
+import { asPolycastError, fail } from '../base/errors.ts'
+import { type ErrorCode } from '../base/error-table.ts'
 import type { LayerDifferences } from '../layers/layer-differences.ts'
 import { orCancelled } from './acquisitions.ts'
 import type { BlobCalls } from './blob-calls.ts'
@@ -13,7 +14,7 @@ import { MIN_BLOB_BYTES, type BlobHere } from './blob-differences.ts'
 import { MAX_OLDER } from './blob-messages.ts'
 import type { BlobPaces } from './blob-paces.ts'
 import type { RebuildOutcome } from './blob-supply.ts'
-import type { ServiceLog } from './calls.ts'
+import type { ServiceLog } from '../calls/member-calls.ts'
 import { borrowedPieces, eagerPieces } from './pieces.ts'
 import type { Transfers } from './transfers.ts'
 

@@ -6,8 +6,8 @@
  * answered.
  */
 import { randomBytes } from 'node:crypto'
-import { asPolycastError, fail, isPolycastError } from '../errors.ts'
-import { remember } from '../remember.ts'
+import { asPolycastError, fail, isPolycastError } from '../base/errors.ts'
+import { remember } from '../base/remember.ts'
 import type { S3Access } from '../sources/s3/access.ts'
 import { Bucket, bucketUrl, DEFAULT_REGION, endpointUrl, nameOf, parseS3Url, signedBy, type S3Location } from '../sources/s3/bucket.ts'
 import { findAccess } from '../sources/s3/find-access.ts'

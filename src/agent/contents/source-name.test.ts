@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import { isS3Prefix, loggable, parseGetSource, parseSendSource, withoutHeaders } from './source-name.ts'
 
 test('what a source may be', () => {

@@ -6,7 +6,7 @@
  */
 import { isAbsolute, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { S3Access } from '../sources/s3/access.ts'
 import { unsignedUrl } from './source-key.ts'
 

@@ -8,9 +8,9 @@ import { hash, scrypt } from 'node:crypto'
 import { z } from 'zod'
 import { valueOf } from '../records/record.ts'
 import type { Records } from '../records/records.ts'
-import { remember } from '../remember.ts'
-import type { Calls } from './calls.ts'
-import { bytes, hex } from './messages.ts'
+import { remember } from '../base/remember.ts'
+import type { Calls } from '../calls/member-calls.ts'
+import { bytes, hex } from '../calls/call-fields.ts'
 
 /** The content that a source gave when it was last read. */
 export interface SourceRecord {

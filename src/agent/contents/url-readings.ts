@@ -12,18 +12,18 @@
  */
 import { createHmac, randomBytes } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import type { Clock } from '../clock.ts'
-import { asPolycastError, fail, isPolycastError } from '../errors.ts'
-import type { PolycastError } from '../errors.ts'
+import type { Clock } from '../base/clock.ts'
+import { asPolycastError, fail, isPolycastError } from '../base/errors.ts'
+import type { PolycastError } from '../base/errors.ts'
 import type { Ticket } from '../data-plane/data-plane.ts'
-import type { ServiceLog } from './calls.ts'
+import type { ServiceLog } from '../calls/member-calls.ts'
 import type { KnownContents, KnownName } from './known-contents.ts'
 import type { Publication, Publications, Sealed } from './publications.ts'
 import { unsignedUrl } from './source-key.ts'
 import { keyOf, loggable } from './source-name.ts'
 import type { UrlSource } from './source-name.ts'
 import type { SourceIdentity, SourceRecord, SourceRecords } from './source-records.ts'
-import type { SteadyTime } from './steady-time.ts'
+import type { SteadyTime } from '../base/steady-time.ts'
 
 /** How new a URL's content has to be. */
 export interface Freshness {

@@ -1,13 +1,13 @@
 /** Finds a member that has a whole blob: first among the recorded holders, then among all members. Concurrent callers share one search. */
-import type { Clock } from '../clock.ts'
-import { remember } from '../remember.ts'
+import type { Clock } from '../base/clock.ts'
+import { remember } from '../base/remember.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import { standingResult } from './blob-messages.ts'
 import type { BlobTicket, BlobWhereabouts } from './blob-messages.ts'
 import type { BlobRegister, WholeBlob } from './blob-register.ts'
-import { isLive } from './calls.ts'
-import type { Calls } from './calls.ts'
-import { openResult } from './messages.ts'
+import { isLive } from '../calls/member-calls.ts'
+import type { Calls } from '../calls/member-calls.ts'
+import { openResult } from './content-messages.ts'
 import type { Openings } from './openings.ts'
 import type { Publications } from './publications.ts'
 

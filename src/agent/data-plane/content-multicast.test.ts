@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Bitfield } from '../../core/lib/bitfield.ts'
-import { encodeInvitation } from '../../core/multicast/invitation.ts'
+import { encodeInvitation } from '../../core/multicast/packets/invitation.ts'
 import { ContentMulticast, newMulticastFigures, type ContentHost, type MulticastPart } from './content-multicast.ts'
 import { FakeSessions } from './testing/fake-sessions.ts'
-import { until } from '../test-time.ts'
+import { until } from '../base/testing/test-time.ts'
 
 const INVITATION = encodeInvitation({
   sessionId: '0102030405060708',

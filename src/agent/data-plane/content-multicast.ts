@@ -4,10 +4,10 @@
  * docs/specs/11-multicast-transfer.md.
  */
 import type { Bitfield } from '../../core/lib/bitfield.ts'
-import { encodeNeeds } from '../../core/multicast/needs.ts'
-import { MAX_APP_BYTES } from '../../core/multicast/session-packets.ts'
+import { encodeNeeds } from '../../core/multicast/payload/needs.ts'
+import { MAX_APP_BYTES } from '../../core/multicast/packets/session-packets.ts'
 import type { PeerInput } from '../../core/swarm/peer-types.ts'
-import type { MulticastSessions } from '../multicast/session/client.ts'
+import type { MulticastSessions } from '../multicast/session/session-client.ts'
 import type { StoredContent } from '../store/contract.ts'
 import type { ReachedNode } from './data-plane.ts'
 import type { ManifestView } from './manifest-view.ts'
@@ -15,7 +15,7 @@ import { ContentBlocks } from './multicast-blocks.ts'
 import { MulticastIntake, type IntakeFigures } from './multicast-intake.ts'
 import { MulticastOrigin, type Candidate } from './multicast-origin.ts'
 import type { OriginFigures } from './multicast-sending.ts'
-import type { MulticastSettings } from './worker-protocol.ts'
+import type { MulticastSettings } from './data-plane-protocol.ts'
 
 /** What multicast has done on this node, contents taken together. */
 export interface MulticastFigures {

@@ -5,7 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { until } from '../test-time.ts'
+import { until } from '../base/testing/test-time.ts'
 import type { Remote } from '../threads/thread-port.ts'
 import { DataNode } from './data-node.ts'
 import type { CompletedTransfer, Ticket } from './data-plane.ts'
@@ -14,7 +14,7 @@ import type { Session } from './session.ts'
 import { Payload } from './slabs.ts'
 import { ACCUSE_CALL } from './swarm-sessions.ts'
 import { loopbackSettings } from './testing/plane-settings.ts'
-import type { DataNodeOwner } from './worker-protocol.ts'
+import type { DataNodeOwner } from './data-plane-protocol.ts'
 
 interface TestNode {
   readonly node: DataNode

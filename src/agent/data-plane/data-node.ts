@@ -4,19 +4,19 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
-import { formatAddress } from '../addresses.ts'
-import { BusyInterval } from '../busy-interval.ts'
-import { systemClock } from '../clock.ts'
-import { fail, serialiseError } from '../errors.ts'
-import { Throttle } from '../throttle.ts'
-import type { DataPlaneStats } from '../metrics.ts'
-import { SessionThread } from '../multicast/session/client.ts'
+import { formatAddress } from '../base/addresses.ts'
+import { BusyInterval } from '../base/busy-interval.ts'
+import { systemClock } from '../base/clock.ts'
+import { fail, serialiseError } from '../base/errors.ts'
+import { Throttle } from '../base/throttle.ts'
+import type { DataPlaneStats } from '../monitoring/metrics.ts'
+import { SessionThread } from '../multicast/session/session-client.ts'
 import { trustedAuthorities } from '../sources/authorities.ts'
 import type { Store, StoreEvent } from '../store/contract.ts'
 import { openStore } from '../store/store.ts'
 import type { Remote } from '../threads/thread-port.ts'
-import type { Admission, Issuer } from '../trust/issuer.ts'
-import type { TrustMaterial } from '../trust/material.ts'
+import type { Admission, Issuer } from '../certificates/issuer.ts'
+import type { TrustMaterial } from '../certificates/material.ts'
 import { blake3 } from './blake3.ts'
 import { multicastStats, newMulticastFigures, type MulticastPart } from './content-multicast.ts'
 import type { Caller, ContentOperations, LinkRate, PortAnswer, ReachedNode } from './data-plane.ts'
@@ -34,7 +34,7 @@ import { StoreOperations } from './store-operations.ts'
 import { Supplying } from './supplying.ts'
 import { SwarmPasses } from './swarm-passes.ts'
 import { ACCUSE_CALL, SwarmSessions } from './swarm-sessions.ts'
-import type { DataNodeOwner, MulticastSettings, WorkerLimits, WorkerOptions } from './worker-protocol.ts'
+import type { DataNodeOwner, MulticastSettings, WorkerLimits, WorkerOptions } from './data-plane-protocol.ts'
 
 const PROGRESS_MS = 400
 /** Machines that may ask for a certificate at the same time. Anybody can connect for that. */
@@ -305,9 +305,9 @@ export class DataNode {
     this.#applicants++
     socket.once('close', () => this.#applicants--)
     const [{ serveJoin }, { Issuer }, { ADMIT }] = await Promise.all([
-      import('../trust/join-server.ts'),
-      import('../trust/issuer.ts'),
-      import('../trust/join-protocol.ts'),
+      import('../certificates/join-server.ts'),
+      import('../certificates/issuer.ts'),
+      import('../certificates/join-protocol.ts'),
     ])
     this.#issuer ??= new Issuer(this.#options.dataDirectory)
     const self: Caller = { name: this.#options.name, address: this.#address(), hasSeedRole: true }

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { temporaryDirectory } from '../store/store-fixture.ts'
+import { temporaryDirectory } from '../store/testing/store-fixture.ts'
 import { testDataPlane } from './testing/plane-conformance.ts'
 import { realPlane } from './testing/real-plane.ts'
 

@@ -4,32 +4,9 @@
  * delivery service's matter, the second the swarm's, which runs behind this interface in a worker thread.
  */
 
-import type { OutputRequest, OutputResult } from './placing.ts'
+import type { OutputRequest, OutputResult } from './output-request.ts'
 import type { ListedPrefix } from './prefix-source.ts'
-
-/** What a node's store holds of one content. */
-export interface ContentInfo {
-  /** Hex: the content id, or the growing id while the content isn't sealed. */
-  id: string
-  state: 'complete' | 'partial'
-  name: string
-  mediaType: string
-  totalBytes: number | undefined
-  haveBytes: number
-  chunkCount: number
-  pinned: boolean
-  /** Milliseconds since 1970. */
-  createdAt: number
-  usedAt: number
-  /** The plain file with the content's bytes, or the delivered file or directory that holds them; programs read a content by its id. */
-  path: string
-  /** Why it stays when others have to make room; left out where nothing speaks for it but its last use. */
-  kept?: 'pinned' | 'in-use' | 'last-version' | 'former-version'
-  /** The path of this machine at which it is the last version, or the one before. */
-  keptAt?: string
-  /** It came for a container image: a blob, or a difference between two. */
-  isForImages?: boolean
-}
+import type { ContentInfo } from '../store/content-info.ts'
 
 /** All that a node needs in order to fetch a content. It holds no credential of the source. */
 export interface Ticket {

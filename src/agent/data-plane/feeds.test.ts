@@ -1,7 +1,7 @@
 /** How bytes that the main thread makes come to whoever publishes them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fail, serialiseError } from '../errors.ts'
+import { fail, serialiseError } from '../base/errors.ts'
 import { Feeds } from './feeds.ts'
 
 async function allOf(chunks: AsyncIterable<Uint8Array>): Promise<string> {

@@ -1,6 +1,6 @@
 /** Contents that the main thread makes and publishes piece by piece: their sources, on the worker's side. */
 import { onAbort } from '../base/waiting.ts'
-import { deserialiseError, type ErrorBody } from '../errors.ts'
+import { deserialiseError, type ErrorBody } from '../base/errors.ts'
 
 interface Feed {
   /** What was given last and is not used yet, and who waits for that. */

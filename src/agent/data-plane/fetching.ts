@@ -4,9 +4,9 @@
  */
 import type { Manifest } from '../../core/content/index.ts'
 import { equalBytes } from '../../core/lib/bytes.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { Store } from '../store/contract.ts'
-import type { Calls } from './calls.ts'
+import type { Calls } from './link-calls.ts'
 import type { Caller, CompletedTransfer, ProgressListener, Ticket } from './data-plane.ts'
 import { manifestOf } from './heads.ts'
 import type { Link } from './link.ts'

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto'
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import type { ListedObject } from '../sources/s3/listing.ts'
 import { markOf } from '../sources/s3/prefix-tree.ts'
 import type { Store, StoredContent } from '../store/contract.ts'

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { Bitfield } from '../../core/lib/bitfield.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { StoredContent } from '../store/contract.ts'
-import { makeSample, randomBytes } from '../store/store-fixture.ts'
+import { makeSample, randomBytes } from '../store/testing/store-fixture.ts'
 import { continued, type HeldPart } from './held-parts.ts'
 
 const BYTES = randomBytes('a layer', 60_000)

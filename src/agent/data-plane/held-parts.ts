@@ -4,7 +4,7 @@
  * The bytes that are here came under another manifest, whose author is gone. That manifest says that the bytes are those which the first reader got; that they
  * are the right ones, the digest of the whole says, which the caller has to check.
  */
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import type { StoredContent } from '../store/contract.ts'
 
 /** A content of which this node has some bytes. */

@@ -8,7 +8,7 @@
 import { createHash } from 'node:crypto'
 import { averageChunkBytes, buildSealed, Chunker, type Manifest, type ManifestAuthor } from '../../core/content/index.ts'
 import { Blake3Hasher } from '@napi-rs/blake-hash'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { SourceFile } from '../sources/source-file.ts'
 import type { StoredContent, Store } from '../store/contract.ts'
 import { openSource } from '../store/placement.ts'

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import test from 'node:test'
 import { encodeFrame, FRAME_TYPES } from '../../core/swarm/frames.ts'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import { Payload, Slab, SLAB_BYTES } from './slabs.ts'
 import { frame, hello, LinksNode, speakTo, until, WINDOW_BYTES } from './testing/links-node.ts'
 

@@ -2,7 +2,7 @@
  * Where the members are, as gossip says. In a secured cluster nothing else is dialled, whoever names the address: so no member can make another one
  * connect to a machine that only that one reaches.
  */
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 
 /** The swarm address of a member, `host:port`. */
 export interface MemberPlace {

@@ -2,9 +2,9 @@
  * What goes into the blocks of one session: the manifest in order, and the chunks that its receivers lack, read from the store as soon as
  * they are in it. Which chunk is next is the plan's matter (core/multicast), how a block is laid out the builder's.
  */
-import { BlockBuilder } from '../../core/multicast/block-builder.ts'
-import { decodeNeeds, encodeNeeds } from '../../core/multicast/needs.ts'
-import { SendPlan } from '../../core/multicast/send-plan.ts'
+import { BlockBuilder } from '../../core/multicast/payload/block-builder.ts'
+import { decodeNeeds, encodeNeeds } from '../../core/multicast/payload/needs.ts'
+import { SendPlan } from '../../core/multicast/payload/send-plan.ts'
 import { Bitfield } from '../../core/lib/bitfield.ts'
 import { isWireError } from '../../core/wire/wire-error.ts'
 import type { ManifestView } from './manifest-view.ts'

@@ -1,11 +1,11 @@
 /** When a receiver leaves the network to multicast, and when it goes on by the swarm. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BlockBuilder } from '../../core/multicast/block-builder.ts'
-import { encodeInvitation, type Invitation } from '../../core/multicast/invitation.ts'
-import { keyIdOf } from '../multicast/session/cipher.ts'
-import { ManualClock } from '../manual-clock.ts'
-import type { SessionBlock } from '../multicast/session/protocol.ts'
+import { BlockBuilder } from '../../core/multicast/payload/block-builder.ts'
+import { encodeInvitation, type Invitation } from '../../core/multicast/packets/invitation.ts'
+import { keyIdOf } from '../multicast/session/session-cipher.ts'
+import { ManualClock } from '../base/testing/manual-clock.ts'
+import type { SessionBlock } from '../multicast/session/session-protocol.ts'
 import { FakeSessions, type FakeReceiver } from './testing/fake-sessions.ts'
 import { MulticastIntake } from './multicast-intake.ts'
 

@@ -10,17 +10,17 @@
  * origin (`multicast-origin.ts`), how datagrams come by the session's machine (core/multicast).
  * docs/specs/11-multicast-transfer.md.
  */
-import { ContentAssembler, type AssemblerOutput } from '../../core/multicast/content-assembler.ts'
-import { decodeBlock } from '../../core/multicast/content-block.ts'
-import { decodeInvitation } from '../../core/multicast/invitation.ts'
+import { ContentAssembler, type AssemblerOutput } from '../../core/multicast/payload/content-assembler.ts'
+import { decodeBlock } from '../../core/multicast/payload/content-block.ts'
+import { decodeInvitation } from '../../core/multicast/packets/invitation.ts'
 import type { ManifestPart } from '../../core/swarm/frames.ts'
 import { isWireError } from '../../core/wire/wire-error.ts'
-import type { PolycastError } from '../errors.ts'
+import type { PolycastError } from '../base/errors.ts'
 import { discard } from './discard.ts'
-import { keyById } from '../multicast/session/cipher.ts'
-import type { MulticastSessions, ReceiverHandle } from '../multicast/session/client.ts'
+import { keyById } from '../multicast/session/session-cipher.ts'
+import type { MulticastSessions, ReceiverHandle } from '../multicast/session/session-client.ts'
 import { isSessionGroup } from '../multicast/session/groups.ts'
-import type { ReceiverEvent, SessionBlock } from '../multicast/session/protocol.ts'
+import type { ReceiverEvent, SessionBlock } from '../multicast/session/session-protocol.ts'
 
 /** What an intake needs of the session of its content. */
 export interface IntakeHost {

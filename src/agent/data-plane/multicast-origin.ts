@@ -6,8 +6,8 @@
  * A receiver that is not reached, lacks too little or has dropped out is left to the swarm, which brings it the chunks from the receivers
  * that multicast does reach. docs/specs/11-multicast-transfer.md.
  */
-import type { Clock } from '../clock.ts'
-import { Throttle } from '../throttle.ts'
+import type { Clock } from '../base/clock.ts'
+import { Throttle } from '../base/throttle.ts'
 import type { ReachedNode } from './data-plane.ts'
 import { Sending, type SendingHost } from './multicast-sending.ts'
 

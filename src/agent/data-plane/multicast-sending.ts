@@ -5,16 +5,16 @@
  * The session's machine (core/multicast) gets the datagrams across, and `multicast-intake.ts` unpacks the blocks at the receivers.
  */
 import { randomBytes } from 'node:crypto'
-import { pickGroup } from '../../core/multicast/addresses.ts'
-import { encodeInvitation } from '../../core/multicast/invitation.ts'
-import type { SenderStatus } from '../../core/multicast/session-machine-types.ts'
-import { asPolycastError, type PolycastError } from '../errors.ts'
-import { keyIdOf } from '../multicast/session/cipher.ts'
-import type { MulticastSessions, SenderHandle } from '../multicast/session/client.ts'
-import type { SenderEvent } from '../multicast/session/protocol.ts'
+import { pickGroup } from '../../core/multicast/packets/group-addresses.ts'
+import { encodeInvitation } from '../../core/multicast/packets/invitation.ts'
+import type { SenderStatus } from '../../core/multicast/packets/session-machine-types.ts'
+import { asPolycastError, type PolycastError } from '../base/errors.ts'
+import { keyIdOf } from '../multicast/session/session-cipher.ts'
+import type { MulticastSessions, SenderHandle } from '../multicast/session/session-client.ts'
+import type { SenderEvent } from '../multicast/session/session-protocol.ts'
 import type { ReachedNode } from './data-plane.ts'
 import type { BlockSource } from './multicast-blocks.ts'
-import type { MulticastSettings } from './worker-protocol.ts'
+import type { MulticastSettings } from './data-plane-protocol.ts'
 
 /** The surroundings that the content's session gives to a multicast session. */
 export interface SendingHost {

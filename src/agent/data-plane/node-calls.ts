@@ -3,8 +3,8 @@
  * node itself without a link.
  */
 import { onAbort, unlessAborted } from '../base/waiting.ts'
-import { fail } from '../errors.ts'
-import { Calls, type CallHandler } from './calls.ts'
+import { fail } from '../base/errors.ts'
+import { Calls, type CallHandler } from './link-calls.ts'
 import type { CallOptions } from './data-plane.ts'
 import type { Link } from './link.ts'
 

@@ -6,7 +6,7 @@
  */
 import { setMaxListeners } from 'node:events'
 import { onAbort } from '../base/waiting.ts'
-import { fail, isPolycastError } from '../errors.ts'
+import { fail, isPolycastError } from '../base/errors.ts'
 import { throwIfCancelled } from '../sources/cancel.ts'
 import { parseValidator } from '../sources/http-identity.ts'
 import { createHttpSource, openConnections, type HttpSourceOptions } from '../sources/http-source.ts'
@@ -15,7 +15,7 @@ import { bareEtag, type ListedObject } from '../sources/s3/listing.ts'
 import { reasonOf } from '../sources/s3/refusal.ts'
 import type { Query } from '../sources/s3/signature.ts'
 import type { SourceStream } from '../sources/source.ts'
-import { inBatches } from './batches.ts'
+import { inBatches } from './part-batches.ts'
 import type { FormerPrefix } from './former-prefixes.ts'
 
 /** A prefix that was listed, with all that is needed to read it. */

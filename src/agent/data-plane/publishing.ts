@@ -1,8 +1,9 @@
 /** Publishes what a path or a URL gives: opens the source, reads it into the store, and says when all of it is there. */
 import { stat } from 'node:fs/promises'
 import { MAX_TOTAL_BYTES } from '../../core/content/index.ts'
-import { asPolycastError, fail, fromErrno } from '../errors.ts'
-import { nativePath } from '../native-path.ts'
+import { asPolycastError, fail } from '../base/errors.ts'
+import { fromErrno } from '../base/errno.ts'
+import { nativePath } from '../../outputs/native-path.ts'
 import { createSource } from '../sources/create-source.ts'
 import { createFileSource } from '../sources/file-source.ts'
 import type { HttpSourceOptions } from '../sources/http-source.ts'
@@ -18,7 +19,7 @@ import type { ListedPrefix } from './prefix-source.ts'
 import type { RateLimit } from './rate-limit.ts'
 import type { Session } from './session.ts'
 import { openTree, TREE_MEDIA_TYPE } from './tree-source.ts'
-import type { WorkerOptions } from './worker-protocol.ts'
+import type { WorkerOptions } from './data-plane-protocol.ts'
 
 /** A path, a URL, or a content whose bytes the main thread gives to `Feeds`. */
 export type AnyInput = PublishInput | { readonly feedId: number }

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { Manifest } from '../../core/content/index.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { StoredContent } from '../store/contract.ts'
-import { hash, makeEvenSample, openSample, put, randomBytes, temporaryDirectory } from '../store/store-fixture.ts'
-import { gate, turns } from '../test-time.ts'
+import { hash, makeEvenSample, openSample, put, randomBytes, temporaryDirectory } from '../store/testing/store-fixture.ts'
+import { gate, turns } from '../base/testing/test-time.ts'
 import { Session, type SessionHost } from './session.ts'
 
 const MIB = 1024 * 1024

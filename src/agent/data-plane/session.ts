@@ -11,7 +11,7 @@ import { SwarmTracker, type TrackedPeer, type TrackerLimits, type TrackerOutput 
 import type { PeerLimits } from '../../core/swarm/peer-types.ts'
 import { MachineDriver, type DrivenMachine } from '../base/machine-driver.ts'
 import { unlessAborted } from '../base/waiting.ts'
-import { asPolycastError, deserialiseError, fail, serialiseError, type PolycastError } from '../errors.ts'
+import { asPolycastError, deserialiseError, fail, serialiseError, type PolycastError } from '../base/errors.ts'
 import type { StoredContent } from '../store/contract.ts'
 import { Arrivals } from './arrivals.ts'
 import { ContentIo } from './content-io.ts'

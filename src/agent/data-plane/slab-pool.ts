@@ -1,7 +1,7 @@
 /**
  * Buffers that wait to be used again, by size; those that nobody has needed for a while are given back to the system.
  */
-import { BusyInterval } from '../busy-interval.ts'
+import { BusyInterval } from '../base/busy-interval.ts'
 
 /** After so long without a need for them, ms. */
 const UNUSED_MS = 2000

@@ -1,13 +1,14 @@
 /** The real `ContentOperations`, which documents each method. They go to the store, and respect the sessions that use a content. */
 import { unlessAborted } from '../base/waiting.ts'
-import { fail, isPolycastError } from '../errors.ts'
+import { fail, isPolycastError } from '../base/errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
 import { requireRoom } from '../store/free-space.ts'
 import { handOver } from '../threads/thread-port.ts'
-import type { ContentInfo, ContentOperations, SwarmDetail, SwarmUnderWay, Ticket } from './data-plane.ts'
+import type { ContentOperations, SwarmDetail, SwarmUnderWay, Ticket } from './data-plane.ts'
+import type { ContentInfo } from '../store/content-info.ts'
 import type { Fetching } from './fetching.ts'
 import { manifestOf } from './heads.ts'
-import type { OutputRequest, OutputResult } from './placing.ts'
+import type { OutputRequest, OutputResult } from './output-request.ts'
 import type { Publishing } from './publishing.ts'
 import type { SwarmSessions } from './swarm-sessions.ts'
 

@@ -4,9 +4,9 @@
  */
 import type { SwarmMessage } from '../../core/swarm/frames.ts'
 import { onAbort } from '../base/waiting.ts'
-import { fail, serialiseError } from '../errors.ts'
+import { fail, serialiseError } from '../base/errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
-import type { Calls } from './calls.ts'
+import type { Calls } from './link-calls.ts'
 import type { MulticastPart } from './content-multicast.ts'
 import type { Caller, SwarmDetail, SwarmListener, SwarmUnderWay } from './data-plane.ts'
 import { DeliveryRates } from './delivery-rates.ts'
@@ -17,7 +17,7 @@ import { Session, type SessionHost } from './session.ts'
 import type { Slab } from './slabs.ts'
 import { SwarmDetails } from './swarm-details.ts'
 import { UnderWay } from './under-way.ts'
-import type { WorkerOptions } from './worker-protocol.ts'
+import type { WorkerOptions } from './data-plane-protocol.ts'
 
 export interface SwarmSessionsHost {
   readonly options: WorkerOptions

@@ -4,7 +4,8 @@
  * listed, and others held open, as far as memory and descriptors allow; the rest is opened when its turn comes.
  */
 import { constants, readFileSync, type BigIntStats } from 'node:fs'
-import { errnoOf, fail, fromErrno } from '../errors.ts'
+import { fail } from '../base/errors.ts'
+import { errnoOf, fromErrno } from '../base/errno.ts'
 import type { QuickFiles } from '../sources/quick-files.ts'
 import { stampOf, type FileStamp, type SourceFile } from '../sources/source-file.ts'
 import { marksOf, readSteadily, readWhole, type ReadableFile, type WholeFile } from '../sources/steady-file.ts'

@@ -22,7 +22,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
 import { decodeTree, isWireError, type TreeEntry } from '../../core/content/index.ts'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import { openTree, type TreeStream } from './tree-source.ts'
 
 async function folderFor(t: { after: (clean: () => Promise<void>) => void }): Promise<string> {

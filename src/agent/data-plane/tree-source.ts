@@ -6,10 +6,10 @@
 import { createHash } from 'node:crypto'
 import { basename, join, resolve } from 'node:path'
 import { encodeTree, treeFileBytes, treeProblem } from '../../core/content/index.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { untilCancelled } from '../sources/cancel.ts'
 import { COARSE_TICK_MS, TICK_MS, type SourceFile } from '../sources/source-file.ts'
-import { inBatches } from './batches.ts'
+import { inBatches } from './part-batches.ts'
 import type { ListedFile } from './tree-source-files.ts'
 import { Listing, type ListedEntry, type ListOptions } from './tree-source-listing.ts'
 

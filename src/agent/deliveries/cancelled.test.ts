@@ -4,10 +4,10 @@ import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'node:test'
-import { fail, serialiseError } from '../errors.ts'
-import type { Delivery } from './outbounds.ts'
-import { Bed, failsWith, KIB, receiptOf } from './test-bed.ts'
-import { pass, passUntil, until } from '../test-time.ts'
+import { fail, serialiseError } from '../base/errors.ts'
+import type { Delivery } from './sending/outbounds.ts'
+import { Bed, failsWith, KIB, receiptOf } from './testing/test-bed.ts'
+import { pass, passUntil, until } from '../base/testing/test-time.ts'
 
 const MINUTE = 60_000
 

@@ -4,10 +4,10 @@ import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import { fail, isPolycastError } from '../errors.ts'
-import { idOf } from '../contents/fake-content.ts'
-import { Bed, failsWith, KIB, URL_A } from './test-bed.ts'
-import { passUntil, until } from '../test-time.ts'
+import { fail, isPolycastError } from '../base/errors.ts'
+import { idOf } from '../contents/testing/fake-content.ts'
+import { Bed, failsWith, KIB, URL_A } from './testing/test-bed.ts'
+import { passUntil, until } from '../base/testing/test-time.ts'
 
 const DOWN = fail('source-failed', { url: URL_A, reason: 'connection refused (ECONNREFUSED) (6 tries)' })
 

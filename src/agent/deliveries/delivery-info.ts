@@ -1,6 +1,6 @@
 /** What the HTTP API, the CLI and the catalog say of deliveries and gets. Plain data: no behaviour, safe to show (no credential is in it). */
-import type { PlacedFiles } from '../data-plane/placing.ts'
-import type { ErrorBody } from '../errors.ts'
+import type { PlacedFiles } from '../data-plane/output-request.ts'
+import type { ErrorBody } from '../base/errors.ts'
 import type { HookResult } from '../releases/hooks.ts'
 import type { Rollout } from './rolling/batches.ts'
 

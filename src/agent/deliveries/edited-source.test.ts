@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import test from 'node:test'
-import type { Delivery } from './outbounds.ts'
-import { Bed, KIB, receiptOf } from './test-bed.ts'
-import { passUntil, until } from '../test-time.ts'
+import type { Delivery } from './sending/outbounds.ts'
+import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
+import { passUntil, until } from '../base/testing/test-time.ts'
 
 /** n2 has the first version, n3 a part of it; then the file has another one, and its sender starts anew without the first. */
 async function editWhileSent(bed: Bed): Promise<{ old: Buffer; edited: Buffer; again: () => Promise<Delivery> }> {

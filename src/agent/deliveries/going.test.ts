@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { SwarmUnderWay } from '../data-plane/data-plane.ts'
-import type { InboundRecord, OrderRecord } from './catalog.ts'
+import type { InboundRecord, OrderRecord } from './ledger/catalog.ts'
 import type { TransferInfo } from './delivery-info.ts'
 import { transfersOf } from './going.ts'
 

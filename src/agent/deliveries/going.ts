@@ -1,6 +1,6 @@
 /** What is being transferred on this node, and what for: joins what the data plane sees with the orders that are known here. */
 import type { SwarmUnderWay } from '../data-plane/data-plane.ts'
-import type { InboundRecord, OrderRecord } from './catalog.ts'
+import type { InboundRecord, OrderRecord } from './ledger/catalog.ts'
 import type { TransferInfo } from './delivery-info.ts'
 
 /** The orders of this node that run, those that came to it, and whether somebody here wants a content of that swarm id. */

@@ -4,9 +4,9 @@ import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import type { Delivery } from './outbounds.ts'
-import { Bed, KIB, receiptOf } from './test-bed.ts'
-import { gate, pass, passUntil, until } from '../test-time.ts'
+import type { Delivery } from './sending/outbounds.ts'
+import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
+import { gate, pass, passUntil, until } from '../base/testing/test-time.ts'
 
 const MINUTE = 60_000
 const YEARS = 20 * 365 * 24 * 60 * MINUTE

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
-import { Bed, KIB, receiptOf } from './test-bed.ts'
-import { gate, pass, passUntil } from '../test-time.ts'
+import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
+import { gate, pass, passUntil } from '../base/testing/test-time.ts'
 
 test('a machine that was down before has a receipt at once, whatever the time of the order', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])

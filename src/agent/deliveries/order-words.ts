@@ -1,6 +1,6 @@
 /** What of a delivery is signed, from any of the forms that it has here. */
 import type { OrderTerms, OrderWords } from '../access/signed-order.ts'
-import type { OrderRecord } from './catalog.ts'
+import type { OrderRecord } from './ledger/catalog.ts'
 
 /** The same at the origin and at each receiver. */
 export function wordsOf(

@@ -4,8 +4,8 @@ import { randomBytes } from 'node:crypto'
 import { mkdir, readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import { Bed, failsWith, KIB } from './test-bed.ts'
-import { pass, passUntil, until } from '../test-time.ts'
+import { Bed, failsWith, KIB } from './testing/test-bed.ts'
+import { pass, passUntil, until } from '../base/testing/test-time.ts'
 
 const never = new AbortController().signal
 

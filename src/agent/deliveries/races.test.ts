@@ -4,10 +4,10 @@ import { randomBytes } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import { fail, serialiseError } from '../errors.ts'
+import { fail, serialiseError } from '../base/errors.ts'
 import { Deliveries } from './deliveries.ts'
-import { Bed, failsWith, KIB, URL_A } from './test-bed.ts'
-import { gate, until } from '../test-time.ts'
+import { Bed, failsWith, KIB, URL_A } from './testing/test-bed.ts'
+import { gate, until } from '../base/testing/test-time.ts'
 
 const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined }
 

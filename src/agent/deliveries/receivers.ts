@@ -1,10 +1,10 @@
 /** The receivers of one delivery as its origin sees them, and what they come to: plain bookkeeping, without calls or timers. */
-import { fail, serialiseError } from '../errors.ts'
-import type { PolycastError } from '../errors.ts'
-import type { OrderRecord, ShownOrder } from './catalog.ts'
+import { fail, serialiseError } from '../base/errors.ts'
+import type { PolycastError } from '../base/errors.ts'
+import type { OrderRecord, ShownOrder } from './ledger/catalog.ts'
 import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo } from './delivery-info.ts'
 import { allowedFailures } from './rolling/batches.ts'
-import type { SteadyTime } from '../contents/steady-time.ts'
+import type { SteadyTime } from '../base/steady-time.ts'
 
 /** What the receipts of an order to several members come from, whatever it brings them. */
 export type ReceivedOrder = Pick<OrderRecord, 'members' | 'ended' | 'createdAt' | 'givenAt' | 'totalBytes'>

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { DataPlane, PublishedContent, PublishInput } from '../data-plane/data-plane.ts'
-import { fail } from '../errors.ts'
-import type { FakeNode } from '../contents/fake-node.ts'
-import { Bed, failsWith, receiptOf } from './test-bed.ts'
-import { passUntil } from '../test-time.ts'
+import { fail } from '../base/errors.ts'
+import type { FakeNode } from '../contents/testing/fake-node.ts'
+import { Bed, failsWith, receiptOf } from './testing/test-bed.ts'
+import { passUntil } from '../base/testing/test-time.ts'
 
 /** Puts something between a node's service and its data plane; returns what was published. */
 function onPublish(

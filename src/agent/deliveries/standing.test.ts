@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import test from 'node:test'
 import type { DeliveryInfo } from './delivery-info.ts'
-import { until } from '../test-time.ts'
-import { Bed, failsWith } from './test-bed.ts'
+import { until } from '../base/testing/test-time.ts'
+import { Bed, failsWith } from './testing/test-bed.ts'
 import { ReleaseBed } from './testing/release-bed.ts'
 
 const has = (names: string) => (info: DeliveryInfo) =>

@@ -4,7 +4,7 @@
  */
 import { utf8Encode } from '../../core/lib/bytes.ts'
 import type { LinkRate, PortAnswer } from '../data-plane/data-plane.ts'
-import { lazySchema, type LazySchema } from '../lazy-schema.ts'
+import { lazySchema, type LazySchema } from '../base/lazy-schema.ts'
 
 /** The payload of the query. */
 export interface Question {

@@ -5,12 +5,12 @@
  *
  * Link speeds are not measured here. Members report how fast their links carried the last deliveries.
  */
-import { formatAddress } from '../addresses.ts'
-import type { AgentDataPlane } from '../data-plane/client.ts'
+import { formatAddress } from '../base/addresses.ts'
+import type { AgentDataPlane } from '../data-plane/data-plane-client.ts'
 import type { PortAnswer } from '../data-plane/data-plane.ts'
-import type { GossipClient } from '../gossip/client.ts'
-import type { FindingCode } from '../gossip/diagnosis.ts'
-import { DOCTOR_QUERY } from '../gossip/doctor-query.ts'
+import type { GossipClient } from '../gossip/gossip-client.ts'
+import type { FindingCode } from '../gossip/examination/diagnosis.ts'
+import { DOCTOR_QUERY } from '../gossip/examination/doctor-query.ts'
 import type { DoctorReport, IncomingQuery } from '../gossip/gossip.ts'
 import type { Member } from '../membership/member.ts'
 import { decodeQuestion, decodeReply, encodeQuestion, encodeReply, type Question, type Reply, type ToldRate } from './consultation.ts'

@@ -1,8 +1,9 @@
 /** The files with which an agent proves itself to etcd. They are read at each use, so a renewed certificate or password needs no restart. */
 import { readFile } from 'node:fs/promises'
-import { readAuthKey } from '../auth-key.ts'
-import { explainError, fail } from '../errors.ts'
-import { textOf } from '../text-file.ts'
+import { readAuthKey } from '../base/auth-key.ts'
+import { fail } from '../base/errors.ts'
+import { explainError } from '../base/errno.ts'
+import { textOf } from '../base/text-file.ts'
 
 /** Paths; empty for none. */
 export interface EtcdFiles {

@@ -1,11 +1,14 @@
 /** The decisions of an agent. The client of etcd is loaded and connects at the first use, so an agent starts while etcd is down. */
 import { assert } from '../../core/lib/assert.ts'
-import type { AgentConfig } from '../config/options.ts'
 import type { Decisions } from './decisions.ts'
 import { EMBEDDED, parseEtcdAddress } from './etcd-address.ts'
+import type { EtcdFiles } from './etcd-files.ts'
 
 /** Undefined where the catalog is embedded. Requests under way end with `closing`. */
-export function decisionsOf(config: AgentConfig, closing: AbortSignal): Decisions | undefined {
+export function decisionsOf(
+  config: EtcdFiles & { readonly catalog: string; readonly cluster: string },
+  closing: AbortSignal,
+): Decisions | undefined {
   if (config.catalog === EMBEDDED) return undefined
   const address = parseEtcdAddress(config.catalog)
   assert(typeof address !== 'string', 'the table of options has checked the address')

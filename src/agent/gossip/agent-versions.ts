@@ -2,7 +2,7 @@
  * Which version of Polycast each member runs. Every agent tells its own in the state that all nodes know of each other, under a key that users
  * neither see nor set.
  */
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { CHAIN_PREFIX } from './chain-gossip.ts'
 import type { StateChange } from './gossip.ts'
 

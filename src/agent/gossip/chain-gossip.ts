@@ -2,7 +2,7 @@
  * The share of gossip that topics and streams use: keys of the node state that users neither see nor set, and notices over the broadcast trees.
  * It keeps the values as bytes, so an agent that has no use for them never loads their code.
  */
-import { Listeners } from '../listeners.ts'
+import { Listeners } from '../base/listeners.ts'
 import type { StateChange } from './gossip.ts'
 
 /** Keys of the state that begin so belong here. */

@@ -4,7 +4,7 @@ import type { SerfMember } from '../../core/gossip/serf/serf-types.ts'
 import { isSeedBy } from '../membership/member.ts'
 import type { Member } from '../membership/member.ts'
 import type { GossipMember } from './gossip.ts'
-import { ipText } from './ip-bytes.ts'
+import { ipText } from '../base/ip-bytes.ts'
 
 /** A member of the machine, with the time of its last change in ms since 1970. */
 export function memberOf(member: SerfMember, changedAt: number): GossipMember {

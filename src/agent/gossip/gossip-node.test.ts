@@ -4,12 +4,12 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { hostFacts } from '../config/load.ts'
 import { resolveConfig } from '../config/resolve.ts'
-import { temporaryDirectory } from '../store/store-fixture.ts'
-import { until } from '../test-time.ts'
-import { gossipSettings } from '../worker-settings.ts'
+import { temporaryDirectory } from '../store/testing/store-fixture.ts'
+import { until } from '../base/testing/test-time.ts'
+import { gossipSettings } from '../config/worker-settings.ts'
 import type { QueryReply } from './gossip.ts'
 import { GossipNode } from './gossip-node.ts'
-import type { GossipReady, GossipWorkerEvent, OutgoingQuery } from './worker-protocol.ts'
+import type { GossipReady, GossipWorkerEvent, OutgoingQuery } from './gossip-protocol.ts'
 
 interface TestNode extends GossipReady {
   readonly node: GossipNode

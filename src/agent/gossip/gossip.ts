@@ -5,16 +5,16 @@
  * Not here: how. The machines of `core/gossip` decide, in a worker of their own, so that a busy event loop accuses nobody; `client.ts` is
  * this interface's end of that worker.
  */
-import type { PolycastError } from '../errors.ts'
-import type { Selector } from '../deliveries/selector.ts'
+import type { PolycastError } from '../base/errors.ts'
+import type { Selector } from '../membership/selector.ts'
 import type { TagsChange } from '../membership/member.ts'
 import type { Membership } from '../membership/membership.ts'
-import type { Coordinate, QueryFilter } from '../../core/gossip/serf-messages.ts'
-import type { Verdict } from '../../core/gossip/verdict.ts'
-import type { MulticastReport } from '../multicast/reach/doctor-report.ts'
-import type { Finding } from './diagnosis.ts'
-import type { HandlerOutcome } from './handler-outcome.ts'
-import type { MemberOutcome } from './roll-call.ts'
+import type { Coordinate, QueryFilter } from '../../core/gossip/codec/serf-messages.ts'
+import type { Verdict } from '../../core/gossip/swim/verdict.ts'
+import type { MulticastReport } from './examination/doctor-report.ts'
+import type { Finding } from './examination/diagnosis.ts'
+import type { HandlerOutcome } from './events/handler-outcome.ts'
+import type { MemberOutcome } from './events/roll-call.ts'
 
 /** A member as Serf tells it, with what only gossip knows. */
 export interface GossipMember {

@@ -1,7 +1,7 @@
 /** The general types of the HTTP API, for the agent and for its clients. Plain data. */
-import type { ContentInfo } from '../data-plane/data-plane.ts'
+import type { ContentInfo } from '../store/content-info.ts'
 import type { DeliveryInfo, GetInfo, TransferInfo } from '../deliveries/delivery-info.ts'
-import type { ErrorBody } from '../errors.ts'
+import type { ErrorBody } from '../base/errors.ts'
 import type { ListedMember } from './gossip-api.ts'
 
 /** The body of every answer that is an error. */

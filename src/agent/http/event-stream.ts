@@ -8,8 +8,8 @@
  * all clients together (backlog.ts).
  */
 import type { ServerResponse } from 'node:http'
-import { systemClock } from '../clock.ts'
-import type { Clock } from '../clock.ts'
+import { systemClock } from '../base/clock.ts'
+import type { Clock } from '../base/clock.ts'
 import { Backlog, type Waiting } from './backlog.ts'
 
 /** Waiting bytes beyond which progress is left out. */

@@ -1,9 +1,9 @@
 /** Types of the HTTP API for gossip: members, tags, events, queries, state, keys, distances. Plain data, as JSON has it. */
-import type { ErrorBody } from '../errors.ts'
+import type { ErrorBody } from '../base/errors.ts'
 import type { GossipMember } from '../gossip/gossip.ts'
-import type { MemberOutcome } from '../gossip/roll-call.ts'
+import type { MemberOutcome } from '../gossip/events/roll-call.ts'
 import type { Member } from '../membership/member.ts'
-import type { Verdict } from '../../core/gossip/verdict.ts'
+import type { Verdict } from '../../core/gossip/swim/verdict.ts'
 
 /** A member in the list: its membership record, plus details from gossip. */
 export interface ListedMember extends Member {

@@ -5,13 +5,13 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 import { z } from 'zod'
-import { KIB, URL_A } from '../deliveries/test-bed.ts'
-import { until } from '../test-time.ts'
-import { fail } from '../errors.ts'
+import { KIB, URL_A } from '../deliveries/testing/test-bed.ts'
+import { until } from '../base/testing/test-time.ts'
+import { fail } from '../base/errors.ts'
 import { openapiDocument, openapiReference } from './openapi.ts'
 import { ROUTES } from './routes.ts'
-import { TestApi } from './test-api.ts'
-import type { Answer } from './test-api.ts'
+import { TestApi } from './testing/test-api.ts'
+import type { Answer } from './testing/test-api.ts'
 
 interface Operation {
   operationId: string

@@ -1,7 +1,7 @@
 /** The OpenAPI 3.1 document of the HTTP API, made from the table of routes and the schemas: nothing in it is written by hand. */
 import { z } from 'zod'
-import { ERRORS } from '../errors.ts'
-import type { ErrorCode } from '../errors.ts'
+import { ERRORS } from '../base/error-table.ts'
+import type { ErrorCode } from '../base/error-table.ts'
 import type { Route, RouteResponse } from './route.ts'
 import { ROUTES } from './routes.ts'
 import { API_SCHEMAS, errorReply } from './schemas.ts'

@@ -1,7 +1,7 @@
 /** The three ways to answer a running order: with a stream of events, with its final result alone, or as soon as it has begun. */
 import { z } from 'zod'
 import { onAbort } from '../base/waiting.ts'
-import { deserialiseError, fail } from '../errors.ts'
+import { deserialiseError, fail } from '../base/errors.ts'
 import type { ReplyMode } from './api.ts'
 import { EventStream } from './event-stream.ts'
 import type { RouteReply, RouteRequest } from './route.ts'

@@ -1,5 +1,5 @@
 /** Bytes in JSON: in base64 both ways, and as text where people write or read them. */
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { GivenBytes, ShownBytes } from './gossip-api.ts'
 
 /** The bytes that a request gives. Errors: bad-request (both forms at once). */

@@ -3,8 +3,8 @@
  * It asks for no token, and shows only the topics and streams that the configuration opens.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { covers } from '../../core/live/names.ts'
-import { fail } from '../errors.ts'
+import { covers } from '../../core/live/topic-names.ts'
+import { fail } from '../base/errors.ts'
 
 /** Patterns of topics and streams, and origins of pages; `*` is any origin. */
 export interface PlayRules {

@@ -2,9 +2,9 @@
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { piecesOf } from '../contents/pieces.ts'
-import type { ContentInfo } from '../data-plane/data-plane.ts'
-import { fail, serialiseError } from '../errors.ts'
-import { parseRange } from './ranges.ts'
+import type { ContentInfo } from '../store/content-info.ts'
+import { fail, serialiseError } from '../base/errors.ts'
+import { parseRange } from '../serving/range-header.ts'
 import type { ApiParts, RouteReply, RouteRequest } from './route.ts'
 
 /** Looks up a content of this node by its id or a prefix of it. Errors: content-not-found, content-ambiguous. */

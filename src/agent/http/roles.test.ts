@@ -9,7 +9,7 @@ import { API_ROLES } from '../access/api-access.ts'
 import { apiTokenFile, makeApiToken } from '../access/api-token.ts'
 import { TrustFixture } from '../access/testing/trust-fixture.ts'
 import { openapiDocument } from './openapi.ts'
-import { TestApi } from './test-api.ts'
+import { TestApi } from './testing/test-api.ts'
 
 interface Operation {
   readonly operationId: string

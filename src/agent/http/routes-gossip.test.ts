@@ -1,9 +1,9 @@
 /** The behaviour of the gossip routes, beyond their agreement with the document (openapi.test.ts). */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { until } from '../test-time.ts'
+import { until } from '../base/testing/test-time.ts'
 import type { MemberList } from './api.ts'
-import { TestApi } from './test-api.ts'
+import { TestApi } from './testing/test-api.ts'
 
 test('members show what gossip knows of them', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])

@@ -1,7 +1,7 @@
 /** Routes of the cluster as gossip knows it: members and verdicts, joining and leaving, tags, keys, distances. */
 import { z } from 'zod'
-import { parseAddress } from '../addresses.ts'
-import { fail } from '../errors.ts'
+import { parseAddress } from '../base/addresses.ts'
+import { fail } from '../base/errors.ts'
 import { distance } from '../../core/gossip/serf/vivaldi.ts'
 import type { Gossip, GossipMember } from '../gossip/gossip.ts'
 import type { TagsChange } from '../membership/member.ts'

@@ -1,5 +1,5 @@
 /** Routes of container images: those that are here, and orders to bring them to members. */
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { PullOrder } from '../images/preheat/preheat-info.ts'
 import type { Preheat } from '../images/preheat/preheat.ts'
 import { replyQuery, replyWith } from './order-reply.ts'

@@ -1,14 +1,14 @@
 /** Routes of the messages that go by gossip: events, queries, the state of each node. */
 import { z } from 'zod'
-import { parseSelector } from '../deliveries/selector.ts'
-import { fail, serialiseError } from '../errors.ts'
-import { askMembers } from '../gossip/ask-members.ts'
-import { MEMBER_KINDS, matchesEvent, parseEventFilter } from '../gossip/event-filter.ts'
-import type { EventFilter } from '../gossip/event-filter.ts'
+import { parseSelector } from '../membership/selector.ts'
+import { fail, serialiseError } from '../base/errors.ts'
+import { askMembers } from '../gossip/events/ask-members.ts'
+import { MEMBER_KINDS, matchesEvent, parseEventFilter } from '../gossip/handlers/event-filter.ts'
+import type { EventFilter } from '../gossip/handlers/event-filter.ts'
 import type { QueryOptions, QueryReply } from '../gossip/gossip.ts'
-import { queryFilters } from '../gossip/query-filter.ts'
-import { RollCall } from '../gossip/roll-call.ts'
-import type { MemberOutcome } from '../gossip/roll-call.ts'
+import { queryFilters } from '../gossip/events/query-filter.ts'
+import { RollCall } from '../gossip/events/roll-call.ts'
+import type { MemberOutcome } from '../gossip/events/roll-call.ts'
 import { EventStream } from './event-stream.ts'
 import type {
   ClusterEvent,
@@ -21,7 +21,7 @@ import type {
   StateEvent,
   StateOrder,
 } from './gossip-api.ts'
-import { MAX_EVENT_BODY_BYTES } from './request-body.ts'
+import { MAX_EVENT_BODY_BYTES } from '../serving/request-body.ts'
 import { bytesOf, shownBytes } from './payload.ts'
 import { json, lines, route } from './route.ts'
 import type { Route, RouteReply, RouteRequest } from './route.ts'

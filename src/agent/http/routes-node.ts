@@ -1,7 +1,7 @@
 /** Routes of the node itself: its identity, rates, health and metrics, and the OpenAPI document. */
-import { readValue, Refusal } from '../config/kinds.ts'
+import { readValue, Refusal } from '../config/option-kinds.ts'
 import { optionRow, type OptionName } from '../config/options.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { json, route } from './route.ts'
 import type { Route } from './route.ts'
 import { agentInfo, health, rates, ratesChange, readiness } from './schemas.ts'

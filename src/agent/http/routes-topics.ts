@@ -1,7 +1,7 @@
 /** Routes of topics: publishing, subscribing, and the positions of named subscriptions. */
 import { z } from 'zod'
-import { RECORDS_TYPE } from '../../core/live/records.ts'
-import { fail } from '../errors.ts'
+import { RECORDS_TYPE } from '../../core/live/message-records.ts'
+import { fail } from '../base/errors.ts'
 import { requireOpen } from './play-door.ts'
 import { json, lines, route } from './route.ts'
 import type { Route, RouteReply, RouteRequest } from './route.ts'

@@ -1,6 +1,7 @@
 /** The shapes of names, pinned copies and imports, as zod schemas; see schemas.ts for how they are held to their types. */
 import { z } from 'zod'
-import type { Copies, CopiesOrder, ImportResult, NameChange, NameInfo, NameList, NameOrder } from '../catalog/catalog-api.ts'
+import type { CopiesOrder, ImportResult, NameChange, NameInfo, NameList, NameOrder } from '../catalog/catalog-api.ts'
+import type { Copies } from '../contents/holdings.ts'
 import { named } from './schemas.ts'
 
 const text = z.string()

@@ -1,11 +1,11 @@
 /** The shapes of the gossip routes, as zod schemas; see schemas.ts for how they are held to their types. */
 import { z } from 'zod'
-import type { Finding, FindingCode } from '../gossip/diagnosis.ts'
+import type { Finding, FindingCode } from '../gossip/examination/diagnosis.ts'
 import type { GossipMember, KeyReport } from '../gossip/gossip.ts'
 import type { FullExamination, FullReport, PortTrial } from '../doctor/report.ts'
 import type { MatrixEntry } from '../../core/multicast/reach/reach-types.ts'
-import type { MulticastReport } from '../multicast/reach/doctor-report.ts'
-import type { Accusation, ProbeEvidence, ProbePath, Verdict } from '../../core/gossip/verdict.ts'
+import type { MulticastReport } from '../gossip/examination/doctor-report.ts'
+import type { Accusation, ProbeEvidence, ProbePath, Verdict } from '../../core/gossip/swim/verdict.ts'
 import type { MemberList } from './api.ts'
 import type {
   ClusterEvent,
@@ -29,9 +29,9 @@ import type {
   StateOrder,
   TagSet,
 } from './gossip-api.ts'
-import type { MemberOutcome } from '../gossip/roll-call.ts'
+import type { MemberOutcome } from '../gossip/events/roll-call.ts'
 import type { TagsChange } from '../membership/member.ts'
-import { MAX_EVENT_BODY_BYTES } from './request-body.ts'
+import { MAX_EVENT_BODY_BYTES } from '../serving/request-body.ts'
 import { errorBody, named } from './schemas.ts'
 
 const text = z.string()

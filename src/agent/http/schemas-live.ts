@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { ChainInfo } from '../chains/overview.ts'
 import { parseDuration } from '../config/units.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { SentStream, StreamList } from '../streams/streams.ts'
 import type { MessageLine, Notice, Published, TopicList } from '../topics/topic-api.ts'
 import { errorBody, named } from './schemas.ts'

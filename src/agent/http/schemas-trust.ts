@@ -1,7 +1,7 @@
 /** The shapes of tokens, revocations and authorities, as zod schemas; see schemas.ts for how they are held to their types. */
 import { z } from 'zod'
-import { ROLES } from '../trust/material.ts'
-import type { ListedToken } from '../trust/token-log.ts'
+import { ROLES } from '../certificates/material.ts'
+import type { ListedToken } from '../certificates/token-log.ts'
 import type { NewToken, Revoked, Rotated, TokenOrder } from '../trust/trust-office.ts'
 import type { RevokeOrder, RotateOrder, TokenList } from './trust-api.ts'
 import { named } from './schemas.ts'

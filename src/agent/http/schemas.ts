@@ -9,9 +9,9 @@ import { MEMBER_STATES } from '../deliveries/delivery-info.ts'
 import type { RolloutInfo } from '../deliveries/delivery-info.ts'
 import type { UndoOrder } from '../deliveries/rolling/undo.ts'
 import type { HookResult } from '../releases/hooks.ts'
-import type { ContentInfo } from '../data-plane/data-plane.ts'
-import type { PlacedFiles, Placing } from '../data-plane/placing.ts'
-import type { SendOrder } from '../deliveries/orders.ts'
+import type { ContentInfo } from '../store/content-info.ts'
+import type { PlacedFiles, Placing } from '../data-plane/output-request.ts'
+import type { SendOrder } from '../deliveries/sending/orders.ts'
 import type {
   DeliveryEvent,
   DeliveryInfo,
@@ -22,8 +22,8 @@ import type {
   Receipt,
   TransferInfo,
 } from '../deliveries/delivery-info.ts'
-import type { GetOrder } from '../deliveries/gets.ts'
-import type { ErrorBody } from '../errors.ts'
+import type { GetOrder } from '../deliveries/getting/gets.ts'
+import type { ErrorBody } from '../base/errors.ts'
 import type { S3Access } from '../sources/s3/access.ts'
 import type {
   AgentInfo,

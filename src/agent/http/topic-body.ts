@@ -1,10 +1,11 @@
 /** Reads the messages of a request to publish, in whichever form they come, as records. */
 import type { IncomingMessage } from 'node:http'
 import { z } from 'zod'
-import { MAX_KEY_BYTES, MAX_PAYLOAD_BYTES, RECORDS_TYPE, RecordWriter } from '../../core/live/records.ts'
-import { explainError, fail } from '../errors.ts'
-import { textOf } from '../text-file.ts'
-import { contentTypeOf, readBody } from './request-body.ts'
+import { MAX_KEY_BYTES, MAX_PAYLOAD_BYTES, RECORDS_TYPE, RecordWriter } from '../../core/live/message-records.ts'
+import { fail } from '../base/errors.ts'
+import { explainError } from '../base/errno.ts'
+import { textOf } from '../base/text-file.ts'
+import { contentTypeOf, readBody } from '../serving/request-body.ts'
 
 /** The longest message fits, also in base64. */
 const MAX_BODY_BYTES = 2 * MAX_PAYLOAD_BYTES

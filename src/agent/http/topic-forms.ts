@@ -3,7 +3,7 @@
  * (docs/specs/16-chains.md §7). A batch is encoded once for each form, however many subscribers get it.
  */
 import { MAX_SENT_ENTRIES, type Position } from '../../core/live/position.ts'
-import { RECORDS_TYPE, type Records } from '../../core/live/records.ts'
+import { RECORDS_TYPE, type Records } from '../../core/live/message-records.ts'
 import { messageLines } from '../topics/message-lines.ts'
 import type { FrameHead, Notice, Source } from '../topics/topic-api.ts'
 

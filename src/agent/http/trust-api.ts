@@ -1,5 +1,5 @@
 /** The remaining types of the HTTP API for the trust of a cluster. Plain data. */
-import type { ListedToken } from '../trust/token-log.ts'
+import type { ListedToken } from '../certificates/token-log.ts'
 
 export interface TokenList {
   tokens: ListedToken[]

@@ -6,8 +6,8 @@
  * this node.
  */
 import type { BlobOrder } from '../contents/blob-supply.ts'
-import { fail } from '../errors.ts'
-import { remember } from '../remember.ts'
+import { fail } from '../base/errors.ts'
+import { remember } from '../base/remember.ts'
 import { createHttpSource, type HttpSourceOptions } from '../sources/http-source.ts'
 import type { ImageAccess } from './image-access.ts'
 import { formatImage, type Repository } from './reference.ts'

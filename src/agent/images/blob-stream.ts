@@ -5,13 +5,14 @@
  */
 import { onAbort, pause } from '../base/waiting.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply } from '../contents/blob-supply.ts'
-import type { ServiceLog } from '../contents/calls.ts'
-import { asPolycastError, fail, isPolycastError, type ErrorCode } from '../errors.ts'
-import type { Clock } from '../clock.ts'
+import type { ServiceLog } from '../calls/member-calls.ts'
+import { asPolycastError, fail, isPolycastError } from '../base/errors.ts'
+import { type ErrorCode } from '../base/error-table.ts'
+import type { Clock } from '../base/clock.ts'
 import { isPassing } from './registry-words.ts'
 import type { BlobOrigin } from './image-knowledge.ts'
 import type { Refusal } from './image-access.ts'
-import type { Word } from './keepers.ts'
+import type { Word } from './blob-keepers.ts'
 
 /** A blob that is read past the store. */
 export type PassingBlob = Pick<ArrivingBlob, 'totalBytes' | 'from' | 'read' | 'release'>

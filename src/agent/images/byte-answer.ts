@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import type { ServerResponse } from 'node:http'
 import { discardRead } from '../data-plane/discard.ts'
-import type { ByteRange } from '../http/ranges.ts'
+import type { ByteRange } from '../serving/range-header.ts'
 
 /** A range, with its part header in a multipart body. */
 export interface BodyPart extends ByteRange {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { turns } from '../test-time.ts'
-import { ManualClock } from '../manual-clock.ts'
+import { turns } from '../base/testing/test-time.ts'
+import { ManualClock } from '../base/testing/manual-clock.ts'
 import { Errands, type Turn } from './errands.ts'
 
 /** Asks a question and records its turn. */

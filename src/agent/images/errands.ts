@@ -6,8 +6,8 @@
  * an outdated tag. Nodes that come meanwhile share the next errand, unless the answer can never change. If nodes keep coming, errands are
  * spaced out.
  */
-import type { Clock } from '../clock.ts'
-import { fail } from '../errors.ts'
+import type { Clock } from '../base/clock.ts'
+import { fail } from '../base/errors.ts'
 
 /** An answer, or the number of an errand. The node with the errand asks the registry and reports the answer under this number. */
 export type Turn<Answer> = { readonly answer: Answer } | { readonly errand: number }

@@ -11,16 +11,16 @@
  * private manifest is given only in a repository that has shown its bytes, and only to clients that this registry has accepted at this
  * node. For blobs see blob-orders.ts.
  */
-import type { Clock } from '../clock.ts'
-import { remember } from '../remember.ts'
+import type { Clock } from '../base/clock.ts'
+import { remember } from '../base/remember.ts'
 import type { ImageBook } from './image-book.ts'
 import type { KnownManifest, Target } from './image-knowledge.ts'
-import { MAX_TOLD_CHARACTERS, type KeeperMemory, type Keepers, type Word } from './keepers.ts'
+import { MAX_TOLD_CHARACTERS, type KeeperMemory, type Keepers, type Word } from './blob-keepers.ts'
 import { hasDigest } from './oci-manifest.ts'
 import { formatImage, isDigest, type Repository } from './reference.ts'
 import { identityOf, type Credential } from './registry-client.ts'
 import { isPassing, type RegistryWords } from './registry-words.ts'
-import { Rights } from './rights.ts'
+import { Rights } from './repository-rights.ts'
 
 /** A registry's refusal. */
 export interface Refusal {

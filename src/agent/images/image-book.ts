@@ -4,9 +4,9 @@
  */
 import { mkdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import type { ServiceLog } from '../contents/calls.ts'
-import { RecordLog } from '../contents/record-log.ts'
-import { asPolycastError } from '../errors.ts'
+import type { ServiceLog } from '../calls/member-calls.ts'
+import { RecordLog } from '../base/record-log.ts'
+import { asPolycastError } from '../base/errors.ts'
 import { ImageKnowledge, type ImageRecord } from './image-knowledge.ts'
 
 export class ImageBook {

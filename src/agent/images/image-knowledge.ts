@@ -4,7 +4,7 @@
  *
  * Each list has a limit, and evicts its least recently used entry first.
  */
-import { remember } from '../remember.ts'
+import { remember } from '../base/remember.ts'
 import { readManifest, type Descriptor, type OciManifest } from './oci-manifest.ts'
 
 /** The origins of the bytes that a client gets. `difference` means a layer that was rebuilt from an older one. */

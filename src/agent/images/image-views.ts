@@ -1,7 +1,7 @@
 /** The images that were pulled here, for display. The views combine the node's records with the contents of its store. */
 import type { BlobSupply } from '../contents/blob-supply.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { ImageBook } from './image-book.ts'
 import type { BlobGiven, ImageBlob, ImageDetail, ImageInfo, ImageOrigins } from './image-info.ts'
 import { BLOB_ORIGINS, type BlobFigures, type KnownManifest, type Pull } from './image-knowledge.ts'

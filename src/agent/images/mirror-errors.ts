@@ -1,6 +1,7 @@
 /** Errors as the distribution specification has them: `{"errors":[{"code":"…","message":"…","detail":…}]}`. */
-import type { ErrorCode, PolycastError } from '../errors.ts'
-import type { Word } from './keepers.ts'
+import type { PolycastError } from '../base/errors.ts'
+import type { ErrorCode } from '../base/error-table.ts'
+import type { Word } from './blob-keepers.ts'
 import type { MirrorRequest } from './mirror-request.ts'
 
 /** An error response for a client. */

@@ -7,7 +7,7 @@
  *  - Clients that use the mirror as an HTTP proxy use the target of the request.
  *  - docker names none for Docker Hub.
  */
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { isDigest, isRepositoryName, isTag, registryHost, repositoryAt, splitHost, type Repository } from './reference.ts'
 
 /** A parsed request below `/v2/`. */

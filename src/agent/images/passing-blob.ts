@@ -1,7 +1,7 @@
 /** Reads a blob from its registry for one client, without storing it. This serves a node whose disk is full. */
 import { createHash } from 'node:crypto'
 import type { BlobOrder } from '../contents/blob-supply.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { createHttpSource, type HttpSourceOptions } from '../sources/http-source.ts'
 import type { PassingBlob } from './blob-stream.ts'
 

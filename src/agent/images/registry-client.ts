@@ -6,9 +6,9 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Clock } from '../clock.ts'
-import { fail, isPolycastError, type PolycastError } from '../errors.ts'
-import { isLoopback, parseAddress } from '../addresses.ts'
+import type { Clock } from '../base/clock.ts'
+import { fail, isPolycastError, type PolycastError } from '../base/errors.ts'
+import { isLoopback, parseAddress } from '../base/addresses.ts'
 import { Connections, type ConnectionOptions } from '../sources/connections.ts'
 import { get, type HttpAnswer } from '../sources/http-request.ts'
 import { TransientError } from '../sources/network-failure.ts'

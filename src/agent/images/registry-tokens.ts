@@ -5,8 +5,8 @@
  * Tokens are cached in memory until they expire. The password goes to the server of the challenge, as with every client.
  */
 import { createHmac, randomBytes } from 'node:crypto'
-import type { Clock } from '../clock.ts'
-import { remember } from '../remember.ts'
+import type { Clock } from '../base/clock.ts'
+import { remember } from '../base/remember.ts'
 import { parseChallenges, type Challenge } from './challenge.ts'
 import { formatImage, type Repository } from './reference.ts'
 

@@ -1,9 +1,9 @@
 /** The questions that are put to registries, with each answer reduced to a `Word`. An unreachable registry gives status 0. */
 import type { IncomingHttpHeaders } from 'node:http'
-import { fail, isPolycastError, type PolycastError } from '../errors.ts'
+import { fail, isPolycastError, type PolycastError } from '../base/errors.ts'
 import { rangeOf } from '../sources/http-identity.ts'
 import { mediaTypeFrom } from '../sources/location.ts'
-import { MAX_TOLD_CHARACTERS, type Word } from './keepers.ts'
+import { MAX_TOLD_CHARACTERS, type Word } from './blob-keepers.ts'
 import { digestOf, hasDigest, MANIFEST_TYPES } from './oci-manifest.ts'
 import { formatImage, isDigest, type Repository } from './reference.ts'
 import type { Identity, RegistryAnswer, RegistryClient, RegistryQuestion } from './registry-client.ts'

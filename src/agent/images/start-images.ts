@@ -5,10 +5,11 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { formatAddress, isLoopback, parseListenAddress } from '../addresses.ts'
+import { formatAddress, isLoopback, parseListenAddress } from '../base/addresses.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
-import { parseSelector } from '../deliveries/selector.ts'
-import { asPolycastError, explainError } from '../errors.ts'
+import { parseSelector } from '../membership/selector.ts'
+import { asPolycastError } from '../base/errors.ts'
+import { explainError } from '../base/errno.ts'
 import { IMAGE_CALLS } from './image-calls.ts'
 import type { Images, ImagesOptions } from './images.ts'
 import type { PreheatPort } from './preheat/preheat-port.ts'
@@ -79,7 +80,7 @@ async function openPreheatPort(
   const address = parseListenAddress(preheatBind)
   if (address === undefined) return undefined
   parseSelector(selector)
-  const [{ readAuthKey }, { startPreheatPort }] = await Promise.all([import('../auth-key.ts'), import('./preheat/preheat-port.ts')])
+  const [{ readAuthKey }, { startPreheatPort }] = await Promise.all([import('../base/auth-key.ts'), import('./preheat/preheat-port.ts')])
   const key = preheatKeyFile === '' ? undefined : await readAuthKey(preheatKeyFile, 'preheat-key-file')
   const seeds = (): string[] => membership.members().flatMap(({ isSeed, status, name }) => (isSeed && status === 'alive' ? [name] : []))
   const preheats = async (): Promise<Images['preheats']> => (await images()).preheats

@@ -4,7 +4,7 @@ import { decodeGroupHeader, GROUP_HEADER_BYTES, MAGIC } from '../../core/layers/
 import { DifferenceReader } from '../../core/layers/difference-reader.ts'
 import { LayerKernel } from '../../core/layers/layer-kernel.ts'
 import { equalBytes } from '../../core/lib/bytes.ts'
-import { fail, type PolycastError } from '../errors.ts'
+import { fail, type PolycastError } from '../base/errors.ts'
 import { ByteReader } from './byte-reader.ts'
 import { OlderLayer, type Scratch } from './older-layer.ts'
 

@@ -5,7 +5,7 @@
  * Blobs come in and go out in order, and are never in memory as a whole. An input is told by its iterator's `return` that no more of it is
  * needed. The older blob is taken apart in a folder on the disk, where it needs up to one and a half times its own room while the job runs.
  */
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import type { LayerPiece } from './apply-difference.ts'
 import { LayerThread } from './layer-thread.ts'
 import type { Scratch } from './older-layer.ts'

@@ -2,7 +2,7 @@
 import { LayerSplitter } from '../../core/layers/layer-splitter.ts'
 import type { LayerKernel } from '../../core/layers/layer-kernel.ts'
 import { isUnfit, type Section, type UnfitReason } from '../../core/layers/section.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 
 /** For people, with the older or the newer layer before it. */
 const REASONS: Readonly<Record<UnfitReason, string>> = {

@@ -28,7 +28,7 @@ export class LayerThread {
   #nextId = 1
 
   constructor(scratch: Scratch) {
-    const spawn = (): Worker => new Worker(new URL('./worker.js', import.meta.url), { name: 'layers' })
+    const spawn = (): Worker => new Worker(new URL('./layers.worker.js', import.meta.url), { name: 'layers' })
     this.#thread = new OnDemandThread({ name: 'layers', settings: scratch, spawn, idleMs: IDLE_MS })
   }
 

@@ -4,7 +4,7 @@ import { DifferenceMaker } from '../../core/layers/difference-maker.ts'
 import { encodeGroupHeader, MAGIC } from '../../core/layers/difference-format.ts'
 import { LayerKernel } from '../../core/layers/layer-kernel.ts'
 import { formatBytes } from '../../core/lib/quantities.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { layerSections } from './layer-sections.ts'
 import { OlderLayer, type Scratch } from './older-layer.ts'
 

@@ -5,9 +5,9 @@
  *   sealed = 12 bytes nonce, ciphertext, 16 bytes tag
  */
 import { hkdfSync } from 'node:crypto'
-import { NONCE_BYTES, type Keyring } from '../../core/gossip/keyring.ts'
+import { NONCE_BYTES, type Keyring } from '../../core/gossip/codec/keyring.ts'
 import { concatBytes, toHex } from '../../core/lib/bytes.ts'
-import { aesGcm, randomNonce } from '../gossip/cipher.ts'
+import { aesGcm, randomNonce } from '../base/gossip-cipher.ts'
 
 /** A key for one purpose, of a gossip key. */
 export function derivedKey(key: Uint8Array, info: string, bytes: number): Uint8Array {

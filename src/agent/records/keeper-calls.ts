@@ -1,9 +1,9 @@
 /** Calls to the keepers of records. In a secured cluster nothing is told to a member that only calls itself a seed. */
 import type { z } from 'zod'
-import { isUnknownCall } from '../contents/calls.ts'
-import type { Calls } from '../contents/calls.ts'
-import type { SteadyTime } from '../contents/steady-time.ts'
-import { isPolycastError } from '../errors.ts'
+import { isUnknownCall } from '../calls/member-calls.ts'
+import type { Calls } from '../calls/member-calls.ts'
+import type { SteadyTime } from '../base/steady-time.ts'
+import { isPolycastError } from '../base/errors.ts'
 import type { Keepers } from './keepers.ts'
 import { readResult } from './record-messages.ts'
 import type { ReadParams } from './record-messages.ts'

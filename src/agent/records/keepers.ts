@@ -5,9 +5,9 @@
  * always small, so a node can ask all of it. Each bucket of subjects lies on the first three of its own rendezvous order, seeds before stand-ins.
  * A secured cluster has no stand-ins: records hold tickets and the hashes of tokens, and a member may be captured.
  */
-import type { Clock } from '../clock.ts'
-import type { Calls } from '../contents/calls.ts'
-import { rendezvousOrder } from '../contents/rendezvous.ts'
+import type { Clock } from '../base/clock.ts'
+import type { Calls } from '../calls/member-calls.ts'
+import { rendezvousOrder } from '../base/rendezvous.ts'
 import type { Member } from '../membership/member.ts'
 import { bucketOf } from './record-store.ts'
 

@@ -6,15 +6,15 @@
  * differences is one small call, however many records there are. A node that is no keeper of a subject drops it once its keepers have it.
  * A node without records does nothing, and has no timer.
  */
-import type { Clock } from '../clock.ts'
-import { isLive } from '../contents/calls.ts'
-import type { Calls, ServiceLog } from '../contents/calls.ts'
-import type { SteadyTime } from '../contents/steady-time.ts'
-import { asPolycastError } from '../errors.ts'
+import type { Clock } from '../base/clock.ts'
+import { isLive } from '../calls/member-calls.ts'
+import type { Calls, ServiceLog } from '../calls/member-calls.ts'
+import type { SteadyTime } from '../base/steady-time.ts'
+import { asPolycastError } from '../base/errors.ts'
 import type { Member } from '../membership/member.ts'
 import type { KeeperCalls } from './keeper-calls.ts'
 import type { Keepers } from './keepers.ts'
-import { ownerFirst } from './kinds.ts'
+import { ownerFirst } from './record-kinds.ts'
 import { compareResult, copyResult, sumsResult } from './record-messages.ts'
 import type { CompareParams, CompareResult } from './record-messages.ts'
 import { pagesOf } from './record-pages.ts'

@@ -1,6 +1,6 @@
 /** The calls between nodes about records: what they take and give (docs/specs/17-records.md §4). Both sides check every field. */
 import { z } from 'zod'
-import { bytes, nodeName, time } from '../contents/messages.ts'
+import { bytes, nodeName, time } from '../calls/call-fields.ts'
 import { BUCKETS } from './record-store.ts'
 import type { Ballot, VersionedRecord } from './record.ts'
 

@@ -7,9 +7,9 @@
  */
 import { hash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
-import { RecordLog } from '../contents/record-log.ts'
-import { fail } from '../errors.ts'
-import { kindNamed, kindNameOf } from './kinds.ts'
+import { RecordLog } from '../base/record-log.ts'
+import { fail } from '../base/errors.ts'
+import { kindNamed, kindNameOf } from './record-kinds.ts'
 import { highestStamp, isNewer, sizeOf, stampAfter } from './record.ts'
 import type { HeldRecord, Subject } from './record.ts'
 

@@ -3,8 +3,8 @@
  * what (docs/specs/18-releases.md). It is plain data; layout.ts reads and writes its file.
  */
 import type { PlacedFiles } from '../../outputs/placing.ts'
-import { lazySchema } from '../lazy-schema.ts'
-import type { LazySchema } from '../lazy-schema.ts'
+import { lazySchema } from '../base/lazy-schema.ts'
+import type { LazySchema } from '../base/lazy-schema.ts'
 import type { HookResult } from './hooks.ts'
 
 /** A folder below `releases` that the agent made, or is about to make. */

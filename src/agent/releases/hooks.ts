@@ -5,9 +5,9 @@
  * its environment only, so the shell never reads them as code.
  */
 import { formatDuration } from '../../core/lib/quantities.ts'
-import { fail } from '../errors.ts'
-import { runScript } from '../gossip/script.ts'
-import type { ScriptEnd } from '../gossip/script.ts'
+import { fail } from '../base/errors.ts'
+import { runScript } from '../base/script.ts'
+import type { ScriptEnd } from '../base/script.ts'
 import { HOOK_VARIABLES, parseHook } from './hook-spec.ts'
 
 /** How one run of a hook ended. */

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
-import { fastDirectory } from '../store/store-fixture.ts'
+import { fastDirectory } from '../store/testing/store-fixture.ts'
 import { Bed } from './testing/bed.ts'
 
 test('a reader that opens current/version without pause never fails during 1,000 switches', async (context) => {

@@ -4,22 +4,23 @@
  *
  * Calls for one destination run one after the other. Each call can be repeated with the same delivery id, also after a crash.
  */
-import { Turns } from '../../outputs/turns.ts'
-import type { ServiceLog } from '../contents/calls.ts'
-import { explainError, fail, isPolycastError } from '../errors.ts'
-import type { PolycastError } from '../errors.ts'
-import { wordedFailure } from '../output-failure.ts'
+import { Turns } from '../../outputs/place-turns.ts'
+import type { ServiceLog } from '../calls/member-calls.ts'
+import { fail, isPolycastError } from '../base/errors.ts'
+import { explainError } from '../base/errno.ts'
+import type { PolycastError } from '../base/errors.ts'
+import { wordedFailure } from '../base/output-failure.ts'
 import { keepOf, standingOf, switchOf, unfinishedOf, unstage } from './history.ts'
 import type { Switch } from './history.ts'
 import type { HookResult, Hooks } from './hooks.ts'
-import { Layout, linkTo } from './layout.ts'
+import { Layout, linkTo } from './release-layout.ts'
 import type { Site } from './site.ts'
-import { folderFor, stage } from './staging.ts'
-import type { ReleaseOrder, StagedRelease, WriteContent } from './staging.ts'
+import { folderFor, stage } from './release-staging.ts'
+import type { ReleaseOrder, StagedRelease, WriteContent } from './release-staging.ts'
 import { contentAt, finishInterrupted, runSwitch } from './switching.ts'
 import { tidy } from './tidying.ts'
 
-export type { ReleaseOrder } from './staging.ts'
+export type { ReleaseOrder } from './release-staging.ts'
 
 /** Where releases lie. */
 export interface ReleasePlace {

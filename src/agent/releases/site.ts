@@ -1,8 +1,8 @@
 /** One destination while a call works at it: the parts that staging, switching and tidying share. */
-import type { ServiceLog } from '../contents/calls.ts'
+import type { ServiceLog } from '../calls/member-calls.ts'
 import type { History } from './history.ts'
 import type { Hooks } from './hooks.ts'
-import type { Layout } from './layout.ts'
+import type { Layout } from './release-layout.ts'
 
 export interface Site {
   readonly layout: Layout

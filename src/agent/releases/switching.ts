@@ -4,7 +4,7 @@
  *
  * After a crash the history and the link together say which step comes next.
  */
-import { explainError } from '../errors.ts'
+import { explainError } from '../base/errno.ts'
 import { addSwitch, switchOf, unfinishedOf, unstage } from './history.ts'
 import type { Switch } from './history.ts'
 import type { HookCall, HookResult } from './hooks.ts'

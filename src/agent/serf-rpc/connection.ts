@@ -5,13 +5,13 @@
  * is disconnected once too many bytes are queued for it.
  */
 import type { Socket } from 'node:net'
-import { MsgpackSplitter } from '../../core/gossip/msgpack-splitter.ts'
+import { MsgpackSplitter } from '../../core/gossip/codec/msgpack-splitter.ts'
 import { isWireError } from '../../core/wire/wire-error.ts'
-import { COMMANDS, type Command } from './commands.ts'
-import { MAX_REQUEST_BYTES, REQUEST_HEADER } from './messages.ts'
+import { COMMANDS, type Command } from './rpc-commands.ts'
+import { MAX_REQUEST_BYTES, REQUEST_HEADER } from './rpc-messages.ts'
 import type { RpcParts } from './parts.ts'
-import { decodeValue, encodeResponse, ERROR_TEXTS } from './protocol.ts'
-import { Session } from './session.ts'
+import { decodeValue, encodeResponse, ERROR_TEXTS } from './rpc-protocol.ts'
+import { Session } from './rpc-session.ts'
 
 /** A client is disconnected if more than this is still queued for it when the next message is due. */
 export const MAX_QUEUED_BYTES: number = 8 * 1024 * 1024

@@ -1,5 +1,5 @@
 /** Filters members for `serf members -status … -name … -tag …`. */
-import { compileExpression, type Expression } from '../../core/lib/expression.ts'
+import { compileExpression, type Expression } from '../../core/gossip/serf/expression.ts'
 import type { GossipMember } from '../gossip/gossip.ts'
 
 export interface MemberFilter {

@@ -1,6 +1,6 @@
 /** The output of `serf info`: groups of names and values, all of them text. */
 import { availableParallelism, cpus } from 'node:os'
-import type { Texts } from './messages.ts'
+import type { Texts } from './rpc-messages.ts'
 import type { RpcParts } from './parts.ts'
 
 /** Maps Serf's counter names to gossip's. A counter that gossip lacks is reported as 0. */

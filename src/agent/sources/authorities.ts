@@ -7,7 +7,8 @@
 import { readdir, readFile, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { createSecureContext, rootCertificates, type SecureContext } from 'node:tls'
-import { explainError, fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
+import { explainError } from '../base/errno.ts'
 
 /** Where to find authorities beside Node's own. */
 export interface AuthorityOptions {

@@ -1,6 +1,6 @@
 /** The kinds of sources, by the scheme of their URL. Register a new kind here. */
 import { fileURLToPath } from 'node:url'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { createFileSource } from './file-source.ts'
 import { createHttpSource, type HttpSourceOptions } from './http-source.ts'
 import type { Source } from './source.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createServer, Socket, type AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { ManualClock } from '../manual-clock.ts'
+import { ManualClock } from '../base/testing/manual-clock.ts'
 import { dial, type Address } from './dial.ts'
 
 const FOUR: Address = { address: '10.0.0.1', family: 4 }

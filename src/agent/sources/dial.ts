@@ -6,7 +6,7 @@
  */
 import { connect, type Socket } from 'node:net'
 import { onAbort } from '../base/waiting.ts'
-import { systemClock, type Clock } from '../clock.ts'
+import { systemClock, type Clock } from '../base/clock.ts'
 
 /** An address of the name that is connected to. */
 export interface Address {

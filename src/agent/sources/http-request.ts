@@ -4,7 +4,7 @@
  */
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { onAbort } from '../base/waiting.ts'
-import { fail, isPolycastError, type PolycastError } from '../errors.ts'
+import { fail, isPolycastError, type PolycastError } from '../base/errors.ts'
 import { AddressRefusedError } from './address-filter.ts'
 import { cancelledBy } from './cancel.ts'
 import { Connections, wayThrough, type ConnectionOptions } from './connections.ts'

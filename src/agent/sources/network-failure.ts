@@ -1,5 +1,6 @@
 /** Failures on the way to a source: which of them are worth a retry, and how they are worded. */
-import { explainErrno, isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
+import { explainErrno } from '../base/errno.ts'
 import { AddressRefusedError } from './address-filter.ts'
 
 /** A failure that a retry may overcome, such as a network fault or a server that restarts. */

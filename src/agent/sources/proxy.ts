@@ -10,7 +10,7 @@
  * - `no_proxy` takes ports (`host:8443`), and blanks as well as commas between its entries.
  */
 import { BlockList, isIP } from 'node:net'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { decodePercent } from './location.ts'
 
 /** The proxy settings as text. Empty means none. */

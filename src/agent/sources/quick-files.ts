@@ -6,7 +6,7 @@
  */
 import * as fs from 'node:fs'
 import { readFile, realpath } from 'node:fs/promises'
-import { nativePath } from '../native-path.ts'
+import { nativePath } from '../../outputs/native-path.ts'
 import type { ReadableFile } from './steady-file.ts'
 
 /** Synchronous calls go on for this long before the event loop turns. */

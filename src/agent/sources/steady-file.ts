@@ -10,7 +10,7 @@
  */
 import type { BigIntStats } from 'node:fs'
 import { crc32 } from 'node:zlib'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { stampOf, type FileStamp, type SourceFile } from './source-file.ts'
 
 /** Bytes of one read: large enough that the calls don't show, small enough that the first chunk starts its way at once. */

@@ -5,7 +5,7 @@
  */
 import type { JournalRecord } from './journal.ts'
 import type { OutputHost } from '../../outputs/job.ts'
-import { clearAside } from './output.ts'
+import { clearAside } from './store-output.ts'
 
 /** Records the asides of one output, so that the next start can remove the leftovers of a crash. */
 type AsideLog = Pick<OutputHost, 'begin' | 'end'>

@@ -2,7 +2,7 @@
 import type { OpenFiles } from './data-file.ts'
 import type { Handover } from './handover.ts'
 import type { ManifestChecks } from './manifest-file.ts'
-import type { OutputOptions, Written } from './output.ts'
+import type { OutputOptions, Written } from './store-output.ts'
 import type { Content } from './stored-content.ts'
 
 /** The store as its contents see it. */

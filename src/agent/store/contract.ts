@@ -2,10 +2,10 @@
 import type { Manifest } from '../../core/content/manifest.ts'
 import type { HashFunction, VerifySignature } from '../../core/content/primitives.ts'
 import type { Bitfield } from '../../core/lib/bitfield.ts'
-import type { ContentInfo } from '../data-plane/data-plane.ts'
+import type { ContentInfo } from './content-info.ts'
 import type { OutputEvent } from '../../outputs/job.ts'
 import type { SourceFile } from '../sources/source-file.ts'
-import type { OutputOptions, Written } from './output.ts'
+import type { OutputOptions, Written } from './store-output.ts'
 import type { PlacedSource } from './placement.ts'
 import type { StoreLimits } from './room.ts'
 

@@ -8,8 +8,8 @@
 import * as fs from 'node:fs'
 import { dirname } from 'node:path'
 import { randomBytes } from 'node:crypto'
-import { nativePath } from '../native-path.ts'
-import { Pace } from './pace.ts'
+import { nativePath } from '../../outputs/native-path.ts'
+import { Pace } from './disk-pace.ts'
 
 const pace = new Pace()
 

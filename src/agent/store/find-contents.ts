@@ -4,7 +4,7 @@
  */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import { closeFile, errnoName, openFile, randomName } from './files.ts'
 import { CONTENT_NAME, TRASH_NAME } from './garbage.ts'
 import type { FileStamp, JournalState } from './journal.ts'

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import { freeBytes, requireRoom } from './free-space.ts'
-import { makeSample, mountDisk, openSample, put, randomBytes, temporaryDirectory } from './store-fixture.ts'
+import { makeSample, mountDisk, openSample, put, randomBytes, temporaryDirectory } from './testing/store-fixture.ts'
 
 const MIB = 1024 * 1024
 

@@ -2,8 +2,9 @@
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
-import { fromErrno, noRoom } from '../errors.ts'
-import { nativePath } from '../native-path.ts'
+import { noRoom } from '../base/errors.ts'
+import { fromErrno } from '../base/errno.ts'
+import { nativePath } from '../../outputs/native-path.ts'
 import { errnoName } from './files.ts'
 
 /** The space that this user may write to on a disk. Infinity on a file system that does not report it. */

@@ -3,7 +3,7 @@ import system, * as fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import { Handover } from './handover.ts'
 import {
   copyDataDirectory,
@@ -15,8 +15,8 @@ import {
   put,
   randomBytes,
   temporaryDirectory,
-} from './store-fixture.ts'
-import type { Sample } from './store-fixture.ts'
+} from './testing/store-fixture.ts'
+import type { Sample } from './testing/store-fixture.ts'
 import type { Store } from './store.ts'
 import type { Content } from './stored-content.ts'
 

@@ -10,10 +10,10 @@
  */
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
-import { nativePath } from '../native-path.ts'
+import { nativePath } from '../../outputs/native-path.ts'
 import { cloneFile, closeFile, errnoName, hasOtherNames, openFile, shortenFile, syncDirectory, syncFile } from './files.ts'
 import { freeBytes, isSameDisk } from './free-space.ts'
-import type { OutputSource } from './output.ts'
+import type { OutputSource } from './store-output.ts'
 import { isWhole, lookAt, lookOf, Placement, realPathIn, savePlacements, type PlacedFile } from './placement.ts'
 import type { Content } from './stored-content.ts'
 

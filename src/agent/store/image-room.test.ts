@@ -6,7 +6,7 @@ import type { Store, StoredContent } from './contract.ts'
 import { EvictionOrder, type Evictable } from './eviction-order.ts'
 import type { DiskSpace } from './free-space.ts'
 import { excessBytes, ImageRoom } from './image-room.ts'
-import { fill, makeSample, mountDisk, openSample, put, randomBytes, type Sample } from './store-fixture.ts'
+import { fill, makeSample, mountDisk, openSample, put, randomBytes, type Sample } from './testing/store-fixture.ts'
 
 type Fake = { -readonly [Key in keyof Evictable]: Evictable[Key] } & { readonly name: string }
 

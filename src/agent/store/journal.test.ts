@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import { Journal, readJournal, STORE_VERSION, type ContentRecord, type JournalRecord } from './journal.ts'
-import { decodeRecords, encodeRecord } from './records.ts'
-import { temporaryDirectory } from './store-fixture.ts'
+import { decodeRecords, encodeRecord } from './file-framing.ts'
+import { temporaryDirectory } from './testing/store-fixture.ts'
 
 function record(id: string, more: Partial<ContentRecord> = {}): JournalRecord {
   return { t: 'content', id, name: `name of ${id}`, mediaType: '', chunkCount: 3, createdAt: 1, usedAt: 2, isPinned: false, ...more }

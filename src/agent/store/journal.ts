@@ -12,10 +12,11 @@
  */
 import * as fs from 'node:fs'
 import { dirname } from 'node:path'
-import { fail, fromErrno } from '../errors.ts'
+import { fail } from '../base/errors.ts'
+import { fromErrno } from '../base/errno.ts'
 import type { ImageUse } from './eviction-order.ts'
 import { closeFile, errnoName, openFile, randomName, syncDirectory, syncFile, writeFully } from './files.ts'
-import { decodeRecords, encodeRecord } from './records.ts'
+import { decodeRecords, encodeRecord } from './file-framing.ts'
 
 /** Identifies the bytes of a data file without reading them. Any write to the file changes one of the two fields. */
 export interface FileStamp {

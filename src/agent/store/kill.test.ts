@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { Random } from '../../core/lib/random.ts'
-import { openSample, randomBytes, temporaryDirectory } from './store-fixture.ts'
+import { openSample, randomBytes, temporaryDirectory } from './testing/store-fixture.ts'
 import type { StoredContent } from './store.ts'
 
 const KILLS = 20
@@ -23,7 +23,7 @@ interface Told {
 
 /** Runs a process at work on the directory and kills it after that many lines. */
 async function workUntilKilled(directory: string, seed: string, lines: number, told: Told): Promise<void> {
-  const script = fileURLToPath(new URL('writes-until-killed.worker.js', import.meta.url))
+  const script = fileURLToPath(new URL('testing/writes-until-killed.worker.js', import.meta.url))
   const child = spawn(process.execPath, [script, directory, seed, String(CONTENT_BYTES)], { stdio: ['ignore', 'pipe', 'inherit'] })
   const exited = once(child, 'exit')
   let count = 0

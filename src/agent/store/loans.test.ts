@@ -2,9 +2,18 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { isPolycastError } from '../errors.ts'
-import { copyDataDirectory, makeTreeSample, mountDisk, openSample, partsOf, put, randomBytes, temporaryDirectory } from './store-fixture.ts'
-import type { Sample } from './store-fixture.ts'
+import { isPolycastError } from '../base/errors.ts'
+import {
+  copyDataDirectory,
+  makeTreeSample,
+  mountDisk,
+  openSample,
+  partsOf,
+  put,
+  randomBytes,
+  temporaryDirectory,
+} from './testing/store-fixture.ts'
+import type { Sample } from './testing/store-fixture.ts'
 import type { Store, StoredContent } from './store.ts'
 
 const FILE_BYTES = 4 * 1024 * 1024

@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import { lockDirectory, type LockTimes } from './lock.ts'
-import { temporaryDirectory } from './store-fixture.ts'
+import { temporaryDirectory } from './testing/store-fixture.ts'
 
 const LOCKED = (error: unknown): boolean => isPolycastError(error, 'data-dir-locked') && error.params['pid'] === process.pid
 const noLoss = (): void => assert.fail('the lock is not lost')
@@ -153,7 +153,7 @@ test('a holder whose lock was taken away is told', async (context) => {
 
 test('of many processes that find a dead lock at once, one gets it', async (context) => {
   const directory = temporaryDirectory(context)
-  const script = fileURLToPath(new URL('lock-race.worker.js', import.meta.url))
+  const script = fileURLToPath(new URL('testing/lock-race.worker.js', import.meta.url))
   for (let round = 0; round < 3; round++) {
     await leaveDeadLock(directory, { startTime: '1' })
     const children = Array.from({ length: 6 }, () => spawn(process.execPath, [script, directory], { stdio: ['pipe', 'pipe', 'inherit'] }))

@@ -22,7 +22,7 @@ import * as fs from 'node:fs'
 import { createHash, randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { errnoName } from './files.ts'
 
 /** The holder of a lock, in enough detail to tell whether it still runs. */

@@ -11,12 +11,12 @@
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { nativePath, realPath } from '../native-path.ts'
+import { nativePath, realPath } from '../../outputs/native-path.ts'
 import type { SourceFile } from '../sources/source-file.ts'
 import type { DataFile } from './data-file.ts'
 import { closeFile, errnoName, openFile, readFully, replaceFile } from './files.ts'
 import { heldFiles } from './held-files.ts'
-import { encodeRecord } from './records.ts'
+import { encodeRecord } from './file-framing.ts'
 import { readSideFile } from './side-file.ts'
 import type { ByteSource } from './verification.ts'
 

@@ -15,7 +15,7 @@ import {
   fastDirectory,
   verifySignature,
   type Sample,
-} from './store-fixture.ts'
+} from './testing/store-fixture.ts'
 import { openStore, type Store, type StoreEvent } from './store.ts'
 
 const OPTIONS = { hash, verify: verifySignature }

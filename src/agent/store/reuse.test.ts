@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { test } from 'node:test'
 import { concatBytes } from '../../core/lib/bytes.ts'
-import { makeSample, openSample, partsOf, put, randomBytes, temporaryDirectory, type Sample } from './store-fixture.ts'
+import { makeSample, openSample, partsOf, put, randomBytes, temporaryDirectory, type Sample } from './testing/store-fixture.ts'
 import type { StoredContent } from './store.ts'
 
 const OLD = randomBytes('old version', 300_000)

@@ -5,7 +5,8 @@
  * A quota in bytes is strict: a content that does not fit is refused. A quota as a share of the disk, and the space to keep free, only
  * limit older contents. These are evicted when a new one comes, and the new one is refused only if the disk cannot hold it.
  */
-import { fail, fromErrno, noRoom } from '../errors.ts'
+import { fail, noRoom } from '../base/errors.ts'
+import { fromErrno } from '../base/errno.ts'
 import type { EvictionOrder } from './eviction-order.ts'
 import { diskSpace, type DiskSpace } from './free-space.ts'
 import type { Content } from './stored-content.ts'

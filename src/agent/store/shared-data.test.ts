@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { makeSample, openSample, partsOf, put, randomBytes, temporaryDirectory } from './store-fixture.ts'
+import { makeSample, openSample, partsOf, put, randomBytes, temporaryDirectory } from './testing/store-fixture.ts'
 
 const SAMPLE = makeSample(randomBytes('linked', 50_000))
 

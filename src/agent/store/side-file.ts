@@ -7,9 +7,9 @@
  * record, and overwrites the remains of an interrupted or failed one.
  */
 import * as fs from 'node:fs'
-import { fromErrno } from '../errors.ts'
+import { fromErrno } from '../base/errno.ts'
 import { closeFile, errnoName, openFile, replaceFile, syncFile, writeFully } from './files.ts'
-import { decodeRecords, encodeRecord } from './records.ts'
+import { decodeRecords, encodeRecord } from './file-framing.ts'
 
 const READ_WRITE_CREATE = fs.constants.O_RDWR | fs.constants.O_CREAT
 

@@ -5,11 +5,11 @@ import { test } from 'node:test'
 import { Bitfield } from '../../core/lib/bitfield.ts'
 import { equalBytes, toHex } from '../../core/lib/bytes.ts'
 import { Manifest } from '../../core/content/manifest.ts'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import { HaveFile, readHave } from './have-file.ts'
 import { ManifestFile, readManifest } from './manifest-file.ts'
 import { readSideFile, SideFile } from './side-file.ts'
-import { hash, makeAuthor, makeSample, randomBytes, temporaryDirectory, verifySignature } from './store-fixture.ts'
+import { hash, makeAuthor, makeSample, randomBytes, temporaryDirectory, verifySignature } from './testing/store-fixture.ts'
 
 const CHECKS = { hash, verify: verifySignature }
 const LABEL = { name: 'a name', createdAt: 7 }

@@ -3,9 +3,18 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { Random } from '../../core/lib/random.ts'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import { diskBytes } from './garbage.ts'
-import { copyDataDirectory, fastDirectory, hash, makeSample, partsOf, randomBytes, verifySignature, type Sample } from './store-fixture.ts'
+import {
+  copyDataDirectory,
+  fastDirectory,
+  hash,
+  makeSample,
+  partsOf,
+  randomBytes,
+  verifySignature,
+  type Sample,
+} from './testing/store-fixture.ts'
 import { openStore, type Store, type StoredContent, type StoreEvent } from './store.ts'
 
 const SEEDS = 20

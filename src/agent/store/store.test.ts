@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { Manifest } from '../../core/content/manifest.ts'
 import { toHex } from '../../core/lib/bytes.ts'
-import { isPolycastError } from '../errors.ts'
+import { isPolycastError } from '../base/errors.ts'
 import { BLOCK_BYTES } from './garbage.ts'
 import {
   fill,
@@ -18,7 +18,7 @@ import {
   temporaryDirectory,
   verifySignature,
   type Sample,
-} from './store-fixture.ts'
+} from './testing/store-fixture.ts'
 import { openStore, type Store, type StoredContent } from './store.ts'
 
 const code = (wanted: string) => (error: unknown) => isPolycastError(error) && error.code === wanted

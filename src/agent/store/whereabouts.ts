@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path'
 import type { Manifest } from '../../core/content/manifest.ts'
-import { fromErrno } from '../errors.ts'
+import { fromErrno } from '../base/errno.ts'
 import type { SourceFile } from '../sources/source-file.ts'
 import type { ContentHost } from './content-host.ts'
 import { Handover } from './handover.ts'

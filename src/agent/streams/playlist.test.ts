@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { turns } from '../test-time.ts'
+import { turns } from '../base/testing/test-time.ts'
 import { Playlist } from './playlist.ts'
 
 test('segments go from key frame to key frame; a gap is marked, and counted once it has left the list', () => {

@@ -5,8 +5,8 @@
 import type { Batch } from '../../core/live/batch.ts'
 import type { Piece } from '../../core/live/piece.ts'
 import { PIECE_MS } from '../../core/live/ts-cutter.ts'
-import type { PolycastError } from '../errors.ts'
-import { remember } from '../remember.ts'
+import type { PolycastError } from '../base/errors.ts'
+import { remember } from '../base/remember.ts'
 import type { Screen } from './viewer.ts'
 
 interface Segment {

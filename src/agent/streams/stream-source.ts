@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { encodePiece } from '../../core/live/piece.ts'
 import { PIECE_MS, TsCutter, type CutPiece } from '../../core/live/ts-cutter.ts'
 import type { OwnChain } from '../chains/own-chain.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 
 /** After this many bytes without a packet, the source is not a transport stream. */
 const MAX_STRAY_BYTES = 64 * 1024

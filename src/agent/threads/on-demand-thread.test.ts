@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
-import { ManualClock } from '../manual-clock.ts'
+import { ManualClock } from '../base/testing/manual-clock.ts'
 import { OnDemandThread } from './on-demand-thread.ts'
 import type { SampleService } from './testing/sample-service.ts'
 

@@ -3,8 +3,8 @@
  * A crash rejects the running calls, and the next call starts a new thread.
  */
 import type { Worker } from 'node:worker_threads'
-import { systemClock, type Clock } from '../clock.ts'
-import { fail } from '../errors.ts'
+import { systemClock, type Clock } from '../base/clock.ts'
+import { fail } from '../base/errors.ts'
 import type { ArgumentsOf, MethodName, Remote, ResultOf } from './thread-port.ts'
 import { WorkerThread, type WorkerThreadOptions } from './worker-thread.ts'
 

@@ -12,7 +12,7 @@
  */
 import type { MessagePort, Worker } from 'node:worker_threads'
 import { onAbort } from '../base/waiting.ts'
-import { asPolycastError, deserialiseError, fail, serialiseError, type ErrorBody, type PolycastError } from '../errors.ts'
+import { asPolycastError, deserialiseError, fail, serialiseError, type ErrorBody, type PolycastError } from '../base/errors.ts'
 
 /** The names of the methods of `T`. */
 export type MethodName<T> = { [Name in keyof T]: T[Name] extends (...args: never[]) => unknown ? Name : never }[keyof T] & string

@@ -4,7 +4,7 @@
  * No call waits for a thread that has ended. Pending calls are rejected with the reason, and later ones with `shutting-down`.
  */
 import type { Worker } from 'node:worker_threads'
-import { asPolycastError, fail, type PolycastError } from '../errors.ts'
+import { asPolycastError, fail, type PolycastError } from '../base/errors.ts'
 import type { ThreadOpener } from './serve-thread.ts'
 import { ThreadPort, type Remote, type ResultOf } from './thread-port.ts'
 

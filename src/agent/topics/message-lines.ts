@@ -1,6 +1,6 @@
 /** Writes records as JSON, one object for each message. The command line prints the same. */
 import { isUtf8 } from 'node:buffer'
-import { RecordReader, type Records } from '../../core/live/records.ts'
+import { RecordReader, type Records } from '../../core/live/message-records.ts'
 import type { Source } from './topic-api.ts'
 
 /** Each text is a `MessageLine`. They are put together by hand, which is several times as fast as an object for each. */

@@ -1,11 +1,11 @@
 /** One subscriber on this node. It finds the chains that match its patterns, also later ones, and keeps its position in all of them. */
-import { covers } from '../../core/live/names.ts'
+import { covers } from '../../core/live/topic-names.ts'
 import type { Position } from '../../core/live/position.ts'
-import type { Records } from '../../core/live/records.ts'
+import type { Records } from '../../core/live/message-records.ts'
 import type { Head, Where } from '../chains/chain-messages.ts'
 import type { Chains } from '../chains/chains.ts'
-import type { Listed } from '../chains/directory.ts'
-import { serialiseError, type PolycastError } from '../errors.ts'
+import type { Listed } from '../chains/chain-directory.ts'
+import { serialiseError, type PolycastError } from '../base/errors.ts'
 import type { Missed, Notice, SlowPolicy, Source } from './topic-api.ts'
 import { TopicReader, type ReaderOwner } from './topic-reader.ts'
 

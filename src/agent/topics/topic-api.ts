@@ -1,7 +1,7 @@
 /** The shapes that publishers and subscribers see. Types alone: the command line and the library use them, too. */
 import type { Report } from '../chains/audience.ts'
 import type { ChainInfo } from '../chains/overview.ts'
-import type { ErrorBody } from '../errors.ts'
+import type { ErrorBody } from '../base/errors.ts'
 
 /** A slow subscriber reads on at its own pace, skips to the newest message, or gets the newest of each key. */
 export type SlowPolicy = 'wait' | 'newest' | 'keys'

@@ -2,11 +2,11 @@
 import { concatBytes } from '../../core/lib/bytes.ts'
 import { MAX_BATCH_BODY_BYTES, type Batch, type Tip } from '../../core/live/batch.ts'
 import { NewestByKey, SLOW_MS } from '../../core/live/newest-by-key.ts'
-import { MAX_RECORD_BYTES, splitRecords, type Records } from '../../core/live/records.ts'
+import { MAX_RECORD_BYTES, splitRecords, type Records } from '../../core/live/message-records.ts'
 import type { Chain } from '../chains/chain.ts'
 import type { Place } from '../chains/chain-messages.ts'
 import { Cursor, type CursorReader } from '../chains/cursor.ts'
-import type { PolycastError } from '../errors.ts'
+import type { PolycastError } from '../base/errors.ts'
 import type { Missed, SlowPolicy, Source } from './topic-api.ts'
 
 /** The subscription that a reader belongs to. */

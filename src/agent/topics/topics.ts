@@ -1,12 +1,12 @@
 /** The topics of a node: publishes, subscribes, and remembers how far named subscriptions have read (docs/messages.md). */
-import { patternProblem, topicProblem } from '../../core/live/names.ts'
+import { patternProblem, topicProblem } from '../../core/live/topic-names.ts'
 import { Position } from '../../core/live/position.ts'
-import { draftsOf, MAX_PAYLOAD_BYTES } from '../../core/live/records.ts'
-import { BusyInterval } from '../busy-interval.ts'
+import { draftsOf, MAX_PAYLOAD_BYTES } from '../../core/live/message-records.ts'
+import { BusyInterval } from '../base/busy-interval.ts'
 import type { Chains } from '../chains/chains.ts'
 import type { KeptTable } from '../chains/kept-table.ts'
 import { overview } from '../chains/overview.ts'
-import { fail } from '../errors.ts'
+import { fail } from '../base/errors.ts'
 import { Subscription, type TopicCounters, type Wish } from './subscription.ts'
 import type { Published, TopicList } from './topic-api.ts'
 

@@ -1,10 +1,10 @@
 /** Works out the address of a cluster's first seed, as far as that is possible before its agent runs. */
-import { chooseAddress } from '../address-choice.ts'
-import { isUnspecified, parseAddress } from '../addresses.ts'
+import { chooseAddress } from '../network/address-choice.ts'
+import { isUnspecified, parseAddress } from '../base/addresses.ts'
 import type { AgentConfig } from '../config/options.ts'
-import { listAddresses } from '../multicast/sockets/interfaces.ts'
-import { readDefaultInterface } from '../own-address.ts'
-import type { SeedPlace } from './seed-places.ts'
+import { listAddresses } from '../network/interfaces.ts'
+import { readDefaultInterface } from '../network/own-address.ts'
+import type { SeedPlace } from '../certificates/seed-places.ts'
 
 const DEFAULT_PORT = 7947
 

@@ -5,20 +5,20 @@
  * change is signed, so no member can alter it. A member that misses it, because it was off, asks a seed at its next start and periodically.
  */
 import { createPublicKey, X509Certificate } from 'node:crypto'
-import { formatAddress } from '../addresses.ts'
-import type { Clock } from '../clock.ts'
-import type { AgentDataPlane } from '../data-plane/client.ts'
-import { asPolycastError, fail, isPolycastError } from '../errors.ts'
-import type { GossipClient } from '../gossip/client.ts'
-import { adoptState, openState, readState } from './cluster-state.ts'
-import type { SignedState } from './cluster-state.ts'
-import { Issuer } from './issuer.ts'
-import { requestRenewal } from './join-client.ts'
-import type { TrustMaterial } from './material.ts'
-import { readMaterial } from './read-material.ts'
+import { formatAddress } from '../base/addresses.ts'
+import type { Clock } from '../base/clock.ts'
+import type { AgentDataPlane } from '../data-plane/data-plane-client.ts'
+import { asPolycastError, fail, isPolycastError } from '../base/errors.ts'
+import type { GossipClient } from '../gossip/gossip-client.ts'
+import { adoptState, openState, readState } from '../certificates/cluster-state.ts'
+import type { SignedState } from '../certificates/cluster-state.ts'
+import { Issuer } from '../certificates/issuer.ts'
+import { requestRenewal } from '../certificates/join-client.ts'
+import type { TrustMaterial } from '../certificates/material.ts'
+import { readMaterial } from '../certificates/read-material.ts'
 import { keepEnrolment } from './secure-node.ts'
-import { keepSeedPlaces, readSeedPlaces } from './seed-places.ts'
-import type { SeedPlace } from './seed-places.ts'
+import { keepSeedPlaces, readSeedPlaces } from '../certificates/seed-places.ts'
+import type { SeedPlace } from '../certificates/seed-places.ts'
 
 export interface TrustKeeperOptions {
   readonly dataDirectory: string

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import * as fc from 'fast-check'
-import { RecordWriter } from '../../core/live/records.ts'
+import { RecordWriter } from '../../core/live/message-records.ts'
 import { Inbox } from './inbox.ts'
 import { messagesOf } from './message.ts'
 

@@ -4,7 +4,7 @@
  */
 import type { Missed, SlowPolicy } from '../../agent/topics/topic-api.ts'
 import { NewestByKey, SLOW_MS } from '../../core/live/newest-by-key.ts'
-import { splitRecords, type Records } from '../../core/live/records.ts'
+import { splitRecords, type Records } from '../../core/live/message-records.ts'
 import { runOf, type Run } from './message.ts'
 
 interface Waiting {

@@ -1,6 +1,6 @@
 /** A message as a program gets it. It is a view of the received bytes. Key and payload are made on demand. */
 import type { Source } from '../../agent/topics/topic-api.ts'
-import { RecordReader, type Records } from '../../core/live/records.ts'
+import { RecordReader, type Records } from '../../core/live/message-records.ts'
 
 /** Consecutive messages with their source. */
 export type Run = Source & Records & { readonly type: 'records' }

@@ -1,6 +1,6 @@
 /** Publishes for a program. One request per topic is under way at a time, and the next one takes all messages that have come meanwhile. */
 import type { Published } from '../../agent/topics/topic-api.ts'
-import { MAX_KEY_BYTES, MAX_PAYLOAD_BYTES, RECORDS_TYPE, RecordWriter } from '../../core/live/records.ts'
+import { MAX_KEY_BYTES, MAX_PAYLOAD_BYTES, RECORDS_TYPE, RecordWriter } from '../../core/live/message-records.ts'
 import type { ApiClient } from '../api-client.ts'
 import { failure, type Failure } from '../failure.ts'
 import { topicPath } from './topic-path.ts'

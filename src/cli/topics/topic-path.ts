@@ -1,5 +1,5 @@
 /** The address of a topic in the HTTP API. */
-import { patternProblem } from '../../core/live/names.ts'
+import { patternProblem } from '../../core/live/topic-names.ts'
 import { failure } from '../failure.ts'
 
 /** Parts of the query that are undefined are left out. Errors: topic-invalid, for some names would change the path. */

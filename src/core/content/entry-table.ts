@@ -7,7 +7,7 @@
  */
 import { assert, AssertionError } from '../lib/assert.ts'
 import { equalBytes } from '../lib/bytes.ts'
-import type { Entries } from './format.ts'
+import type { Entries } from './format-header.ts'
 import { HASH_BYTES, type HashFunction } from './primitives.ts'
 
 export class EntryTable {

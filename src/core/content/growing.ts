@@ -17,7 +17,7 @@ import { Reader } from '../wire/reader.ts'
 import { wireError, type WireError } from '../wire/wire-error.ts'
 import { Writer } from '../wire/writer.ts'
 import { isAverageChunkBytes } from './chunk-size.ts'
-import { isMediaType, KIND, readEntries, readMediaType, readPrefix, writeEntries, writePrefix, type Entries } from './format.ts'
+import { isMediaType, KIND, readEntries, readMediaType, readPrefix, writeEntries, writePrefix, type Entries } from './format-header.ts'
 import {
   CHUNKS_PER_PAGE,
   MAX_GROWING_HEADER_BYTES,

@@ -11,7 +11,7 @@ import { copyBytes, equalBytes } from '../lib/bytes.ts'
 import { isWireError, wireError, type WireError } from '../wire/wire-error.ts'
 import { MAX_CHUNK_FACTOR } from './chunk-size.ts'
 import { EntryTable } from './entry-table.ts'
-import type { Entries } from './format.ts'
+import type { Entries } from './format-header.ts'
 import {
   decodeGrowingHeader,
   decodeSeal,

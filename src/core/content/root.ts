@@ -14,7 +14,7 @@ import { Reader } from '../wire/reader.ts'
 import { wireError, type WireError } from '../wire/wire-error.ts'
 import { Writer } from '../wire/writer.ts'
 import { isAverageChunkBytes, MAX_CHUNK_FACTOR } from './chunk-size.ts'
-import { isMediaType, KIND, readEntries, readMediaType, readPrefix, writeEntries, writePrefix, type Entries } from './format.ts'
+import { isMediaType, KIND, readEntries, readMediaType, readPrefix, writeEntries, writePrefix, type Entries } from './format-header.ts'
 import { CHUNKS_PER_PAGE, MAX_CHUNKS, MAX_PAGE_BYTES, MAX_ROOT_BYTES, MAX_TOTAL_BYTES, MAX_TREE_BYTES } from './limits.ts'
 import { HASH_BYTES } from './primitives.ts'
 

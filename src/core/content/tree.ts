@@ -16,7 +16,7 @@ import { pathFromBytes, pathToBytes } from '../lib/path-bytes.ts'
 import { Reader } from '../wire/reader.ts'
 import { wireError, type WireError } from '../wire/wire-error.ts'
 import { Writer } from '../wire/writer.ts'
-import { KIND, readPrefix, writePrefix } from './format.ts'
+import { KIND, readPrefix, writePrefix } from './format-header.ts'
 import { MAX_TOTAL_BYTES, MAX_TREE_BYTES } from './limits.ts'
 
 /** The media type of a content that is a directory. */

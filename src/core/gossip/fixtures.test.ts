@@ -10,9 +10,9 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { concatBytes, fromHex, toHex, utf8Encode } from '../lib/bytes.ts'
-import type { Framing } from './framing.ts'
-import { Keyring, TAG_BYTES, type Cipher, type Encryption, type EncryptionVersion } from './keyring.ts'
-import type { MemberRecord, PacketMessage, ProtocolVersions } from './messages.ts'
+import type { Framing } from './codec/framing.ts'
+import { Keyring, TAG_BYTES, type Cipher, type Encryption, type EncryptionVersion } from './codec/keyring.ts'
+import type { MemberRecord, PacketMessage, ProtocolVersions } from './codec/memberlist-messages.ts'
 
 const SPEC = join(import.meta.dirname, '../../../docs/specs/04-gossip.md')
 

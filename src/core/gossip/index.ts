@@ -11,7 +11,7 @@
  */
 export { Random } from '../lib/random.ts'
 export { isWireError, type Disposition, type WireError } from '../wire/wire-error.ts'
-export type { Framing } from './framing.ts'
+export type { Framing } from './codec/framing.ts'
 export {
   decrypt,
   encrypt,
@@ -23,11 +23,11 @@ export {
   type Cipher,
   type Encryption,
   type EncryptionVersion,
-} from './keyring.ts'
-export { MAX_LABEL_BYTES } from './label.ts'
-export { decodePacketMessage, encodePacketMessage, encodeStreamMessage, MAX_META_BYTES, MAX_NAME_BYTES } from './memberlist-codec.ts'
-export { MemberSnapshot } from './member-snapshot.ts'
-export * from './messages.ts'
+} from './codec/keyring.ts'
+export { MAX_LABEL_BYTES } from './codec/label.ts'
+export { decodePacketMessage, encodePacketMessage, encodeStreamMessage, MAX_META_BYTES, MAX_NAME_BYTES } from './codec/memberlist-codec.ts'
+export { MemberSnapshot } from './swim/member-snapshot.ts'
+export * from './codec/memberlist-messages.ts'
 export {
   composePacket,
   DEFAULT_PACKET_BYTES,
@@ -40,7 +40,7 @@ export {
   PART_OVERHEAD_BYTES,
   peelPacket,
   type PacketContent,
-} from './packet.ts'
+} from './codec/packet.ts'
 export {
   decodeCoordinate,
   decodeSerfMessage,
@@ -50,20 +50,20 @@ export {
   encodeTags,
   MAX_EVENT_SLOTS,
   MAX_FILTERS,
-} from './serf-codec.ts'
-export * from './serf-messages.ts'
-export { composeStream, DEFAULT_STREAM_LIMITS, StreamDecoder, type StreamLimits } from './stream.ts'
-export { GOSSIP_PROFILES, type GossipProfile, type ProfileName } from './profile.ts'
+} from './codec/serf-codec.ts'
+export * from './codec/serf-messages.ts'
+export { composeStream, DEFAULT_STREAM_LIMITS, StreamDecoder, type StreamLimits } from './codec/memberlist-stream.ts'
+export { GOSSIP_PROFILES, type GossipProfile, type ProfileName } from './swim/profile.ts'
 export { SerfMachine } from './serf/serf.ts'
 export { CLASSIC_SERF_TIMES, SERF_TIMES, type SerfTimes } from './serf/serf-profile.ts'
 export { DEFAULT_SERF_LIMITS, SERF_EVENT_CAP_BYTES } from './serf/serf-types.ts'
 export type * from './serf/serf-types.ts'
-export { compileExpression, type Expression } from '../lib/expression.ts'
+export { compileExpression, type Expression } from './serf/expression.ts'
 export { distance as coordinateDistance } from './serf/vivaldi.ts'
 export { formatEndpoint, parseEndpoint } from './serf/snapshot.ts'
 export { matches as matchesFilter } from './serf/queries.ts'
-export { SwimMachine } from './swim.ts'
-export type * from './swim-types.ts'
+export { SwimMachine } from './swim/swim.ts'
+export type * from './swim/swim-types.ts'
 export { MAX_KEY_BYTES, MAX_VALUE_BYTES } from './state/state-codec.ts'
 export { StateMachine } from './state/state-machine.ts'
 export type { NodeDigest, StateMessageType } from './state/state-messages.ts'

@@ -5,7 +5,7 @@
 import { assert } from '../lib/assert.ts'
 import { fromHex } from '../lib/bytes.ts'
 import { instantiateHere, type Instantiate } from '../lib/web-assembly.ts'
-import { KERNEL_HEX } from './kernel/kernel-bytes.ts'
+import { KERNEL_HEX } from './kernel/layer-kernel-bytes.ts'
 import { COPIES, SLICES, STATIC_END, STREAM_AREA_BYTES, STREAM_AREAS, STREAMS } from './kernel/layout.ts'
 
 /** The exports of the compiled kernel. Each function is documented in its source file. */

@@ -6,7 +6,7 @@ import { concatBytes, toHex, utf8Encode } from '../lib/bytes.ts'
 import { isWireError } from '../wire/wire-error.ts'
 import { decodeBatch, encodeBatch, MAX_BATCH_BODY_BYTES, MAX_BATCH_BYTES } from './batch.ts'
 import { decodePiece, encodePiece } from './piece.ts'
-import { draftsOf, joinDrafts, RecordReader, RecordWriter, splitRecords } from './records.ts'
+import { draftsOf, joinDrafts, RecordReader, RecordWriter, splitRecords } from './message-records.ts'
 
 const SEED = { seed: 1 }
 

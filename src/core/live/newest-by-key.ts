@@ -1,6 +1,6 @@
 /** Keeps only the newest message of each key, for a slow subscriber that asked for this. Messages without a key share one key. */
 import { copyBytes, toHex } from '../lib/bytes.ts'
-import { RecordReader, type Records } from './records.ts'
+import { RecordReader, type Records } from './message-records.ts'
 
 /** A subscriber counts as slow when a message has waited this long for it, ms. */
 export const SLOW_MS = 1000

@@ -3,15 +3,15 @@
  * here does input or output.
  */
 export { Random } from '../lib/random.ts'
-export type * from './session-types.ts'
-export type * from './session-machine-types.ts'
-export { DATA_HEADER_BYTES } from './data-packet.ts'
+export type * from './packets/session-types.ts'
+export type * from './packets/session-machine-types.ts'
+export { DATA_HEADER_BYTES } from './packets/data-packet.ts'
 export { loadKernel, type Kernel } from './fec/load-kernel.ts'
-export { MulticastReceiver } from './multicast-receiver.ts'
-export { MulticastSender } from './multicast-sender.ts'
-export { DEFAULT_RECEIVER_LIMITS, DEFAULT_SENDER_LIMITS } from './session-machine-types.ts'
-export { type Invitation, MAX_INVITATION_BYTES, decodeInvitation, encodeInvitation } from './invitation.ts'
-export { MAX_APP_BYTES, MAX_NAME_BYTES } from './session-packets.ts'
+export { MulticastReceiver } from './receiver/multicast-receiver.ts'
+export { MulticastSender } from './sender/multicast-sender.ts'
+export { DEFAULT_RECEIVER_LIMITS, DEFAULT_SENDER_LIMITS } from './packets/session-machine-types.ts'
+export { type Invitation, MAX_INVITATION_BYTES, decodeInvitation, encodeInvitation } from './packets/invitation.ts'
+export { MAX_APP_BYTES, MAX_NAME_BYTES } from './packets/session-packets.ts'
 export {
   decodeBlock,
   MAX_BLOCK_BYTES,
@@ -22,8 +22,8 @@ export {
   type BlockSegment,
   type ManifestPiece,
   type PieceKind,
-} from './content-block.ts'
-export { BlockBuilder, MIN_BLOCK_BYTES } from './block-builder.ts'
+} from './payload/content-block.ts'
+export { BlockBuilder, MIN_BLOCK_BYTES } from './payload/block-builder.ts'
 export {
   ContentAssembler,
   DEFAULT_ASSEMBLER_LIMITS,
@@ -31,12 +31,19 @@ export {
   type AssemblerLimits,
   type AssemblerOutput,
   type AssemblerStatus,
-} from './content-assembler.ts'
-export { decodeNeeds, encodeNeeds, MAX_NEEDS_BYTES, type HeldRanges } from './needs.ts'
-export { DEFAULT_SEND_PLAN_OPTIONS, SendPlan, type PlannedRun, type SendPlanOptions, type SendPlanStatus } from './send-plan.ts'
-export { SessionRate, type RateStatus } from './rate-control.ts'
-export { DEFAULT_RATE_OPTIONS, type RateOptions } from './rate-options.ts'
-export { ethernetAddress, isAlwaysFlooded, pickGroup, wellKnownGroups, type GroupKind, type WellKnownGroups } from './addresses.ts'
+} from './payload/content-assembler.ts'
+export { decodeNeeds, encodeNeeds, MAX_NEEDS_BYTES, type HeldRanges } from './payload/needs.ts'
+export { DEFAULT_SEND_PLAN_OPTIONS, SendPlan, type PlannedRun, type SendPlanOptions, type SendPlanStatus } from './payload/send-plan.ts'
+export { SessionRate, type RateStatus } from './rate/rate-control.ts'
+export { DEFAULT_RATE_OPTIONS, type RateOptions } from './rate/rate-options.ts'
+export {
+  ethernetAddress,
+  isAlwaysFlooded,
+  pickGroup,
+  wellKnownGroups,
+  type GroupKind,
+  type WellKnownGroups,
+} from './packets/group-addresses.ts'
 export { EVENT_GROUP_LIMITS, EventGroup, type EventGroupLimits, type EventGroupOptions, type ReachedMembers } from './events/event-group.ts'
 export { ImpairmentModel, parseImpairment, type ImpairmentOptions } from './impairment-model.ts'
 export { PLAIN_BEACONS, type BeaconCipher } from './reach/group-datagram.ts'

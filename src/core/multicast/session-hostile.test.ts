@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../lib/random.ts'
-import { DATA_HEADER_BYTES, writeDataHeader } from './data-packet.ts'
+import { DATA_HEADER_BYTES, writeDataHeader } from './packets/data-packet.ts'
 import { loadKernel } from './fec/load-kernel.ts'
-import { SENDER_ID, encodeControl, sessionIdBytes } from './session-packets.ts'
+import { SENDER_ID, encodeControl, sessionIdBytes } from './packets/session-packets.ts'
 import { testCipher } from './testing/test-cipher.ts'
 import { VirtualGroup, type VirtualReceiver } from './testing/virtual-group.ts'
 

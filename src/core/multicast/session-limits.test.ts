@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FeedbackBudget } from './feedback-budget.ts'
-import { FeedbackGate } from './feedback-gate.ts'
-import { Pacer } from './pacer.ts'
-import { ReplayWindow } from './replay-window.ts'
-import { TokenBucket } from './token-bucket.ts'
+import { FeedbackBudget } from './sender/feedback-budget.ts'
+import { FeedbackGate } from './sender/feedback-gate.ts'
+import { Pacer } from './sender/pacer.ts'
+import { ReplayWindow } from './packets/replay-window.ts'
+import { TokenBucket } from './packets/token-bucket.ts'
 
 test('a counter is taken once, within 64 of the newest', () => {
   const window = new ReplayWindow()

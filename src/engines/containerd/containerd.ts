@@ -3,7 +3,7 @@ import type { Draft } from '../draft.ts'
 import { serviceCommand, staleSince, type Action, type Engine, type Hints, type PullCommand, type Way, type Wish } from '../engine.ts'
 import { mirrorsFor, planHosts } from '../hosts-files.ts'
 import { flagValues, isAtLeast, type Machine, type Process } from '../machine.ts'
-import type { Image } from '../names.ts'
+import type { Image } from '../image-names.ts'
 import { addEndpoints, setConfigPath } from './registry-table.ts'
 import { readSettings, type Settings } from './settings.ts'
 

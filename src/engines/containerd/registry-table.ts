@@ -1,9 +1,9 @@
 /** Edits the table for registries in containerd's own configuration. */
 import { MARK, ALL } from '../hosts-files.ts'
 import type { Draft } from '../draft.ts'
-import { unreadable } from '../failure.ts'
+import { unreadable } from '../setup-failure.ts'
 import { fromTheEnd, type Edit } from '../edit.ts'
-import type { Mirror } from '../names.ts'
+import type { Mirror } from '../image-names.ts'
 import { quoted, Toml, type Entry } from '../toml.ts'
 import { newFile, tableName, type Layer, type Settings } from './settings.ts'
 

@@ -8,11 +8,11 @@
  */
 import { Draft } from '../draft.ts'
 import { serviceCommand, staleSince, type Action, type Engine, type Hints, type PullCommand, type Way, type Wish } from '../engine.ts'
-import { unreadable } from '../failure.ts'
+import { unreadable } from '../setup-failure.ts'
 import { ALL, mirrorsFor, planHosts, type Further } from '../hosts-files.ts'
 import { Json } from '../json.ts'
 import { flagValues, isAtLeast, versionIn, type Machine, type Process } from '../machine.ts'
-import { COMMON_REGISTRIES, DOCKER_HUB, isLocalHost, type Image } from '../names.ts'
+import { COMMON_REGISTRIES, DOCKER_HUB, isLocalHost, type Image } from '../image-names.ts'
 import { isRecord } from '../toml.ts'
 import { askDaemon, type DaemonInfo } from './daemon.ts'
 

@@ -4,7 +4,7 @@ import type { Draft } from '../draft.ts'
 import { serviceCommand, staleSince, type Action, type Engine, type Hints, type PullCommand, type Way, type Wish } from '../engine.ts'
 import { ALL } from '../hosts-files.ts'
 import { flagValues, type Machine, type Process } from '../machine.ts'
-import { isLocalHost, type Image } from '../names.ts'
+import { isLocalHost, type Image } from '../image-names.ts'
 import { isRecord } from '../toml.ts'
 import { addEndpoints, readRegistries } from './registries-yaml.ts'
 

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { isMap, isPair, isScalar, isSeq, parseDocument, type Node, type Pair, type YAMLMap } from 'yaml'
 import { apply, fromTheEnd, type Edit } from '../edit.ts'
-import { unreadable } from '../failure.ts'
+import { unreadable } from '../setup-failure.ts'
 import { isRecord, quoted } from '../toml.ts'
 
 /** The parts of the file that matter here. */

@@ -14,11 +14,11 @@ import {
   type Way,
   type Wish,
 } from '../engine.ts'
-import { unreadable } from '../failure.ts'
+import { unreadable } from '../setup-failure.ts'
 import { fromTheEnd, type Edit } from '../edit.ts'
 import { ALL, MARK } from '../hosts-files.ts'
 import { flagValues, isAtLeast, type Machine, type Process } from '../machine.ts'
-import { COMMON_REGISTRIES, isLocalHost, type Image, type Mirror } from '../names.ts'
+import { COMMON_REGISTRIES, isLocalHost, type Image, type Mirror } from '../image-names.ts'
 import { quoted, Toml } from '../toml.ts'
 import { configFiles, readRegistries, registryFor, type ConfigPlaces, type Registry } from './registries.ts'
 

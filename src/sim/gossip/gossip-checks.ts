@@ -8,7 +8,7 @@
  *   simulator's event queue keep to their limits.
  * - At the end, if the scenario asks for it: all nodes have the same view, which holds exactly the running nodes.
  */
-import type { SwimOutput } from '../../core/gossip/swim-types.ts'
+import type { SwimOutput } from '../../core/gossip/swim/swim-types.ts'
 import { SOCKET_BUFFER_BYTES, type GossipHost } from './gossip-host.ts'
 import type { GossipWorld } from './gossip-world.ts'
 import type { SimOutput } from './sim-node.ts'

@@ -2,7 +2,7 @@
  * A simulated host that runs one node. It has a socket buffer and a processor that may be slow, and it can pause, stop and restart. It
  * drives the node as the agent does: one input at a time, one timer, all outputs carried out.
  */
-import type { Endpoint } from '../../core/gossip/messages.ts'
+import type { Endpoint } from '../../core/gossip/codec/memberlist-messages.ts'
 import type { Random } from '../../core/lib/random.ts'
 import type { GossipWorld } from './gossip-world.ts'
 import { noLayerBytes, type LayerBytes } from './layers.ts'

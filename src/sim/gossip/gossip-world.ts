@@ -5,15 +5,15 @@
  * A run starts either with idle hosts or with an established cluster, in which every node knows all members from one shared snapshot. That
  * is how ten thousand nodes start; joining them one by one would be another experiment.
  */
-import { MemberSnapshot } from '../../core/gossip/member-snapshot.ts'
-import type { Endpoint, PacketMessage, Ping, PushPull, StreamMessage, User } from '../../core/gossip/messages.ts'
-import type { GossipProfile } from '../../core/gossip/profile.ts'
+import { MemberSnapshot } from '../../core/gossip/swim/member-snapshot.ts'
+import type { Endpoint, PacketMessage, Ping, PushPull, StreamMessage, User } from '../../core/gossip/codec/memberlist-messages.ts'
+import type { GossipProfile } from '../../core/gossip/swim/profile.ts'
 import { Random } from '../../core/lib/random.ts'
 import { EventQueue } from '../../core/lib/event-queue.ts'
 import { GossipChecks } from './gossip-checks.ts'
 import { GossipHost } from './gossip-host.ts'
 import { addPacket, addStream } from './layers.ts'
-import { Links, type LinkOptions } from './links.ts'
+import { Links, type LinkOptions } from './gossip-links.ts'
 import { packetBytes, streamBytes } from './message-bytes.ts'
 import { SwimNode, VERSIONS, type CreateSimNode, type SimOutput, type TransportInput } from './sim-node.ts'
 

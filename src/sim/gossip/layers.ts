@@ -1,5 +1,5 @@
 /** Splits a whole node's traffic by layer: membership, Serf's events and queries, the state of nodes, and the trees that carry events. */
-import type { PacketMessage, StreamMessage, User } from '../../core/gossip/messages.ts'
+import type { PacketMessage, StreamMessage, User } from '../../core/gossip/codec/memberlist-messages.ts'
 import { partBytes } from './message-bytes.ts'
 
 export type Layer = 'membership' | 'serf' | 'state' | 'trees'

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { encodePacketMessage, encodeStreamMessage } from '../../core/gossip/memberlist-codec.ts'
-import type { PacketMessage, StreamMessage } from '../../core/gossip/messages.ts'
-import { composePacket } from '../../core/gossip/packet.ts'
+import { encodePacketMessage, encodeStreamMessage } from '../../core/gossip/codec/memberlist-codec.ts'
+import type { PacketMessage, StreamMessage } from '../../core/gossip/codec/memberlist-messages.ts'
+import { composePacket } from '../../core/gossip/codec/packet.ts'
 import { messageBytes, packetBytes, streamBytes } from './message-bytes.ts'
 
 const name = fc.string({ unit: fc.constantFrom('a', 'b', '-', '7'), minLength: 1, maxLength: 60 })

@@ -2,9 +2,9 @@
  * Computes the encoded size of messages without encoding them, since a simulated cluster sends millions. The fixed parts are measured by
  * encoding a sample. A test compares the results with the encoder.
  */
-import { encodePacketMessage, encodeStreamMessage } from '../../core/gossip/memberlist-codec.ts'
-import type { MemberRecord, PacketMessage, PingSource, StreamMessage } from '../../core/gossip/messages.ts'
-import { PART_OVERHEAD_BYTES } from '../../core/gossip/packet.ts'
+import { encodePacketMessage, encodeStreamMessage } from '../../core/gossip/codec/memberlist-codec.ts'
+import type { MemberRecord, PacketMessage, PingSource, StreamMessage } from '../../core/gossip/codec/memberlist-messages.ts'
+import { PART_OVERHEAD_BYTES } from '../../core/gossip/codec/packet.ts'
 
 /** A compound's header, and the checksum that members of protocol 5 put around a packet. */
 const COMPOUND_BYTES = 2

@@ -3,12 +3,12 @@
  * is in `whole-node.ts`. Both use the same world and checks.
  */
 import type { Random } from '../../core/lib/random.ts'
-import type { MemberSnapshot } from '../../core/gossip/member-snapshot.ts'
-import type { Endpoint, MemberState, ProtocolVersions } from '../../core/gossip/messages.ts'
-import type { GossipProfile } from '../../core/gossip/profile.ts'
+import type { MemberSnapshot } from '../../core/gossip/swim/member-snapshot.ts'
+import type { Endpoint, MemberState, ProtocolVersions } from '../../core/gossip/codec/memberlist-messages.ts'
+import type { GossipProfile } from '../../core/gossip/swim/profile.ts'
 import type { SerfOutput } from '../../core/gossip/serf/serf-types.ts'
-import { SwimMachine } from '../../core/gossip/swim.ts'
-import type { SwimInput, SwimOutput, SwimStatus } from '../../core/gossip/swim-types.ts'
+import { SwimMachine } from '../../core/gossip/swim/swim.ts'
+import type { SwimInput, SwimOutput, SwimStatus } from '../../core/gossip/swim/swim-types.ts'
 import { partBytes } from './message-bytes.ts'
 
 /** The inputs that come from the network. */

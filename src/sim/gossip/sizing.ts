@@ -4,8 +4,8 @@
  *
  * The numbers are not computed from formulas. They come from one seeded run of the production machines.
  */
-import { GOSSIP_PROFILES, type ProfileName } from '../../core/gossip/profile.ts'
-import { suspicionBounds } from '../../core/gossip/suspicion.ts'
+import { GOSSIP_PROFILES, type ProfileName } from '../../core/gossip/swim/profile.ts'
+import { suspicionBounds } from '../../core/gossip/swim/suspicion.ts'
 import { Random } from '../../core/lib/random.ts'
 import { rounded } from '../scenario.ts'
 import type { Spread } from './gossip-checks.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { GOSSIP_PROFILES } from '../../core/gossip/profile.ts'
+import { GOSSIP_PROFILES } from '../../core/gossip/swim/profile.ts'
 import { GossipWorld, type GossipWorldOptions } from './gossip-world.ts'
 import { GossipNode, WHOLE_META } from './whole-node.ts'
 import { WholeRun, wholeOf } from './whole-run.ts'

@@ -4,7 +4,7 @@ import type { Figures, Outcome, Runnable } from '../scenario.ts'
 import type { Spread } from './gossip-checks.ts'
 import type { GossipWorld } from './gossip-world.ts'
 import { describeRun } from './run-figures.ts'
-import { churn, killAt, partitionInHalves, runGossip, type GossipScenario } from './scenarios.ts'
+import { churn, killAt, partitionInHalves, runGossip, type GossipScenario } from './gossip-scenarios.ts'
 import { GossipNode, WHOLE_META } from './whole-node.ts'
 import { WholeRun } from './whole-run.ts'
 

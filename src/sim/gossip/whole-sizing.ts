@@ -1,9 +1,9 @@
 /** The part of `sizing.ts` for whole nodes: how soon an event reaches all, and how much an idle node sends with all layers. */
-import { GOSSIP_PROFILES } from '../../core/gossip/profile.ts'
+import { GOSSIP_PROFILES } from '../../core/gossip/swim/profile.ts'
 import { Random } from '../../core/lib/random.ts'
 import { rounded } from '../scenario.ts'
 import { GossipWorld } from './gossip-world.ts'
-import type { LinkOptions } from './links.ts'
+import type { LinkOptions } from './gossip-links.ts'
 import type { SizingOptions } from './sizing.ts'
 import { GossipNode, WHOLE_META } from './whole-node.ts'
 import { WholeRun } from './whole-run.ts'

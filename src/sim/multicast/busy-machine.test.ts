@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { MulticastWorld, MulticastWorldOptions } from './multicast-world.ts'
-import { worldOf } from './scenarios.ts'
+import { worldOf } from './multicast-scenarios.ts'
 
 /** 12 Mbit/s. */
 const LINK = 1_500_000

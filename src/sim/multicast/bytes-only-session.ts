@@ -5,8 +5,8 @@
  * was sent. On the wire each symbol counts at its full size, and `ScaledRate` reports that size to the rate control.
  */
 import { assert } from '../../core/lib/assert.ts'
-import { DATA_HEADER_BYTES } from '../../core/multicast/data-packet.ts'
-import type { ErasureCode, RateControl, ReceiverReport, SessionCipher } from '../../core/multicast/session-types.ts'
+import { DATA_HEADER_BYTES } from '../../core/multicast/packets/data-packet.ts'
+import type { ErasureCode, RateControl, ReceiverReport, SessionCipher } from '../../core/multicast/packets/session-types.ts'
 
 /** Bytes of a symbol as the machines see it. */
 export const TINY_SYMBOL_BYTES = 1

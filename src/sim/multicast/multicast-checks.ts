@@ -8,7 +8,7 @@
  *   scenario harmed it.
  */
 import { Bitfield } from '../../core/lib/bitfield.ts'
-import { DEFAULT_RECEIVER_LIMITS } from '../../core/multicast/session-machine-types.ts'
+import { DEFAULT_RECEIVER_LIMITS } from '../../core/multicast/packets/session-machine-types.ts'
 import { isPayloadOf } from './bytes-only-session.ts'
 import type { MulticastWorld, ReceiverHost } from './multicast-world.ts'
 

@@ -4,7 +4,7 @@ import { Random } from '../../core/lib/random.ts'
 import { isPayloadOf, payloadOf } from './bytes-only-session.ts'
 import { Loss } from './loss.ts'
 import type { MulticastWorld, MulticastWorldOptions } from './multicast-world.ts'
-import { worldOf } from './scenarios.ts'
+import { worldOf } from './multicast-scenarios.ts'
 
 function run(receivers: number, blocks: number, options: Partial<MulticastWorldOptions> = {}, seed = 'test'): MulticastWorld {
   const world = worldOf(receivers, blocks, seed, options)

@@ -10,18 +10,18 @@
  */
 import { EventQueue } from '../../core/lib/event-queue.ts'
 import { Random } from '../../core/lib/random.ts'
-import { SESSION_ID_BYTES } from '../../core/multicast/data-packet.ts'
+import { SESSION_ID_BYTES } from '../../core/multicast/packets/data-packet.ts'
 import { MulticastReceiver, MulticastSender } from '../../core/multicast/index.ts'
-import { SessionRate } from '../../core/multicast/rate-control.ts'
-import type { RateOptions } from '../../core/multicast/rate-options.ts'
+import { SessionRate } from '../../core/multicast/rate/rate-control.ts'
+import type { RateOptions } from '../../core/multicast/rate/rate-options.ts'
 import {
   DEFAULT_SENDER_LIMITS,
   type ReceiverEnd,
   type ReceiverLimits,
   type SenderEnd,
   type SenderLimits,
-} from '../../core/multicast/session-machine-types.ts'
-import type { SessionParameters } from '../../core/multicast/session-types.ts'
+} from '../../core/multicast/packets/session-machine-types.ts'
+import type { SessionParameters } from '../../core/multicast/packets/session-types.ts'
 import { Processor } from '../processor.ts'
 import { payloadOf, PLAIN_CIPHER, ScaledRate, TINY_CODE, TINY_DATAGRAM_BYTES, TINY_SYMBOL_BYTES } from './bytes-only-session.ts'
 import { Loss, type LossOptions } from './loss.ts'

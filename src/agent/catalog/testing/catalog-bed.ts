@@ -1,6 +1,6 @@
 /** The catalog of a node of the deliveries' test bed. */
 import { randomBytes, randomUUID } from 'node:crypto'
-import type { Bed } from '../../deliveries/test-bed.ts'
+import type { Bed } from '../../deliveries/testing/test-bed.ts'
 import type { Decisions } from '../../etcd/decisions.ts'
 import type { CatalogParts } from '../catalog-parts.ts'
 

@@ -1,9 +1,9 @@
 /** Topics and streams of a node that is alone, on a real data plane, for tests of the HTTP API. */
-import { systemClock } from '../../clock.ts'
-import type { Calls } from '../../contents/calls.ts'
+import { systemClock } from '../../base/clock.ts'
+import type { Calls } from '../../calls/member-calls.ts'
 import { realPlane } from '../../data-plane/testing/real-plane.ts'
 import { ChainGossip } from '../../gossip/chain-gossip.ts'
-import { LiveService, type Live } from '../../live-service.ts'
+import { LiveService, type Live } from '../../live/live-service.ts'
 
 /** Returns a function that starts topics and streams on its first call. They end with the test. */
 export function testLive(t: { after: (clean: () => Promise<void>) => void }, calls: Calls, dataDirectory: string): () => Promise<Live> {

@@ -1,6 +1,12 @@
 /** Multicast sessions without any thread or socket, for tests. */
-import type { MulticastSessions, ReceiverHandle, ReceiverListener, SenderHandle, SenderListener } from '../../multicast/session/client.ts'
-import type { ReceiverEvent, ReceiverSettings, SenderEvent, SenderSettings } from '../../multicast/session/protocol.ts'
+import type {
+  MulticastSessions,
+  ReceiverHandle,
+  ReceiverListener,
+  SenderHandle,
+  SenderListener,
+} from '../../multicast/session/session-client.ts'
+import type { ReceiverEvent, ReceiverSettings, SenderEvent, SenderSettings } from '../../multicast/session/session-protocol.ts'
 
 /** A session that a test plays the other side of. */
 export class FakeSender implements SenderHandle {

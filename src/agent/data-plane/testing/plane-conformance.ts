@@ -5,8 +5,8 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
-import { fail } from '../../errors.ts'
-import { gate, until } from '../../test-time.ts'
+import { fail } from '../../base/errors.ts'
+import { gate, until } from '../../base/testing/test-time.ts'
 import type { DataPlane, SwarmPeerProgress, Ticket } from '../data-plane.ts'
 
 /** Two data planes named `a` and `b`, and a source that both reach. */

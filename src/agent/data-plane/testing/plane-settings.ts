@@ -1,9 +1,9 @@
 /** Settings of a data plane on loopback, for tests. */
 import { hostFacts } from '../../config/load.ts'
 import { resolveConfig } from '../../config/resolve.ts'
-import type { TrustMaterial } from '../../trust/material.ts'
-import { dataPlaneSettings } from '../../worker-settings.ts'
-import type { WorkerOptions } from '../worker-protocol.ts'
+import type { TrustMaterial } from '../../certificates/material.ts'
+import { dataPlaneSettings } from '../../config/worker-settings.ts'
+import type { WorkerOptions } from '../data-plane-protocol.ts'
 
 export function loopbackSettings(directory: string, name: string, trust?: TrustMaterial): WorkerOptions {
   const flags = { data: directory, name, bind: '127.0.0.1', 'swarm-port': '0' }

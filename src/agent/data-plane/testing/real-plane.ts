@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { TrustMaterial } from '../../trust/material.ts'
-import { startDataPlane } from '../client.ts'
-import type { AgentDataPlane } from '../client.ts'
+import type { TrustMaterial } from '../../certificates/material.ts'
+import { startDataPlane } from '../data-plane-client.ts'
+import type { AgentDataPlane } from '../data-plane-client.ts'
 import { loopbackSettings } from './plane-settings.ts'
 
 export async function realPlane(

@@ -3,8 +3,8 @@
  * compare-and-swap. The key is there from the order to its end, so a node with an old copy cannot take up a delivery that is over.
  */
 import { z } from 'zod'
-import { nodeName } from '../../contents/messages.ts'
-import { fail } from '../../errors.ts'
+import { nodeName } from '../../calls/call-fields.ts'
+import { fail } from '../../base/errors.ts'
 import type { Decisions } from '../../etcd/decisions.ts'
 import type { Rollout } from '../rolling/batches.ts'
 import { rollout } from './order-records.ts'

@@ -1,8 +1,8 @@
 /** The driver of a delivery as a receiver sees it: the origin, until another node calls with a higher term. docs/specs/17-records.md §8. */
 import type { Caller } from '../../data-plane/data-plane.ts'
-import { fail } from '../../errors.ts'
+import { fail } from '../../base/errors.ts'
 import { compareBallots } from '../../records/record.ts'
-import type { InboundRecord } from '../catalog.ts'
+import type { InboundRecord } from '../ledger/catalog.ts'
 import type { ToldLead } from './lead.ts'
 
 export type Driver = NonNullable<InboundRecord['driver']>

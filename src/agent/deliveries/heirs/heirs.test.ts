@@ -4,9 +4,9 @@ import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import test from 'node:test'
 import type { TestContext } from 'node:test'
-import { gate, pass, until } from '../../test-time.ts'
+import { gate, pass, until } from '../../base/testing/test-time.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'
-import { Bed, failsWith, KIB, URL_A } from '../test-bed.ts'
+import { Bed, failsWith, KIB, URL_A } from '../testing/test-bed.ts'
 
 const SEEDS = ['seed1', 'seed2', 'seed3']
 const hasEnded = ({ endedAt }: DeliveryInfo): boolean => endedAt !== undefined

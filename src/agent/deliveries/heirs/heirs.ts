@@ -4,15 +4,15 @@
  * The first live voter claims at the verdict, and each further one a little later if nobody has. A driver that finds a higher term steps
  * down. The origin takes its order back when it returns: it has the source, and the command that waits.
  */
-import type { Clock } from '../../clock.ts'
-import type { Calls, ServiceLog } from '../../contents/calls.ts'
-import type { SteadyTime } from '../../contents/steady-time.ts'
-import { asPolycastError, isPolycastError } from '../../errors.ts'
-import { Queues } from '../../queues.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Calls, ServiceLog } from '../../calls/member-calls.ts'
+import type { SteadyTime } from '../../base/steady-time.ts'
+import { asPolycastError, isPolycastError } from '../../base/errors.ts'
+import { Queues } from '../../base/queues.ts'
 import { ballotOf, compareBallots } from '../../records/record.ts'
 import type { Records } from '../../records/records.ts'
-import type { Catalog, OrderRecord } from '../catalog.ts'
-import { askParams } from '../messages.ts'
+import type { Catalog, OrderRecord } from '../ledger/catalog.ts'
+import { askParams } from '../delivery-messages.ts'
 import { hasHalf, idOf, subjectOf } from './lead.ts'
 import { drivesResult } from './lead-messages.ts'
 import { inherited, isWorthTakingBack } from './inheritance.ts'

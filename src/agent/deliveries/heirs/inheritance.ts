@@ -1,9 +1,9 @@
 /** An order as its new driver goes on with it: the copy, and what that node knows better. Plain bookkeeping. docs/specs/17-records.md §8. */
-import type { Calls } from '../../contents/calls.ts'
-import type { OrderRecord } from '../catalog.ts'
+import type { Calls } from '../../calls/member-calls.ts'
+import type { OrderRecord } from '../ledger/catalog.ts'
 import type { Receipt } from '../delivery-info.ts'
 import { givenAtOf, isAbsent, isHelpedByTicket, partialError } from '../receivers.ts'
-import { serialiseError } from '../../errors.ts'
+import { serialiseError } from '../../base/errors.ts'
 import type { LedOrder } from './order-records.ts'
 
 /** Whether an origin that returns is to drive its order again. `now` is its steady time. */

@@ -1,11 +1,11 @@
 /** The calls by which any node shows and steers a delivery that another one drives (docs/specs/17-records.md §8). */
 import { z } from 'zod'
 import type { OrderSignature } from '../../access/signed-order.ts'
-import { bytes, nodeName } from '../../contents/messages.ts'
-import type { ShownOrder } from '../catalog.ts'
+import { bytes, nodeName } from '../../calls/call-fields.ts'
+import type { ShownOrder } from '../ledger/catalog.ts'
 import type { DeliveryMember } from '../delivery-info.ts'
 import { MEMBER_STATES } from '../delivery-info.ts'
-import { deliveryId, orderSignature, receipt } from '../messages.ts'
+import { deliveryId, orderSignature, receipt } from '../delivery-messages.ts'
 import { shownOrder } from './order-records.ts'
 
 /** `delivery.drives`: whether the called node drives a delivery, or has driven it to its end. */

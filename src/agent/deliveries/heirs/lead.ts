@@ -1,6 +1,6 @@
 /** The lead of a delivery: which node drives it, and which nodes decide on an heir. docs/specs/17-records.md §8. */
 import type { Keepers } from '../../records/keepers.ts'
-import type { OrderRecord } from '../catalog.ts'
+import type { OrderRecord } from '../ledger/catalog.ts'
 
 export interface Lead {
   /** The node that the order was given to. Receivers compare it with other orders by that node's series and number, whoever drives it. */

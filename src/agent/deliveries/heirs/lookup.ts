@@ -5,11 +5,11 @@
  * knows the progress; without a driver the copy will do.
  */
 import type { z } from 'zod'
-import type { Calls } from '../../contents/calls.ts'
-import { fail } from '../../errors.ts'
+import type { Calls } from '../../calls/member-calls.ts'
+import { fail } from '../../base/errors.ts'
 import { compareBallots } from '../../records/record.ts'
 import type { Records } from '../../records/records.ts'
-import type { OrderRecord } from '../catalog.ts'
+import type { OrderRecord } from '../ledger/catalog.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
 import { infoOf } from '../receivers.ts'
 import { subjectOf } from './lead.ts'

@@ -1,11 +1,11 @@
 /** Tells other nodes, and this one, what lies here of the cluster's deliveries. Tickets and signatures are left out. */
-import type { Calls } from '../../contents/calls.ts'
+import type { Calls } from '../../calls/member-calls.ts'
 import { loggable } from '../../contents/source-name.ts'
 import { PAGE_BYTES } from '../../records/record-messages.ts'
 import { bytesInCall } from '../../records/record-pages.ts'
 import { ballotOf } from '../../records/record.ts'
 import type { Records } from '../../records/records.ts'
-import type { Catalog } from '../catalog.ts'
+import type { Catalog } from '../ledger/catalog.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
 import { infoOf } from '../receivers.ts'
 import { idOf, subjectOf } from './lead.ts'

@@ -1,7 +1,7 @@
 /** Follows a delivery that another node drives: it asks how that stands, again and again, and makes events of what has changed. */
 import { pause } from '../../base/waiting.ts'
-import type { Clock } from '../../clock.ts'
-import { fail, serialiseError } from '../../errors.ts'
+import type { Clock } from '../../base/clock.ts'
+import { fail, serialiseError } from '../../base/errors.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'
 import { lastEventOf, progressOf, tellSoFar } from '../receivers.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { failsWith } from '../test-bed.ts'
+import { failsWith } from '../testing/test-bed.ts'
 import { newRollout, nextStep, resumed } from './batches.ts'
 import type { Rollout, Standing } from './batches.ts'
 

@@ -1,5 +1,5 @@
 /** The arithmetic of a rolling delivery: who is next, and when it pauses. It has no calls and no timers. docs/specs/18-releases.md §2. */
-import { fail } from '../../errors.ts'
+import { fail } from '../../base/errors.ts'
 
 /** The batches of an order, and how far it has come. */
 export interface Rollout {

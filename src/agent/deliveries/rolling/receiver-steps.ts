@@ -1,12 +1,12 @@
 /** Carries out the steps of an order on a receiver: it stages and switches releases, and runs hooks. docs/specs/18-releases.md. */
 import { TREE_MEDIA_TYPE } from '../../../core/content/tree.ts'
-import type { ServiceLog } from '../../contents/calls.ts'
+import type { ServiceLog } from '../../calls/member-calls.ts'
 import type { DataPlane } from '../../data-plane/data-plane.ts'
-import { fail, serialiseError } from '../../errors.ts'
+import { fail, serialiseError } from '../../base/errors.ts'
 import type { Hooks } from '../../releases/hooks.ts'
 import type { ReleaseOrder, ReleasePlace, Releases, Switched } from '../../releases/releases.ts'
-import type { WriteContent } from '../../releases/staging.ts'
-import type { InboundRecord } from '../catalog.ts'
+import type { WriteContent } from '../../releases/release-staging.ts'
+import type { InboundRecord } from '../ledger/catalog.ts'
 import type { Receipt } from '../delivery-info.ts'
 import type { Steps } from './steps.ts'
 

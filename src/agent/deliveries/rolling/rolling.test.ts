@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import { pass, until } from '../../test-time.ts'
-import type { Delivery } from '../outbounds.ts'
+import { pass, until } from '../../base/testing/test-time.ts'
+import type { Delivery } from '../sending/outbounds.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'
-import { failsWith, receiptOf } from '../test-bed.ts'
+import { failsWith, receiptOf } from '../testing/test-bed.ts'
 import { ReleaseBed } from '../testing/release-bed.ts'
 
 /** The delivery as a command that waits is told it in the end. */

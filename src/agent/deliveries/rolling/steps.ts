@@ -1,5 +1,5 @@
 /** The steps of an order: all that its receivers do beyond writing the content. docs/specs/18-releases.md §1. */
-import { fail } from '../../errors.ts'
+import { fail } from '../../base/errors.ts'
 import { newRollout } from './batches.ts'
 import type { Rollout } from './batches.ts'
 

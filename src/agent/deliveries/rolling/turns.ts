@@ -5,10 +5,10 @@
  * driver that was cut off can make no further one. docs/specs/17-records.md §8.
  */
 import { pause } from '../../base/waiting.ts'
-import type { Clock } from '../../clock.ts'
-import type { Calls } from '../../contents/calls.ts'
-import { asPolycastError } from '../../errors.ts'
-import type { Catalog, OrderRecord } from '../catalog.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Calls } from '../../calls/member-calls.ts'
+import { asPolycastError } from '../../base/errors.ts'
+import type { Catalog, OrderRecord } from '../ledger/catalog.ts'
 import type { OrderCopies } from '../heirs/order-copies.ts'
 import type { Receiver } from '../receivers.ts'
 import { nextStep, resumed } from './batches.ts'

@@ -3,11 +3,11 @@
  * Each member finds in its own history what it has to do. docs/specs/18-releases.md §3.
  */
 import type { Ticket } from '../../data-plane/data-plane.ts'
-import { fail } from '../../errors.ts'
-import type { OrderRecord } from '../catalog.ts'
+import { fail } from '../../base/errors.ts'
+import type { OrderRecord } from '../ledger/catalog.ts'
 import type { DeliveryInfo, DeliveryMember } from '../delivery-info.ts'
 import type { Member } from '../../membership/member.ts'
-import { isReceiver, parseSelector } from '../selector.ts'
+import { isReceiver, parseSelector } from '../../membership/selector.ts'
 import { stepsOf } from './steps.ts'
 import type { StepWishes } from './steps.ts'
 

@@ -3,9 +3,9 @@ import { existsSync, readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import type { Delivery } from '../outbounds.ts'
-import type { SendOrder } from '../orders.ts'
-import { Bed } from '../test-bed.ts'
+import type { Delivery } from '../sending/outbounds.ts'
+import type { SendOrder } from '../sending/orders.ts'
+import { Bed } from './test-bed.ts'
 
 export class ReleaseBed {
   readonly bed: Bed

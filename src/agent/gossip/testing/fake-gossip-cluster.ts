@@ -4,14 +4,14 @@
  * What one node does, the others see at once. Queries are answered by listeners alone; the tests say what they answer. Refusals are
  * those that gossip makes: events, queries and tags that are too long, keys where there is no encryption.
  */
-import type { Coordinate, QueryFilter } from '../../../core/gossip/serf-messages.ts'
-import { compileExpression } from '../../../core/lib/expression.ts'
-import { fail } from '../../errors.ts'
-import { Listeners } from '../../listeners.ts'
+import type { Coordinate, QueryFilter } from '../../../core/gossip/codec/serf-messages.ts'
+import { compileExpression } from '../../../core/gossip/serf/expression.ts'
+import { fail } from '../../base/errors.ts'
+import { Listeners } from '../../base/listeners.ts'
 import { changedTags, tagsProblem, type Member, type TagsChange } from '../../membership/member.ts'
 import type { EventOptions, EventReport, GossipMember, KeyReport, MemberEvent, QueryOptions, QueryReply } from '../gossip.ts'
 import { asMember } from '../gossip-member.ts'
-import { FakeNodeGossip, MAX_BYTES, tooLong } from './fake-node.ts'
+import { FakeNodeGossip, MAX_BYTES, tooLong } from './fake-gossip-base.ts'
 
 const MAX_QUERY_BYTES = 1024
 const DEFAULT_QUERY_MS = 200

@@ -2,11 +2,11 @@
  * One node on a fake membership, that hears what it says itself. A query is acknowledged by every live member that it is for, and answered
  * by those that have an answer.
  */
-import type { Finding } from '../diagnosis.ts'
-import { fail } from '../../errors.ts'
-import { matches } from '../../deliveries/selector.ts'
-import type { HandlerOutcome } from '../handler-outcome.ts'
-import type { MemberOutcome } from '../roll-call.ts'
+import type { Finding } from '../examination/diagnosis.ts'
+import { fail } from '../../base/errors.ts'
+import { matches } from '../../membership/selector.ts'
+import type { HandlerOutcome } from '../events/handler-outcome.ts'
+import type { MemberOutcome } from '../events/roll-call.ts'
 import type {
   DoctorReport,
   EventOptions,
@@ -20,7 +20,7 @@ import type {
 } from '../gossip.ts'
 import { changedTags, tagsProblem, type Member, type TagsChange } from '../../membership/member.ts'
 import type { Membership } from '../../membership/membership.ts'
-import { FakeNodeGossip, MAX_BYTES, tooLong } from './fake-node.ts'
+import { FakeNodeGossip, MAX_BYTES, tooLong } from './fake-gossip-base.ts'
 
 export class FakeGossip extends FakeNodeGossip {
   /** By member, what it answers to any query. */

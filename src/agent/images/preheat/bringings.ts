@@ -2,9 +2,9 @@
  * The orders that bring images to this node. Each reports its progress to its origin from time to time, and ends when the origin stops
  * asking for it.
  */
-import { fail } from '../../errors.ts'
+import { fail } from '../../base/errors.ts'
 import { Bringing, type BringingParts } from './bringing.ts'
-import type { BringParams, Standing } from './messages.ts'
+import type { BringParams, Standing } from './preheat-messages.ts'
 
 /** Reports progress to the origin of an order. */
 export type TellOrigin = (origin: string, id: string, standing: Standing) => Promise<unknown>

@@ -4,7 +4,7 @@
  * blobs.
  */
 import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../contents/blob-supply.ts'
-import { asPolycastError, type PolycastError } from '../../errors.ts'
+import { asPolycastError, type PolycastError } from '../../base/errors.ts'
 import type { BlobOrders } from '../blob-orders.ts'
 import { openArriving } from '../blob-stream.ts'
 import type { ImageAccess } from '../image-access.ts'
@@ -12,7 +12,7 @@ import type { KnownManifest } from '../image-knowledge.ts'
 import type { Repository } from '../reference.ts'
 import type { Credential } from '../registry-client.ts'
 import { refusalError } from '../registry-words.ts'
-import type { BringParams, ToldManifest } from './messages.ts'
+import type { BringParams, ToldManifest } from './preheat-messages.ts'
 import { wholeBlob } from './whole-blob.ts'
 
 export interface ImageGiverParts {

@@ -1,5 +1,5 @@
 /** Selects the manifests of an index by platform. */
-import { fail } from '../../errors.ts'
+import { fail } from '../../base/errors.ts'
 import type { Descriptor, OciManifest } from '../oci-manifest.ts'
 
 /** Every platform, and all other entries of an index, such as attestations. */

@@ -5,7 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
-import { pass, until } from '../../test-time.ts'
+import { pass, until } from '../../base/testing/test-time.ts'
 import { ImageBed } from '../testing/image-bed.ts'
 import { basic, digestOf } from '../testing/mock-registry.ts'
 

@@ -4,7 +4,7 @@
  * next one.
  */
 import { pause } from '../../base/waiting.ts'
-import { Limiter } from '../../deliveries/limiter.ts'
+import { Limiter } from '../../deliveries/sending/limiter.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '../../deliveries/delivery-info.ts'
 import {
   memberOf,
@@ -16,14 +16,14 @@ import {
   type ReceivedOrder,
   type Receiver,
 } from '../../deliveries/receivers.ts'
-import type { Clock } from '../../clock.ts'
-import { isUnknownCall, type Calls, type ServiceLog } from '../../contents/calls.ts'
-import { nothing } from '../../contents/messages.ts'
-import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../errors.ts'
-import { Throttle } from '../../throttle.ts'
+import type { Clock } from '../../base/clock.ts'
+import { isUnknownCall, type Calls, type ServiceLog } from '../../calls/member-calls.ts'
+import { nothing } from '../../calls/call-fields.ts'
+import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../base/errors.ts'
+import { Throttle } from '../../base/throttle.ts'
 import { BRING_CALL, LEAVE_CALL } from '../image-calls.ts'
 import type { ImageGiver } from './image-giver.ts'
-import { standing, type BringParams, type Standing } from './messages.ts'
+import { standing, type BringParams, type Standing } from './preheat-messages.ts'
 
 export interface PreheatParts {
   readonly calls: Calls

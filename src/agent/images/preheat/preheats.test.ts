@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
-import { passUntil, turns } from '../../test-time.ts'
+import { passUntil, turns } from '../../base/testing/test-time.ts'
 import type { DeliveryInfo } from '../../deliveries/delivery-info.ts'
 import { ImageBed, type ImageNode } from '../testing/image-bed.ts'
 import { basic, digestOf, OCI_INDEX, OCI_MANIFEST, refuse, type MockManifest, type MockRegistry } from '../testing/mock-registry.ts'

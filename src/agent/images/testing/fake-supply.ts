@@ -1,6 +1,6 @@
 /** A supply of blobs for tests: it reads them from their source at once, and fails as it is told to. */
 import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../contents/blob-supply.ts'
-import { fail, type PolycastError } from '../../errors.ts'
+import { fail, type PolycastError } from '../../base/errors.ts'
 import { digestOf } from './mock-registry.ts'
 
 const PIECE_BYTES = 1000

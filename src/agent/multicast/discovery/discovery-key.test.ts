@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Keyring } from '../../../core/gossip/keyring.ts'
+import { Keyring } from '../../../core/gossip/codec/keyring.ts'
 import { toHex, utf8Encode } from '../../../core/lib/bytes.ts'
 import { discoveryKey } from './discovery-key.ts'
 

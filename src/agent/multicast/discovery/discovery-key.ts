@@ -3,9 +3,9 @@
  * said on the network tells of the keys themselves. The primary key makes, each of the ring is accepted. docs/specs/09-discovery.md §3.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import { NONCE_BYTES, type Keyring } from '../../../core/gossip/keyring.ts'
+import { NONCE_BYTES, type Keyring } from '../../../core/gossip/codec/keyring.ts'
 import { PROOF_BYTES, type DiscoveryKey } from '../../../core/multicast/discovery/membership-proof.ts'
-import { aesGcm } from '../../gossip/cipher.ts'
+import { aesGcm } from '../../base/gossip-cipher.ts'
 import { derivedKey, derivedOf, openWithAny, sealWith } from '../ring-cipher.ts'
 
 const KEY_BYTES = 32

@@ -1,5 +1,5 @@
 /** Discovery as a node of gossip has it: who is a member, and which key there is, come from gossip. */
-import type { Keyring } from '../../../core/gossip/keyring.ts'
+import type { Keyring } from '../../../core/gossip/codec/keyring.ts'
 import type { SerfMachine } from '../../../core/gossip/serf/serf.ts'
 import type { Discovered } from '../../../core/multicast/discovery/membership-proof.ts'
 import { Discovery, type DiscoveryOptions, type DiscoverySettings } from './discovery.ts'

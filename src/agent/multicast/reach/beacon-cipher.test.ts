@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Keyring } from '../../../core/gossip/keyring.ts'
+import { Keyring } from '../../../core/gossip/codec/keyring.ts'
 import { beaconCipher } from './beacon-cipher.ts'
 
 const OLD = new Uint8Array(32).fill(1)

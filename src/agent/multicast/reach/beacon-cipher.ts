@@ -3,7 +3,7 @@
  *
  * With a hundred beacons a second a key lasts for a year before random nonces of 96 bits come near their limit of 2^32.
  */
-import { NONCE_BYTES, TAG_BYTES, type Keyring } from '../../../core/gossip/keyring.ts'
+import { NONCE_BYTES, TAG_BYTES, type Keyring } from '../../../core/gossip/codec/keyring.ts'
 import { PLAIN_BEACONS, type BeaconCipher } from '../../../core/multicast/reach/group-datagram.ts'
 import { derivedKey, derivedOf, openWithAny, sealWith } from '../ring-cipher.ts'
 

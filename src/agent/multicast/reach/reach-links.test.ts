@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NetworkInterface } from '../sockets/interfaces.ts'
+import type { NetworkInterface } from '../../network/interfaces.ts'
 import { chooseLinks } from './reach-links.ts'
 
 function via(name: string, address: string, change: Partial<NetworkInterface> = {}): NetworkInterface {

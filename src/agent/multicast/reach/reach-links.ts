@@ -1,10 +1,10 @@
 /** Which links the beacons go over, and the sockets of one of them. */
-import type { WellKnownGroups } from '../../../core/multicast/addresses.ts'
+import type { WellKnownGroups } from '../../../core/multicast/packets/group-addresses.ts'
 import type { ReachLink, ReachPath } from '../../../core/multicast/reach/reach-types.ts'
-import { isLoopback, isUnspecified } from '../../addresses.ts'
-import type { PolycastError } from '../../errors.ts'
+import { isLoopback, isUnspecified } from '../../base/addresses.ts'
+import type { PolycastError } from '../../base/errors.ts'
 import { openGroupSocket, type GroupSocket } from '../sockets/group-socket.ts'
-import { keyOf, type NetworkInterface } from '../sockets/interfaces.ts'
+import { keyOf, type NetworkInterface } from '../../network/interfaces.ts'
 import { openBroadcastSocket, openLinkSocket, type LinkSocket } from '../sockets/link-socket.ts'
 import type { SocketCounters, UdpSocket } from '../sockets/udp-socket.ts'
 

@@ -6,21 +6,21 @@
  *
  * Nothing of it ends the node: a link that cannot be opened is tried again, and is a finding of the doctor.
  */
-import type { Keyring } from '../../../core/gossip/keyring.ts'
+import type { Keyring } from '../../../core/gossip/codec/keyring.ts'
 import { randomBytes } from 'node:crypto'
 import { Random } from '../../../core/lib/random.ts'
-import { wellKnownGroups, type WellKnownGroups } from '../../../core/multicast/addresses.ts'
+import { wellKnownGroups, type WellKnownGroups } from '../../../core/multicast/packets/group-addresses.ts'
 import { isEventDatagram } from '../../../core/multicast/events/event-datagram.ts'
 import { EventGroup, type ReachedMembers } from '../../../core/multicast/events/event-group.ts'
 import { ReachMachine } from '../../../core/multicast/reach/reach-machine.ts'
 import type { ReachEntry, ReachInput, ReachOutput, ReachPath } from '../../../core/multicast/reach/reach-types.ts'
 import { MachineDriver } from '../../base/machine-driver.ts'
-import { asPolycastError, type PolycastError } from '../../errors.ts'
-import { followInterfaces } from '../interface-watch.ts'
-import { listInterfaces, type NetworkInterface } from '../sockets/interfaces.ts'
+import { asPolycastError, type PolycastError } from '../../base/errors.ts'
+import { followInterfaces } from '../../network/interface-watch.ts'
+import { listInterfaces, type NetworkInterface } from '../../network/interfaces.ts'
 import { maxReceiveBufferBytes } from '../sockets/udp-socket.ts'
 import { beaconCipher } from './beacon-cipher.ts'
-import type { MulticastObservation } from './diagnosis.ts'
+import type { MulticastObservation } from './multicast-observation.ts'
 import { chooseLinks, LinkSockets, type ChosenLink } from './reach-links.ts'
 
 export interface ReachServiceOptions {

@@ -1,6 +1,6 @@
 /** The surroundings that `SessionHost` gives to the driver of one session. */
-import type { PolycastError } from '../../errors.ts'
-import type { Pacer } from './pacer.ts'
+import type { PolycastError } from '../../base/errors.ts'
+import type { Pacer } from './session-pacer.ts'
 
 export interface DriverOwner<Event> {
   readonly pacer: Pacer

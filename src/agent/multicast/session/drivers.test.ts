@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DriverOwner } from './driver-owner.ts'
-import { Pacer } from './pacer.ts'
-import type { ReceiverSettings } from './protocol.ts'
+import { Pacer } from './session-pacer.ts'
+import type { ReceiverSettings } from './session-protocol.ts'
 import { ReceiverDriver } from './receiver-driver.ts'
 import { SenderDriver } from './sender-driver.ts'
 

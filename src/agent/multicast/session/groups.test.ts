@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { pickGroup } from '../../../core/multicast/addresses.ts'
+import { pickGroup } from '../../../core/multicast/packets/group-addresses.ts'
 import { isSessionGroup } from './groups.ts'
 
 void test('the group that is picked for a session may be joined', () => {

@@ -1,5 +1,5 @@
 /** Which groups another node may name for a session: those that `pickGroup` takes (core/multicast/addresses.ts), and no others. */
-import { ipBytes } from '../../gossip/ip-bytes.ts'
+import { ipBytes } from '../../base/ip-bytes.ts'
 
 /** Whether a group is source-specific, of the range for sessions, and not one that switches always flood. */
 export function isSessionGroup(group: string): boolean {

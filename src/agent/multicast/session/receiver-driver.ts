@@ -6,17 +6,17 @@
  * several times what a datagram does. The machine is told when each one came, so that naps are neither in what it says of the queue on the path nor in
  * round trips. Blocks are handed on several at a time, for the same reason.
  */
-import type { MulticastReceiver } from '../../../core/multicast/multicast-receiver.ts'
-import type { ReceiverOutput } from '../../../core/multicast/session-machine-types.ts'
+import type { MulticastReceiver } from '../../../core/multicast/receiver/multicast-receiver.ts'
+import type { ReceiverOutput } from '../../../core/multicast/packets/session-machine-types.ts'
 import { DeadlineTimer } from '../../base/deadline-timer.ts'
-import { fail } from '../../errors.ts'
+import { fail } from '../../base/errors.ts'
 import { handOver } from '../../threads/thread-port.ts'
 import { openGroupSocket, type GroupSocket } from '../sockets/group-socket.ts'
-import type { NetworkInterface } from '../sockets/interfaces.ts'
+import type { NetworkInterface } from '../../network/interfaces.ts'
 import { openLinkSocket, type LinkSocket } from '../sockets/link-socket.ts'
 import type { DriverOwner } from './driver-owner.ts'
-import type { Paced, Pacer } from './pacer.ts'
-import type { ReceiverEvent, ReceiverSettings, SessionBlock } from './protocol.ts'
+import type { Paced, Pacer } from './session-pacer.ts'
+import type { ReceiverEvent, ReceiverSettings, SessionBlock } from './session-protocol.ts'
 
 /** A pause of 60 ms at a gigabit; the system gives what it has, mostly 208 KiB (twice of that as it tells it) unless its limit was raised. */
 const RECEIVE_BUFFER_BYTES = 8 * 1024 * 1024

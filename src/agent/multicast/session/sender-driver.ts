@@ -1,15 +1,15 @@
 /**
  * Drives the machine of one session's sender: its datagrams go out of a connected socket, which is quicker, feedback comes to another one.
  */
-import type { MulticastSender } from '../../../core/multicast/multicast-sender.ts'
-import type { SenderOutput } from '../../../core/multicast/session-machine-types.ts'
-import { fail } from '../../errors.ts'
+import type { MulticastSender } from '../../../core/multicast/sender/multicast-sender.ts'
+import type { SenderOutput } from '../../../core/multicast/packets/session-machine-types.ts'
+import { fail } from '../../base/errors.ts'
 import { openGroupSocket, type GroupSocket } from '../sockets/group-socket.ts'
-import type { NetworkInterface } from '../sockets/interfaces.ts'
+import type { NetworkInterface } from '../../network/interfaces.ts'
 import { openLinkSocket, type LinkSocket } from '../sockets/link-socket.ts'
 import type { DriverOwner } from './driver-owner.ts'
-import type { Paced, Pacer } from './pacer.ts'
-import type { SenderEvent, SenderSettings } from './protocol.ts'
+import type { Paced, Pacer } from './session-pacer.ts'
+import type { SenderEvent, SenderSettings } from './session-protocol.ts'
 
 /**
  * What the system is asked to keep until it is sent: so much of the rate, ms. More is a queue in this very host, which the rate control would take for

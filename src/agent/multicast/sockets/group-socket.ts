@@ -6,9 +6,9 @@
  * them to the sockets of all, except for groups of one link in IPv6 (ff02::): who cares looks at the sender, with `isFromHere`.
  */
 import type { Socket } from 'node:dgram'
-import type { PolycastError } from '../../errors.ts'
+import type { PolycastError } from '../../base/errors.ts'
 import type { Impairment } from './impairment.ts'
-import { interfaceArgument, isInSubnet, listAddresses, zoned, type NetworkInterface } from './interfaces.ts'
+import { interfaceArgument, isInSubnet, listAddresses, zoned, type NetworkInterface } from '../../network/interfaces.ts'
 import { UdpSocket, type BulkOptions, type PacketListener } from './udp-socket.ts'
 
 export interface GroupSocketOptions {

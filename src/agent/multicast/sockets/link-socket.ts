@@ -6,7 +6,7 @@
  */
 import type { Impairment } from './impairment.ts'
 import { isLinkScoped, ownAddress, prepareSending } from './group-socket.ts'
-import { zoned, type NetworkInterface } from './interfaces.ts'
+import { zoned, type NetworkInterface } from '../../network/interfaces.ts'
 import { UdpSocket, type PacketListener } from './udp-socket.ts'
 
 /** All hosts of a network, whatever its subnet. */

@@ -5,9 +5,10 @@
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
-import { formatAddress } from '../../addresses.ts'
-import { ipBytes } from '../../gossip/ip-bytes.ts'
-import { fromErrno, type PolycastError } from '../../errors.ts'
+import { formatAddress } from '../../base/addresses.ts'
+import { ipBytes } from '../../base/ip-bytes.ts'
+import { type PolycastError } from '../../base/errors.ts'
+import { fromErrno } from '../../base/errno.ts'
 import { BundleReader, type DatagramListener } from './bundle-reader.ts'
 import { BundleSender } from './bundle-sender.ts'
 import { ImpairedPath, impairmentFrom, type Impairment } from './impairment.ts'

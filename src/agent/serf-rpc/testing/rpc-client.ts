@@ -1,7 +1,7 @@
 /** An RPC client for tests. It sends requests as maps, and returns the server's messages as plain values, in order. */
 import { connect, type Socket } from 'node:net'
-import { MsgpackSplitter } from '../../../core/gossip/msgpack-splitter.ts'
-import { MsgpackWriter } from '../../../core/gossip/msgpack.ts'
+import { MsgpackSplitter } from '../../../core/gossip/codec/msgpack-splitter.ts'
+import { MsgpackWriter } from '../../../core/gossip/codec/msgpack.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
 
 /** A value that tests send or receive. This msgpack dialect does not tell bytes from text, so both come back as text. */

@@ -1,7 +1,8 @@
 /** The files `~/.aws/config` and `~/.aws/credentials`: sections with settings, as AWS's command line reads them. */
 import { readFile } from 'node:fs/promises'
-import { errnoOf, explainError, fail } from '../../errors.ts'
-import { textOf } from '../../text-file.ts'
+import { fail } from '../../base/errors.ts'
+import { errnoOf, explainError } from '../../base/errno.ts'
+import { textOf } from '../../base/text-file.ts'
 
 /** Settings by their names in lower case. An indented one below `s3 =` is called `s3.NAME`. */
 export type Section = ReadonlyMap<string, string>

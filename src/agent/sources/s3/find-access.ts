@@ -5,7 +5,7 @@
  */
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { fail } from '../../errors.ts'
+import { fail } from '../../base/errors.ts'
 import type { S3Access, S3Choices, S3Credentials } from './access.ts'
 import { readAwsFile, type Section } from './aws-file.ts'
 

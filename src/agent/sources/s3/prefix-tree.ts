@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { encodeTree, MAX_NAME_BYTES, sortTree, treeProblem, type TreeEntry } from '../../../core/content/tree.ts'
-import { fail } from '../../errors.ts'
+import { fail } from '../../base/errors.ts'
 import { isDots } from './bucket.ts'
 import type { ListedObject } from './listing.ts'
 

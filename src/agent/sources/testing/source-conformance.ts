@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { describe, test } from 'node:test'
-import { isPolycastError, type ErrorCode } from '../../errors.ts'
+import { isPolycastError } from '../../base/errors.ts'
+import { type ErrorCode } from '../../base/error-table.ts'
 import type { OpenOptions, Source } from '../source.ts'
 
 /** A content at a source of the kind under test, with ways to change it. */

@@ -1,7 +1,7 @@
 /** A service for the tests of threads. `sample.worker.ts` serves it. */
 import { threadId } from 'node:worker_threads'
 import { unlessAborted } from '../../base/waiting.ts'
-import { fail } from '../../errors.ts'
+import { fail } from '../../base/errors.ts'
 import { handOver, type Remote } from '../thread-port.ts'
 
 export interface SampleOwner {

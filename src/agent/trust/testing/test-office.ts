@@ -1,6 +1,6 @@
 /** A seed among fake members, for tests of an operator's orders and of the changes that a seed learns. */
 import { join } from 'node:path'
-import { ManualClock } from '../../manual-clock.ts'
+import { ManualClock } from '../../base/testing/manual-clock.ts'
 import type { Gossip } from '../../gossip/gossip.ts'
 import type { Records } from '../../records/records.ts'
 import { beginCluster } from '../secure-node.ts'

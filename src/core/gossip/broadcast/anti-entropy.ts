@@ -10,7 +10,7 @@ import type { BroadcastState } from './broadcast-state.ts'
 import { MAX_IDS } from './broadcast-codec.ts'
 import type { Dissemination } from './dissemination.ts'
 import type { MessageLog } from './message-log.ts'
-import type { Neighbour, Neighbourhood } from './neighbourhood.ts'
+import type { Neighbour, Neighbourhood } from './active-view.ts'
 import type { SeenEvents } from './seen-events.ts'
 
 export class AntiEntropy {

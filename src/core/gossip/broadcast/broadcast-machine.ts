@@ -25,11 +25,11 @@ import { BroadcastState } from './broadcast-state.ts'
 import type { BroadcastInput, BroadcastOptions, BroadcastOutput, BroadcastStats } from './broadcast-types.ts'
 import { Dissemination } from './dissemination.ts'
 import { MessageLog } from './message-log.ts'
-import { Neighbourhood } from './neighbourhood.ts'
+import { Neighbourhood } from './active-view.ts'
 import { ReceiptCollector } from './receipts.ts'
 import { SeenEvents } from './seen-events.ts'
 import { Shortcut } from './shortcut.ts'
-import { Tree } from './tree.ts'
+import { Tree } from './broadcast-tree.ts'
 import { assert } from '../../lib/assert.ts'
 
 export class BroadcastMachine {

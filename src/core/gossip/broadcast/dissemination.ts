@@ -26,10 +26,10 @@ import type { EventId, Gossip, Graft, Ihave } from './broadcast-messages.ts'
 import { Quota, type BroadcastState } from './broadcast-state.ts'
 import { eventKey, type LoggedEvent, type MessageLog } from './message-log.ts'
 import { MissingEvents, type Question } from './missing-events.ts'
-import type { Neighbour, Neighbourhood } from './neighbourhood.ts'
+import type { Neighbour, Neighbourhood } from './active-view.ts'
 import type { SeenEvents } from './seen-events.ts'
 import type { Shortcut } from './shortcut.ts'
-import type { Tree } from './tree.ts'
+import type { Tree } from './broadcast-tree.ts'
 
 /** How often a neighbour that has not confirmed an event is told again. Each wait is half as long again as the one before. */
 const TELL_AGAIN = 6

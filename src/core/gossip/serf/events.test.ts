@@ -1,7 +1,7 @@
 /** Which events a machine sends, and how it handles those that it receives. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { EventsAt, UserEvent } from '../serf-messages.ts'
+import type { EventsAt, UserEvent } from '../codec/serf-messages.ts'
 import { endpointOf } from '../testing/scripted-machine.ts'
 import { ScriptedSerf } from '../testing/scripted-serf.ts'
 

@@ -5,8 +5,8 @@
  * and may be larger. Events that gossip misses arrive with the ring of events in a push/pull, as far back as the ring reaches.
  */
 import { copyBytes, equalBytes, utf8Encode } from '../../lib/bytes.ts'
-import { encodeSerfMessage } from '../serf-codec.ts'
-import type { EventsAt, UserEvent } from '../serf-messages.ts'
+import { encodeSerfMessage } from '../codec/serf-codec.ts'
+import type { EventsAt, UserEvent } from '../codec/serf-messages.ts'
 import { SeenRing, type Admission } from './event-buffer.ts'
 import { isLamportTime } from './lamport.ts'
 import type { SerfState } from './serf-state.ts'

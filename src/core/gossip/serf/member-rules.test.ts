@@ -1,7 +1,7 @@
 /** Intents and membership, as one machine hears of them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JoinIntent, LeaveIntent } from '../serf-messages.ts'
+import type { JoinIntent, LeaveIntent } from '../codec/serf-messages.ts'
 import { aliveOf, SELF } from '../testing/scripted-machine.ts'
 import { ScriptedSerf } from '../testing/scripted-serf.ts'
 import { MAX_LAMPORT_TIME } from './lamport.ts'

@@ -10,11 +10,11 @@
  * Two rules go beyond Serf. A member's own leave message to membership counts as a leave even if its intent was lost. And a member that is
  * pruned while it is leaving is forgotten only once it has gone.
  */
-import { sameEndpoint } from '../endpoint.ts'
-import type { Endpoint, MemberRecord } from '../messages.ts'
-import type { JoinIntent, LeaveIntent } from '../serf-messages.ts'
-import { DEFAULT_SWIM_LIMITS } from '../swim-types.ts'
-import type { Verdict } from '../verdict.ts'
+import { sameEndpoint } from '../swim/endpoint.ts'
+import type { Endpoint, MemberRecord } from '../codec/memberlist-messages.ts'
+import type { JoinIntent, LeaveIntent } from '../codec/serf-messages.ts'
+import { DEFAULT_SWIM_LIMITS } from '../swim/swim-types.ts'
+import type { Verdict } from '../swim/verdict.ts'
 import { isLamportTime } from './lamport.ts'
 import { memberOf, newEntry, takeRecord, type Entry, type SerfState } from './serf-state.ts'
 

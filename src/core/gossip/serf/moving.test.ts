@@ -1,7 +1,7 @@
 /** Members that change their address while they run, and other nodes that claim their names. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { sameEndpoint } from '../endpoint.ts'
+import { sameEndpoint } from '../swim/endpoint.ts'
 import { otherEndpoint, VirtualSerfCluster } from '../testing/virtual-serf-cluster.ts'
 
 /** Members n0 to n(count − 1). Those from `told` on send no instance, like Serf agents. */

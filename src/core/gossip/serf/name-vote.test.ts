@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isWireError } from '../../wire/wire-error.ts'
-import { decodeSerfMessage, encodeSerfMessage } from '../serf-codec.ts'
-import type { ConflictMember, Query } from '../serf-messages.ts'
-import { sameEndpoint } from '../endpoint.ts'
+import { decodeSerfMessage, encodeSerfMessage } from '../codec/serf-codec.ts'
+import type { ConflictMember, Query } from '../codec/serf-messages.ts'
+import { sameEndpoint } from '../swim/endpoint.ts'
 import { aliveOf, endpointOf, SELF } from '../testing/scripted-machine.ts'
 import { ScriptedSerf } from '../testing/scripted-serf.ts'
 

@@ -14,10 +14,10 @@
  * decides nothing. Serf stops in that case, so one stray packet can stop a member that is alone.
  */
 import { utf8Encode } from '../../lib/bytes.ts'
-import { endpointKey } from '../endpoint.ts'
-import type { Endpoint } from '../messages.ts'
+import { endpointKey } from '../swim/endpoint.ts'
+import type { Endpoint } from '../codec/memberlist-messages.ts'
 import { isWireError } from '../../wire/wire-error.ts'
-import { decodeSerfMessage } from '../serf-codec.ts'
+import { decodeSerfMessage } from '../codec/serf-codec.ts'
 import { CONFLICT_QUERY } from './internal-queries.ts'
 import type { Queries } from './queries.ts'
 import type { SerfState } from './serf-state.ts'

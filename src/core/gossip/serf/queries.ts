@@ -6,12 +6,12 @@
  * query, passes it on, acknowledges it if that is wanted, and answers once. With a relay factor it also sends the answer through some other
  * members, in case the direct path loses packets.
  */
-import { compileExpression } from '../../lib/expression.ts'
+import { compileExpression } from './expression.ts'
 import { copyBytes, utf8Encode } from '../../lib/bytes.ts'
-import { isEndpoint } from '../endpoint.ts'
-import { MAX_NAME_BYTES } from '../memberlist-codec.ts'
-import { encodeSerfMessage, MAX_FILTERS } from '../serf-codec.ts'
-import { QUERY_FLAGS, type Query, type QueryFilter, type QueryResponse, type Relay } from '../serf-messages.ts'
+import { isEndpoint } from '../swim/endpoint.ts'
+import { MAX_NAME_BYTES } from '../codec/memberlist-codec.ts'
+import { encodeSerfMessage, MAX_FILTERS } from '../codec/serf-codec.ts'
+import { QUERY_FLAGS, type Query, type QueryFilter, type QueryResponse, type Relay } from '../codec/serf-messages.ts'
 import { SeenRing } from './event-buffer.ts'
 import { INTERNAL_PREFIX } from './internal-queries.ts'
 import { isLamportTime } from './lamport.ts'

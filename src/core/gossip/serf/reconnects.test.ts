@@ -1,7 +1,7 @@
 /** How a machine retries failed members, and reacts when one comes back. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { GOSSIP_PROFILES } from '../profile.ts'
+import { GOSSIP_PROFILES } from '../swim/profile.ts'
 import { aliveOf, endpointOf } from '../testing/scripted-machine.ts'
 import { ScriptedSerf } from '../testing/scripted-serf.ts'
 import { CLASSIC_SERF_TIMES, SERF_TIMES } from './serf-profile.ts'

@@ -8,8 +8,8 @@
  * Gossip then brings almost everyone back, but a few members stay failed in the eyes of a few others. If one member returns, those that
  * failed at about the same time are probably back too. So after a pause for gossip they are tried one by one for some seconds.
  */
-import { endpointKey } from '../endpoint.ts'
-import type { Endpoint } from '../messages.ts'
+import { endpointKey } from '../swim/endpoint.ts'
+import type { Endpoint } from '../codec/memberlist-messages.ts'
 import type { Entry, SerfState } from './serf-state.ts'
 
 /** Members that failed within this time of each other count as having failed together. Detection can take that long. */

@@ -4,8 +4,8 @@
  *
  * Only the newest intent about a member is queued, since it would win everywhere anyway. Events and queries never replace each other.
  */
-import { BroadcastQueue } from '../broadcast-queue.ts'
-import type { User } from '../messages.ts'
+import { BroadcastQueue } from '../swim/broadcast-queue.ts'
+import type { User } from '../codec/memberlist-messages.ts'
 
 export class SerfQueues {
   readonly intents: BroadcastQueue<User>

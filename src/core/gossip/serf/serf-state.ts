@@ -4,11 +4,11 @@
  */
 import { assert } from '../../lib/assert.ts'
 import type { Random } from '../../lib/random.ts'
-import { decodeTags, encodeSerfMessage, MAX_EVENT_SLOTS } from '../serf-codec.ts'
-import type { Endpoint, MemberRecord, MemberState, User } from '../messages.ts'
-import type { SerfMessage } from '../serf-messages.ts'
+import { decodeTags, encodeSerfMessage, MAX_EVENT_SLOTS } from '../codec/serf-codec.ts'
+import type { Endpoint, MemberRecord, MemberState, User } from '../codec/memberlist-messages.ts'
+import type { SerfMessage } from '../codec/serf-messages.ts'
 import { isWireError } from '../../wire/wire-error.ts'
-import { sameEndpoint } from '../endpoint.ts'
+import { sameEndpoint } from '../swim/endpoint.ts'
 import { LamportClock } from './lamport.ts'
 import { SERF_TIMES, type SerfTimes } from './serf-profile.ts'
 import { SerfQueues } from './serf-queues.ts'
@@ -22,7 +22,7 @@ import {
   type SerfStatus,
 } from './serf-types.ts'
 import { aliveLine, isLineSafe, memberLine } from './snapshot.ts'
-import type { Verdict } from '../verdict.ts'
+import type { Verdict } from '../swim/verdict.ts'
 
 /** A member in the table. */
 export type Entry = { -readonly [Key in keyof SerfMember]: SerfMember[Key] } & {

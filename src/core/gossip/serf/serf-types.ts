@@ -1,9 +1,9 @@
 /** The inputs, outputs, options and limits of a `SerfMachine`. */
-import type { Keyring } from '../keyring.ts'
-import type { Endpoint, MemberRecord, ProtocolVersions, User } from '../messages.ts'
-import type { Query, QueryFilter, UserEvent } from '../serf-messages.ts'
-import type { SwimInput, SwimOptions, SwimOutput } from '../swim-types.ts'
-import type { Verdict } from '../verdict.ts'
+import type { Keyring } from '../codec/keyring.ts'
+import type { Endpoint, MemberRecord, ProtocolVersions, User } from '../codec/memberlist-messages.ts'
+import type { Query, QueryFilter, UserEvent } from '../codec/serf-messages.ts'
+import type { SwimInput, SwimOptions, SwimOutput } from '../swim/swim-types.ts'
+import type { Verdict } from '../swim/verdict.ts'
 import type { SerfTimes } from './serf-profile.ts'
 
 export type SerfStatus = 'alive' | 'leaving' | 'left' | 'failed'

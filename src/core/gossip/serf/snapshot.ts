@@ -12,7 +12,7 @@
  * Malformed lines are skipped, since the end of the file may be cut off.
  */
 import { assert } from '../../lib/assert.ts'
-import type { Endpoint } from '../messages.ts'
+import type { Endpoint } from '../codec/memberlist-messages.ts'
 
 export interface Snapshot {
   /** Members that were alive or had failed, by name. */

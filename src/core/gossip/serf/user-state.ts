@@ -3,7 +3,7 @@
  * clocks. docs/specs/04-gossip.md §7.2.
  */
 import { isWireError } from '../../wire/wire-error.ts'
-import { decodeSerfMessage, encodeSerfMessage } from '../serf-codec.ts'
+import { decodeSerfMessage, encodeSerfMessage } from '../codec/serf-codec.ts'
 import type { Events } from './events.ts'
 import type { MemberRules } from './member-rules.ts'
 import type { Remembered } from './remembered.ts'

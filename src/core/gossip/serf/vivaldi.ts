@@ -6,7 +6,7 @@
  * effect. A slight gravity keeps the whole cluster from drifting. Non-finite coordinates and implausible round trips are ignored.
  */
 import type { Random } from '../../lib/random.ts'
-import type { Coordinate } from '../serf-messages.ts'
+import type { Coordinate } from '../codec/serf-messages.ts'
 
 const DIMENSIONS = 8
 const ERROR_MAX = 1.5

@@ -14,7 +14,7 @@
  * Otherwise the two narrow the difference down (`digest-tree.ts`, `reconciler.ts`), and each fetches the versions that it lacks
  * (`exchanges.ts`).
  *
- * This file only hands inputs to the parts. Membership (`../swim.ts`), packets and streams are handled elsewhere.
+ * This file only hands inputs to the parts. Membership (`../swim/swim.ts`), packets and streams are handled elsewhere.
  */
 import { assert } from '../../lib/assert.ts'
 import { equalBytes } from '../../lib/bytes.ts'

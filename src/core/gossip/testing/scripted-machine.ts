@@ -2,11 +2,11 @@
 import { assert } from '../../lib/assert.ts'
 import { utf8Encode } from '../../lib/bytes.ts'
 import { Random } from '../../lib/random.ts'
-import { endpointKey } from '../endpoint.ts'
-import type { Alive, Endpoint, PacketMessage } from '../messages.ts'
-import { GOSSIP_PROFILES } from '../profile.ts'
-import { SwimMachine } from '../swim.ts'
-import type { SwimInput, SwimOptions, SwimOutput } from '../swim-types.ts'
+import { endpointKey } from '../swim/endpoint.ts'
+import type { Alive, Endpoint, PacketMessage } from '../codec/memberlist-messages.ts'
+import { GOSSIP_PROFILES } from '../swim/profile.ts'
+import { SwimMachine } from '../swim/swim.ts'
+import type { SwimInput, SwimOptions, SwimOutput } from '../swim/swim-types.ts'
 import { messageBytes, VERSIONS } from './virtual-cluster.ts'
 
 /** A message that the machine sent, with its receiver. */

@@ -1,8 +1,8 @@
 /** `SwimMachine`s on a virtual network. */
-import type { Endpoint, PacketMessage, ProtocolVersions } from '../messages.ts'
-import { GOSSIP_PROFILES, type GossipProfile } from '../profile.ts'
-import { SwimMachine } from '../swim.ts'
-import type { SwimInput, SwimLimits, SwimOutput } from '../swim-types.ts'
+import type { Endpoint, PacketMessage, ProtocolVersions } from '../codec/memberlist-messages.ts'
+import { GOSSIP_PROFILES, type GossipProfile } from '../swim/profile.ts'
+import { SwimMachine } from '../swim/swim.ts'
+import type { SwimInput, SwimLimits, SwimOutput } from '../swim/swim-types.ts'
 import { VirtualNetwork, type Host } from './virtual-network.ts'
 
 export const VERSIONS: ProtocolVersions = [1, 5, 2, 2, 5, 5]

@@ -5,9 +5,9 @@
 import { assert } from '../../lib/assert.ts'
 import { EventQueue } from '../../lib/event-queue.ts'
 import { Random } from '../../lib/random.ts'
-import { endpointKey } from '../endpoint.ts'
-import type { Endpoint, PacketMessage, StreamMessage, User } from '../messages.ts'
-import type { SwimInput, SwimOutput } from '../swim-types.ts'
+import { endpointKey } from '../swim/endpoint.ts'
+import type { Endpoint, PacketMessage, StreamMessage, User } from '../codec/memberlist-messages.ts'
+import type { SwimInput, SwimOutput } from '../swim/swim-types.ts'
 
 type TransportInput = Extract<
   SwimInput,

@@ -1,6 +1,6 @@
 /** `SerfMachine`s on a virtual network. */
-import type { Endpoint } from '../messages.ts'
-import { GOSSIP_PROFILES } from '../profile.ts'
+import type { Endpoint } from '../codec/memberlist-messages.ts'
+import { GOSSIP_PROFILES } from '../swim/profile.ts'
 import { SerfMachine } from '../serf/serf.ts'
 import type { SerfInput, SerfOptions, SerfOutput, SerfStatus } from '../serf/serf-types.ts'
 import { messageBytes, VERSIONS } from './virtual-cluster.ts'

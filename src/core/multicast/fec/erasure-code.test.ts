@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { Random } from '../../lib/random.ts'
-import type { ErasureCode } from '../session-types.ts'
+import type { ErasureCode } from '../packets/session-types.ts'
 import { loadKernel } from './load-kernel.ts'
 import { plainErasureCode } from './plain-kernel.ts'
 

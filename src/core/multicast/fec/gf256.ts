@@ -11,7 +11,7 @@
  * This has three advantages over a Vandermonde matrix made systematic. An entry does not depend on k. The inverse of a submatrix has a
  * formula. And the first parity symbol, which is requested most often, is a plain sum.
  */
-import { MAX_SYMBOLS } from '../symbol-set.ts'
+import { MAX_SYMBOLS } from '../packets/symbol-set.ts'
 import { assert } from '../../lib/assert.ts'
 
 const POLYNOMIAL = 0x11d

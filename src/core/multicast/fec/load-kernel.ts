@@ -3,7 +3,7 @@
  * packets' authenticator (docs/specs/08-multicast-content.md §5, §6).
  */
 import { instantiateHere, type Instantiate } from '../../lib/web-assembly.ts'
-import type { ErasureCode } from '../session-types.ts'
+import type { ErasureCode } from '../packets/session-types.ts'
 import { plainErasureCode } from './plain-kernel.ts'
 import { loadSimdKernel } from './simd-kernel.ts'
 import { plainSipHash } from './siphash.ts'

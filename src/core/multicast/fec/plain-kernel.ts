@@ -4,9 +4,9 @@
  * It works on four rows at a time. For each symbol it builds a table whose 32-bit words hold a byte's products with the four constants. So
  * a byte costs one lookup for four rows.
  */
-import type { ErasureCode } from '../session-types.ts'
+import type { ErasureCode } from '../packets/session-types.ts'
 import { checkDecode, checkEncode, invertPart, multiply, parityCoefficient } from './gf256.ts'
-import { MAX_SYMBOLS } from '../symbol-set.ts'
+import { MAX_SYMBOLS } from '../packets/symbol-set.ts'
 
 /** Rows whose products share a word. */
 const FUSED = 4

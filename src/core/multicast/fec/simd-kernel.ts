@@ -14,10 +14,10 @@
 import { fromHex } from '../../lib/bytes.ts'
 import { assert } from '../../lib/assert.ts'
 import type { Instantiate } from '../../lib/web-assembly.ts'
-import type { ErasureCode } from '../session-types.ts'
+import type { ErasureCode } from '../packets/session-types.ts'
 import { checkDecode, checkEncode, invertPart, multiply, parityCoefficient } from './gf256.ts'
-import { MAX_SYMBOLS } from '../symbol-set.ts'
-import { KERNEL_HEX } from './kernel-bytes.ts'
+import { MAX_SYMBOLS } from '../packets/symbol-set.ts'
+import { KERNEL_HEX } from './fec-kernel-bytes.ts'
 import { SIPHASH_KEY_BYTES } from './siphash.ts'
 
 /** The exports of the compiled kernel. */

@@ -3,7 +3,7 @@
  * their rate is limited.
  */
 import type { Random } from '../../lib/random.ts'
-import { TokenBucket } from '../token-bucket.ts'
+import { TokenBucket } from '../packets/token-bucket.ts'
 
 /** Reports are spread over this long per node of the link, ms. */
 const SPREAD_MS = 5

@@ -11,7 +11,7 @@ import { hashUnits } from '../../lib/text-hash.ts'
 import { decodeBeacon } from './beacon.ts'
 import { clusterHash } from './group-datagram.ts'
 import type { HeardPeer } from './heard-peer.ts'
-import { LinkMachine, type LinkContext } from './link-machine.ts'
+import { LinkMachine, type LinkContext } from './link-reach.ts'
 import {
   REACH_LIMITS,
   REACH_TIMES,

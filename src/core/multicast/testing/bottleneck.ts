@@ -6,7 +6,7 @@
  * limited rate. Single packets are not modelled.
  */
 import { Random } from '../../lib/random.ts'
-import type { RateControl, ReceiverReport } from '../session-types.ts'
+import type { RateControl, ReceiverReport } from '../packets/session-types.ts'
 
 export const PACKET_BYTES = 1462
 const STEP_MS = 0.5

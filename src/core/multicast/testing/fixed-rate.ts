@@ -1,5 +1,5 @@
 /** A rate that doesn't change, for tests of the machines alone. */
-import type { RateControl, ReceiverReport } from '../session-types.ts'
+import type { RateControl, ReceiverReport } from '../packets/session-types.ts'
 
 export class FixedRate implements RateControl {
   readonly reports: ReceiverReport[] = []

@@ -1,6 +1,6 @@
 /** A cipher for tests. It encrypts nothing, but authenticates everything under a key that an outsider does not have. */
 import type { Kernel } from '../fec/load-kernel.ts'
-import type { SessionCipher } from '../session-types.ts'
+import type { SessionCipher } from '../packets/session-types.ts'
 
 const TAG_BYTES = 8
 

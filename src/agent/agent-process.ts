@@ -1,0 +1,197 @@
+/** `polycast agent`: a node as a process of its own, from its configuration to its exit code. */
+import { isatty } from 'node:tty'
+import { changesOf } from './config/changes.ts'
+import type { RawValue } from './config/option-kinds.ts'
+import { loadConfig } from './config/load.ts'
+import type { ResolvedConfig } from './config/resolve.ts'
+import { asPolycastError } from './base/errors.ts'
+import { explainError } from './base/errno.ts'
+import type { PolycastError } from './base/errors.ts'
+import type { Agent } from './agent.ts'
+import { startGossipThread } from './gossip/gossip-thread.ts'
+import { LogOutput } from './monitoring/log-output.ts'
+import { createLogger, setLogLevel } from './monitoring/log.ts'
+import type { Logger } from './monitoring/log.ts'
+import { LogRing } from './serf-rpc/log-tap.ts'
+import { ServiceManager } from './startup/service-manager.ts'
+
+/** What the command line gives. */
+export interface RunOptions {
+  /** By flag name, as `readOptionFlags` gives them. */
+  readonly flags: Readonly<Record<string, RawValue>>
+  readonly configFile?: string
+  /** Print the configuration and end. */
+  readonly isPrintConfig: boolean
+  /** The package's. */
+  readonly version: string
+}
+
+/**
+ * Runs a node until SIGTERM, Ctrl-C or a failure; gives the exit code. Prints one line `ready` with its addresses once it takes orders. SIGHUP has it
+ * open its log and read its configuration anew. Errors: those of the configuration and of `startAgent`.
+ */
+export async function runAgent(options: RunOptions): Promise<number> {
+  const load = (): Promise<ResolvedConfig> =>
+    loadConfig({
+      flags: options.flags,
+      environment: process.env,
+      ...(options.configFile === undefined ? {} : { file: options.configFile }),
+    })
+  const ended = endOfProcess()
+  const hangups = watchHangups(() => ended.signal('SIGHUP'))
+  const resolved = await load()
+  if (options.isPrintConfig) {
+    const { printConfig } = await import('./config/print.ts')
+    process.stdout.write(printConfig(resolved))
+    return 0
+  }
+  const { config } = resolved
+  const gossipThread = startGossipThread()
+  const { startAgent } = await import('./agent.ts')
+  const logRing = new LogRing()
+  const output = new LogOutput((lines) => log.warn({ lines }, 'lines of this log could not be written'))
+  const log = createLogger({
+    level: config.logLevel,
+    format: config.logFormat,
+    node: config.name,
+    destination: output,
+    // Lines are kept for those who would listen to them alone.
+    ...(config.serfRpc === '' ? {} : { onLine: (json: string) => logRing.onJson(json) }),
+  })
+  const manager = new ServiceManager({
+    environment: process.env,
+    onFailure: (reason) => log.warn({ reason }, 'the service manager cannot be told how this agent is'),
+  })
+  if (resolved.origins.allowHardLinks.source !== 'default')
+    log.warn('the option allow-hard-links has no effect any more: delivered files belong to the machine alone')
+  if (resolved.origins.name.source === 'default' && config.name === 'localhost')
+    log.warn('this machine is called localhost, as many are, and so is this node; the option name gives it another name')
+  const agent = await startAgent({
+    config,
+    gossipThread,
+    isAddressGiven: resolved.origins.advertise.source !== 'default',
+    version: options.version,
+    log,
+    logRing,
+    onFatal: ended.fail,
+    onLeave: ended.leave,
+  })
+  const { gossip, swarm, http } = agent.info.addresses
+  process.stdout.write(`ready name=${config.name} gossip=${gossip} swarm=${swarm} http=http://${http}\n`)
+  log.info({ ...agent.info.addresses, data: config.dataDirectory, version: options.version }, 'ready')
+  manager.ready()
+  manager.keepAlive()
+  let running = resolved
+  hangups.follow(async () => {
+    manager.reloading()
+    reopen(output, log)
+    running = await reload(running, load, agent, log)
+    manager.ready()
+  })
+  const why = await ended.promise
+  manager.stopping()
+  if (typeof why === 'string') log.info({ reason: why }, 'stopping')
+  else log.fatal({ err: why }, 'stopping: the node cannot go on')
+  await agent.stop({ isForGood: why === 'leave' })
+  if (why === 'SIGHUP') endByHangup()
+  if (typeof why === 'string') return 0
+  process.stderr.write(`polycast: ${why.message}\n  ${why.advice}\n`)
+  return why.exitCode
+}
+
+function reopen(output: LogOutput, log: Logger): void {
+  try {
+    output.reopen()
+  } catch (error) {
+    log.warn({ reason: explainError(error) }, 'the file of this log cannot be opened anew; the log goes on in the old one')
+  }
+}
+
+/** Reads the configuration anew and gives what counts from now on; where something is wrong with it, all stays as it was. */
+async function reload(running: ResolvedConfig, load: () => Promise<ResolvedConfig>, agent: Agent, log: Logger): Promise<ResolvedConfig> {
+  try {
+    const { next, changed, atRestart } = changesOf(running, await load())
+    await agent.reload(next.config)
+    setLogLevel(log, next.config.logLevel)
+    log.info({ changed }, 'the configuration was read anew')
+    if (atRestart.length > 0) log.warn({ options: atRestart }, 'options have changed that count from the next start of the agent on')
+    return next
+  } catch (raw) {
+    const error = asPolycastError(raw)
+    log.error(
+      { code: error.code, reason: error.message, advice: error.advice },
+      'the configuration was read anew and is faulty: all stays as it was',
+    )
+    return running
+  }
+}
+
+/** What ends the process. */
+interface End {
+  readonly promise: Promise<NodeJS.Signals | 'leave' | PolycastError>
+  readonly fail: (error: PolycastError) => void
+  readonly leave: () => void
+  readonly signal: (signal: NodeJS.Signals) => void
+}
+
+/** The signal, the order to leave or the failure that ends the process; the second signal ends it at once. */
+function endOfProcess(): End {
+  let end: (why: NodeJS.Signals | 'leave' | PolycastError) => void = () => undefined
+  const promise = new Promise<NodeJS.Signals | 'leave' | PolycastError>((resolve) => {
+    end = resolve
+  })
+  let isEnding = false
+  for (const signal of ['SIGTERM', 'SIGINT'] as const) {
+    process.on(signal, () => {
+      if (isEnding) process.exit(1)
+      isEnding = true
+      end(signal)
+    })
+  }
+  const leave = (): void => {
+    end('leave')
+  }
+  return { promise, fail: end, leave, signal: end }
+}
+
+/** As a program without a handler ends when its terminal is closed. Node aborts where it sets back a terminal that is gone. */
+function endByHangup(): void {
+  process.removeAllListeners('SIGHUP')
+  process.kill(process.pid, 'SIGHUP')
+}
+
+const STANDARD_ERROR = 2
+
+/** SIGHUP never ends this process unheard: it asks for what is followed, one after the other; or the terminal was closed that the agent runs in, which then leaves. */
+function watchHangups(onClosed: () => void): { follow: (react: () => Promise<void>) => void } {
+  const isInTerminal = isatty(STANDARD_ERROR)
+  let react: (() => Promise<void>) | undefined
+  let isWanted = false
+  let isReacting = false
+  const next = async (): Promise<void> => {
+    if (react === undefined || isReacting) return
+    isReacting = true
+    while (isWanted) {
+      isWanted = false
+      await react()
+    }
+    isReacting = false
+  }
+  const ask = (): void => {
+    isWanted = true
+    void next()
+  }
+  process.on('SIGHUP', () => {
+    if (isInTerminal && !isatty(STANDARD_ERROR)) onClosed()
+    else ask()
+  })
+  // By these, other programs open their logs anew. Unheard, the first one has Node open its debugger to all on this machine, and the second one ends it.
+  process.on('SIGUSR1', ask)
+  process.on('SIGUSR2', ask)
+  return {
+    follow(given) {
+      react = given
+      void next()
+    },
+  }
+}

@@ -1,0 +1,122 @@
+/** Turns the operating system's error numbers into errors of the table, and into words. */
+import { asPolycastError, fail, isRecord, PolycastError } from './errors.ts'
+
+/** The operation that failed. It decides which error an errno becomes. */
+export type ErrnoContext =
+  | { readonly doing: 'read-path'; readonly path: string } // a file or directory that the user wants to send
+  | { readonly doing: 'write-dest'; readonly path: string } // a destination on this machine
+  | { readonly doing: 'data-dir'; readonly path: string } // anything below the data directory
+  | { readonly doing: 'listen'; readonly address: string; readonly purpose: string }
+  | { readonly doing: 'multicast'; readonly address: string; readonly group: string; readonly interface: string }
+  | { readonly doing: 'call-member'; readonly address: string }
+  | { readonly doing: 'call-api'; readonly url: string }
+  | { readonly doing: 'fetch-source'; readonly url: string }
+
+/** Names a failure of the operating system: a PolycastError passes unchanged, anything without an errno becomes `internal`. */
+export function fromErrno(error: unknown, context: ErrnoContext): PolycastError {
+  if (error instanceof PolycastError) return error
+  const errno = errnoOf(error)
+  if (errno === undefined) return asPolycastError(error)
+  const reason = explainErrno(errno)
+  if (errno === 'EMFILE' || errno === 'ENFILE') {
+    return fail(
+      'too-many-open-files',
+      { reason: errno, path: 'path' in context ? context.path : 'url' in context ? context.url : context.address },
+      error,
+    )
+  }
+  switch (context.doing) {
+    case 'read-path':
+      if (errno === 'ENOENT' || errno === 'ENOTDIR') return fail('path-not-found', { path: context.path }, error)
+      return fail('path-not-readable', { path: context.path, reason }, error)
+    case 'write-dest':
+      if (errno === 'ENOSPC' || errno === 'EDQUOT') return fail('no-space', { path: context.path }, error)
+      if (errno === 'ENOENT' || errno === 'ENOTDIR') return fail('dest-missing-directory', { path: parentOf(context.path) }, error)
+      if (errno === 'EISDIR') return fail('dest-exists-as-directory', { path: context.path }, error)
+      if (errno === 'EEXIST' || errno === 'ENOTEMPTY') return fail('dest-exists', { path: context.path }, error)
+      return fail('dest-not-writable', { path: context.path, reason }, error)
+    case 'data-dir':
+      if (errno === 'ENOSPC' || errno === 'EDQUOT') return fail('no-space', { path: context.path }, error)
+      return fail('data-dir-unusable', { path: context.path, reason }, error)
+    case 'listen':
+      if (errno === 'EADDRINUSE') return fail('address-in-use', { address: context.address, purpose: context.purpose }, error)
+      return fail('address-unusable', { address: context.address, purpose: context.purpose, reason }, error)
+    case 'multicast': {
+      const params = { group: context.group, interface: context.interface, reason }
+      if (errno === 'EADDRINUSE') return fail('address-in-use', { address: context.address, purpose: 'multicast' }, error)
+      if (errno === 'ENODEV' || errno === 'EADDRNOTAVAIL' || errno === 'ENXIO') return fail('multicast-interface-gone', params, error)
+      if (errno === 'ENOBUFS') return fail('multicast-too-many-groups', params, error)
+      if (errno === 'ENETUNREACH' || errno === 'EHOSTUNREACH') return fail('multicast-no-route', params, error)
+      return fail('multicast-unusable', params, error)
+    }
+    case 'call-member':
+      return fail('member-unreachable', { address: context.address, reason }, error)
+    case 'call-api':
+      return fail('api-unreachable', { url: context.url, reason }, error)
+    case 'fetch-source':
+      return fail('source-failed', { url: context.url, reason }, error)
+  }
+}
+
+/** The errno name of an error of Node (`ENOSPC`), looked for in its causes and aggregated errors too. */
+export function errnoOf(error: unknown): string | undefined {
+  let current = error
+  for (let depth = 0; depth < 8 && isRecord(current); depth++) {
+    if (typeof current['code'] === 'string' && /^E[A-Z0-9_]+$/.test(current['code']) && !current['code'].startsWith('ERR_'))
+      return current['code']
+    const nested: unknown = Array.isArray(current['errors']) ? current['errors'][0] : undefined
+    current = nested ?? current['cause']
+  }
+  return undefined
+}
+
+const ERRNO_TEXTS: Readonly<Record<string, string>> = {
+  EACCES: 'permission denied',
+  EADDRINUSE: 'address in use',
+  EADDRNOTAVAIL: 'this machine does not have that address',
+  EAI_AGAIN: 'its name cannot be resolved at the moment',
+  EBUSY: 'busy',
+  ECONNREFUSED: 'connection refused',
+  ECONNRESET: 'the connection was reset',
+  EDQUOT: 'disk quota exceeded',
+  EEXIST: 'it exists already',
+  EHOSTUNREACH: 'no route to the host',
+  EIO: 'input/output error of the disk',
+  EISDIR: 'it is a directory',
+  ELOOP: 'too many symbolic links',
+  ENAMETOOLONG: 'the name is too long',
+  ENETDOWN: 'the interface is down',
+  ENETUNREACH: 'the network is unreachable',
+  ENOBUFS: 'the system has no room for one more',
+  ENODEV: 'there is no such interface',
+  ENOENT: 'it does not exist',
+  ENOSPC: 'no space left on the disk',
+  ENOTDIR: 'part of its path is not a directory',
+  ENOTEMPTY: 'the directory is not empty',
+  ENOTFOUND: 'its name cannot be resolved',
+  EPERM: 'operation not permitted',
+  EPIPE: 'the connection was closed',
+  EROFS: 'the file system is read-only',
+  ESTALE: 'stale file handle of a network file system',
+  ETIMEDOUT: 'timed out',
+  ETXTBSY: 'a program runs from it',
+  EXDEV: 'on another file system',
+}
+
+/** An errno name in words, with the name behind it: `permission denied (EACCES)`. */
+export function explainErrno(errno: string): string {
+  const text = ERRNO_TEXTS[errno]
+  return text === undefined ? errno : `${text} (${errno})`
+}
+
+/** An error's message, or its errno in words where it has one. */
+export function explainError(error: unknown): string {
+  const errno = errnoOf(error)
+  if (errno !== undefined) return explainErrno(errno)
+  return error instanceof Error ? error.message : String(error)
+}
+
+function parentOf(path: string): string {
+  const slash = path.lastIndexOf('/')
+  return slash <= 0 ? '/' : path.slice(0, slash)
+}

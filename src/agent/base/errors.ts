@@ -1,0 +1,132 @@
+/**
+ * The error of a failed operation: `PolycastError`, made by `fail` from a row of error-table.ts, and its form in the API and between nodes.
+ * Bugs are not errors of this kind (`assert` in core/lib), nor are broken or hostile peers (`WireError` in core/wire).
+ */
+import { formatBytes, formatDuration } from '../../core/lib/quantities.ts'
+import { ERRORS } from './error-table.ts'
+import type { ErrorCode, ErrorRow } from './error-table.ts'
+
+type Placeholders<Template extends string> = Template extends `${string}{${infer Name}}${infer Rest}` ? Name | Placeholders<Rest> : never
+
+type PlaceholdersOf<Code extends ErrorCode> = Placeholders<(typeof ERRORS)[Code]['message']> | Placeholders<(typeof ERRORS)[Code]['advice']>
+type Optional<Name extends string> = Name extends `?${infer Bare}` ? Bare : never
+
+/** The params that the message and the advice of a code take. */
+export type ErrorParams<Code extends ErrorCode> = Record<Exclude<PlaceholdersOf<Code>, `?${string}`>, string | number> &
+  Partial<Record<Optional<PlaceholdersOf<Code>>, string | number>>
+
+/** An operation that failed, with a code from `ERRORS`; made by `fail`. */
+export class PolycastError extends Error {
+  override readonly name: string = 'PolycastError'
+  readonly code: ErrorCode
+  readonly params: Readonly<Record<string, string | number>>
+  readonly status: number
+  readonly exitCode: number
+  readonly isRetryable: boolean
+  readonly advice: string
+
+  constructor(code: ErrorCode, params: Readonly<Record<string, string | number>>, cause?: unknown) {
+    const row: ErrorRow = ERRORS[code]
+    super(fill(row.message, params), cause === undefined ? undefined : { cause })
+    this.code = code
+    this.params = params
+    this.status = row.status
+    this.exitCode = row.exitCode
+    this.isRetryable = row.isRetryable
+    this.advice = fill(row.advice, params)
+  }
+}
+
+/** The error of a disk that has less room than is needed. */
+export function noRoom(path: string, neededBytes: number, freeBytes: number): PolycastError {
+  return fail('no-space', { path, shortage: `: ${formatBytes(neededBytes)} are needed, and ${formatBytes(freeBytes)} are free` })
+}
+
+/** Makes (doesn't throw) the error of `code`: `throw fail('no-space', { path }, cause)`. */
+export function fail<Code extends ErrorCode>(code: Code, params: ErrorParams<Code>, cause?: unknown): PolycastError {
+  return new PolycastError(code, params, cause)
+}
+
+/** True for a PolycastError, and with `code` for one of that code. */
+export function isPolycastError(error: unknown, code?: ErrorCode): error is PolycastError {
+  return error instanceof PolycastError && (code === undefined || error.code === code)
+}
+
+/** The error itself if it is a PolycastError, else an `internal` one around it. */
+export function asPolycastError(error: unknown): PolycastError {
+  if (error instanceof PolycastError) return error
+  return fail('internal', { reason: error instanceof Error ? error.message : String(error) }, error)
+}
+
+/** An error as it travels in the HTTP API and between nodes; all but `code` and `params` is for those who don't have the table. */
+export interface ErrorBody {
+  code: string
+  message: string
+  advice: string
+  /** The CLI's; receipts leave it out. */
+  exitCode?: number
+  isRetryable: boolean
+  params: Record<string, string | number>
+}
+
+/** What is sent of an error: never its stack nor its cause, which stay in the log of the node where it happened. */
+export function serialiseError(error: unknown): ErrorBody {
+  const { code, message, advice, exitCode, isRetryable, params } = asPolycastError(error)
+  return { code, message, advice, exitCode, isRetryable, params: { ...params } }
+}
+
+/** The longest text taken from another node's error; the rest is cut. */
+const MAX_REMOTE_TEXT = 4096
+
+/**
+ * The error that the other side raised, rebuilt from this node's own table. Never throws: a code that this version doesn't
+ * know, or one without its params, becomes `internal` with the other side's words; text is cut and freed of control characters.
+ */
+export function deserialiseError(body: unknown): PolycastError {
+  const record = isRecord(body) ? body : {}
+  const { code } = record
+  const params: Record<string, string | number> = {}
+  if (typeof code === 'string' && Object.hasOwn(ERRORS, code)) {
+    const row: ErrorRow = ERRORS[code as ErrorCode]
+    const given = isRecord(record['params']) ? record['params'] : {}
+    const needed = placeholders(row.message + row.advice)
+    for (const name of [...needed, ...placeholders(row.message, '?')]) {
+      const value = Object.hasOwn(given, name) ? given[name] : undefined
+      if (typeof value === 'number') params[name] = value
+      if (typeof value === 'string') params[name] = clean(value)
+    }
+    if (needed.every((name) => name in params)) return new PolycastError(code as ErrorCode, params)
+  }
+  const said = typeof record['message'] === 'string' ? clean(record['message']) : 'it gave no reason'
+  return fail('internal', {
+    reason: `another node failed with ${typeof code === 'string' ? clean(code).slice(0, 64) : 'no code'}: ${said}`,
+  })
+}
+
+/** The names of the placeholders of a message template, each once, in order: those that must be filled, or with `?` those that may be left out. */
+export function placeholders(template: string, mark: '' | '?' = ''): string[] {
+  const found = [...template.matchAll(/\{(\??)(\w+)\}/g)].filter((match) => match[1] === mark)
+  return [...new Set(found.map((match) => match[2] ?? ''))]
+}
+
+/** Params that are numbers of bytes or milliseconds. */
+const WORDED: Readonly<Record<string, (value: number) => string>> = {
+  ...Object.fromEntries(['expected', 'received', 'have', 'total', 'needed', 'quota', 'free', 'missing'].map((name) => [name, formatBytes])),
+  timeoutMs: formatDuration,
+}
+
+function fill(template: string, params: Readonly<Record<string, string | number>>): string {
+  return template.replace(/\{(\??)(\w+)\}/g, (whole, optional: string, name: string) => {
+    const value = Object.hasOwn(params, name) ? params[name] : optional === '' ? whole : ''
+    return typeof value === 'number' ? (WORDED[name]?.(value) ?? String(value)) : String(value)
+  })
+}
+
+function clean(text: string): string {
+  return text.slice(0, MAX_REMOTE_TEXT).replace(/\p{Cc}/gu, ' ')
+}
+
+/** True for any object. */
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null
+}

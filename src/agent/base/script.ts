@@ -1,0 +1,179 @@
+/**
+ * A command that a shell runs, within bounds: its output is kept up to a length, it has a time, and it ends with all that it started.
+ *
+ * The shell leads a process group of its own, so that what it started can be ended with it. A run is over when its output is closed: a
+ * process that it leaves behind with that output open belongs to it, and is ended with it when the time is over. With `mayStartDaemons`
+ * the run is over when the shell ends, and such a process lives on.
+ */
+import { spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
+import { onAbort } from './waiting.ts'
+import { timerDelayMs } from './clock.ts'
+
+/** What is kept of the output, bytes: the last ones, as Serf does. */
+export const MAX_OUTPUT_BYTES: number = 8192
+/** What is looked at of the standard error alone, bytes: the first ones. */
+const MAX_COMPLAINT_BYTES = 1024
+/** For ending after SIGTERM; then comes SIGKILL. */
+const END_GRACE_MS = 1000
+/** How long output is still read after the shell has ended, where a daemon keeps it open. */
+const LAST_OUTPUT_MS = 100
+
+/** What is run. */
+export interface ScriptRun {
+  /** For `/bin/sh -c`. */
+  readonly script: string
+  /** The whole environment. */
+  readonly environment: Readonly<Record<string, string | undefined>>
+  /** For its standard input. */
+  readonly input: Uint8Array
+  /** 0 is no limit. */
+  readonly timeoutMs: number
+  /** Ends it early. */
+  readonly signal: AbortSignal
+  /** Processes that outlive the shell are left alone, and are not waited for. */
+  readonly mayStartDaemons?: boolean
+}
+
+/** How it ended. */
+export interface ScriptEnd {
+  readonly result: 'done' | 'failed' | 'timed-out' | 'stopped'
+  /** Standard output and standard error, as they came. */
+  readonly output: Uint8Array
+  /** Whether there was more. */
+  readonly isCut: boolean
+  /** How it failed, in words. */
+  readonly reason: string
+  /** Of a command that ended by itself. */
+  readonly exitCode?: number
+  /** The signal that ended the shell. */
+  readonly killedBy?: string
+  /** How its standard error began. */
+  readonly complaint: string
+}
+
+/** Runs a command to its end. Never rejects. */
+export function runScript({ script, environment, input, timeoutMs, signal, mayStartDaemons = false }: ScriptRun): Promise<ScriptEnd> {
+  return new Promise((resolve) => {
+    const tail = new Tail()
+    let ended: 'timed-out' | 'stopped' | undefined
+    let failure: string | undefined
+    let child: ChildProcess
+    try {
+      child = spawn('/bin/sh', ['-c', script], { env: environment, detached: true, stdio: 'pipe' })
+    } catch (error) {
+      resolve({ result: 'failed', output: tail.bytes(), isCut: false, reason: String(error), complaint: '' })
+      return
+    }
+    let timer: NodeJS.Timeout | undefined
+    const end = (why: 'timed-out' | 'stopped'): void => {
+      if (ended !== undefined) return
+      ended = why
+      endGroup(child, 'SIGTERM')
+      clearTimeout(timer)
+      timer = setTimeout(() => {
+        endGroup(child, 'SIGKILL')
+        // A process that has left the group, or belongs to another user, may hold the output for ever.
+        if (mayStartDaemons) finishSoon()
+      }, END_GRACE_MS)
+    }
+    const endsAt = performance.now() + timeoutMs
+    const wait = (): void => {
+      // It may be longer than a timer can be: then there is another one.
+      timer = setTimeout(
+        () => {
+          if (performance.now() < endsAt) wait()
+          else end('timed-out')
+        },
+        timerDelayMs(endsAt - performance.now()),
+      )
+    }
+    if (timeoutMs > 0) wait()
+    for (const stream of [child.stdout, child.stderr]) stream?.on('data', (piece: Buffer) => tail.add(piece))
+    let complaint = Buffer.alloc(0)
+    child.stderr?.on('data', (piece: Buffer) => {
+      if (complaint.length < MAX_COMPLAINT_BYTES) complaint = Buffer.concat([complaint, piece]).subarray(0, MAX_COMPLAINT_BYTES)
+    })
+    // One that reads nothing of its input is no failure.
+    child.stdin?.on('error', () => undefined)
+    child.stdin?.end(input)
+    child.on('error', (error) => {
+      failure = error.message
+    })
+    let isFinished = false
+    const finish = (code: number | null, killedBy: string | null): void => {
+      if (isFinished) return
+      isFinished = true
+      clearTimeout(timer)
+      unlisten()
+      if (mayStartDaemons && ended !== undefined) endGroup(child, 'SIGKILL')
+      if (mayStartDaemons) handOverOutput(child)
+      failure ??= killedBy !== null ? `it was ended by ${killedBy}` : code === 0 ? undefined : `its exit code is ${code}`
+      const result = ended ?? (failure === undefined ? 'done' : 'failed')
+      resolve({
+        result,
+        output: tail.bytes(),
+        isCut: tail.isCut,
+        reason: ended === undefined ? (failure ?? '') : REASONS[ended],
+        ...(code === null || ended !== undefined ? {} : { exitCode: code }),
+        ...(killedBy === null ? {} : { killedBy }),
+        complaint: complaint.toString('utf8'),
+      })
+    }
+    const finishSoon = (): void => {
+      clearTimeout(timer)
+      unlisten()
+      // An immediate runs after the pipes were polled, however late the timer fires.
+      timer = setTimeout(() => setImmediate(() => finish(child.exitCode, child.signalCode)), LAST_OUTPUT_MS)
+    }
+    child.on('close', finish)
+    child.on('exit', () => {
+      if (mayStartDaemons && ended === undefined) finishSoon()
+    })
+    const unlisten = onAbort(signal, () => end('stopped'))
+  })
+}
+
+const REASONS = { 'timed-out': 'its time was over', stopped: 'the agent stops' }
+
+/**
+ * Gives output that is still open to a `cat` of its own, which throws it away. A daemon that wrote to a closed pipe would die of SIGPIPE,
+ * at the latest when the agent ends.
+ */
+function handOverOutput({ stdout, stderr }: ChildProcess): void {
+  for (const stream of [stdout, stderr]) {
+    if (!stream?.readable) continue
+    try {
+      const reader = spawn('/bin/sh', ['-c', 'exec cat'], { cwd: '/', detached: true, stdio: [stream, 'ignore', 'ignore'] })
+      reader.on('error', () => undefined).unref()
+    } catch {
+      // No process can be started now. The daemon finds its output closed.
+    }
+    stream.destroy()
+  }
+}
+
+function endGroup({ pid }: ChildProcess, signal: NodeJS.Signals): void {
+  if (pid === undefined) return
+  try {
+    process.kill(-pid, signal)
+  } catch {
+    // The group is gone already: there is nothing left to end.
+  }
+}
+
+/** The last bytes of a stream. */
+class Tail {
+  #bytes = Buffer.alloc(0)
+  isCut = false
+
+  add(piece: Buffer): void {
+    const all = Buffer.concat([this.#bytes, piece])
+    if (all.length > MAX_OUTPUT_BYTES) this.isCut = true
+    this.#bytes = all.subarray(-MAX_OUTPUT_BYTES)
+  }
+
+  bytes(): Buffer {
+    return this.#bytes
+  }
+}

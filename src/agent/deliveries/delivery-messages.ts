@@ -1,0 +1,206 @@
+/**
+ * The calls between nodes about deliveries: their names, what they take and what they give (docs/specs/03-deliveries.md §2). They are
+ * checked as those about contents are (contents/messages.ts).
+ */
+import { z } from 'zod'
+import type { OrderSignature } from '../access/signed-order.ts'
+import type { Ticket } from '../data-plane/data-plane.ts'
+import type { FileAttributes, PlacedFiles, Placing } from '../data-plane/output-request.ts'
+import type { ErrorBody } from '../base/errors.ts'
+import { bytes, errorBody, hex, nodeName, ticket, time } from '../calls/call-fields.ts'
+import type { HookResult } from '../releases/hooks.ts'
+import type { Receipt } from './delivery-info.ts'
+import type { ToldLead } from './heirs/lead.ts'
+import type { Steps } from './rolling/steps.ts'
+
+export const deliveryId: z.ZodType<string> = z.string().min(1).max(128)
+const path = z.string().max(4096)
+
+export const placing: z.ZodType<Placing> = z.object({
+  mode: z.exactOptional(z.string().regex(/^[0-7]{3,4}$/)),
+  owner: z.exactOptional(z.string().min(1).max(256)),
+  group: z.exactOptional(z.string().min(1).max(256)),
+  times: z.exactOptional(z.boolean()),
+  delete: z.exactOptional(z.boolean()),
+  replace: z.exactOptional(z.boolean()),
+})
+
+export const fileAttributes: z.ZodType<FileAttributes> = z.object({ mode: z.number().int().min(0).max(0o777), modifiedAtMs: time })
+
+export const steps: z.ZodType<Steps> = z.object({
+  isRelease: z.exactOptional(z.literal(true)),
+  keep: z.exactOptional(z.int().min(1).max(1000)),
+  hook: z.exactOptional(z.string().min(1).max(128)),
+  isBatched: z.exactOptional(z.literal(true)),
+  undoes: z.exactOptional(deliveryId),
+})
+
+const toldLead: z.ZodType<ToldLead> = z.object({ origin: nodeName, term: z.int().min(1) })
+
+const hookResult: z.ZodType<HookResult> = z.object({
+  name: z.string().max(128),
+  exitCode: z.exactOptional(z.int()),
+  signal: z.exactOptional(z.string().max(32)),
+  output: z.string().max(8192),
+  durationMs: time,
+  problem: z.exactOptional(z.string().max(8192)),
+})
+
+const placedFiles: z.ZodType<PlacedFiles> = z.object({ written: bytes, unchanged: bytes, removed: bytes, changedHere: bytes })
+
+/** In a secured cluster: who has given the order, and what he has signed of it. */
+export const orderSignature: z.ZodType<OrderSignature> = z.object({
+  selector: z.string().max(64 * 1024),
+  here: z.exactOptional(z.boolean()),
+  content: z.exactOptional(hex),
+  at: time,
+  certificate: z.string().max(8192),
+  signature: z.string().max(256),
+  bridges: z.exactOptional(z.array(z.string().max(8192)).max(8)),
+})
+
+export const receipt: z.ZodType<Receipt> = z.object({
+  member: nodeName,
+  status: z.enum(['done', 'failed', 'left', 'unreachable']),
+  error: z.exactOptional(errorBody),
+  contentId: z.exactOptional(hex),
+  path: z.exactOptional(path),
+  totalBytes: bytes,
+  receivedBytes: bytes,
+  multicastBytes: z.exactOptional(bytes),
+  reusedBytes: bytes,
+  files: z.exactOptional(placedFiles),
+  previousPath: z.exactOptional(path),
+  hook: z.exactOptional(hookResult),
+  rollbackHook: z.exactOptional(hookResult),
+  durationMs: time,
+  at: time,
+})
+
+/** `content.limit`: holds what the called node sends of a content to the rate of a delivery, 0 for none, for so long; earlier versions do not know the call. */
+export interface LimitParams {
+  /** Drawn by the caller: the same again replaces what was held before. */
+  id: string
+  swarmId: string
+  bytesPerSec: number
+  forMs: number
+}
+export const limitParams: z.ZodType<LimitParams> = z.object({
+  id: z.string().min(1).max(64),
+  swarmId: hex,
+  bytesPerSec: bytes,
+  forMs: z.number().min(0).max(3_600_000),
+})
+
+/**
+ * `delivery.offer`: orders the called node to receive a delivery; the same offer again changes nothing and tells how far it is.
+ * `delivery.place` is the same for an order with `placing`, which the agents of version 0.1 would leave out: they don't know the call.
+ * `delivery.roll` is the same for an order with `steps`.
+ */
+export interface OfferParams {
+  id: string
+  lead?: ToldLead
+  steps?: Steps
+  ticket: Ticket
+  /** A higher one than before replaces the ticket and starts a failed receiver again. */
+  attempt: number
+  /** Attempts below this one may have had another content: whoever has that in place begins again. */
+  anewFrom?: number
+  name: string
+  dest: string
+  createDirectories: boolean
+  /** Whether the content is a directory tree, where the origin knows: only a tree may take the place of a directory. */
+  isTree?: boolean
+  /** Of a content that is one file, where the origin knows its source. */
+  attributes?: FileAttributes
+  placing?: Placing
+  /** Orders of one sender are told apart and ordered by series and number; with those of others by how long ago they were given, ms. */
+  order?: { series: string; number: number; ageMs: number }
+  /** Time left for it, in ms; none is no limit. */
+  remainingMs?: number
+  /** The most that the called node may pass on of it, bytes per second; none is no limit. Version 0.1 does not know it. */
+  rateBytesPerSec?: number
+  /** Tell the origin the progress this often; 0: never, the tracker does. */
+  progressMs: number
+  /** In a secured cluster. */
+  signed?: OrderSignature
+}
+export const offerParams: z.ZodType<OfferParams> = z.object({
+  id: deliveryId,
+  lead: z.exactOptional(toldLead),
+  steps: z.exactOptional(steps),
+  ticket,
+  attempt: z.number().int().min(0).max(1_000_000),
+  anewFrom: z.exactOptional(z.number().int().min(0).max(1_000_000)),
+  name: z.string().max(4096),
+  dest: path,
+  createDirectories: z.boolean(),
+  isTree: z.exactOptional(z.boolean()),
+  attributes: z.exactOptional(fileAttributes),
+  placing: z.exactOptional(placing),
+  order: z.exactOptional(z.object({ series: z.string().min(1).max(64), number: bytes, ageMs: time })),
+  remainingMs: z.exactOptional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
+  rateBytesPerSec: z.exactOptional(z.number().positive().max(Number.MAX_SAFE_INTEGER)),
+  progressMs: z.number().min(0).max(3_600_000),
+  signed: z.exactOptional(orderSignature),
+})
+
+/** How a receiver stands with a delivery, as `delivery.offer` and `delivery.ask` tell. */
+export type StandingResult = { state: 'running' } | { state: 'unknown' } | { state: 'ended'; receipt: Receipt }
+export const standingResult: z.ZodType<StandingResult> = z.discriminatedUnion('state', [
+  z.object({ state: z.literal('running') }),
+  z.object({ state: z.literal('unknown') }),
+  z.object({ state: z.literal('ended'), receipt }),
+])
+
+/** `delivery.ask`: how the called node stands with a delivery; `delivery.confirm` takes the same. */
+export interface AskParams {
+  id: string
+  lead?: ToldLead
+}
+export const askParams: z.ZodType<AskParams> = z.object({ id: deliveryId, lead: z.exactOptional(toldLead) })
+
+/** `delivery.confirm`: a receiver asks the origin whether an order still stands; earlier versions do not know the call. */
+export type ConfirmResult = { state: 'standing'; ageMs: number } | { state: 'over'; error: ErrorBody }
+export const confirmResult: z.ZodType<ConfirmResult> = z.discriminatedUnion('state', [
+  z.object({ state: z.literal('standing'), ageMs: time }),
+  z.object({ state: z.literal('over'), error: errorBody }),
+])
+
+/** `delivery.ready`: a receiver has the content of a rolling delivery, and asks whether it is its turn. `standing` says that it is. */
+export interface ReadyParams {
+  id: string
+  attempt: number
+}
+export const readyParams: z.ZodType<ReadyParams> = z.object({ id: deliveryId, attempt: bytes })
+export type ReadyResult = ConfirmResult | { state: 'waiting' }
+export const readyResult: z.ZodType<ReadyResult> = z.union([confirmResult, z.object({ state: z.literal('waiting') })])
+
+/** `delivery.receipt`: tells the origin how it ended; the answer acknowledges it. */
+export interface ReceiptParams {
+  id: string
+  /** The attempt that it belongs to. */
+  attempt: number
+  receipt: Receipt
+}
+export const receiptParams: z.ZodType<ReceiptParams> = z.object({ id: deliveryId, attempt: z.number().int().min(0), receipt })
+
+/** `delivery.progress`: tells the origin how far a receiver is. */
+export interface ProgressParams {
+  id: string
+  haveBytes: number
+}
+export const progressParams: z.ZodType<ProgressParams> = z.object({ id: deliveryId, haveBytes: bytes })
+
+/** `delivery.cancel`: the called node is to give a delivery up. */
+export interface CancelParams {
+  id: string
+  error: ErrorBody
+  lead?: ToldLead
+}
+export const cancelParams: z.ZodType<CancelParams> = z.object({ id: deliveryId, error: errorBody, lead: z.exactOptional(toldLead) })
+export interface CancelResult {
+  /** How it ended there: it may have been too late. Earlier versions do not say. */
+  receipt?: Receipt
+}
+export const cancelResult: z.ZodType<CancelResult> = z.object({ receipt: z.exactOptional(receipt) })

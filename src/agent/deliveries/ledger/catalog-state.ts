@@ -1,0 +1,278 @@
+/**
+ * What the records of the catalog come to, and how much of the past is kept. Plain data: where the records lie is the catalog's matter
+ * (catalog.ts).
+ */
+import type { CatalogLimits, CatalogRecord, GetRecord, InboundRecord, OrderRecord } from './catalog.ts'
+import type { KnownName } from '../../contents/known-contents.ts'
+import type { TimeMark } from '../../base/steady-time.ts'
+import { WrittenPlaces } from './written-places.ts'
+
+const DEFAULT_WRITTEN = 10_000
+/** Ended deliveries that some members were not told of are kept for longer, up to so many times the limit; a member that asks of one that is gone is told to give up. */
+export const UNTOLD_FACTOR = 2
+
+const DEFAULT_RECEIPTS = 100_000
+/** An order with more members is written as several records. */
+const MAX_MEMBERS_A_RECORD = 5000
+/** The same where receipts hold the output of hooks. */
+const MAX_OUTPUTS_A_RECORD = 200
+
+export class CatalogState {
+  readonly names: Map<string, KnownName> = new Map()
+  readonly digests: Map<string, string> = new Map()
+  readonly paths: Map<string, { stamp: string; contentId: string }> = new Map()
+  /** By content: the selectors of those who were given it. */
+  readonly given: Map<string, Set<string>> = new Map()
+  readonly orders: Map<string, OrderRecord> = new Map()
+  readonly inbounds: Map<string, InboundRecord> = new Map()
+  readonly gets: Map<string, GetRecord> = new Map()
+  readonly written: WrittenPlaces = new WrittenPlaces()
+  time: TimeMark | undefined
+  series: string = ''
+  readonly #limits: CatalogLimits
+  /** Members of all orders, counted for each. */
+  #receipts = 0
+
+  constructor(limits: CatalogLimits) {
+    this.#limits = limits
+  }
+
+  /** Makes the change that a record says. */
+  apply(record: CatalogRecord): void {
+    switch (record.t) {
+      case 'name':
+        // Taken out first, so that the map's order is that of the last use and the oldest one goes.
+        this.names.delete(record.url)
+        this.names.set(record.url, {
+          contentId: record.contentId,
+          ...(record.version === undefined ? {} : { version: record.version }),
+        })
+        trim(this.names, this.#limits.names)
+        return
+      case 'unname':
+        this.names.delete(record.url)
+        return
+      case 'digest':
+        this.digests.delete(record.digest)
+        this.digests.set(record.digest, record.contentId)
+        trim(this.digests, this.#limits.names)
+        return
+      case 'path':
+        this.paths.delete(record.path)
+        this.paths.set(record.path, { stamp: record.stamp, contentId: record.contentId })
+        trim(this.paths, this.#limits.names)
+        return
+      case 'given': {
+        const selectors = this.given.get(record.contentId) ?? new Set()
+        this.given.delete(record.contentId)
+        this.given.set(record.contentId, selectors.add(record.to))
+        trim(this.given, this.#limits.names)
+        return
+      }
+      case 'order':
+        this.#forget(record.order.id)
+        this.orders.set(record.order.id, { ...record.order, members: nameless(record.order.members) })
+        this.#receipts += Object.keys(record.order.members).length
+        return
+      case 'order-ticket':
+        change(this.orders, record.id, (order) => {
+          // Another ticket for what was read already has nothing to tell of the source.
+          const isRead = order.ticket.swarmId === record.ticket.swarmId && record.warnings?.length === 0
+          if (record.warnings !== undefined && !isRead) order.warnings = record.warnings
+          order.ticket = record.ticket
+          order.isTracker = record.isTracker
+          order.attempt = record.attempt
+          if (record.isAnew === undefined) return
+          order.anewFrom = record.attempt
+          delete order.contentId
+          delete order.totalBytes
+        })
+        return
+      case 'order-sealed':
+        change(this.orders, record.id, (order) => {
+          order.contentId = record.contentId
+          order.totalBytes = record.totalBytes
+        })
+        return
+      case 'order-member':
+        change(this.orders, record.id, (order) => {
+          if (!(record.member in order.members)) this.#receipts++
+          order.members[record.member] ??= null
+        })
+        return
+      case 'order-receipt':
+        change(this.orders, record.id, (order) => {
+          order.members[record.receipt.member] = record.receipt
+        })
+        return
+      case 'order-again':
+        change(this.orders, record.id, (order) => {
+          order.members[record.member] = null
+        })
+        return
+      case 'order-ended':
+        change(this.orders, record.id, (order) => {
+          const { at, isCancelled, sentBytes, error, untold } = record
+          order.ended = { at, isCancelled, sentBytes, ...(error === undefined ? {} : { error }) }
+          if (untold === undefined) delete order.untold
+          else order.untold = [...untold]
+        })
+        this.#trimOrders()
+        return
+      case 'order-told':
+        change(this.orders, record.id, (order) => {
+          const untold = order.untold?.filter((member) => member !== record.member) ?? []
+          if (untold.length === 0) delete order.untold
+          else order.untold = untold
+        })
+        return
+      case 'order-member-gone':
+        change(this.orders, record.id, (order) => {
+          if (record.member in order.members) this.#receipts--
+          Reflect.deleteProperty(order.members, record.member)
+        })
+        return
+      case 'order-rollout':
+        change(this.orders, record.id, (order) => {
+          order.rollout = record.rollout
+        })
+        return
+      case 'order-through':
+        change(this.orders, record.id, (order) => {
+          order.standing = 'through'
+        })
+        return
+      case 'order-moved':
+        this.#forget(record.id)
+        return
+      case 'inbound-driver':
+        change(this.inbounds, record.id, (inbound) => {
+          inbound.driver = record.driver
+        })
+        return
+      case 'inbound':
+        this.inbounds.set(record.inbound.id, { ...record.inbound })
+        return
+      case 'inbound-placing':
+        change(this.inbounds, record.id, (inbound) => {
+          inbound.isPlacing = true
+        })
+        return
+      case 'inbound-receipt':
+        change(this.inbounds, record.id, (inbound) => {
+          inbound.receipt = record.receipt
+          if (record.endedAt !== undefined) inbound.endedAt = record.endedAt
+        })
+        return
+      case 'inbound-acknowledged':
+        change(this.inbounds, record.id, (inbound) => {
+          inbound.isAcknowledged = true
+        })
+        trim(this.inbounds, this.#limits.ended, (inbound) => inbound.isAcknowledged)
+        return
+      case 'get':
+        this.gets.set(record.get.id, { ...record.get })
+        return
+      case 'get-ended':
+        change(this.gets, record.id, (get) => {
+          get.ended = {
+            at: record.at,
+            isCancelled: record.isCancelled,
+            ...(record.result === undefined ? {} : { result: record.result }),
+            ...(record.error === undefined ? {} : { error: record.error }),
+          }
+        })
+        trim(this.gets, this.#limits.ended, (get) => get.ended !== undefined)
+        return
+      case 'time':
+        this.time = record.mark
+        return
+      case 'series':
+        this.series = record.id
+        return
+      case 'written': {
+        const { path, from } = record.written
+        const key = JSON.stringify([path, from])
+        this.written.set(key, record.written)
+        trim(this.written, this.#limits.written ?? DEFAULT_WRITTEN)
+        return
+      }
+      default:
+        // A record of a later version: what this version can't understand it doesn't act on.
+        record satisfies never
+    }
+  }
+
+  /** The state as the fewest records that give it. */
+  *records(): Generator<CatalogRecord> {
+    if (this.time !== undefined) yield { t: 'time', mark: this.time }
+    if (this.series !== '') yield { t: 'series', id: this.series }
+    for (const written of this.written.values()) yield { t: 'written', written }
+    for (const [url, name] of this.names) yield { t: 'name', url, ...name }
+    for (const [digest, contentId] of this.digests) yield { t: 'digest', digest, contentId }
+    for (const [path, known] of this.paths) yield { t: 'path', path, ...known }
+    for (const [contentId, selectors] of this.given) for (const to of selectors) yield { t: 'given', contentId, to }
+    for (const order of this.orders.values()) yield* recordsOf(order)
+    for (const inbound of this.inbounds.values()) yield { t: 'inbound', inbound }
+    for (const get of this.gets.values()) yield { t: 'get', get }
+  }
+
+  #forget(id: string): void {
+    this.#receipts -= Object.keys(this.orders.get(id)?.members ?? {}).length
+    this.orders.delete(id)
+  }
+
+  /** Lets the oldest deliveries go that have ended: beyond their number, and beyond that of all their receipts. */
+  #trimOrders(): void {
+    const { ended: most, receipts = DEFAULT_RECEIPTS } = this.#limits
+    const ended = [...this.orders.values()].filter((order) => order.ended !== undefined)
+    const told = ended.filter((order) => order.untold === undefined)
+    const isOver = (): boolean => this.#receipts > receipts
+    const newest = ended.at(-1)
+    let excess = told.length - most
+    for (const { id } of told) {
+      if (excess-- <= 0 && !isOver()) break
+      if (id !== newest?.id) this.#forget(id)
+    }
+    const left = ended.filter(({ id }) => this.orders.has(id))
+    for (const { id } of left.slice(0, Math.max(0, left.length - most * UNTOLD_FACTOR))) this.#forget(id)
+  }
+}
+
+/** An order as it is now. */
+export function* recordsOf(order: OrderRecord): Generator<CatalogRecord> {
+  const names = Object.keys(order.members)
+  if (names.length <= (order.steps?.hook === undefined ? MAX_MEMBERS_A_RECORD : MAX_OUTPUTS_A_RECORD)) return yield { t: 'order', order }
+  const { ended, untold, members, ...rest } = order
+  yield { t: 'order', order: { ...rest, members: {} } }
+  for (const member of names) {
+    const receipt = members[member] ?? undefined
+    yield { t: 'order-member', id: order.id, member }
+    if (receipt !== undefined) yield { t: 'order-receipt', id: order.id, receipt }
+  }
+  if (ended !== undefined) yield { t: 'order-ended', id: order.id, ...ended, ...(untold === undefined ? {} : { untold }) }
+}
+
+function change<T>(map: Map<string, T>, id: string, mutate: (value: T) => void): void {
+  const value = map.get(id)
+  if (value !== undefined) mutate(value)
+}
+
+/** A copy without a prototype: a member may be called `__proto__`. */
+function nameless<T>(record: Record<string, T>): Record<string, T> {
+  return Object.assign(Object.create(null) as Record<string, T>, record)
+}
+
+/** Drops the oldest entries that may go until at most `limit` of them are left. */
+function trim<T>(map: Map<string, T>, limit: number, mayGo?: (value: T) => boolean): void {
+  if (map.size <= limit) return
+  let excess = -limit
+  if (mayGo === undefined) excess += map.size
+  else for (const value of map.values()) if (mayGo(value)) excess++
+  for (const [key, value] of map) {
+    if (excess <= 0) return
+    if (mayGo?.(value) === false) continue
+    map.delete(key)
+    excess--
+  }
+}

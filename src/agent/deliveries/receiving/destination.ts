@@ -1,0 +1,154 @@
+/**
+ * Where a delivery may be written on this node: below one of the roots that the configuration allows, and nowhere else.
+ *
+ * The path comes from another node and isn't trusted: no `..`, no NUL, no control characters in an order's own words, and no
+ * symbolic link that leads out of the roots, neither on the way nor at its end. What is given on has no link in it: the output opens
+ * its directory, looks where that really is, and follows nothing (src/outputs).
+ */
+import { mkdir, stat } from 'node:fs/promises'
+import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
+import { pathToBytes } from '../../../core/lib/path-bytes.ts'
+import { Directory, Roots } from '../../../outputs/directory.ts'
+import { checkDestination } from '../../../outputs/early-checks.ts'
+import { nativePath, realPath } from '../../../outputs/native-path.ts'
+import { plainName } from '../../../outputs/plain-name.ts'
+import { followLinks } from '../../../outputs/plan.ts'
+import type { Placing } from '../../data-plane/output-request.ts'
+import { fail } from '../../base/errors.ts'
+import { errnoOf, fromErrno } from '../../base/errno.ts'
+import { wordedFailure } from '../../base/output-failure.ts'
+
+const MAX_PATH_BYTES = 4096
+
+type WantedPlace = Pick<DestinationRequest, 'dest' | 'name'>
+
+/** What a delivery asks for. */
+export interface DestinationRequest {
+  /** Relative to the first root, or absolute and below one of the roots; empty for the content's own name; with a `/` at its end, the directory that the content goes into under its own name. */
+  readonly dest: string
+  /** The content's name. */
+  readonly name: string
+  /** Create the directories that are missing. */
+  readonly createDirectories: boolean
+}
+
+/**
+ * The absolute path to write to, links on the way resolved, its directory existing.
+ * Errors: dest-outside-root, dest-missing-directory, dest-exists-as-directory (the root itself), dest-not-writable.
+ */
+export async function resolveDestination(roots: readonly string[], request: DestinationRequest): Promise<string> {
+  const refused = (path: string): Error => fail('dest-outside-root', { path, roots: roots.join(', ') })
+  const wanted = wantedPath(request)
+  if (/\p{Cc}/u.test(request.dest) || pathToBytes(wanted).length > MAX_PATH_BYTES || wanted.split('/').includes('..'))
+    throw refused(printable(wanted))
+  for (const root of roots) {
+    const path = isAbsolute(wanted) ? resolve(wanted) : resolve(root, wanted)
+    if (path === resolve(root)) throw fail('dest-exists-as-directory', { path })
+    if (!isBelow(resolve(root), path)) continue
+    const realRoot = await realPath(root).catch((error: unknown) => {
+      throw fromErrno(error, { doing: 'write-dest', path: join(root, 'x') })
+    })
+    const directory = await realDirectory(dirname(path), realRoot, request.createDirectories)
+    if (directory !== realRoot && !isBelow(realRoot, directory)) throw refused(wanted)
+    return followed(join(directory, basename(path)), roots)
+  }
+  throw refused(wanted)
+}
+
+/**
+ * The same for an order whose signer may write to some places alone, and below them; undefined for all. Gives the roots that hold for it, too:
+ * links that lead from its places elsewhere below the node's roots lead out of these. Errors: as above.
+ */
+export async function resolveWithin(
+  roots: readonly string[],
+  request: DestinationRequest,
+  places: readonly string[] | undefined,
+): Promise<{ path: string; roots: readonly string[] }> {
+  const words = wantedPath(request)
+  // What leads upwards is refused there.
+  if (places === undefined || words.split('/').includes('..')) return { path: await resolveDestination(roots, request), roots }
+  const [first = ''] = roots
+  const wanted = resolve(first, words)
+  const place = places.map((one) => resolve(first, one)).find((one) => one === wanted || isBelow(one, wanted))
+  if (place === undefined) throw fail('dest-outside-root', { path: printable(wanted), roots: places.join(', ') })
+  const below = { ...request, dest: wanted }
+  const inner = roots.filter((root) => resolve(root) === place || isBelow(place, resolve(root)))
+  const narrowed = inner.length > 0 ? inner : place === wanted ? roots : await rootAt(roots, place, request)
+  return { path: await resolveDestination(narrowed, below), roots: narrowed }
+}
+
+/** A place below the roots as the only root. As long as it is not there, no link in it can lead out. */
+async function rootAt(roots: readonly string[], place: string, request: DestinationRequest): Promise<readonly string[]> {
+  const real = await resolveDestination(roots, { ...request, dest: place })
+  return stat(nativePath(real)).then(
+    () => [place],
+    () => roots,
+  )
+}
+
+/** Whether one destination is in another one that is a directory, by their words alone. */
+export function isInside(roots: readonly string[], request: WantedPlace, directory: WantedPlace): boolean {
+  const [root = ''] = roots
+  return isBelow(resolve(root, wantedPath(directory)), resolve(root, wantedPath(request)))
+}
+
+/** The destination in the order's own words, with the content's name where that is left to it. */
+export function wantedPath({ dest, name }: WantedPlace): string {
+  return dest === '' || dest.endsWith('/') ? `${dest}${plainName(name)}` : dest
+}
+
+/** The path itself, or where it leads if it is a link; below a root in either case. */
+async function followed(path: string, roots: readonly string[]): Promise<string> {
+  try {
+    const start = await Directory.open(dirname(path))
+    try {
+      const end = await followLinks(start, basename(path), await Roots.find(roots))
+      await end.directory.close()
+      return join(end.directory.real, end.name)
+    } finally {
+      await start.close()
+    }
+  } catch (error) {
+    throw wordedFailure(error, path)
+  }
+}
+
+/** Refuses a destination that cannot be written as the order says, before anything is fetched for it. Errors: dest-exists-as-directory, dest-not-writable. */
+export async function checkCanBeWritten(path: string, isTree: boolean | undefined, placing: Placing | undefined): Promise<void> {
+  await checkDestination(path, isTree, placing).catch((error: unknown) => {
+    throw wordedFailure(error, path)
+  })
+}
+
+/** The directory's real path; what is missing is created only below the real root, one name at a time, so that no link leads the creation out. */
+async function realDirectory(path: string, realRoot: string, create: boolean): Promise<string> {
+  try {
+    const real = await realPath(path)
+    if (!(await stat(nativePath(real))).isDirectory()) throw fail('dest-missing-directory', { path })
+    return real
+  } catch (error) {
+    if (errnoOf(error) !== 'ENOENT' || !create) {
+      if (errnoOf(error) === 'ENOENT') throw fail('dest-missing-directory', { path }, error)
+      throw fromErrno(error, { doing: 'write-dest', path })
+    }
+  }
+  const parent = await realDirectory(dirname(path), realRoot, create)
+  if (parent !== realRoot && !isBelow(realRoot, parent)) return parent
+  const made = join(parent, basename(path))
+  await mkdir(nativePath(made)).catch((error: unknown) => {
+    if (errnoOf(error) !== 'EEXIST') throw fromErrno(error, { doing: 'write-dest', path: made })
+  })
+  const real = await realPath(made).catch((error: unknown) => {
+    throw fromErrno(error, { doing: 'write-dest', path: made })
+  })
+  return real
+}
+
+function isBelow(root: string, path: string): boolean {
+  const way = relative(root, path)
+  return way !== '' && way !== '..' && !way.startsWith(`..${sep}`) && !isAbsolute(way)
+}
+
+function printable(path: string): string {
+  return path.slice(0, 200).replaceAll(/\p{Cc}/gu, '?')
+}

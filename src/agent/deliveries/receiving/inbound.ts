@@ -1,0 +1,313 @@
+/**
+ * The receiving side of deliveries: takes offers, has each carried out (inbound-run.ts), and tells the origin with a receipt until the
+ * origin has acknowledged it.
+ *
+ * An offer is recorded before it is accepted and the receipt before it is told, so that a node that dies at any point goes
+ * on after its restart. The same offer again changes nothing; one of a later attempt replaces the ticket.
+ */
+import { mkdir } from 'node:fs/promises'
+import { pause } from '../../base/waiting.ts'
+import { asPolycastError, deserialiseError, fail, isPolycastError } from '../../base/errors.ts'
+import { fromErrno } from '../../base/errno.ts'
+import { isLive } from '../../calls/member-calls.ts'
+import type { InboundRecord } from '../ledger/catalog.ts'
+import { checkCanBeWritten, isInside, resolveWithin } from './destination.ts'
+import type { Caller } from '../../data-plane/data-plane.ts'
+import { driverOf, newDriver, originOf } from '../heirs/followed-driver.ts'
+import type { ToldLead } from '../heirs/lead.ts'
+import { InboundRun } from './inbound-run.ts'
+import type { InboundRunParts } from './inbound-run.ts'
+import { nothing } from '../../calls/call-fields.ts'
+import { askParams, cancelParams, offerParams } from '../delivery-messages.ts'
+import type { AskParams, CancelParams, CancelResult, OfferParams, StandingResult } from '../delivery-messages.ts'
+import { wasTooLate } from '../receivers.ts'
+import { wordsOf } from '../order-words.ts'
+
+interface Parts extends Omit<InboundRunParts, 'woken'> {
+  /** Deliveries that are received at the same time; more are refused as `overloaded` and offered again by their origin. */
+  readonly maxInbound: number
+}
+
+/** The origin's own timer comes first; this one is for an origin that is gone. */
+const DEADLINE_GRACE_MS = 5_000
+const RECEIPT_RETRY_FIRST_MS = 250
+const RECEIPT_RETRY_MOST_MS = 30_000
+/** A receipt that nobody takes for so long is kept here, but not told any more. */
+const RECEIPT_GIVE_UP_MS = 7 * 24 * 3_600_000
+/** Ends that came before their offer, and are remembered for it. */
+const MAX_EARLY_ENDS = 1_000
+
+/** The deliveries that this node receives. */
+export class Inbounds {
+  readonly #parts: Parts & InboundRunParts
+  readonly #running = new Map<string, InboundRun>()
+  readonly #reporting = new Map<string, Promise<void>>()
+  /** Deliveries whose receipt changed while an older one was being told. */
+  readonly #reportAgain = new Set<string>()
+  /** Orders that were called off before their offer was here, by id and origin. */
+  readonly #calledOff = new Set<string>()
+  readonly #closing = new AbortController()
+  /** Aborted and replaced whenever a member comes (back) to life: waiting reports are tried at once. */
+  #woken = new AbortController()
+  readonly #unwatch: () => void
+
+  constructor(parts: Parts) {
+    this.#parts = { ...parts, woken: () => this.#woken.signal }
+    for (const method of ['delivery.offer', 'delivery.place', 'delivery.roll'])
+      parts.calls.handle(method, offerParams, (params, from) => this.#serveOffer(params, from))
+    parts.calls.handle('delivery.ask', askParams, (params, from) => Promise.resolve(this.#serveAsk(params, from)))
+    parts.calls.handle('delivery.cancel', cancelParams, (params, from) => this.#serveCancel(params, from))
+    this.#unwatch = parts.calls.onChange((member) => {
+      if (!isLive(member)) return
+      this.#woken.abort()
+      this.#woken = new AbortController()
+    })
+  }
+
+  /** Creates the default roots, then goes on with what the last end of this process interrupted. Errors: dest-not-writable. */
+  async resume(): Promise<void> {
+    for (const root of this.#parts.destRoots.slice(0, 1)) {
+      await mkdir(root, { recursive: true }).catch((error: unknown) => {
+        throw fromErrno(error, { doing: 'write-dest', path: root })
+      })
+    }
+    for (const record of [...this.#parts.catalog.inbounds.values()]) {
+      if (record.isAcknowledged) continue
+      if (record.receipt === undefined) {
+        this.#parts.log.info({ delivery: record.id, origin: record.origin.name }, 'going on with a delivery that was interrupted')
+        this.#start(record, true)
+      } else {
+        this.#report(record.id)
+      }
+    }
+  }
+
+  /** Deliveries being received, for the metrics. */
+  get size(): number {
+    return this.#running.size
+  }
+
+  /** Stops without ending anything: the next start goes on. */
+  async close(): Promise<void> {
+    this.#unwatch()
+    this.#closing.abort()
+    this.#woken.abort()
+    const running = [...this.#running.values()]
+    for (const run of running) run.interrupt()
+    await Promise.allSettled([...running.map((run) => run.ended), ...this.#reporting.values()])
+  }
+
+  /** Gives the origin that a caller speaks for, and from now on tells it what it would tell that. Errors: delivery-moved, not-a-seed. */
+  #follow(id: string, from: Caller, lead: ToldLead | undefined): string {
+    const { catalog, guard, log } = this.#parts
+    const origin = originOf(from, lead, guard !== undefined)
+    const record = catalog.inbounds.get(id)
+    const driver = record?.origin.name === origin ? newDriver(record, from, lead) : undefined
+    if (driver === undefined) return origin
+    catalog.record({ t: 'inbound-driver', id, driver }).catch((error: unknown) => {
+      log.error(
+        { delivery: id, reason: asPolycastError(error).message },
+        'the catalog cannot be written; a restart would not know the heir of a delivery',
+      )
+    })
+    return origin
+  }
+
+  async #serveOffer(params: OfferParams, from: Caller): Promise<StandingResult> {
+    const { calls, catalog, time, guard, steps } = this.#parts
+    if (this.#closing.signal.aborted) throw fail('shutting-down', {})
+    const origin = this.#follow(params.id, from, params.lead)
+    const known = catalog.inbounds.get(params.id)
+    if (known !== undefined && known.origin.name !== origin)
+      throw fail('bad-request', { reason: `the delivery ${params.id} belongs to another node` })
+    this.#running.get(params.id)?.confirmed()
+    if (known !== undefined && !this.#isToBeginAgain(known, params)) return this.#standing(params.id, origin)
+    if (known === undefined && this.#running.size >= this.#parts.maxInbound)
+      throw fail('overloaded', { reason: `it receives ${this.#running.size} deliveries already` })
+    const within = guard?.check(wordsOf(params, origin), params.signed, calls.self)
+    // A destination that can't be is refused before anything is fetched.
+    const place = await resolveWithin(this.#parts.destRoots, params, within).catch((error: unknown) => {
+      if (!isPolycastError(error, 'dest-missing-directory') || !this.#isBeingDelivered(params)) throw error
+      // It is offered again until the directory is there, or will not come.
+      throw fail('overloaded', { reason: 'the directory that it goes into is still being delivered' }, error)
+    })
+    if (params.steps?.isRelease !== true) await checkCanBeWritten(place.path, params.isTree, params.placing)
+    if (params.steps !== undefined) await steps.check(params.steps, place)
+    const meanwhile = catalog.inbounds.get(params.id)
+    // The run before may have begun to write meanwhile.
+    if (meanwhile !== known || (known !== undefined && !this.#isToBeginAgain(known, params))) return this.#standing(params.id, origin)
+    // Another driver may have called meanwhile.
+    this.#follow(params.id, from, params.lead)
+    if (this.#calledOff.has(keyOf(params.id, origin))) throw fail('cancelled', { reason: 'before it was offered' })
+    const now = time.now()
+    const record: InboundRecord = {
+      id: params.id,
+      origin: known?.origin ?? { name: origin, address: from.address },
+      ...(params.lead === undefined ? {} : { driver: { name: from.name, address: from.address, term: params.lead.term } }),
+      ...(params.steps === undefined ? {} : { steps: params.steps }),
+      ticket: params.ticket,
+      attempt: params.attempt,
+      name: params.name,
+      dest: params.dest,
+      createDirectories: params.createDirectories,
+      ...(params.attributes === undefined ? {} : { attributes: params.attributes }),
+      ...(params.placing === undefined ? {} : { placing: params.placing }),
+      ...(params.order === undefined ? {} : orderOf(params.order, known?.givenAt, now)),
+      receivedAt: known?.receivedAt ?? now,
+      ...(params.remainingMs === undefined ? {} : { deadline: now + params.remainingMs + DEADLINE_GRACE_MS }),
+      ...(params.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: params.rateBytesPerSec }),
+      progressMs: params.progressMs,
+      ...(params.signed === undefined ? {} : { signed: params.signed }),
+      ...(within === undefined ? {} : { within }),
+      isAcknowledged: false,
+    }
+    const before = this.#running.get(params.id)
+    this.#running.delete(params.id)
+    before?.interrupt()
+    this.#callOffUndone(record)
+    const written = catalog.record({ t: 'inbound', inbound: record })
+    this.#start(record, false)
+    await written
+    return { state: 'running' }
+  }
+
+  /** Whether an offer replaces one that this node has taken before. */
+  #isToBeginAgain({ id, attempt, receipt }: InboundRecord, offer: OfferParams): boolean {
+    if (offer.attempt <= attempt || this.#running.get(id)?.isPlacing === true) return false
+    return receipt === undefined || !wasTooLate(receipt) || attempt < (offer.anewFrom ?? 0)
+  }
+
+  /** Only a driver whose order stands asks, so a receiver that waits for its turn is woken. */
+  #serveAsk({ id, lead }: AskParams, from: Caller): StandingResult {
+    const standing = this.#standing(id, this.#follow(id, from, lead))
+    if (standing.state === 'running') this.#running.get(id)?.confirmed()
+    return standing
+  }
+
+  /** A release that still waits for its turn here must not switch after its undo. */
+  #callOffUndone({ steps, dest, name }: InboundRecord): void {
+    const undone = this.#parts.catalog.inbounds.get(steps?.undoes ?? '')
+    if (undone?.dest === dest && undone.name === name) this.#running.get(undone.id)?.callOff(fail('cancelled', { reason: 'it was undone' }))
+  }
+
+  /** Whether a directory is on its way that a destination is in. */
+  #isBeingDelivered(request: OfferParams): boolean {
+    const { catalog, destRoots } = this.#parts
+    return [...this.#running.keys()].some((id) => {
+      const record = catalog.inbounds.get(id)
+      return record !== undefined && isInside(destRoots, request, record)
+    })
+  }
+
+  #standing(id: string, origin: string): StandingResult {
+    const record = this.#parts.catalog.inbounds.get(id)
+    if (record === undefined || record.origin.name !== origin) return { state: 'unknown' }
+    return record.receipt === undefined ? { state: 'running' } : { state: 'ended', receipt: record.receipt }
+  }
+
+  /** The answer says how it ended here: what was being put into place is there. */
+  async #serveCancel({ id, error, lead }: CancelParams, caller: Caller): Promise<CancelResult> {
+    const { catalog } = this.#parts
+    const from = this.#follow(id, caller, lead)
+    const record = catalog.inbounds.get(id)
+    if (record === undefined) {
+      this.#calledOff.add(keyOf(id, from))
+      for (const oldest of this.#calledOff) if (this.#calledOff.size > MAX_EARLY_ENDS) this.#calledOff.delete(oldest)
+    }
+    if (record?.origin.name !== from) return {}
+    const run = this.#running.get(id)
+    run?.callOff(deserialiseError(error))
+    await run?.ended
+    const receipt = catalog.inbounds.get(id)?.receipt
+    // That it is there is told as any receipt is: an origin of an earlier version does not look at this answer.
+    if (receipt !== undefined && !wasTooLate(receipt)) await this.#acknowledged(id)
+    return receipt === undefined ? {} : { receipt }
+  }
+
+  #start(record: InboundRecord, isResumed: boolean): void {
+    const run = new InboundRun(this.#parts, record, isResumed)
+    this.#running.set(record.id, run)
+    run.ended
+      .then(async (receipt) => {
+        // An interrupted run has no receipt; a replaced one has none that counts.
+        if (receipt === undefined || this.#running.get(record.id) !== run) return
+        this.#running.delete(record.id)
+        const written = this.#parts.catalog.record({ t: 'inbound-receipt', id: record.id, receipt, endedAt: this.#parts.time.now() })
+        if (receipt.status === 'done') for (const other of this.#running.values()) other.written()
+        await written
+        await this.#parts.catalog.sync()
+        if (run.isCalledOff) await this.#acknowledged(record.id)
+        else this.#report(record.id)
+      })
+      .catch((error: unknown) => {
+        // The receipt isn't durable, so it is told all the same while this process lives.
+        this.#parts.log.error(
+          { delivery: record.id, reason: asPolycastError(error).message },
+          'the catalog cannot be written; a restart would repeat a delivery',
+        )
+        this.#report(record.id)
+      })
+  }
+
+  #report(id: string): void {
+    if (this.#closing.signal.aborted) return
+    if (this.#reporting.has(id)) {
+      this.#reportAgain.add(id)
+      return
+    }
+    const reporting = this.#reportUntilAcknowledged(id)
+      .catch((error: unknown) => {
+        this.#parts.log.error({ delivery: id, err: error }, 'a receipt could not be told')
+      })
+      .finally(() => {
+        this.#reporting.delete(id)
+        if (this.#reportAgain.delete(id)) this.#report(id)
+      })
+    this.#reporting.set(id, reporting)
+  }
+
+  async #reportUntilAcknowledged(id: string): Promise<void> {
+    const { calls, catalog, clock, time, log } = this.#parts
+    for (let delayMs = RECEIPT_RETRY_FIRST_MS; !this.#closing.signal.aborted; delayMs = Math.min(delayMs * 2, RECEIPT_RETRY_MOST_MS)) {
+      const record = catalog.inbounds.get(id)
+      if (record?.receipt === undefined || record.isAcknowledged) return
+      if (time.now() - (record.endedAt ?? record.receipt.at) > RECEIPT_GIVE_UP_MS) return
+      const woken = AbortSignal.any([this.#woken.signal, this.#closing.signal])
+      try {
+        const params = { id, attempt: record.attempt, receipt: record.receipt }
+        await calls.call(driverOf(record), 'delivery.receipt', params, nothing, {
+          timeoutMs: this.#parts.callTimeoutMs,
+          signal: this.#closing.signal,
+        })
+        // A new attempt may have begun while this one's receipt was on its way.
+        if (catalog.inbounds.get(id)?.attempt === record.attempt) await this.#acknowledged(id)
+        return
+      } catch (error) {
+        if (isPolycastError(error, 'delivery-not-found')) return this.#acknowledged(id)
+        if (this.#closing.signal.aborted) return
+        log.debug(
+          { delivery: id, origin: record.origin.name, reason: asPolycastError(error).message },
+          'the origin did not take the receipt; trying again',
+        )
+      }
+      await pause(clock, delayMs, woken)
+    }
+  }
+
+  async #acknowledged(id: string): Promise<void> {
+    if (this.#parts.catalog.inbounds.get(id)?.isAcknowledged === false) await this.#parts.catalog.record({ t: 'inbound-acknowledged', id })
+  }
+}
+
+function keyOf(id: string, origin: string): string {
+  return JSON.stringify([id, origin])
+}
+
+/** An order as it is recorded: when it was given is counted back from now, at its first offer. */
+function orderOf(
+  { series, number, ageMs }: NonNullable<OfferParams['order']>,
+  givenAt: number | undefined,
+  now: number,
+): Pick<InboundRecord, 'order' | 'givenAt'> {
+  return { order: { series, number }, givenAt: givenAt ?? now - ageMs }
+}

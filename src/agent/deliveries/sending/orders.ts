@@ -1,0 +1,302 @@
+/** Takes the orders that are given to this node: it checks each, opens its source, and makes its record. outbounds.ts runs it from there. */
+import { stat } from 'node:fs/promises'
+import { isDeepStrictEqual } from 'node:util'
+import { TREE_MEDIA_TYPE } from '../../../core/content/tree.ts'
+import type { OrderGiver } from '../../access/api-access.ts'
+import { refuseSecrets } from '../../access/own-secrets.ts'
+import { onAbort } from '../../base/waiting.ts'
+import { fail, serialiseError } from '../../base/errors.ts'
+import type { Placing } from '../../data-plane/output-request.ts'
+import { nativePath } from '../../../outputs/native-path.ts'
+import { orCancelled } from '../../contents/acquisitions.ts'
+import { isLive } from '../../calls/member-calls.ts'
+import type { OrderRecord } from '../ledger/catalog.ts'
+import type { DeliveryInfo } from '../delivery-info.ts'
+import { sourceText } from '../getting/get-run.ts'
+import { stepsOf } from '../rolling/steps.ts'
+import type { StepWishes } from '../rolling/steps.ts'
+import { mustBeUndoable, undoOf } from '../rolling/undo.ts'
+import type { UndoOrder } from '../rolling/undo.ts'
+import { isMadeId, newId } from '../ids.ts'
+import type { OutboundParts } from './outbound.ts'
+import { givenAtOf } from '../receivers.ts'
+import { isReceiver, namesOf, parseSelector } from '../../membership/selector.ts'
+import type { S3Access } from '../../sources/s3/access.ts'
+import { isS3Prefix, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
+import type { SourceName } from '../../contents/source-name.ts'
+import type { Supplies } from './supply.ts'
+import type { Supply } from './supply.ts'
+import type { Outbounds } from './outbounds.ts'
+import type { Delivery } from './outbounds.ts'
+
+/** An order to bring a content to the members of a selector. */
+export interface SendOrder extends StepWishes {
+  /** An absolute path of this machine, a URL, or a content id. */
+  source: string
+  selector: string
+  /** Below a root that the receiver allows; the content's name if there is none. */
+  dest?: string
+  /** Create the directories of the destination that are missing. */
+  createDirectories?: boolean
+  /** 0 is no limit. */
+  timeoutMs?: number
+  /** No machine sends more for it than this, bytes per second; 0, the default, is no limit. */
+  rateBytesPerSec?: number
+  /** The name of the content, for people; by default its base name. */
+  name?: string
+  /** For the source; they go to the seed that fetches, and nowhere else. */
+  headers?: Record<string, string>
+  /** Read a URL whole, even where its source says that nothing has changed. */
+  fresh?: boolean
+  /** Where the source of a URL can't be reached, deliver the last content that it gave. True by default, unless with `fresh`. */
+  staleIfError?: boolean
+  /** A key for the URL: all URLs of the same key are one source. By default the URL without what signs it. */
+  sourceKey?: string
+  /** The store of an `s3://` URL, and keys for it; these stay on this node. */
+  s3?: S3Access
+  /** Rights, owner, times, and the fate of files that the source lacks. */
+  placing?: Placing
+  /** This node is a receiver too where its tags match; else only where the selector says its name. */
+  here?: boolean
+  /** It goes on after the last receipt: members that come later get it, too. */
+  standing?: boolean
+  /** The same id again gives the same delivery. */
+  id?: string
+}
+
+interface Parts extends Pick<OutboundParts, 'dataPlane' | 'catalog' | 'calls' | 'clock' | 'time' | 'guard' | 'supplies'> {
+  readonly outbounds: Outbounds
+  readonly dataDirectory: string
+  /** For orders that name none; 0 is no limit. */
+  readonly timeoutMs: number
+  readonly closing: AbortSignal
+}
+
+/** An order whose source is being opened. */
+interface Opening {
+  readonly delivery: Promise<Delivery>
+  readonly order: SendOrder
+  readonly createdAt: number
+  readonly abort: AbortController
+  readonly giver: OrderGiver | undefined
+}
+
+/** How an order is given; `abort` ends with the delivery. */
+interface Giving {
+  readonly abort: AbortController
+  readonly isKept: boolean
+  readonly ageMs: number
+  readonly giver: OrderGiver | undefined
+}
+
+export class Orders {
+  readonly #parts: Parts
+  readonly #outbounds: Outbounds
+  /** Orders whose source is being opened, by id: the same id again joins. */
+  readonly #opening = new Map<string, Opening>()
+  #lastGivenAt: number
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#outbounds = parts.outbounds
+    this.#lastGivenAt = Math.max(0, ...[...parts.catalog.orders.values()].map(givenAtOf))
+  }
+
+  /**
+   * Orders a delivery; resolves when its source was opened and the order is durable, long before it ends.
+   * `isKept`: its source may be deleted once it was read. `ageMs`: how long ago the order was given; what the source of a URL answered since then serves it.
+   * `giver`: gives it with a token of his own, and so under his own name.
+   * Errors: selector-invalid, selector-empty, usage, path-…, source-…, content-not-found, order-refused, bad-request (the id is another delivery's), overloaded.
+   */
+  send(order: SendOrder, isKept = false, ageMs = 0, giver?: OrderGiver): Promise<Delivery> {
+    const { id = newId('send', this.#parts.clock.now()) } = order
+    const known = this.#outbounds.find(id) ?? this.#opening.get(id)?.delivery
+    if (known !== undefined) return this.#sameOrder(known, order, id)
+    const abort = new AbortController()
+    const delivery = this.#send({ ...order, id }, { abort, isKept, ageMs, giver }).finally(() => this.#opening.delete(id))
+    this.#opening.set(id, { delivery, order, createdAt: this.#parts.clock.now(), abort, giver })
+    return delivery
+  }
+
+  /**
+   * The same order again at another node: the delivery that has its id there. Undefined where this node is to take the order.
+   * Ids that `newId` has made are new, and cost no question.
+   */
+  async findSame(order: SendOrder): Promise<DeliveryInfo | undefined> {
+    const { id } = order
+    if (id === undefined || isMadeId(id) || this.#outbounds.find(id) !== undefined || this.#opening.has(id)) return undefined
+    const known = await this.#outbounds.cluster.find(id).catch(() => undefined) // No keeper answers: then the order gets no copies either.
+    return known !== undefined && isSameTarget(known, order) ? known : undefined
+  }
+
+  /** Takes a release back, and ends it first where it still runs. Errors: delivery-not-found, usage, order-refused, overloaded. */
+  async undo(id: string, order: UndoOrder, giver?: OrderGiver): Promise<Delivery> {
+    const before = await this.#outbounds.cluster.show(id)
+    mustBeUndoable(before, order)
+    const release = before.endedAt === undefined ? await this.#outbounds.cluster.command(id, 'cancel', giver) : before
+    this.#outbounds.mustHaveRoom()
+    const createdAt = this.#parts.clock.now()
+    const timeoutMs = order.timeoutMs ?? this.#parts.timeoutMs
+    const record: OrderRecord = {
+      id: newId('undo', createdAt),
+      createdAt,
+      givenAt: this.#nextGivenAt(),
+      timeoutMs,
+      ...undoOf(release, order, this.#parts.calls.others()),
+    }
+    const members = Object.keys(record.members).flatMap((name) => this.#parts.calls.member(name) ?? [])
+    if (giver !== undefined) this.#parts.guard?.checkGiver(giver, members)
+    const supply: Supply = { ticket: record.ticket, isTracker: false, sealed: Promise.resolve(undefined) }
+    return this.#outbounds.begin(record, { source: { kind: 'id', id }, supply, abort: new AbortController(), giver })
+  }
+
+  /** Gives up an order whose source is still being opened: nobody has heard of it yet. Undefined where there is none. */
+  giveUp(id: string): DeliveryInfo | undefined {
+    const opening = this.#opening.get(id)
+    if (opening === undefined || this.#outbounds.find(id) !== undefined) return undefined
+    const { order, createdAt, abort } = opening
+    abort.abort()
+    const source = sourceText({ source: withoutHeaders(parseSendSource(order.source)) })
+    const { name = '', selector, dest = '', timeoutMs = this.#parts.timeoutMs } = order
+    const error = serialiseError(fail('cancelled', { reason: 'while its source was being opened' }))
+    const ended = { sentBytes: 0, createdAt, endedAt: this.#parts.clock.now(), timeoutMs, error, members: [] }
+    return { id, state: 'cancelled', source, name, selector, dest, ...ended }
+  }
+
+  /** Whether a delivery was ordered here with another token than this one, or by the operator. */
+  isOfAnother(id: string, { certificate }: OrderGiver): boolean {
+    const opening = this.#opening.get(id)
+    const order = this.#parts.catalog.orders.get(id)
+    if (opening === undefined && order === undefined) return false
+    const signer = opening === undefined ? order?.signed?.certificate : opening.giver?.certificate.raw.toString('base64')
+    return signer !== certificate.raw.toString('base64')
+  }
+
+  /** Resolves when no source is being opened. */
+  async opened(): Promise<void> {
+    await Promise.allSettled([...this.#opening.values()].map(({ delivery }) => delivery))
+  }
+
+  async #send(order: SendOrder & { id: string }, { abort, isKept, ageMs, giver }: Giving): Promise<Delivery> {
+    const { id } = order
+    const { guard } = this.#parts
+    this.#outbounds.mustHaveRoom()
+    const steps = stepsOf(order)
+    const isStanding = order.standing === true
+    const [createdAt, givenAt] = [this.#parts.clock.now(), this.#nextGivenAt()]
+    const selector = parseSelector(order.selector)
+    const { self } = this.#parts.calls
+    const live = [...this.#parts.calls.live(), self].filter(
+      (member) => isLive(member) && isReceiver(selector, member, this.#parts.calls.selfName, order.here),
+    )
+    // Known to be down: they get a receipt that says so, and the delivery if they come back before its end.
+    const down = this.#parts.calls
+      .others()
+      .filter((member) => member.status === 'dead' && isReceiver(selector, member, this.#parts.calls.selfName))
+    const timeoutMs = order.timeoutMs ?? (isStanding ? 0 : this.#parts.timeoutMs)
+    const awaited = this.#awaited(namesOf(selector), selector.terms.size)
+    // Where the order has a time, a machine that is named may still come.
+    if (live.length === 0 && !isStanding && (timeoutMs === 0 || awaited.length === 0))
+      throw fail('selector-empty', { selector: order.selector })
+    if (giver !== undefined) guard?.checkGiver(giver, live)
+    const names = new Set([...[...live, ...down].map((member) => member.name), ...awaited])
+    const source = parseSendSource(order.source, order.headers, order.sourceKey, order.s3)
+    if (guard !== undefined && source.kind === 'path') await refuseSecrets(this.#parts.dataDirectory, source.path)
+    const shape = await this.#shapeOf(source)
+    checkPlacing(order.placing, shape.isTree)
+    const { name, placing, fresh: isFresh = false, staleIfError: mayBeStale = !isFresh } = order
+    const freshness = { isFresh, mayBeStale, since: this.#parts.time.now() - ageMs }
+    const supply = await this.#open(source, { name, placing, freshness, isKept, signal: abort.signal }, abort)
+    const record: OrderRecord = {
+      id,
+      source: withoutHeaders(source),
+      name: order.name ?? supply.ticket.name,
+      selector: order.selector,
+      dest: order.dest ?? '',
+      createDirectories: order.createDirectories === true,
+      ...shape,
+      ...(order.placing === undefined ? {} : { placing: order.placing }),
+      timeoutMs,
+      ...(order.rateBytesPerSec === undefined || order.rateBytesPerSec === 0 ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
+      createdAt,
+      givenAt,
+      ticket: supply.ticket,
+      isTracker: supply.isTracker,
+      warnings: supply.warnings ?? [],
+      ...(order.here === true ? { here: true } : {}),
+      ...(!names.has(self.name) && isReceiver(selector, self, self.name, true) ? { leftOut: self.name } : {}),
+      ...steps,
+      ...(isStanding ? { standing: 'beginning' } : {}),
+      attempt: 0,
+      members: Object.fromEntries([...names].map((name) => [name, null])),
+    }
+    if (isStanding) record.replaces = await this.#outbounds.cluster.standingLike(record)
+    return this.#outbounds.begin(record, { source, supply, abort, giver })
+  }
+
+  /** The shape of a source, as far as it can be told before it is read. The reading reports its faults. */
+  async #shapeOf(source: SourceName): Promise<Pick<OrderRecord, 'isTree' | 'attributes' | 'expectedBytes' | 'namedContent'>> {
+    if (source.kind === 'url') return { isTree: isS3Prefix(source.url) }
+    if (source.kind === 'id') {
+      const info = await this.#parts.dataPlane.content(source.id).catch(() => undefined) // an ambiguous id is refused when it is opened
+      if (info === undefined) return {}
+      return { isTree: info.mediaType === TREE_MEDIA_TYPE, ...(info.state === 'complete' ? { namedContent: info.id } : {}) }
+    }
+    const found = await stat(nativePath(source.path)).catch(() => undefined)
+    if (found === undefined) return {}
+    const attributes = { mode: found.mode & 0o777, modifiedAtMs: Math.max(0, found.mtimeMs) }
+    return { isTree: found.isDirectory(), attributes, ...(found.isFile() ? { expectedBytes: found.size } : {}) }
+  }
+
+  /** Opens the source; the end of the service gives that up. The supply ends with `abort`. */
+  async #open(source: SourceName, options: Parameters<Supplies['open']>[1], abort: AbortController): Promise<Supply> {
+    const unlisten = onAbort(this.#parts.closing, () => abort.abort())
+    try {
+      return await orCancelled(this.#parts.supplies.open(source, options), abort.signal)
+    } finally {
+      unlisten()
+    }
+  }
+
+  /** The steady time, made unique: the orders of a node are told apart and ordered by it, over its restarts too. */
+  #nextGivenAt(): number {
+    this.#lastGivenAt = Math.max(this.#lastGivenAt + 1, Math.floor(this.#parts.time.now()))
+    return this.#lastGivenAt
+  }
+
+  /** Names that the selector asks for outright are awaited even where they aren't there; with further terms nobody knows whether they are meant. */
+  #awaited(names: string[], termCount: number): string[] {
+    return termCount === 1 ? names : []
+  }
+
+  async #sameOrder(known: Delivery | Promise<Delivery>, order: SendOrder, id: string): Promise<Delivery> {
+    const delivery = await known
+    const info = delivery.info()
+    const other = `the id ${id} belongs to another delivery, of ${info.source} to ${info.selector}`
+    if (!isSameTarget(info, order)) throw fail('bad-request', { reason: other })
+    const { placing = {}, name, createDirectories, rateBytesPerSec = 0 } = this.#parts.catalog.orders.get(id) ?? {}
+    if ((order.rateBytesPerSec ?? 0) !== rateBytesPerSec) throw fail('bad-request', { reason: `${other}, at another rate` })
+    const isSame = (order.name ?? name) === name && (order.createDirectories === true) === createDirectories
+    if (isSame && isDeepStrictEqual(placing, order.placing ?? {})) return delivery
+    throw fail('bad-request', { reason: `${other}, which says otherwise how it is written there` })
+  }
+}
+
+/** Whether an order brings the same source to the same place in the same steps. */
+function isSameTarget(info: DeliveryInfo, order: SendOrder): boolean {
+  const source = sourceText({ source: withoutHeaders(parseSendSource(order.source)) })
+  const { rollout } = stepsOf(order)
+  const asked = [source, order.selector, order.dest ?? '', order.release === true, order.hook, order.standing === true]
+  const given = [info.source, info.selector, info.dest, info.isRelease === true, info.hook, info.isStanding === true]
+  return isDeepStrictEqual([...asked, rollout?.batches, rollout?.maxFailed], [...given, info.rollout?.batches, info.rollout?.maxFailed])
+}
+
+/** Refuses what cannot be meant. */
+function checkPlacing({ delete: deletes = false, replace = false }: Placing = {}, isTree: boolean | undefined): void {
+  if (deletes && replace)
+    throw fail('usage', { reason: 'Either delete or replace: a directory that is replaced keeps nothing that could be deleted.' })
+  if (isTree === false && (deletes || replace))
+    throw fail('usage', {
+      reason: `To ${deletes ? 'delete' : 'replace'} what the source lacks is for directories, and the source is a file.`,
+    })
+}

@@ -1,0 +1,244 @@
+/** The deliveries that this node drives, be they its own or inherited: it starts them, finds them, and answers their receivers. */
+import type { OrderGiver } from '../../access/api-access.ts'
+import { fail } from '../../base/errors.ts'
+import type { Decisions } from '../../etcd/decisions.ts'
+import type { Records } from '../../records/records.ts'
+import type { OrderRecord } from '../ledger/catalog.ts'
+import type { DeliveryEvent, DeliveryInfo, Receipt } from '../delivery-info.ts'
+import { ClusterDeliveries } from '../heirs/cluster-deliveries.ts'
+import type { ApiPlace } from '../heirs/lead-messages.ts'
+import { isOwn } from '../heirs/lead.ts'
+import { OrderCopies } from '../heirs/order-copies.ts'
+import { isMadeId } from '../ids.ts'
+import { askParams, progressParams, readyParams, receiptParams } from '../delivery-messages.ts'
+import type { ReceiptParams } from '../delivery-messages.ts'
+import { termsOf, wordsOf } from '../order-words.ts'
+import { Outbound } from './outbound.ts'
+import type { OutboundParts } from './outbound.ts'
+import { infoOf, tellSoFar } from '../receivers.ts'
+import type { SourceName } from '../../contents/source-name.ts'
+import type { Supply } from './supply.ts'
+
+/** A delivery under way or ended. */
+export interface Delivery {
+  readonly id: string
+  info(): DeliveryInfo
+  /** Calls back with `started` and the receipts so far at once, then with what happens; the last event is `done` or `error`. The function returned ends it. */
+  follow(listener: (event: DeliveryEvent) => void): () => void
+  /** Resolves when it has ended, in whatever state. */
+  readonly ended: Promise<void>
+  /** Resolves when this node needs its source no more: it was read to the end, is not of this machine, or the delivery has ended. Rejects with what was wrong with it. */
+  readonly sourceRead: Promise<void>
+  /** Ends it: members that have it keep it, the others are told to give up. */
+  cancel(reason: string): void
+}
+
+/** All that a new order starts with. */
+interface Beginning {
+  /** Ends with the delivery. */
+  readonly abort: AbortController
+  readonly giver: OrderGiver | undefined
+  readonly source: SourceName
+  readonly supply: Supply
+}
+
+interface Parts extends Omit<OutboundParts, 'copies' | 'doubt' | 'endReplaced'> {
+  readonly records: Records
+  readonly decisions: Decisions | undefined
+  readonly apiPlace: (() => ApiPlace) | undefined
+  /** Resolves when the other members are known. */
+  readonly acquainted: Promise<void>
+  readonly closing: AbortSignal
+}
+
+/** Deliveries ordered here that may run at the same time. */
+const MAX_OUTBOUND = 1_000
+const NO_COPY = 'No other node has taken a copy of this order yet. Until one does, only this node can go on with it.'
+
+export class Outbounds {
+  /** The deliveries of all nodes. */
+  readonly cluster: ClusterDeliveries
+  readonly #parts: Parts & OutboundParts
+  readonly #copies: OrderCopies
+  readonly #running = new Map<string, Outbound>()
+  /** Those of them that the last end of this process interrupted, until `start` goes on with them. */
+  readonly #interrupted: Outbound[]
+  /** Settles when this node knows whether it still drives an interrupted one. */
+  readonly #unsure = new Map<string, Promise<void>>()
+  readonly #ended = { done: 0, partial: 0, failed: 0, cancelled: 0 }
+
+  constructor(parts: Parts) {
+    const { calls, catalog } = parts
+    const copies = new OrderCopies(parts)
+    const cluster = new ClusterDeliveries({
+      ...parts,
+      copies,
+      running: (id) => this.#running.get(id),
+      drive: (order) => this.#resumed(order).start(),
+      stepDown: (id) => {
+        const outbound = this.#running.get(id)
+        this.#running.delete(id)
+        outbound?.stepDown(cluster.watch(outbound.info()))
+      },
+    })
+    this.cluster = cluster
+    this.#copies = copies
+    this.#parts = { ...parts, copies, doubt: (id) => cluster.heirs.doubt(id), endReplaced: (order) => cluster.endReplaced(order) }
+    // A client that asks for a delivery while the agent starts is to find it.
+    this.#interrupted = [...catalog.orders.values()].filter(({ ended }) => ended === undefined).map((order) => this.#resumed(order))
+    calls.handle('delivery.receipt', receiptParams, (params, from) => this.#serveReceipt(params, from.name))
+    calls.handle('delivery.confirm', askParams, async ({ id }, from) => {
+      await this.#mustAnswerFor(id)
+      return this.#parts.recalls.standingOf(id, from.name)
+    })
+    calls.handle('delivery.ready', readyParams, async ({ id, attempt }, from) => {
+      await this.#mustAnswerFor(id)
+      const answer = this.#running.get(id)?.ready(from.name, attempt) ?? this.#parts.recalls.standingOf(id, from.name)
+      return this.#running.has(id) || answer.state === 'over' ? answer : { state: 'waiting' }
+    })
+    calls.handle('delivery.progress', progressParams, ({ id, haveBytes }, from) => {
+      this.#running.get(id)?.progress(from.name, haveBytes)
+      return Promise.resolve({})
+    })
+  }
+
+  get size(): number {
+    return this.#running.size
+  }
+
+  /** How many have ended in the life of this process, by their state. */
+  get ended(): { done: number; partial: number; failed: number; cancelled: number } {
+    return { ...this.#ended }
+  }
+
+  /** Goes on with the deliveries that were interrupted, and watches those of other nodes. */
+  start(): void {
+    for (const outbound of this.#interrupted.splice(0)) {
+      const asked = this.#goOnWith(outbound).finally(() => this.#unsure.delete(outbound.id))
+      this.#unsure.set(outbound.id, asked)
+    }
+    void this.#parts.acquainted.then(() => this.cluster.heirs.start())
+  }
+
+  /** The orders that run here. */
+  running(): OrderRecord[] {
+    return [...this.#parts.catalog.orders.values()].filter(({ id }) => this.#running.has(id))
+  }
+
+  /** A delivery that this node drives, or knows the end of. */
+  find(id: string): Delivery | undefined {
+    const running = this.#running.get(id)
+    if (running !== undefined) return running
+    const order = this.#parts.catalog.orders.get(id)
+    return order?.ended === undefined ? undefined : endedDelivery(order)
+  }
+
+  /** The deliveries ordered on this node, oldest first. */
+  list(): DeliveryInfo[] {
+    const own = [...this.#parts.catalog.orders.values()].filter((order) => isOwn(order, this.#parts.calls.selfName))
+    return own.map((order) => this.#running.get(order.id)?.info() ?? infoOf(order))
+  }
+
+  /** Errors: shutting-down, overloaded. */
+  mustHaveRoom(): void {
+    if (this.#parts.closing.aborted) throw fail('shutting-down', {})
+    if (this.#running.size >= MAX_OUTBOUND) throw fail('overloaded', { reason: `${this.#running.size} deliveries run already` })
+  }
+
+  /** Writes a new order down and starts it. Resolves when two nodes have it, or no other one answers. */
+  async begin(given: OrderRecord, { source, supply, abort, giver }: Beginning): Promise<Outbound> {
+    const { guard } = this.#parts
+    const { id } = given
+    const isTaken = !isMadeId(id) && (await this.cluster.find(id).catch(() => undefined)) !== undefined // Without keepers nobody knows.
+    const record = isTaken ? given : await this.#copies.lead(given)
+    if (abort.signal.aborted) throw fail('cancelled', { reason: 'before it was written down' })
+    if (this.#parts.closing.aborted) throw fail('shutting-down', {})
+    if (giver !== undefined && guard !== undefined)
+      record.signed = guard.sign(wordsOf(record, this.#parts.calls.selfName), termsOf(record), giver)
+    const written = this.#parts.catalog.record({ t: 'order', order: record })
+    // The catalog's own record is the one that changes with what is recorded.
+    const parts: OutboundParts = { ...this.#parts, endReplaced: (order) => this.cluster.endReplaced(order, giver) }
+    const outbound = new Outbound(parts, this.#parts.catalog.orders.get(id) ?? record, source, abort)
+    this.#keep(outbound)
+    const copied = this.#copies.copyAll(record)
+    outbound.start(supply)
+    await written
+    await this.#parts.catalog.sync()
+    if (isTaken)
+      outbound.notify(
+        `Another delivery in the cluster has the id ${id}. So only this node knows this one, and no other would go on with it.`,
+      )
+    else if ((await copied).by.length < 2 && record.lead!.voters.length > 1) outbound.notify(NO_COPY)
+    return outbound
+  }
+
+  /** Stops all without ending any. Resolves once the records have been closed, too: a claim may wait for them. */
+  close(): Promise<void> {
+    for (const outbound of this.#running.values()) outbound.interrupt()
+    this.#copies.close()
+    return this.cluster.heirs.close()
+  }
+
+  /** An heir may have taken it over, or ended it, while this node was away. */
+  async #goOnWith(outbound: Outbound): Promise<void> {
+    const order = this.#parts.catalog.orders.get(outbound.id)
+    if (order?.lead === undefined) return outbound.start()
+    await this.#parts.acquainted
+    if (await this.cluster.heirs.stillDrives({ ...order, lead: order.lead })) outbound.start()
+  }
+
+  #resumed(order: OrderRecord): Outbound {
+    const outbound = new Outbound(this.#parts, order, undefined, new AbortController())
+    this.#keep(outbound)
+    return outbound
+  }
+
+  #keep(outbound: Outbound): void {
+    this.#running.set(outbound.id, outbound)
+    void outbound.ended.then(() => {
+      if (this.#running.get(outbound.id) !== outbound) return
+      this.#running.delete(outbound.id)
+      const { state } = outbound.info()
+      if (state in this.#ended) this.#ended[state as 'done']++
+    })
+  }
+
+  /** A receiver is to wait for the heir of a delivery that this node has lost or given up. Errors: delivery-moved. */
+  async #mustAnswerFor(id: string): Promise<void> {
+    await this.#unsure.get(id)
+    if (this.find(id) !== undefined) return
+    await this.#parts.acquainted
+    if (this.#parts.catalog.orders.has(id) || (await this.cluster.runsElsewhere(id)))
+      throw fail('delivery-moved', { id, driver: 'another node' })
+  }
+
+  async #serveReceipt({ id, attempt, receipt }: ReceiptParams, member: string): Promise<object> {
+    await this.#mustAnswerFor(id)
+    const order = this.#parts.catalog.orders.get(id)
+    if (order === undefined || !Object.hasOwn(order.members, member)) throw fail('delivery-not-found', { id })
+    // Whose receipt it is says the connection, not the message.
+    const signed: Receipt = { ...receipt, member }
+    const running = this.#running.get(id)
+    if (running !== undefined) running.receipt(attempt, signed)
+    else if (order.members[member]?.status !== 'done') await this.#parts.catalog.record({ t: 'order-receipt', id, receipt: signed })
+    if (order.untold?.includes(member) === true) await this.#parts.catalog.record({ t: 'order-told', id, member })
+    await this.#parts.catalog.sync()
+    return {}
+  }
+}
+
+function endedDelivery(order: OrderRecord): Delivery {
+  return {
+    id: order.id,
+    info: () => infoOf(order),
+    follow(listener) {
+      const delivery = infoOf(order)
+      tellSoFar(delivery, listener)
+      listener(delivery.error === undefined ? { event: 'done', delivery } : { event: 'error', error: delivery.error, delivery })
+      return () => undefined
+    },
+    ended: Promise.resolve(),
+    sourceRead: Promise.resolve(),
+    cancel: () => undefined,
+  }
+}

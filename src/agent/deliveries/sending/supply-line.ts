@@ -1,0 +1,259 @@
+/** The supply of one running delivery: what is offered now, what its tracker tells, and how it is opened again or renewed. */
+import { pause } from '../../base/waiting.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { DataPlane, SwarmPeerProgress } from '../../data-plane/data-plane.ts'
+import { asPolycastError } from '../../base/errors.ts'
+import type { PolycastError } from '../../base/errors.ts'
+import { isLive } from '../../calls/member-calls.ts'
+import type { Member } from '../../membership/member.ts'
+import type { Calls, ServiceLog } from '../../calls/member-calls.ts'
+import type { Catalog, OrderRecord } from '../ledger/catalog.ts'
+import type { Sealed } from '../../contents/publications.ts'
+import type { SourceName } from '../../contents/source-name.ts'
+import type { Supplies, Supply } from './supply.ts'
+import type { SupplyRates } from './supply-rates.ts'
+import { isRefusal } from '../../contents/url-readings.ts'
+
+interface Parts {
+  readonly dataPlane: DataPlane
+  readonly catalog: Catalog
+  readonly calls: Calls
+  readonly clock: Clock
+  readonly log: ServiceLog
+  readonly supplies: Supplies
+  readonly rates: SupplyRates
+}
+
+/** The delivery that is supplied. */
+export interface SuppliedDelivery {
+  readonly order: OrderRecord
+  /** With its headers, as long as this process is the one that was given them. */
+  readonly source: SourceName | undefined
+  /** Aborts when the delivery ends. */
+  readonly signal: AbortSignal
+  /** The whole content is known now. */
+  sealed(sealed: Sealed): void
+  /** Its source failed: there will never be a whole content. */
+  failed(error: PolycastError): void
+  /** The member that gives the content is lost. */
+  lost(): void
+  /** There is another ticket for those who have no receipt yet. */
+  renewed(): void
+  /** The tracker here saw these peers. */
+  progress(peers: readonly SwarmPeerProgress[]): void
+}
+
+/** The pause before the first renewal; each further one is twice as long. */
+const RENEW_FIRST_MS = 200
+/** Tickets that a delivery may have one after the other. */
+const MAX_ATTEMPTS = 6
+/** Readings of a source that changes each time. */
+const MAX_READINGS = 3
+
+/** The supply of one delivery. */
+export class SupplyLine {
+  readonly #parts: Parts
+  readonly #delivery: SuppliedDelivery
+  #current: Supply | undefined
+  /** The last supply whose giver is known to be lost. */
+  #lost: Supply | undefined
+  #error: PolycastError | undefined
+  #renewal: Promise<void> | undefined
+  #written: Promise<void> = Promise.resolve()
+  #readings = 1
+  /** The member that was last found at the tracker's address. */
+  #tracker = ''
+  /** Renewals are counted from this attempt on. */
+  #firstAttempt: number
+  #unwatch: (() => void) | undefined
+  #endRate: (() => void) | undefined
+  /** What its tracker counts, and what others counted before it: of another swarm, or of this one before its session ended. */
+  #countedSwarm = ''
+  #countedBytes = 0
+  #countedBefore = 0
+
+  constructor(parts: Parts, delivery: SuppliedDelivery) {
+    this.#parts = parts
+    this.#delivery = delivery
+    const { lead, standing, attempt } = delivery.order
+    this.#firstAttempt = standing !== undefined || (lead?.term ?? 1) > 1 ? attempt : 0
+  }
+
+  /** What to offer; an error where the content is lost here; undefined while that isn't known. */
+  get current(): Supply | PolycastError | undefined {
+    return this.#current ?? this.#error
+  }
+
+  /** Settles once the current ticket and its attempt are written down: what is offered before would be forgotten with this process. Never rejects. */
+  get written(): Promise<void> {
+    return this.#written
+  }
+
+  /** Whether a receiver that stalled may be helped by another ticket. */
+  get isRenewable(): boolean {
+    return this.#error === undefined && this.#delivery.order.attempt - this.#firstAttempt < MAX_ATTEMPTS
+  }
+
+  /** A standing order has served a member. It may go on for years, so only renewals in a row count. */
+  served(): void {
+    this.#firstAttempt = this.#delivery.order.attempt
+  }
+
+  /** Looks for another ticket if the tracker of this one is gone, so that no receiver has to stall first. Never rejects. */
+  async rescue(): Promise<void> {
+    const { order, signal } = this.#delivery
+    if (this.#error !== undefined && order.standing !== undefined) {
+      // Nobody had the content when this node started. A member that has it may have come since.
+      this.#error = undefined
+      await this.reopen()
+      return signal.aborted ? undefined : this.#delivery.renewed()
+    }
+    if (this.#current?.isTracker !== false || !this.isRenewable || order.steps?.undoes !== undefined) return
+    if (this.#isTrackerThere(this.#current) && this.#lost !== this.#current && order.orphanedAttempt !== order.attempt) return
+    try {
+      await this.#renewOnce(0)
+      if (!signal.aborted) this.#delivery.renewed()
+    } catch (error) {
+      // The receivers may still complete it among themselves.
+      this.#parts.log.debug({ delivery: order.id, reason: asPolycastError(error).message }, 'no other tracker for a delivery yet')
+    }
+  }
+
+  /** Bytes that this node sent for the delivery, as its tracker counted. */
+  get sentBytes(): number {
+    return this.#countedBefore + this.#countedBytes
+  }
+
+  /** Takes a supply as the current one. */
+  use(supply: Supply): void {
+    const delivery = this.#delivery
+    this.#current = supply
+    // Before the former one ends, so that there is no moment without a limit.
+    const endRate = this.#parts.rates.begin(delivery.order, supply)
+    this.close()
+    this.#endRate = endRate
+    if (supply.isTracker) {
+      const { swarmId } = supply.ticket
+      this.#unwatch = this.#parts.dataPlane.watchSwarm(swarmId, ({ sentBytes, peers }) => {
+        this.#count(swarmId, sentBytes)
+        delivery.progress(peers)
+      })
+    }
+    void supply.lost?.then(() => {
+      this.#lost = supply
+      if (this.#current === supply) delivery.lost()
+    })
+    supply.sealed.then(
+      (sealed) => {
+        if (sealed !== undefined && !delivery.signal.aborted) delivery.sealed(sealed)
+      },
+      (error: unknown) => {
+        if (this.#current === supply && !delivery.signal.aborted) void this.#sourceFailed(asPolycastError(error))
+      },
+    )
+  }
+
+  /** After a restart of this node: the same ticket where that still works, else a new one, else the error that `current` gives then. Never rejects. */
+  async reopen(): Promise<void> {
+    const { order, signal } = this.#delivery
+    try {
+      const supply = await this.#parts.supplies.reopen(order, signal)
+      if (signal.aborted) return
+      const isSame = supply.ticket.swarmId === order.ticket.swarmId && supply.ticket.trackers.join() === order.ticket.trackers.join()
+      await this.#replace(supply, !isSame)
+    } catch (error) {
+      if (signal.aborted) return
+      this.#error = asPolycastError(error)
+      this.#parts.log.warn(
+        { delivery: order.id, code: this.#error.code, reason: this.#error.message },
+        'the content of an interrupted delivery is lost here; asking its members how they stand',
+      )
+    }
+  }
+
+  /** Finds a ticket for receivers that stalled; many that stall at once share one renewal. Rejects when nobody has the content. */
+  renew(): Promise<void> {
+    return this.#renewOnce(RENEW_FIRST_MS * 2 ** (this.#delivery.order.attempt - this.#firstAttempt))
+  }
+
+  /** Ends the watching, and lifts the rate of the delivery. */
+  close(): void {
+    this.#unwatch?.()
+    this.#unwatch = undefined
+    this.#endRate?.()
+    this.#endRate = undefined
+  }
+
+  /** Reads the source again: a file that was written to meanwhile, as it is by then; a URL once, where the one by which it was read for several orders has ended. */
+  async #sourceFailed(error: PolycastError): Promise<void> {
+    const { order, signal } = this.#delivery
+    let failed = error
+    while (++this.#readings <= (failed.code === 'path-changed' ? MAX_READINGS : isRefusal(failed) ? 2 : 0)) {
+      this.#parts.log.info({ delivery: order.id, reason: failed.message }, 'reading the source of a delivery again')
+      try {
+        await this.renew()
+        if (!signal.aborted) this.#delivery.renewed()
+        return
+      } catch (again) {
+        failed = asPolycastError(again)
+      }
+    }
+    if (!signal.aborted) this.#delivery.failed(failed)
+  }
+
+  /** A renewed supply may be of the swarm that was there before, whose session goes on counting or has begun anew. */
+  #count(swarmId: string, sentBytes: number): void {
+    if (swarmId !== this.#countedSwarm || sentBytes < this.#countedBytes) this.#countedBefore += this.#countedBytes
+    this.#countedSwarm = swarmId
+    this.#countedBytes = sentBytes
+  }
+
+  /** It is asked at each receipt, so the search among all members is made once. */
+  #isTrackerThere({ ticket }: Supply): boolean {
+    const { calls } = this.#parts
+    const isAt = (member: Member | undefined): boolean =>
+      member !== undefined && isLive(member) && calls.addressOf(member) === ticket.trackers[0]
+    if (isAt(calls.member(this.#tracker))) return true
+    this.#tracker = calls.others().find(isAt)?.name ?? ''
+    return this.#tracker !== ''
+  }
+
+  #renewOnce(delayMs: number): Promise<void> {
+    this.#renewal ??= this.#renew(delayMs).finally(() => {
+      this.#renewal = undefined
+    })
+    return this.#renewal
+  }
+
+  async #renew(delayMs: number): Promise<void> {
+    const { order, source, signal } = this.#delivery
+    const before = this.#current
+    // Still being opened: what comes of that is offered to all.
+    if (before === undefined) return
+    if (delayMs > 0) await pause(this.#parts.clock, delayMs, signal)
+    const supply = await this.#parts.supplies.renew(order, before, source, signal)
+    if (signal.aborted) return
+    await this.#replace(supply, true)
+  }
+
+  /** Takes another supply. A new ticket counts as an attempt, and there is no moment in which a receiver could be offered one with the number of the other. */
+  async #replace(supply: Supply, isNew: boolean): Promise<void> {
+    const written = isNew ? this.#record(supply) : Promise.resolve()
+    this.#written = written.catch(() => undefined)
+    if (supply !== this.#current) this.use(supply)
+    await written
+  }
+
+  #record({ ticket, isTracker, isAnew, warnings = [] }: Supply): Promise<void> {
+    const { order } = this.#delivery
+    return this.#parts.catalog.record({
+      t: 'order-ticket',
+      id: order.id,
+      ticket,
+      isTracker,
+      warnings,
+      attempt: order.attempt + 1,
+      ...(isAnew === undefined ? {} : { isAnew }),
+    })
+  }
+}

@@ -1,0 +1,172 @@
+/**
+ * What a delivery gives its receivers: the ticket of the content, from this node or from the owner of the source, and a new
+ * one when that is gone. docs/specs/03-deliveries.md §8.
+ */
+import type { Ticket } from '../../data-plane/data-plane.ts'
+import type { Placing } from '../../data-plane/output-request.ts'
+import { fail, isPolycastError } from '../../base/errors.ts'
+import type { Calls } from '../../calls/member-calls.ts'
+import { isLive } from '../../calls/member-calls.ts'
+import type { OrderRecord } from '../ledger/catalog.ts'
+import { isOwn } from '../heirs/lead.ts'
+import type { Openings } from '../../contents/openings.ts'
+import type { Publication, Publications, Sealed } from '../../contents/publications.ts'
+import type { S3Sources } from '../../contents/s3-sources.ts'
+import { loggable } from '../../contents/source-name.ts'
+import type { SourceName } from '../../contents/source-name.ts'
+import type { SteadyTime } from '../../base/steady-time.ts'
+import type { Freshness } from '../../contents/url-readings.ts'
+
+/** A ticket, and what is known of its content. */
+export interface Supply {
+  readonly ticket: Ticket
+  /** This node gives out the neighbours and so sees the progress. */
+  readonly isTracker: boolean
+  /** The source was read again, and may have had another content by then than the one that was offered before. */
+  readonly isAnew?: true
+  /** What of the source was left out, and why: a sentence each. */
+  readonly warnings?: readonly string[] | undefined
+  /** Undefined result: nobody who answers knows; the receipts will tell. Rejects when the source failed. */
+  readonly sealed: Promise<Sealed | undefined>
+  /** Resolves when the member that gives a URL's content is lost. */
+  readonly lost?: Promise<void>
+}
+
+interface SupplyOptions {
+  /** What the content is called; its base name when left out. */
+  readonly name?: string | undefined
+  /** How the receivers will place it: a directory may have to tell more for that. */
+  readonly placing?: Placing | undefined
+  /** The source may be gone once it was read. */
+  readonly isKept?: boolean | undefined
+  /** How new the content of a URL has to be; by default as new as now. */
+  readonly freshness?: Partial<Freshness>
+  /** Members that are not to be asked for it. */
+  readonly avoid?: Set<string>
+  /** Only a member that has all of it will do, and none that is still fetching. */
+  readonly isWhole?: boolean
+  /** This node hands the ticket on, and need not be among those who may have the content. Holders take that from seeds alone. */
+  readonly isForSource?: boolean
+  readonly signal: AbortSignal
+}
+
+interface Parts {
+  readonly calls: Calls
+  readonly time: SteadyTime
+  readonly publications: Publications
+  readonly openings: Openings
+  readonly s3: S3Sources
+}
+
+/** Opens and renews the supplies of deliveries. */
+export class Supplies {
+  readonly #parts: Parts
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** Errors: path-…, source-…, content-not-found, content-incomplete, cancelled. */
+  async open(source: SourceName, options: SupplyOptions): Promise<Supply> {
+    const { time, publications, openings, s3 } = this.#parts
+    const { signal } = options
+    const avoid = options.avoid ?? new Set()
+    switch (source.kind) {
+      case 'path':
+        return own(await publications.path(source.path, options))
+      case 'url': {
+        const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
+        const opened = await s3.open(source, openings, { ...freshness, avoid, signal, hasTimes: options.placing?.times === true })
+        if (opened.publication !== undefined) return own(opened.publication)
+        const sealed = openings.sealed(opened, signal)
+        return { ticket: opened.ticket, warnings: opened.warnings, isTracker: false, sealed, lost: openings.lost(opened, sealed, signal) }
+      }
+      case 'id': {
+        const info = await publications.complete(source.id)
+        if (info !== undefined) return own(publications.ofContent(info))
+        const running = publications.running(source.id)
+        if (running !== undefined) return own(running)
+        const { isWhole = false, isForSource = false } = options
+        const opened = await openings.id(source.id, { avoid, signal, isWhole, isForSource })
+        if (opened === undefined) throw fail('content-not-found', { id: source.id, where: 'on any live member' })
+        return { ticket: opened.ticket, isTracker: false, sealed: openings.sealed(opened, signal) }
+      }
+    }
+  }
+
+  /** A supply for a delivery that goes on after a restart of this node: the same ticket where that still works. `source` as for `renew`, errors as for `open`. */
+  async reopen(order: OrderRecord, signal: AbortSignal, source?: SourceName): Promise<Supply> {
+    const sealed = order.contentId === undefined ? undefined : { contentId: order.contentId, totalBytes: order.totalBytes ?? 0 }
+    if (!order.isTracker) return { ticket: order.ticket, isTracker: false, sealed: Promise.resolve(sealed) }
+    const here = await this.#parts.publications.complete(order.contentId ?? order.ticket.swarmId)
+    if (here === undefined) return this.#openElsewhere(order, signal, source)
+    const own = this.#parts.publications.ofContent(here)
+    // The receivers know the swarm by the id that they were given.
+    return { ticket: this.#parts.publications.ticket(order.ticket), isTracker: true, sealed: own.sealed }
+  }
+
+  /** From the source again; where that is gone, from a receiver that has it already. */
+  async #openElsewhere(order: OrderRecord, signal: AbortSignal, source?: SourceName): Promise<Supply> {
+    try {
+      return await this.#openAgain(order, source ?? this.#sourceOf(order), { name: order.name, placing: order.placing, signal })
+    } catch (error) {
+      if (order.contentId !== undefined) throw error
+      const opened = await this.#parts.openings.id(order.ticket.swarmId, { avoid: new Set(), signal, isWhole: true })
+      if (opened?.known === undefined) throw error
+      return { ticket: opened.ticket, isTracker: false, sealed: Promise.resolve(opened.known) }
+    }
+  }
+
+  /** A supply for receivers whose transfer stalled: this node's own as long as it has the content, else that of the next owner. `source` is given as long as its headers are known. Errors as `open`. */
+  async renew(order: OrderRecord, current: Supply, source: SourceName | undefined, signal: AbortSignal): Promise<Supply> {
+    const { calls, publications } = this.#parts
+    if (current.isTracker) {
+      if (publications.running(current.ticket.swarmId) !== undefined) return current
+      return this.reopen(order, signal, source)
+    }
+    const tracker = current.ticket.trackers[0]
+    const gone = calls.others().filter((member) => !isLive(member) || calls.addressOf(member) === tracker)
+    const avoid = new Set(gone.map((member) => member.name))
+    return this.#openAgain(order, source ?? this.#sourceOf(order), { name: order.name, placing: order.placing, avoid, signal })
+  }
+
+  /**
+   * What some receivers have got is what the others are to get, and a source may give another content by now. So it is read again only where
+   * nobody has that one; and where some got it all the same, the source must still give it. Errors as `open`; path-changed, source-changed.
+   */
+  async #openAgain(order: OrderRecord, source: SourceName, options: SupplyOptions): Promise<Supply> {
+    const { contentId } = order
+    const isHeir = !isOwn(order, this.#parts.calls.selfName)
+    // The holders know an heir neither as a receiver nor as the origin.
+    const byId = { ...options, isForSource: isHeir && contentId !== undefined }
+    if (source.kind === 'id') return this.open({ kind: 'id', id: contentId ?? source.id }, byId)
+    // A tracker elsewhere may have died after the end of its reading, and before it told this node.
+    const id = contentId ?? (order.isTracker ? undefined : order.ticket.swarmId)
+    // The same path on an heir's machine is another file.
+    const isOutOfReach = source.kind === 'path' && isHeir
+    if (id !== undefined || isOutOfReach) {
+      try {
+        return await this.open({ kind: 'id', id: id ?? order.ticket.swarmId }, { ...byId, isWhole: true })
+      } catch (error) {
+        if (isOutOfReach || !isPolycastError(error, 'content-not-found')) throw error
+      }
+    }
+    const supply = await this.open(source, options)
+    const isSomewhere = Object.values(order.members).some((receipt) => receipt?.status === 'done')
+    if (!isSomewhere) return { ...supply, isAnew: true }
+    if ((await supply.sealed)?.contentId === contentId) return supply
+    if (source.kind === 'path') throw fail('path-changed', { path: source.path })
+    throw fail('source-changed', { url: loggable(source.url), reason: 'nobody has the version any more that some members got' })
+  }
+
+  #sourceOf({ source, contentId }: OrderRecord): SourceName {
+    if (source.kind !== 'url') return source
+    if (!source.hasHeaders) return { ...source, headers: {} }
+    if (contentId !== undefined) return { kind: 'id', id: contentId }
+    throw fail('cancelled', { reason: 'the agent was restarted, and the headers for the source are never written to its disk' })
+  }
+}
+
+function own(publication: Publication): Supply {
+  return { ticket: publication.ticket, warnings: publication.warnings, isTracker: true, sealed: publication.sealed }
+}

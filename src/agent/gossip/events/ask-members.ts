@@ -1,0 +1,66 @@
+/** Asking the members of a selector: in as many queries as their names need, until all have said what became of it. */
+import { encodeSerfMessage } from '../../../core/gossip/codec/serf-codec.ts'
+import type { QueryFilter } from '../../../core/gossip/codec/serf-messages.ts'
+import { DEFAULT_SERF_LIMITS } from '../../../core/gossip/serf/serf-types.ts'
+import type { Gossip, QueryOptions, QueryReply } from '../gossip.ts'
+import { splitFilters } from './query-filter.ts'
+import type { RollCall } from './roll-call.ts'
+
+export interface Question {
+  readonly name: string
+  readonly payload: Uint8Array
+  readonly options: QueryOptions
+}
+
+/** Resolves when the time is over, `signal` ends it, or nothing more will come. Errors: bad-request, as `query`. */
+export async function askMembers(
+  gossip: Pick<Gossip, 'self' | 'query'>,
+  { name, payload, options }: Question,
+  roll: RollCall,
+  onReply: (reply: QueryReply) => void,
+  signal: AbortSignal,
+): Promise<{ acks: number; responses: number }> {
+  if (roll.isComplete) return { acks: 0, responses: 0 }
+  const { filters = [] } = options
+  const fits = (part: readonly QueryFilter[]): boolean =>
+    queryBytes(gossip.self.name, name, payload, part) <= DEFAULT_SERF_LIMITS.maxQueryBytes
+  // What is too long in any case, gossip refuses in its own words.
+  const parts = splitFilters(filters, fits) ?? [filters]
+  const complete = new AbortController()
+  const counts = await Promise.all(
+    parts.map((part) =>
+      gossip.query(
+        name,
+        payload,
+        { ...options, filters: part },
+        (reply) => {
+          roll.note(reply)
+          onReply(reply)
+          if (roll.isComplete) complete.abort()
+        },
+        AbortSignal.any([signal, complete.signal]),
+      ),
+    ),
+  )
+  const sum = (of: (count: { acks: number; responses: number }) => number): number => counts.reduce((all, one) => all + of(one), 0)
+  return { acks: sum(({ acks }) => acks), responses: sum(({ responses }) => responses) }
+}
+
+/** How long a query of this node can become, whatever its numbers. */
+function queryBytes(sourceNode: string, name: string, payload: Uint8Array, filters: readonly QueryFilter[]): number {
+  const most = 0xffff_ffff
+  return encodeSerfMessage({
+    type: 'query',
+    time: most,
+    id: most,
+    address: new Uint8Array(16),
+    port: 0xffff,
+    sourceNode,
+    filters,
+    flags: most,
+    relayFactor: 2,
+    timeoutNs: most * 1000,
+    name,
+    payload,
+  }).length
+}

@@ -1,0 +1,524 @@
+/**
+ * The main thread's end of gossip: starts the worker and turns its messages into the `Gossip` interface. Keeps a copy of the members, so
+ * that who asks for them need not wait.
+ */
+import type { Worker } from 'node:worker_threads'
+import { systemClock } from '../base/clock.ts'
+import { asPolycastError, fail, type PolycastError } from '../base/errors.ts'
+import { Listeners } from '../base/listeners.ts'
+import type { Member, TagsChange } from '../membership/member.ts'
+import { changedTags, tagsProblem } from '../membership/member.ts'
+import type { ArgumentsOf, MethodName, ResultOf } from '../threads/thread-port.ts'
+import { POLYCAST_TAG } from '../../core/gossip/polycast-tag.ts'
+import { DEFAULT_SERF_LIMITS } from '../../core/gossip/serf/serf-types.ts'
+import type { Coordinate } from '../../core/gossip/codec/serf-messages.ts'
+import type { ReachEntry } from '../../core/multicast/reach/reach-types.ts'
+import type { Verdict } from '../../core/gossip/swim/verdict.ts'
+import { WorkerThread } from '../threads/worker-thread.ts'
+import type { GossipNode } from './gossip-node.ts'
+import type {
+  DoctorReport,
+  EventOptions,
+  EventReport,
+  Gossip,
+  GossipMember,
+  IncomingQuery,
+  KeyReport,
+  LostEvent,
+  MemberEvent,
+  QueryOptions,
+  QueryReply,
+  StateChange,
+  UserEventRecord,
+} from './gossip.ts'
+import { AgentVersions, ofUsers, requireUsers, versionEntry } from './agent-versions.ts'
+import { ChainGossip } from './chain-gossip.ts'
+import { DOCTOR_QUERY } from './examination/doctor-query.ts'
+import { asMember, MemberCopies } from './gossip-member.ts'
+import { encodeOutcome, type HandlerOutcome } from './events/handler-outcome.ts'
+import { Joiner } from './joining/joiner.ts'
+import { changeKeys } from './key-changes.ts'
+import { LargeEvents, RESERVED_PREFIX, type PayloadCarrier } from './events/large-events.ts'
+import { ReportedEvents } from './events/reported-events.ts'
+import type { FormerMember, GossipOwner, GossipWorkerEvent, GossipWorkerOptions, JoinOutcome } from './gossip-protocol.ts'
+
+export interface StartGossipOptions {
+  /** As `startGossipThread` gives it. */
+  readonly thread: Worker
+  readonly worker: GossipWorkerOptions
+  /** Of Polycast, for the other members to know. */
+  readonly version: string
+  /** Notes all tags for the next start, before a change of them counts. */
+  readonly keepTags: (tags: Readonly<Record<string, string>>) => Promise<void>
+  readonly retryMinMs: number
+  readonly retryMaxMs: number
+  readonly log: (level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
+  /** The worker ended by itself: nothing works any more. */
+  readonly onCrash: (error: PolycastError) => void
+}
+
+const RECHECK_MS = 30_000
+/** Of many members of before, so many are asked again at a time. */
+const MAX_REJOINS = 16
+
+/** Gossip of one node, as its main thread has it. */
+export class GossipClient implements Gossip {
+  readonly chains: ChainGossip = new ChainGossip({
+    set: (key, value) => (value === undefined ? this.#call('removeState', key) : this.#call('setState', key, value)),
+    notify: (bytes) => this.#call('notice', bytes),
+  })
+  readonly #options: StartGossipOptions
+  readonly #members: Map<string, GossipMember> = new Map()
+  readonly #copies: MemberCopies = new MemberCopies()
+  readonly #memberEvents: Listeners<MemberEvent> = new Listeners()
+  readonly #changes: Listeners<Member> = new Listeners()
+  readonly #conflicts: Listeners<PolycastError> = new Listeners()
+  readonly #userEvents: Listeners<UserEventRecord> = new Listeners()
+  readonly #lostEvents: Listeners<LostEvent> = new Listeners()
+  readonly #queries: Listeners<IncomingQuery> = new Listeners()
+  readonly #consultations: Listeners<IncomingQuery> = new Listeners()
+  readonly #states: Listeners<StateChange> = new Listeners()
+  readonly #moves: Listeners<string> = new Listeners()
+  readonly #reachChanges: Listeners<ReadonlyMap<string, readonly ReachEntry[]>> = new Listeners()
+  #reach: ReadonlyMap<string, readonly ReachEntry[]> = new Map()
+  readonly #versions: AgentVersions = new AgentVersions()
+  readonly #joiner: Joiner
+  /** Undefined before the start. */
+  #thread: WorkerThread<GossipNode> | undefined
+  #largeEvents: LargeEvents | undefined
+  #carrier: { readonly carrier: PayloadCarrier; readonly maxBytes: number } | undefined
+  readonly #reported: ReportedEvents
+  #cancelRejoin: () => void = () => undefined
+  /** Where members were at the last start. */
+  #before: readonly FormerMember[] = []
+  #hasLeft = false
+  /** The last change of tags that was begun. */
+  #changing: Promise<unknown> = Promise.resolve()
+
+  constructor(options: StartGossipOptions) {
+    this.#options = options
+    const { name, bind, advertise, port, tags } = options.worker
+    this.#members.set(name, {
+      name,
+      address: advertise ?? bind,
+      port,
+      tags: { ...tags, [POLYCAST_TAG]: String(options.worker.swarmPort) },
+      status: 'alive',
+      isSuspect: false,
+      incarnation: 1,
+      versions: [],
+      isPolycast: true,
+      changedAt: Date.now(),
+      lastRttMs: undefined,
+    })
+    this.#reported = new ReportedEvents({
+      clock: systemClock,
+      gossip: this,
+      deliver: (event) => this.#userEvents.call(event),
+      carrier: () => this.#carrier,
+      log: options.log,
+    })
+    this.#joiner = new Joiner({
+      clock: systemClock,
+      random: Math.random,
+      retryMinMs: options.retryMinMs,
+      retryMaxMs: options.retryMaxMs,
+      recheckMs: RECHECK_MS,
+      attempt: (address, onlyMissing) => this.#attempt(address, onlyMissing),
+      onFailure: ({ address, error }) => this.#options.log('debug', 'an address to join does not answer', { address, reason: error }),
+    })
+  }
+
+  // ---- membership ----
+
+  get self(): Member {
+    return asMember(this.#members.get(this.#options.worker.name)!)
+  }
+
+  members(): Member[] {
+    return this.gossipMembers().map(asMember)
+  }
+
+  gossipMembers(): GossipMember[] {
+    return [...this.#members.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  goneForMs(name: string): number {
+    return Math.max(0, Date.now() - (this.#members.get(name)?.changedAt ?? Date.now()))
+  }
+
+  onChange(listener: (member: Member) => void): () => void {
+    return this.#changes.add(listener)
+  }
+
+  onConflict(listener: (error: PolycastError) => void): () => void {
+    return this.#conflicts.add(listener)
+  }
+
+  onMemberEvent(listener: (event: MemberEvent) => void): () => void {
+    return this.#memberEvents.add(listener)
+  }
+
+  /** Calls back with the address that others reach this node at from now on, where that is another one, or the first. */
+  onMoved(listener: (address: string) => void): () => void {
+    return this.#moves.add(listener)
+  }
+
+  /** `hasBefore`: members are known from before the start, which it goes back to by itself. */
+  async start(): Promise<{ gossipPort: number; hasBefore: boolean }> {
+    this.#thread = new WorkerThread<GossipNode>(this.#options.thread, {
+      name: 'gossip',
+      settings: this.#options.worker,
+      owner: { receive: (event) => this.#receive(event) } satisfies GossipOwner,
+      onCrash: (error) => this.#crashed(error),
+    })
+    const { port, self, rejoin } = await this.#thread.ready
+    this.#members.set(self.name, self)
+    const { key, value } = versionEntry(this.#options.version)
+    await this.#call('setState', key, value)
+    this.#before = rejoin
+    if (rejoin.length > 0) void this.#rejoin()
+    return { gossipPort: port, hasBefore: rejoin.length > 0 }
+  }
+
+  /** Resolves once another member is there, and with it all whom that one knows; or when `isOver` resolves. Those remembered as dead tell nothing. */
+  async met(isOver: Promise<unknown>): Promise<void> {
+    let unwatch = (): void => undefined
+    const first = new Promise<void>((resolve) => {
+      const look = (): void => {
+        if (this.#others().length > 0) resolve()
+      }
+      unwatch = this.#changes.add(look)
+      look()
+    })
+    await Promise.race([first, isOver])
+    unwatch()
+    // Its answer comes after all members that the worker has told until now.
+    await this.gossipStats().catch(() => undefined)
+  }
+
+  async join(addresses: readonly string[]): Promise<number> {
+    const outcomes = await this.#joiner.join(addresses)
+    const joined = outcomes.filter(({ error, isSelf }) => error === undefined && !isSelf).length
+    const failures = outcomes.filter(({ error }) => error !== undefined)
+    if (joined === 0 && failures.length > 0) {
+      throw fail('join-failed', { reason: failures.map(({ address, error }) => `${address}: ${error ?? ''}`).join('; ') })
+    }
+    return joined
+  }
+
+  /** Addresses that were to be joined, and no longer are; members that were found by them stay. */
+  forgetAddresses(addresses: readonly string[]): void {
+    this.#joiner.forget(addresses)
+  }
+
+  /** Where it is not for good, the next start finds the members again without any address. */
+  async leave({ isForGood = true }: { readonly isForGood?: boolean } = {}): Promise<void> {
+    this.#joiner.stop()
+    if (this.#thread?.isRunning === true && !this.#hasLeft) {
+      this.#hasLeft = true
+      await this.#call('leave', isForGood)
+    }
+    await this.close()
+  }
+
+  async close(): Promise<void> {
+    this.#joiner.stop()
+    this.#cancelRejoin()
+    this.#largeEvents?.close()
+    this.#reported.close()
+    await this.#thread?.close()
+  }
+
+  /** One after the other: each begins with what the one before has made. */
+  changeTags(change: TagsChange): Promise<Readonly<Record<string, string>>> {
+    return this.replaceTags(async () => {
+      const tags = changedTags(this.self.tags, change)
+      const problem = tagsProblem(tags)
+      if (problem !== undefined) throw fail('bad-request', { reason: problem })
+      await this.#options.keepTags(tags)
+      return tags
+    })
+  }
+
+  /** The whole new set of tags of this node, made once all changes before are done. */
+  replaceTags(make: () => Promise<Readonly<Record<string, string>>>): Promise<Readonly<Record<string, string>>> {
+    const changing = this.#changing.then(async () => {
+      const tags = await make()
+      await this.#call('setTags', tags)
+      return tags
+    })
+    this.#changing = changing.catch(() => undefined)
+    return changing
+  }
+
+  async forget(name: string, { isPrune }: { isPrune: boolean }): Promise<void> {
+    // What is forgotten here already, others may not have heard of: it is said again.
+    if (!isPrune && !this.#members.has(name)) throw fail('member-not-found', { name })
+    await this.#call('forget', name, isPrune)
+  }
+
+  explain(name: string): Promise<Verdict | undefined> {
+    return this.#call('explain', name)
+  }
+
+  // ---- events and queries ----
+
+  /** From now on, payloads up to so many bytes that are too long for an event go by this carrier, where all members can take them so. */
+  carryPayloads(carrier: PayloadCarrier, maxBytes: number): void {
+    this.#carrier = { carrier, maxBytes }
+    this.#largeEvents = new LargeEvents({
+      carrier,
+      clock: systemClock,
+      maxBytes,
+      self: this.#options.worker.name,
+      receivers: () => this.#others().flatMap(({ name, isPolycast }) => (isPolycast ? [name] : [])),
+      send: (name, payload, options) => this.#sendEvent(name, payload, options),
+      deliver: (event) => this.#userEvents.call(event),
+      lose: (event) => this.#lostEvents.call(event),
+      log: this.#options.log,
+    })
+  }
+
+  async event(name: string, payload: Uint8Array, options: EventOptions = {}): Promise<EventReport | undefined> {
+    if (name.startsWith(RESERVED_PREFIX))
+      throw fail('bad-request', { reason: `names that begin with ${RESERVED_PREFIX} are Polycast's own` })
+    if (options.to !== undefined) return this.#reported.send(name, payload, options.to, options)
+    const report = await this.#sendToAll(name, payload, options)
+    return report === undefined ? undefined : this.#reported.complete(name, report, options.reportMs)
+  }
+
+  async #sendToAll(name: string, payload: Uint8Array, options: EventOptions): Promise<EventReport | undefined> {
+    const isLarge = Buffer.byteLength(name) + payload.length > DEFAULT_SERF_LIMITS.maxSpreadEventBytes
+    // An agent of Serf could not follow: what it would miss is refused, as any event is that is too long for it.
+    if (isLarge && this.#largeEvents !== undefined && this.#others().every(({ isPolycast }) => isPolycast)) {
+      return this.#largeEvents.send(name, payload, options)
+    }
+    return this.#sendEvent(name, payload, options)
+  }
+
+  #sendEvent(name: string, payload: Uint8Array, options: EventOptions): Promise<EventReport | undefined> {
+    return this.#call('event', { name, payload, canCoalesce: options.canCoalesce === true, wantsReport: options.wantsReport === true })
+  }
+
+  noteOutcome(event: UserEventRecord, outcome: Promise<HandlerOutcome>): void {
+    this.#reported.note(event, outcome)
+  }
+
+  onEvent(listener: (event: UserEventRecord) => void): () => void {
+    return this.#userEvents.add(listener)
+  }
+
+  onLostEvent(listener: (event: LostEvent) => void): () => void {
+    return this.#lostEvents.add(listener)
+  }
+
+  async query(
+    name: string,
+    payload: Uint8Array,
+    { filters = [], wantsAck = false, wantsOutcome = false, relayFactor = 0, timeoutMs }: QueryOptions,
+    onReply: (reply: QueryReply) => void,
+    signal?: AbortSignal,
+  ): Promise<{ acks: number; responses: number }> {
+    const counts = { acks: 0, responses: 0 }
+    const count = (reply: QueryReply): void => {
+      if (reply.type === 'ack') counts.acks++
+      else if (reply.type === 'response') counts.responses++
+      onReply(reply)
+    }
+    await this.#call('query', { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs }, count, signal)
+    return counts
+  }
+
+  onQuery(listener: (query: IncomingQuery) => void): () => void {
+    return this.#queries.add(listener)
+  }
+
+  /** Calls back with each question of another node's doctor about deliveries, which is no query for anybody else. */
+  onConsultation(listener: (query: IncomingQuery) => void): () => void {
+    return this.#consultations.add(listener)
+  }
+
+  respond(id: number, payload: Uint8Array): Promise<void> {
+    return this.#call('respond', id, payload, false)
+  }
+
+  explainOutcome(id: number, outcome: HandlerOutcome): Promise<void> {
+    return this.#call('respond', id, encodeOutcome(outcome), true)
+  }
+
+  keys(operation: 'install' | 'use' | 'remove' | 'list', key?: Uint8Array): Promise<KeyReport> {
+    if (this.#options.worker.keyFile === undefined) {
+      return Promise.reject(fail('gossip-not-encrypted', {}))
+    }
+    const members = this.gossipMembers().filter(({ status }) => status !== 'left')
+    return changeKeys(operation, key, members, (name, payload, onReply, signal) => this.query(name, payload, {}, onReply, signal))
+  }
+
+  // ---- state ----
+
+  async state(node: string): Promise<ReadonlyMap<string, Uint8Array>> {
+    return ofUsers(await this.#call('state', node))
+  }
+
+  agentVersion(node: string): string | undefined {
+    return this.#versions.of(node)
+  }
+
+  async setState(key: string, value: Uint8Array, ttlMs?: number): Promise<void> {
+    requireUsers(key)
+    return this.#call('setState', key, value, ttlMs)
+  }
+
+  async removeState(key: string): Promise<void> {
+    requireUsers(key)
+    return this.#call('removeState', key)
+  }
+
+  onState(listener: (change: StateChange) => void): () => void {
+    return this.#states.add(listener)
+  }
+
+  coordinate(name?: string): Promise<Coordinate | undefined> {
+    return this.#call('coordinate', name)
+  }
+
+  // ---- multicast ----
+
+  /** By member: how it is reached by multicast and broadcast from this node, an entry per link; members of whom nothing is known are not in it. */
+  reach(): ReadonlyMap<string, readonly ReachEntry[]> {
+    return this.#reach
+  }
+
+  /** Calls back with the whole of it after each change. */
+  onReach(listener: (reach: ReadonlyMap<string, readonly ReachEntry[]>) => void): () => void {
+    return this.#reachChanges.add(listener)
+  }
+
+  /** This node will soon send to many: for some seconds, it is found out as quickly as can be who is reached. */
+  async reachWanted(): Promise<void> {
+    await this.#call('reachWanted')
+  }
+
+  /** Takes other keys for this node alone, the primary one first; does nothing where gossip is not encrypted. */
+  replaceKeys(keys: readonly Uint8Array[]): Promise<void> {
+    return this.#call('replaceKeys', keys)
+  }
+
+  /** The keys of gossip, the primary one first; none where it is in the clear. */
+  ringKeys(): Promise<readonly Uint8Array[]> {
+    return this.#call('ringKeys')
+  }
+
+  doctor(target?: string): Promise<DoctorReport> {
+    return this.#call('doctor', target)
+  }
+
+  gossipStats(): Promise<Record<string, number>> {
+    return this.#call('stats')
+  }
+
+  // ---- the worker ----
+
+  async #attempt(address: string, onlyMissing: boolean, node?: string): Promise<JoinOutcome> {
+    try {
+      return await this.#call('join', address, onlyMissing, node)
+    } catch (error) {
+      return { address, error: asPolycastError(error).message, isSelf: false }
+    }
+  }
+
+  #call<Name extends MethodName<GossipNode>>(method: Name, ...args: ArgumentsOf<GossipNode[Name]>): Promise<ResultOf<GossipNode[Name]>> {
+    return this.#thread === undefined ? Promise.reject(fail('shutting-down', {})) : this.#thread.remote.call(method, ...args)
+  }
+
+  #receive(message: GossipWorkerEvent): void {
+    switch (message.type) {
+      case 'self':
+        this.#members.set(message.self.name, message.self)
+        return
+      case 'moved':
+        this.#moves.call(message.address)
+        // Those who could not be reached from where it was, or from nowhere.
+        this.#joiner.retry()
+        if (this.#others().length === 0 && this.#before.length > 0) void this.#rejoin()
+        return
+      case 'member':
+        return this.#memberChanged(message.event)
+      case 'recalled': {
+        const member = this.#copies.keep(message.member)
+        this.#members.set(member.name, member)
+        return this.#changes.call(asMember(member))
+      }
+      case 'user-event':
+        if (this.#largeEvents?.take(message.event) !== true) this.#userEvents.call(message.event)
+        return
+      case 'query':
+        if (this.#reported.take(message.query)) return
+        if (message.query.name === DOCTOR_QUERY) return this.#consultations.call(message.query)
+        // The handlers are one of them.
+        return this.#queries.call({ ...message.query, isFollowed: this.#queries.count > 1 })
+      case 'state':
+        return this.#versions.take(message.change) || this.chains.take(message.change) ? undefined : this.#states.call(message.change)
+      case 'notice':
+        return this.chains.notices.call(message.bytes)
+      case 'reach':
+        return this.#reachChanged(message.entries)
+      case 'conflict-lost':
+        // It goes without a word: a leave by its name would be taken for the other one's.
+        this.#hasLeft = true
+        return this.#conflicts.call(fail('name-conflict', { name: this.#options.worker.name, address: message.address }))
+      case 'log':
+        return this.#options.log(message.level, message.message, message.fields)
+    }
+  }
+
+  /** Those that the snapshot names: one that answers is enough. Where none does, all may have been switched off together, and are asked until somebody is there. */
+  async #rejoin(failures: number = 0): Promise<void> {
+    const { log, retryMinMs, retryMaxMs } = this.#options
+    this.#cancelRejoin()
+    const former = failures === 0 ? this.#before : this.#before.toSorted(() => Math.random() - 0.5).slice(0, MAX_REJOINS)
+    const outcomes = await Promise.all(former.map(({ name, address }) => this.#attempt(address, false, name)))
+    const answered = outcomes.filter(({ error, isSelf }) => error === undefined && !isSelf).length
+    if (answered > 0) return log('info', 'went back to the members that were there before', { asked: former.length, answered })
+    if (failures === 0) log('info', 'nobody of those answers who were there before; trying on', { asked: former.length })
+    const pauseMs = Math.min(retryMaxMs, retryMinMs * 2 ** Math.min(failures, 20)) * (0.75 + Math.random() / 2)
+    this.#cancelRejoin = systemClock.schedule(pauseMs, () => {
+      if (this.#thread?.isRunning === true && !this.#hasLeft && this.#others().length === 0) void this.#rejoin(failures + 1)
+    })
+  }
+
+  #reachChanged(entries: readonly ReachEntry[]): void {
+    const reach = new Map<string, ReachEntry[]>()
+    for (const entry of entries) {
+      const others = reach.get(entry.member)
+      if (others === undefined) reach.set(entry.member, [entry])
+      else others.push(entry)
+    }
+    this.#reach = reach
+    this.#reachChanges.call(reach)
+  }
+
+  #memberChanged(event: MemberEvent): void {
+    const { change } = event
+    const member = this.#copies.keep(event.member)
+    if (change === 'reaped') {
+      this.#members.delete(member.name)
+      this.#versions.forget(member.name)
+      this.chains.forget(member.name)
+    } else this.#members.set(member.name, member)
+    this.#changes.call(asMember(member))
+    this.#memberEvents.call({ ...event, member })
+  }
+
+  /** Other members that are there. */
+  #others(): GossipMember[] {
+    const { name: self } = this.#options.worker
+    return [...this.#members.values()].filter(({ name, status }) => name !== self && (status === 'alive' || status === 'leaving'))
+  }
+
+  #crashed(error: PolycastError): void {
+    this.#joiner.stop()
+    this.#options.onCrash(error)
+  }
+}

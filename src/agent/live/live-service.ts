@@ -1,0 +1,93 @@
+/** Puts chains, topics and streams together. They are loaded when a client or another node first needs them, so an idle agent does without. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Chains, ChainsOptions } from '../chains/chains.ts'
+import type { DataPlane } from '../data-plane/data-plane.ts'
+import { fail } from '../base/errors.ts'
+import type { LiveStats } from '../monitoring/metrics.ts'
+import type { Streams } from '../streams/streams.ts'
+import type { Topics } from '../topics/topics.ts'
+
+export interface Live {
+  readonly chains: Chains
+  readonly topics: Topics
+  readonly streams: Streams
+}
+
+export class LiveService {
+  readonly #options: ChainsOptions
+  #opening: Promise<Live> | undefined
+  #isClosed = false
+  #start: () => void = () => undefined
+  readonly #started: Promise<void> = new Promise((resolve) => (this.#start = resolve))
+
+  constructor(dataPlane: Pick<DataPlane, 'onCall'>, options: ChainsOptions) {
+    this.#options = options
+    dataPlane.onCall('chain.read', async (params) => (await this.open()).chains.read(params))
+    dataPlane.onCall('chain.push', async (params, from) => (await this.open()).chains.push(params, from.name))
+    dataPlane.onCall('chain.figures', async () => (await this.open()).chains.figures())
+  }
+
+  /** Gossip runs by now. A node that has published before tells of its chains at once. Errors: data-dir-unusable. */
+  async start(): Promise<void> {
+    this.#start()
+    if (existsSync(join(this.#options.dataDirectory, 'chains', 'own'))) await this.open()
+  }
+
+  /** Errors: data-dir-unusable, shutting-down. */
+  open(): Promise<Live> {
+    if (this.#isClosed) return Promise.reject(fail('shutting-down', {}))
+    this.#opening ??= this.#open().catch((error: unknown) => {
+      this.#opening = undefined
+      throw error
+    })
+    return this.#opening
+  }
+
+  /** Undefined as long as nothing is loaded. */
+  async stats(): Promise<LiveStats | undefined> {
+    const live = await this.#loaded()
+    if (live === undefined) return undefined
+    const { chains, topics, streams } = live
+    const { received } = chains.host
+    return {
+      'live.published': topics.counters.published,
+      'live.delivered': topics.counters.delivered,
+      'live.missed': topics.counters.missed,
+      'live.subscribers': topics.subscribers,
+      'live.viewers': streams.viewers,
+      'live.skips': streams.counters.skips,
+      'live.delaySeconds': Math.max(0, ...chains.figures().map(({ delayMs }) => delayMs)) / 1000,
+      'live.swarmBytes': received.swarm,
+      'live.broadcastBytes': received.broadcast,
+      'live.pushedBytes': received.push,
+      'live.requestedBytes': received.request,
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#start()
+    const live = await this.#loaded()
+    live?.streams.close()
+    await live?.topics.close()
+    await live?.chains.close()
+  }
+
+  async #loaded(): Promise<Live | undefined> {
+    return this.#opening?.catch(() => undefined) // Whoever has asked for it was told why not.
+  }
+
+  async #open(): Promise<Live> {
+    const [{ Chains }, { KeptTable }, { Topics }, { Streams }] = await Promise.all([
+      import('../chains/chains.ts'),
+      import('../chains/kept-table.ts'),
+      import('../topics/topics.ts'),
+      import('../streams/streams.ts'),
+      this.#started,
+    ])
+    const named = await KeptTable.open<string>(join(this.#options.dataDirectory, 'chains', 'subscriptions'))
+    const chains = await Chains.open(this.#options)
+    return { chains, topics: new Topics(chains, named, this.#options.topicKeepMs), streams: new Streams(chains) }
+  }
+}

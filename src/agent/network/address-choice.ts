@@ -1,0 +1,66 @@
+/**
+ * Which address of this machine the other members are told: one that they can reach, as far as that is known.
+ *
+ * Some addresses are the same on many machines: that of a guest behind VirtualBox's or QEMU's NAT, and those of the bridges that lead to
+ * this machine's own containers and guests. A member that is told one finds itself, or another machine. They count only where members are known to be
+ * in their subnet. Loopback and link-local addresses never count.
+ */
+import { isIP } from 'node:net'
+import { GUEST_BEHIND_NAT, isInSubnet, type InterfaceAddress } from './interfaces.ts'
+
+export interface AddressChoice {
+  readonly address: string
+  /** Nothing says yet that members reach it. */
+  readonly isGuess: boolean
+}
+
+/** The choice depends on this and on the interfaces. */
+export interface AddressWish {
+  /** The agent listens on it: every address of one family or both. */
+  readonly bind: string
+  /** Members know this one. As long as the machine has the address it stays, unless it was a guess and there is something better. */
+  readonly current: AddressChoice | undefined
+  /** IP addresses of members, or of agents to join. */
+  readonly members: readonly string[]
+  /** Addresses of this machine that packets to members come from, or came from. */
+  readonly sources: readonly string[]
+  /** The interface by which this machine reaches the rest of the world; undefined where there is none, or it is not known. */
+  readonly defaultInterface?: string | undefined
+}
+
+/** Addresses that differ from machine to machine only by accident: what NAT gives its only guest, and docker0. */
+const SAME_EVERYWHERE: ReadonlySet<string> = new Set([GUEST_BEHIND_NAT, '172.17.0.1'])
+/** Interfaces on which this machine is the host of its own containers and guests. */
+const HOST_SIDE =
+  /^(docker|br-[0-9a-f]{12}$|nerdctl\d|mpqemubr\d|waydroid\d|cbr\d|veth|virbr\d|vnet\d|lxcbr\d|lxdbr\d|incusbr\d|podman\d|cni|cali|cilium|flannel|kube-|nodelocaldns|vboxnet\d|vmnet\d)/
+
+/** The address to tell, or undefined as long as there is none. */
+export function chooseAddress(interfaces: readonly InterfaceAddress[], wish: AddressWish): AddressChoice | undefined {
+  const { bind, current, members, sources, defaultInterface } = wish
+  const isV4Only = isIP(bind) === 4
+  const possible = interfaces.filter(
+    ({ address, family, isLoopback, isLinkLocal }) =>
+      !isLoopback && (!isLinkLocal || address === GUEST_BEHIND_NAT) && (family === 4 || !isV4Only),
+  )
+  const isNear = (one: InterfaceAddress): boolean => members.some((member) => isMemberThere(member, one))
+  const usable = possible.filter((one) => !isShared(one) || isNear(one))
+  const isCurrent = ({ address }: InterfaceAddress): boolean => address === current?.address
+  if (current?.isGuess === false && usable.some(isCurrent)) return current
+  // An agent that listens on all addresses of IPv6 has had one of that family for choice.
+  const ordered = isV4Only ? usable : usable.toSorted((a, b) => b.family - a.family)
+  const own = ordered.filter((one) => !isShared(one))
+  const known = own.find(isNear) ?? own.find(({ address }) => sources.includes(address)) ?? (own.length === 0 ? ordered[0] : undefined)
+  if (known !== undefined) return { address: known.address, isGuess: false }
+  const outwards = own.filter(({ name }) => name === defaultInterface)
+  const guess = outwards.find(isCurrent) ?? outwards[0] ?? own.find(isCurrent) ?? own[0]
+  return guess === undefined ? undefined : { address: guess.address, isGuess: true }
+}
+
+function isShared({ name, address }: InterfaceAddress): boolean {
+  return SAME_EVERYWHERE.has(address) || HOST_SIDE.test(name)
+}
+
+/** The first addresses of a NAT's subnet are its own: its gateway, its names. */
+function isMemberThere(member: string, one: InterfaceAddress): boolean {
+  return member !== one.address && isIP(member) !== 0 && isInSubnet(member, one) && !/^10\.0\.2\.[234]$/.test(member)
+}

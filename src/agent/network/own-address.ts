@@ -1,0 +1,167 @@
+/**
+ * The address that the other members are told, where the agent listens on every address and none is given: one of this machine's, as address-choice.ts
+ * chooses it, and another one when it is gone.
+ */
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { chooseAddress, type AddressChoice } from './address-choice.ts'
+import { isUnspecified } from '../base/addresses.ts'
+import { followInterfaces } from './interface-watch.ts'
+import { listAddresses, type InterfaceAddress } from './interfaces.ts'
+
+export interface OwnAddressOptions {
+  readonly bind: string
+  /** What the configuration says; undefined where it is to be found out. */
+  readonly given: string | undefined
+  readonly members: () => readonly string[]
+  /** Of those that are known at the start. */
+  readonly sources?: readonly string[]
+  /** Another address counts from now on. */
+  readonly onChange: (address: string) => void
+  readonly log: (level: 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
+  /** Instead of the machine's own, for tests. */
+  readonly list?: () => readonly InterfaceAddress[]
+  readonly defaultInterface?: () => string | undefined
+  readonly follow?: (onChange: () => void) => () => void
+}
+
+/** The address that this machine's packets to another one come from, as its routes say; undefined without a route. Sends nothing. */
+export async function sourceTowards(address: string): Promise<string | undefined> {
+  const socket = createSocket(isIP(address) === 6 ? 'udp6' : 'udp4')
+  try {
+    const connected = once(socket, 'connect')
+    socket.connect(DISCARD_PORT, address)
+    await connected
+    return socket.address().address.replace(/%.*$/, '')
+  } catch {
+    return undefined // no route, or no such family
+  } finally {
+    socket.close()
+  }
+}
+
+const DISCARD_PORT = 9
+
+/** The interface of the default route with the least metric, of IPv4, as Linux tells it. */
+export function readDefaultInterface(): string | undefined {
+  let text: string
+  try {
+    text = readFileSync('/proc/net/route', 'utf8')
+  } catch {
+    return undefined // another system
+  }
+  const routes = text.split('\n').map((line) => line.split('\t'))
+  const defaults = routes.filter((fields) => fields[1] === '00000000' && fields[7] === '00000000')
+  return defaults.toSorted((a, b) => Number(a[6]) - Number(b[6]))[0]?.[0]
+}
+
+/** Between two looks while no address changes, ms: the default route and the members may be others. */
+const LOOK_MS = 5000
+
+/** Follows the addresses of this machine. */
+export class OwnAddress {
+  readonly #options: OwnAddressOptions
+  readonly #list: () => readonly InterfaceAddress[]
+  readonly #defaultInterface: () => string | undefined
+  readonly #follow: (onChange: () => void) => () => void
+  #sources: readonly string[]
+  #choice: AddressChoice | undefined
+  #isMissing = false
+  #timer: NodeJS.Timeout | undefined
+  #unfollow: (() => void) | undefined
+
+  constructor(options: OwnAddressOptions) {
+    const { bind, given, sources = [], list = listAddresses, defaultInterface = readDefaultInterface, follow = followInterfaces } = options
+    this.#options = options
+    this.#list = list
+    this.#defaultInterface = defaultInterface
+    this.#follow = follow
+    this.#sources = sources
+    const address = given ?? (isUnspecified(bind) ? undefined : bind)
+    this.#choice = address === undefined ? undefined : { address, isGuess: false }
+    if (this.#isFollowing) this.look()
+    if (this.#choice === undefined) {
+      options.log('warn', 'this machine has no address yet that others could reach; the agent waits for one before it joins anybody', {
+        has: this.#here().join(' '),
+        else: this.#hasOnlyIpv6 ? 'with --bind :: it would listen on IPv6 too' : 'the option advertise names one',
+      })
+    }
+  }
+
+  /** The address that members are told; undefined as long as there is none. */
+  get address(): string | undefined {
+    return this.#choice?.address
+  }
+
+  /** Looks from now on. */
+  start(): void {
+    if (this.#options.given !== undefined) return
+    this.#unfollow = this.#follow(() => this.look())
+    if (!this.#isFollowing) return
+    this.#timer = setInterval(() => this.look(), LOOK_MS)
+    this.#timer.unref()
+  }
+
+  stop(): void {
+    clearInterval(this.#timer)
+    this.#unfollow?.()
+  }
+
+  look(): void {
+    const { bind, members } = this.#options
+    if (!this.#isFollowing) return this.#lookForBound()
+    const current = this.#choice
+    const wish = { bind, current, members: members(), sources: this.#sources, defaultInterface: this.#defaultInterface() }
+    const choice = chooseAddress(this.#list(), wish)
+    // Without any, the last one stays: it may come back, and nobody can be told anything now.
+    if (choice === undefined) return
+    // Where members have reached this machine, they will again.
+    if (current?.isGuess === false && choice.isGuess) this.#sources = [current.address]
+    this.#take(choice)
+  }
+
+  /** Another member is there, and packets to it come from `source`: it is reached there, and what was a guess is none any more, or wrong. */
+  met(source: string): void {
+    if (!this.#isFollowing || this.#choice?.isGuess === false) return
+    const choice = chooseAddress(this.#list(), { bind: this.#options.bind, current: undefined, members: [], sources: [source] })
+    if (choice?.address === source) this.#take(choice)
+  }
+
+  #take(choice: AddressChoice): void {
+    const { onChange, log } = this.#options
+    const before = this.#choice?.address
+    this.#choice = choice
+    const { address } = choice
+    if (address === before || this.#unfollow === undefined) return
+    log('info', 'this node is to be reached at another address', { address, before: before ?? 'none' })
+    onChange(address)
+  }
+
+  get #hasOnlyIpv6(): boolean {
+    const { bind } = this.#options
+    return isIP(bind) === 4 && chooseAddress(this.#list(), { bind: '::', current: undefined, members: [], sources: [] }) !== undefined
+  }
+
+  get #isFollowing(): boolean {
+    return this.#options.given === undefined && isUnspecified(this.#options.bind)
+  }
+
+  /** Sockets stay where they were bound: that can only be said. */
+  #lookForBound(): void {
+    const { bind, log } = this.#options
+    const isMissing = !bind.startsWith('127.') && !this.#here().includes(bind)
+    if (isMissing && !this.#isMissing) {
+      log('warn', 'the address that this agent is bound to is gone from this machine; with --bind 0.0.0.0 it would follow the new one', {
+        bind,
+        has: this.#here().join(' '),
+      })
+    }
+    this.#isMissing = isMissing
+  }
+
+  #here(): string[] {
+    return this.#list().map(({ address }) => address)
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * Whose data directory it is. A machine's image, a snapshot or a backup brings it to other machines: the contents in it are as good there, but what the
+ * first machine was told to send, to fetch and to be is its matter alone.
+ *
+ * A node that finds another's name there has either been renamed, or has a copy. A copy made file by file is another directory of its file system; one that
+ * came with an image is on a machine with another id. Where neither can be told, it counts as renamed.
+ */
+import { createHash, randomBytes } from 'node:crypto'
+import { mkdir, readFile, stat } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { Catalog } from '../deliveries/ledger/catalog.ts'
+import { fail, serialiseError } from '../base/errors.ts'
+import { fromErrno } from '../base/errno.ts'
+import { replaceFile } from '../store/files.ts'
+
+/** The node that used the directory last. */
+export interface Owner {
+  readonly node: string
+  /** '' where the system has no id. */
+  readonly machine: string
+  /** Number of the directory in its file system; '' before it exists. */
+  readonly inode: string
+}
+
+const ownerFile = (directory: string): string => join(directory, 'gossip', 'owner')
+
+/** The node of this process as the owner of a directory. */
+export async function describeOwner(directory: string, node: string): Promise<Owner> {
+  const inode = await stat(directory, { bigint: true }).then(
+    ({ ino }) => String(ino),
+    () => '',
+  ) // the first start
+  const id = (await readFile('/etc/machine-id', 'utf8').catch(() => '')).trim()
+  // Hashed: the id itself is nobody else's matter.
+  const machine = /^[0-9a-f]{32}$/.test(id) ? createHash('sha256').update(`polycast ${id}`).digest('hex').slice(0, 32) : ''
+  return { node, machine, inode }
+}
+
+/** The node of whose directory this one is a copy; undefined where it is `self`'s own. Writes nothing: the directory may be another agent's at the moment. */
+export async function findOriginal(directory: string, self: Owner): Promise<string | undefined> {
+  let owner: Partial<Owner> | null
+  try {
+    owner = JSON.parse(await readFile(ownerFile(directory), 'utf8')) as Partial<Owner> | null
+  } catch {
+    return undefined // the first start, or the first one of a version that notes it
+  }
+  if (typeof owner?.node !== 'string' || owner.node === self.node) return undefined
+  const differs = (key: 'machine' | 'inode'): boolean => (owner[key] ?? '') !== '' && self[key] !== '' && owner[key] !== self[key]
+  return differs('machine') || differs('inode') ? owner.node : undefined
+}
+
+/** Notes that the directory, which is locked, is this node's. Errors: data-dir-unusable, no-space. */
+export async function claimDirectory(directory: string, node: string): Promise<void> {
+  const file = ownerFile(directory)
+  const text = `${JSON.stringify(await describeOwner(directory, node))}\n`
+  try {
+    if ((await readFile(file, 'utf8').catch(() => '')) === text) return
+    await mkdir(dirname(file), { recursive: true })
+    await replaceFile(file, Buffer.from(text))
+  } catch (error) {
+    throw fromErrno(error, { doing: 'data-dir', path: file })
+  }
+}
+
+/**
+ * Ends what the catalog of a copied directory has under way. Files that were being put into place are still finished: the copy may have half of them.
+ * Errors: data-dir-unusable, no-space.
+ */
+export async function endCopiedOrders(catalogPath: string, original: string): Promise<void> {
+  const catalog = await Catalog.open(catalogPath)
+  try {
+    const at = Date.now()
+    const error = serialiseError(fail('cancelled', { reason: `it is a matter of ${original}, of whose data directory this one is a copy` }))
+    await catalog.record({ t: 'series', id: randomBytes(8).toString('hex') })
+    for (const { id, ended, untold } of [...catalog.orders.values()]) {
+      if (ended === undefined) await catalog.record({ t: 'order-ended', id, at, isCancelled: true, sentBytes: 0, error })
+      else if (untold !== undefined) await catalog.record({ t: 'order-ended', id, ...ended })
+    }
+    for (const { id, ended } of [...catalog.gets.values()])
+      if (ended === undefined) await catalog.record({ t: 'get-ended', id, at, isCancelled: true, error })
+    for (const { id, receipt, isPlacing, isAcknowledged } of [...catalog.inbounds.values()]) {
+      if (isAcknowledged || isPlacing === true) continue
+      const failed = {
+        member: original,
+        status: 'failed',
+        error,
+        totalBytes: 0,
+        receivedBytes: 0,
+        reusedBytes: 0,
+        durationMs: 0,
+        at,
+      } as const
+      if (receipt === undefined) await catalog.record({ t: 'inbound-receipt', id, receipt: failed })
+      await catalog.record({ t: 'inbound-acknowledged', id })
+    }
+    await catalog.sync()
+  } finally {
+    await catalog.close()
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * The part of a data directory that is about the node itself: whose the directory is, and which tags commands have set. It is looked at before the directory
+ * is locked, for the data plane, which locks it, is told of it; and written only afterwards.
+ */
+import { join } from 'node:path'
+import type { AgentConfig } from '../config/options.ts'
+import { claimDirectory, describeOwner, endCopiedOrders, findOriginal } from './copied-directory.ts'
+import { asPolycastError } from '../base/errors.ts'
+import type { Logger } from '../monitoring/log.ts'
+import { OwnTags } from './own-tags.ts'
+
+export class OwnDirectory {
+  readonly tags: OwnTags
+  readonly #config: AgentConfig
+  readonly #log: Logger
+  /** The node of whose directory this one is a copy. */
+  readonly #original: string | undefined
+
+  private constructor(config: AgentConfig, log: Logger, original: string | undefined, tags: OwnTags) {
+    this.#config = config
+    this.#log = log
+    this.#original = original
+    this.tags = tags
+  }
+
+  /** Never rejects. */
+  static async look(config: AgentConfig, log: Logger): Promise<OwnDirectory> {
+    const { dataDirectory, name, tags: configured } = config
+    const original = await findOriginal(dataDirectory, await describeOwner(dataDirectory, name))
+    const tags = await OwnTags.read({
+      file: join(dataDirectory, 'gossip', 'tags'),
+      original,
+      configured,
+      log: (level, message, fields) => log[level](fields, message),
+    })
+    return new OwnDirectory(config, log, original, tags)
+  }
+
+  /** The directory is locked by now, and this node's from now on. Errors, on a copy alone: data-dir-unusable, no-space. */
+  async take(): Promise<void> {
+    const { dataDirectory, name } = this.#config
+    if (this.#original !== undefined) {
+      this.#log.info({ original: this.#original }, 'the data directory is a copy: what the first node was told to do is left to that one')
+      await endCopiedOrders(join(dataDirectory, 'catalog'), this.#original)
+    }
+    await this.tags.keep()
+    try {
+      await claimDirectory(dataDirectory, name)
+    } catch (error) {
+      // An agent is to start on a full disk, so that somebody can free it. On a copy the next start would end this one's orders for those of the first node.
+      if (this.#original !== undefined) throw error
+      this.#log.warn(
+        { reason: asPolycastError(error).message },
+        'it cannot be noted whose data directory this is; a copy of it would go on with what is under way here',
+      )
+    }
+  }
+}

@@ -1,0 +1,25 @@
+/** `polycast agent`: the flags of the agent's options, and the agent itself. */
+import type { Command } from 'commander'
+import type { Exit } from './command.ts'
+
+/** Adds flags and action. */
+export async function addAgent(command: Command, exit: Exit): Promise<void> {
+  const { addOptionFlags, readOptionFlags } = await import('../agent/config/flags.ts')
+  command
+    .option('--config <file>', 'configuration file, YAML (POLYCAST_CONFIG)')
+    .option('--print-config', 'print every option with its value and where that comes from, and end')
+    .action(async (options: { config?: string; printConfig?: boolean }) => {
+      const { runAgent } = await import('../agent/agent-process.ts')
+      const { version } = await import('./program.ts')
+      const code = await runAgent({
+        flags: readOptionFlags(command),
+        version: version(),
+        isPrintConfig: options.printConfig === true,
+        ...(options.config === undefined ? {} : { configFile: options.config }),
+      })
+      exit(code)
+      // A stopped node exits now. The kernel deals with connections that are still closing.
+      if (options.printConfig !== true) process.exit(code)
+    })
+  addOptionFlags(command)
+}

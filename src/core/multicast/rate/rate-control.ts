@@ -1,0 +1,438 @@
+/**
+ * The rate control of a session: one sending rate, driven by the receivers' reports. docs/specs/07-multicast.md §11.
+ *
+ * It implements `RateControl` with the modes `fair`, `scavenger` and `fixed`. `ReceiverPath` classifies a receiver's losses, and
+ * `SlowReceivers` finds the receivers that the session will not wait for.
+ *
+ * At the start the rate doubles with each round of reports, until a queue or a loss shows. After that, `fair` grows like a TCP flow, by
+ * packets per round trip. `scavenger` grows in proportion to the room below its target queue. Three signals lower the rate:
+ * - A receiver whose own socket dropped packets holds the rate at the speed that it reads. This is not congestion.
+ * - A queue above the mode's limit makes the rate yield before anything is lost. If yielding does not shorten the queue, a competing flow
+ *   is filling it, and further yielding would starve the session. `fair` then reacts only to losses for a while.
+ * - Loss beyond chance cuts the rate once, as a trial that the next reports judge. If the loss does not fall with the rate, the rate did
+ *   not cause it. The rate is then restored, and that loss becomes the receiver's floor. So random loss costs one trial and not the rate.
+ *   (TFMCC, RFC 4654, would be left with 8 of 1,000 Mbit/s at 2 % loss and 10 ms.)
+ *
+ * Unlike TFMCC and NORM-CC, it uses no equation of loss and round trip, and elects no limiting receiver: any receiver's report can cut.
+ */
+import { DEFAULT_RATE_OPTIONS, type RateOptions } from './rate-options.ts'
+import { ReceiverPath } from './receiver-path.ts'
+import { SendMeter } from './send-meter.ts'
+import type { RateControl, ReceiverReport } from '../packets/session-types.ts'
+import { SlowReceivers } from './slow-receivers.ts'
+
+/** A cut that the next reports of the same receiver judge. */
+interface Trial {
+  readonly path: ReceiverPath
+  readonly kind: 'loss' | 'queue'
+  /** The cause of the cut: the loss above the floor, or the queue in ms. */
+  readonly before: number
+  readonly floor: number
+  readonly wasStarting: boolean
+  /** Only packets sent from this time on count. */
+  readonly from: number
+  /** The earliest time for the judgement. */
+  readonly judgedAt: number
+  packets: number
+  lost: number
+  reports: number
+}
+
+/** The state and history of a session's rate, for diagnostics. */
+export interface RateStatus {
+  readonly isStarting: boolean
+  /** Only loss counts at present, because another flow fills the queue. */
+  readonly isCompetitive: boolean
+  readonly receivers: number
+  readonly cuts: number
+  readonly yields: number
+  readonly overrunCuts: number
+  /** Cuts that were taken back, since the loss did not come from the rate. */
+  readonly trialsUndone: number
+  readonly silences: number
+  /** Reports that were ignored because of `mostReceivers`. */
+  readonly reportsUnread: number
+}
+
+/** The assumed interval of a receiver's reports until two have come, ms. */
+const FIRST_INTERVAL_MS = 50
+/** A cut is judged once this many packets would have been lost at the old loss rate, or after this many reports. */
+const JUDGED_LOST = 8
+const JUDGED_REPORTS = 3
+/** A cut worked if at most this share of the loss remains. */
+const FALLEN_LOSS = 0.5
+/** A queue below this share of the limit shows that the competing flow is gone. Such a flow never lets a queue drain. */
+const DRAINED_SHARE = 0.25
+/** After a receiver's overrun, the rate does not grow for this long, ms. */
+const OVERRUN_HOLD_MS = 1000
+/** The rate grows only while the sender uses at least this share of it. */
+const USED_SHARE = 0.75
+/** A doubling waits for reports from up to this many different receivers. */
+const MAX_QUORUM = 3
+/** Within `NEAR_SHARE` of the rate of the last congestion, growth is slowed by `NEAR_GROWTH`, as in CUBIC. */
+const NEAR_SHARE = 0.08
+const NEAR_GROWTH = 0.25
+/** With a queue, loss counts as random after this many cuts that did not reduce it. */
+const MAX_FUTILE_CUTS = 3
+/** One yield of `scavenger` keeps at least this share of the rate. */
+const MIN_YIELD = 0.5
+/** Reports are expected only after this many bytes were sent. An idle sender still sends a few status packets. */
+const SILENT_BYTES = 65_536
+/** The longest time that one step of growth covers, ms. */
+const MAX_STEP_MS = 100
+const PROACTIVE_EVERY_MS = 50
+
+export class SessionRate implements RateControl {
+  readonly #options: RateOptions
+  readonly #paths: Map<number, ReceiverPath> = new Map()
+  readonly #sent: SendMeter
+  readonly #slow: SlowReceivers
+  /** The upper bound of the rate: the option's, or a lower one set by `limit`. */
+  #mostBytesPerSec: number
+  #rate: number
+  #proactive = 0
+  #proactiveAt = -Infinity
+  #isStarting: boolean
+  #trial: Trial | undefined
+  /** When the rate was last set. Reports about earlier packets say nothing about the current rate. */
+  #changedAt: number
+  #grownAt: number
+  /** Receivers that were heard since the last doubling. */
+  readonly #heard: Set<number> = new Set()
+  #futileYields = 0
+  #futileCuts = 0
+  #rateBeforeCuts = 0
+  /** The rate at which a queue or a loss last appeared. */
+  #troubleRate = 0
+  #rateBeforeYields = 0
+  #isCompetitive = false
+  #overrunUntil = -Infinity
+  #troubleAt = -Infinity
+  #worstRoundTripMs = 0
+  #silenceAt: number = Infinity
+  /** The bytes sent up to the last report. */
+  #answeredBytes = 0
+  #isSilent = false
+  #counts = { cuts: 0, yields: 0, overrunCuts: 0, trialsUndone: 0, silences: 0, reportsUnread: 0 }
+
+  constructor(options: Partial<RateOptions>, now: number) {
+    this.#options = { ...DEFAULT_RATE_OPTIONS, ...options }
+    const { initialBytesPerSec, mostBytesPerSec, mode } = this.#options
+    this.#mostBytesPerSec = mostBytesPerSec
+    this.#rate = Math.min(initialBytesPerSec, mostBytesPerSec)
+    this.#isStarting = mode !== 'fixed'
+    this.#changedAt = now
+    this.#grownAt = now
+    this.#sent = new SendMeter(now)
+    this.#slow = new SlowReceivers(this.#options)
+  }
+
+  get rateBytesPerSec(): number {
+    return this.#rate
+  }
+
+  get isStarting(): boolean {
+    return this.#isStarting
+  }
+
+  get proactiveShare(): number {
+    return this.#proactive
+  }
+
+  /** Caps the rate from now on, below the options' own limit. Infinity removes the cap. */
+  limit(bytesPerSec: number, now: number): void {
+    const { mode, initialBytesPerSec, mostBytesPerSec } = this.#options
+    this.#mostBytesPerSec = Math.min(mostBytesPerSec, bytesPerSec)
+    // The other modes find their rate again through reports. `fixed` returns to its configured rate.
+    const wanted = mode === 'fixed' ? initialBytesPerSec : this.#rate
+    if (Math.min(wanted, this.#mostBytesPerSec) !== this.#rate) this.#set(wanted, now)
+  }
+
+  isSlow(receiver: number): boolean {
+    return this.#paths.get(receiver)?.slowSince !== undefined
+  }
+
+  takeSlow(): number[] {
+    const slow = this.#slow.take()
+    for (const receiver of slow) this.#forget(receiver)
+    return slow
+  }
+
+  status(): RateStatus {
+    return { isStarting: this.#isStarting, isCompetitive: this.#isCompetitive, receivers: this.#paths.size, ...this.#counts }
+  }
+
+  sent(bytes: number, now: number): void {
+    this.#sent.add(bytes, now)
+    if (this.#silenceAt === Infinity && this.#sent.bytes - this.#answeredBytes >= SILENT_BYTES)
+      this.#silenceAt = now + this.#options.silenceMs
+  }
+
+  nextDeadline(): number {
+    return this.#silenceAt
+  }
+
+  handleTimeout(now: number): void {
+    if (now < this.#silenceAt) return
+    this.#counts.silences++
+    this.#isSilent = true
+    this.#silenceAt = now + this.#options.silenceMs
+    this.#set(Math.max(this.#options.silentBytesPerSec, this.#rate / 2), now)
+    this.#trial = undefined
+  }
+
+  report(report: ReceiverReport, now: number): void {
+    this.#silenceAt = Infinity
+    this.#answeredBytes = this.#sent.bytes
+    if (this.#isSilent) this.#heardAgain(now)
+    const path = this.#pathOf(report.receiver, now)
+    if (path === undefined) {
+      this.#counts.reportsUnread++
+      return
+    }
+    const deviations = 3 + Math.sqrt(Math.log(1 + this.#paths.size))
+    const verdict = path.take(report, now, this.#sent.bytes, deviations, this.#options)
+    if (now - this.#proactiveAt >= PROACTIVE_EVERY_MS) this.#followLoss(now)
+    const roundTripMs = Math.max(path.rttMs ?? 0, path.queueMs)
+    const weight = roundTripMs > this.#worstRoundTripMs ? 1 : 0.1
+    this.#worstRoundTripMs += weight * (roundTripMs - this.#worstRoundTripMs)
+    if (this.#slow.isSlow(path, this.#paths, now) || this.#options.mode === 'fixed') return
+    if (this.#isJudging(path, report, now)) return
+    if (verdict === 'clean') return this.#clean(path, report, now)
+    // Nothing reaches this receiver at any rate, so it is no reason to slow down.
+    if (verdict === 'cut') return
+    this.#troubleAt = now
+    if (!this.#isWhole(path)) return
+    if (this.#isStarting && this.#slow.isMinority(path, this.#paths, now)) return
+    if (verdict === 'overrun') return this.#overrun(path, now)
+    this.#excess(path, now)
+  }
+
+  // ---- reacting to a report ----
+
+  #clean(path: ReceiverPath, report: ReceiverReport, now: number): void {
+    const { mode, fairQueueMs, scavengerQueueMs } = this.#options
+    const limitMs = mode === 'fair' ? fairQueueMs : scavengerQueueMs
+    const isWhole = this.#isWhole(path)
+    if (path.queueMs <= limitMs) path.queuedSince = undefined
+    else path.queuedSince ??= now
+    if (isWhole && path.queueMs < fairQueueMs / 2) this.#futileYields = 0
+    if (isWhole && path.queueMs < DRAINED_SHARE * fairQueueMs) this.#isCompetitive = false
+    if (path.isBusy) return isWhole ? this.#set(Math.min(this.#rate, path.pace), now) : undefined
+    if (path.queueMs > limitMs && !this.#isCompetitive) {
+      if (!isWhole) return
+      if (this.#isStarting) return this.#slow.isQueueItsOwn(path, this.#paths, limitMs, now) ? undefined : this.#endStart(report, now)
+      return mode === 'fair' ? this.#yield(path, now) : this.#scavengerYield(path, now)
+    }
+    // During the start, a report that covers the current rate only in part is enough. In large groups reports are rare.
+    if (this.#isStarting && now >= this.#overrunUntil) return this.#startRound(path, now)
+    if (!isWhole || now < this.#overrunUntil) {
+      this.#grownAt = now
+      return
+    }
+    const stepSec = Math.min(now - this.#grownAt, MAX_STEP_MS) / 1000
+    this.#grownAt = now
+    if (this.#trial === undefined && this.#isUsed(now)) this.#grow(stepSec * this.#growth(path, now), now)
+  }
+
+  /** The growth of the rate per second, in bytes per second. */
+  #growth(path: ReceiverPath, now: number): number {
+    const { mode, tcpGrowth, tcpPacketBytes, leastRoundTripMs, scavengerBytesPerSec2, scavengerDoublingMs, scavengerQueueMs } =
+      this.#options
+    if (mode === 'fair') {
+      const roundTripSec = Math.max(leastRoundTripMs, this.#worstRoundTripMs) / 1000
+      const isNear = Math.abs(this.#rate - this.#troubleRate) < NEAR_SHARE * this.#troubleRate
+      return ((isNear ? NEAR_GROWTH : 1) * tcpGrowth * tcpPacketBytes) / (roundTripSec * roundTripSec)
+    }
+    const doublings = Math.floor((now - Math.max(this.#changedAt, this.#troubleAt)) / scavengerDoublingMs)
+    return scavengerBytesPerSec2 * 2 ** doublings * (1 - path.queueMs / scavengerQueueMs)
+  }
+
+  /** Doubles the rate once enough receivers have reported since the last doubling. */
+  #startRound(path: ReceiverPath, now: number): void {
+    if (now - this.#changedAt < this.#options.leastRoundMs + (path.rttMs ?? 0)) return
+    this.#heard.add(path.receiver)
+    if (this.#heard.size < Math.min(MAX_QUORUM, Math.ceil(this.#paths.size / 2)) || !this.#isUsed(now)) return
+    if (this.#rate >= this.#mostBytesPerSec) {
+      this.#isStarting = false
+      return
+    }
+    this.#set(2 * this.#rate, now)
+  }
+
+  /** A queue ends the start. The new rate is based on the rate that came through the queue. */
+  #endStart(report: ReceiverReport, now: number): void {
+    this.#isStarting = false
+    this.#counts.yields++
+    const { mode, startExitShare, scavengerCongestionFactor } = this.#options
+    const share = mode === 'fair' ? startExitShare : scavengerCongestionFactor
+    this.#troubleRate = this.#rate
+    this.#set(share * Math.max(this.#rate / 2, Math.min(report.receivedBytesPerSec, this.#rate)), now)
+  }
+
+  #yield(path: ReceiverPath, now: number): void {
+    if (this.#futileYields === 0) this.#rateBeforeYields = this.#rate
+    this.#futileYields++
+    if (this.#futileYields > this.#options.mostFutileYields) {
+      this.#futileYields = 0
+      this.#isCompetitive = true
+      return this.#set(Math.max(this.#rate, this.#rateBeforeYields), now)
+    }
+    this.#counts.yields++
+    const { yieldFactor } = this.#options
+    // If the queue is this session's own, it takes this long to shrink by a quarter.
+    this.#try(path, 'queue', path.queueMs, now, (0.75 * path.queueMs) / (1 - yieldFactor))
+    this.#set(yieldFactor * this.#rate, now)
+  }
+
+  #scavengerYield(path: ReceiverPath, now: number): void {
+    const { scavengerQueueMs } = this.#options
+    this.#counts.yields++
+    this.#set(this.#rate * Math.max(MIN_YIELD, 1 - (0.5 * (path.queueMs - scavengerQueueMs)) / scavengerQueueMs), now)
+  }
+
+  #overrun(path: ReceiverPath, now: number): void {
+    this.#isStarting = false
+    this.#counts.overrunCuts++
+    this.#overrunUntil = now + OVERRUN_HOLD_MS
+    this.#set(Math.min(this.#rate, path.potential), now)
+  }
+
+  #excess(path: ReceiverPath, now: number): void {
+    const { mode, startTolerance, startExitShare, lossQueueMs, congestionFactor, scavengerCongestionFactor, trialFactor } = this.#options
+    const isQueued = path.queueMs >= lossQueueMs
+    if (this.#isStarting && !isQueued && path.netLoss <= startTolerance) {
+      path.floor = path.netLoss
+      return this.#startRound(path, now)
+    }
+    this.#counts.cuts++
+    if (this.#futileCuts === 0) this.#rateBeforeCuts = this.#rate
+    this.#try(path, 'loss', path.netLoss - path.floor, now, 0)
+    const arrived = path.potential / (1 - Math.min(path.floor, 0.9))
+    const congested = mode === 'fair' ? congestionFactor : scavengerCongestionFactor
+    const factor = isQueued ? congested : trialFactor
+    const share = mode === 'fair' ? startExitShare : congested
+    // A burst of loss is an interruption. It says nothing about the path's capacity.
+    const most = path.isInBursts && !this.#isStarting ? Infinity : share * arrived
+    this.#set(Math.min(this.#isStarting ? this.#rate : factor * this.#rate, most), now)
+    this.#isStarting = false
+  }
+
+  // ---- trials ----
+
+  #try(path: ReceiverPath, kind: Trial['kind'], before: number, now: number, notBeforeMs: number): void {
+    this.#troubleRate = this.#rate
+    const from = now + Math.max(path.rttMs ?? 0, path.queueMs)
+    this.#trial = {
+      path,
+      kind,
+      before,
+      floor: path.floor,
+      wasStarting: this.#isStarting,
+      from,
+      judgedAt: now + notBeforeMs,
+      packets: 0,
+      lost: 0,
+      reports: 0,
+    }
+  }
+
+  /** Feeds a report to the running trial. Returns true if the report needs no further handling. */
+  #isJudging(path: ReceiverPath, { receivedPackets, lostPackets, overrunPackets }: ReceiverReport, now: number): boolean {
+    const trial = this.#trial
+    if (trial === undefined) return false
+    if (trial.path !== path) {
+      if (this.#paths.get(trial.path.receiver) === trial.path && now - trial.path.lastReportAt < 4 * trial.path.intervalMs) return false
+      this.#trial = undefined
+      return false
+    }
+    if (path.reportFrom < trial.from - 0.2 * path.intervalMs) return true
+    trial.packets += receivedPackets + lostPackets
+    trial.lost += Math.max(0, lostPackets - overrunPackets)
+    trial.reports++
+    if (now < trial.judgedAt) return true
+    if (trial.kind === 'loss') return this.#judgeLoss(trial, now)
+    // If yielding did not shorten the queue, the next yield will come before it has drained, and will count as futile.
+    this.#trial = undefined
+    return false
+  }
+
+  #judgeLoss(trial: Trial, now: number): boolean {
+    const { path, before, floor, packets, lost, reports } = trial
+    if (reports < JUDGED_REPORTS && (floor + before) * packets < JUDGED_LOST) return true
+    this.#trial = undefined
+    const loss = lost / Math.max(1, packets)
+    if (loss - floor <= FALLEN_LOSS * before) {
+      this.#futileCuts = 0
+      return false
+    }
+    // If the queue is still there, the cut may have been too small. It is then repeated.
+    this.#futileCuts++
+    if (path.queueMs >= this.#options.lossQueueMs && this.#futileCuts < MAX_FUTILE_CUTS) return false
+    this.#futileCuts = 0
+    path.floor = loss
+    path.troubledSince = undefined
+    this.#counts.trialsUndone++
+    this.#isStarting = trial.wasStarting
+    this.#set(Math.max(this.#rate, this.#rateBeforeCuts), now)
+    return true
+  }
+
+  // ---- helpers ----
+
+  #isWhole(path: ReceiverPath): boolean {
+    return path.reportFrom >= this.#changedAt - 0.2 * path.intervalMs
+  }
+
+  #isUsed(now: number): boolean {
+    return this.#sent.bytesPerSec(now) >= USED_SHARE * this.#rate
+  }
+
+  #grow(bytesPerSec: number, now: number): void {
+    this.#rate = Math.min(this.#mostBytesPerSec, this.#rate + Math.max(0, bytesPerSec))
+    this.#grownAt = now
+  }
+
+  #set(bytesPerSec: number, now: number): void {
+    const least = this.#isSilent ? 0 : this.#options.leastBytesPerSec
+    this.#rate = Math.min(this.#mostBytesPerSec, Math.max(least, bytesPerSec))
+    this.#changedAt = now
+    this.#grownAt = now
+    this.#heard.clear()
+  }
+
+  #heardAgain(now: number): void {
+    const { mode, initialBytesPerSec } = this.#options
+    this.#isSilent = false
+    this.#isStarting = mode !== 'fixed'
+    this.#set(mode === 'fixed' ? initialBytesPerSec : Math.max(this.#rate, Math.min(initialBytesPerSec, this.#rate * 2)), now)
+  }
+
+  #pathOf(receiver: number, now: number): ReceiverPath | undefined {
+    const known = this.#paths.get(receiver)
+    if (known !== undefined) return known
+    if (this.#paths.size >= this.#options.mostReceivers) return undefined
+    const path = new ReceiverPath(receiver, now, FIRST_INTERVAL_MS, this.#sent.bytes)
+    this.#paths.set(receiver, path)
+    return path
+  }
+
+  #forget(receiver: number): void {
+    this.#paths.delete(receiver)
+    this.#heard.delete(receiver)
+  }
+
+  /** Sets the proactive parity from the loss of a typical receiver, and forgets paths without recent reports. */
+  #followLoss(now: number): void {
+    this.#proactiveAt = now
+    const { staleMs, proactiveQuantile, leastProactive, mostProactive } = this.#options
+    const losses: number[] = []
+    for (const path of this.#paths.values()) {
+      if (now - path.lastReportAt > Math.max(staleMs, 6 * path.intervalMs)) this.#forget(path.receiver)
+      else losses.push(path.meanLoss)
+    }
+    losses.sort((a, b) => a - b)
+    const loss = losses[Math.min(losses.length - 1, Math.floor(proactiveQuantile * losses.length))] ?? 0
+    this.#proactive = loss < leastProactive ? 0 : Math.min(mostProactive, loss / (1 - Math.min(loss, 0.9)))
+  }
+}
