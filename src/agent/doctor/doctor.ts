@@ -1,7 +1,7 @@
 /**
- * The doctor behind the API. First gossip examines the members (`agent/gossip/doctor.ts`). Then the ports for deliveries are tried in both
- * directions: this node connects to each member, and asks it by gossip to connect back. This is needed because gossip has its own ports,
- * and a firewall may allow only those.
+ * The doctor behind the API. First gossip examines the members (`examiner.ts`). Then the ports for deliveries are tried
+ * in both directions: this node connects to each member, and asks it by gossip to connect back. This is needed because gossip has its own
+ * ports, and a firewall may allow only those.
  *
  * Link speeds are not measured here. Members report how fast their links carried the last deliveries.
  */

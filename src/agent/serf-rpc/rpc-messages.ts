@@ -1,6 +1,6 @@
 /**
  * The messages of Serf's RPC, as types and msgpack codecs (docs/serf-rpc.md). Each is a map whose keys are the field names in Go. A missing
- * field reads as zero, and an unknown field is skipped. The table in `commands.ts` pairs requests with responses.
+ * field reads as zero, and an unknown field is skipped. The table in `rpc-commands.ts` pairs requests with responses.
  */
 import {
   BOOLEAN,

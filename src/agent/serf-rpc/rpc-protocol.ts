@@ -1,7 +1,7 @@
 /**
  * The framing of Serf's RPC (docs/serf-rpc.md). A connection carries msgpack values back to back:
  *
- *   request  = header {Command, Seq}  [body]     `commands.ts` says which commands have a body
+ *   request  = header {Command, Seq}  [body]     `rpc-commands.ts` says which commands have a body
  *   response = header {Seq, Error}    [body]     Seq is the request's; a stream sends further such pairs with the same Seq
  */
 import type { Kind } from '../../core/gossip/codec/msgpack-kinds.ts'

@@ -1,4 +1,4 @@
-/** Scenarios of whole nodes: `GossipMachine` with all its layers. The scenarios of bare membership are in `scenarios.ts`. */
+/** Scenarios of whole nodes: `GossipMachine` with all its layers. The scenarios of bare membership are in `gossip-scenarios.ts`. */
 import { Random } from '../../core/lib/random.ts'
 import type { Figures, Outcome, Runnable } from '../scenario.ts'
 import type { Spread } from './gossip-checks.ts'

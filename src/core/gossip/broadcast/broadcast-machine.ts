@@ -5,11 +5,11 @@
  * Plain gossip sends each event to each member many times. A spanning tree sends it once, but breaks when a node fails. This machine uses a
  * tree for the payloads, and cheap announcements on the remaining links to repair it. It has six parts:
  *
- * 1. Neighbours (`neighbourhood.ts`, after HyParView). Membership says which members exist. Each node keeps links to a few of them.
- * 2. The tree (`tree.ts`). Small pulses from a root lay a tree over these links before the first event needs it. The links in the tree are
- * called eager, the others lazy.
+ * 1. Neighbours (`active-view.ts`, after HyParView). Membership says which members exist. Each node keeps links to a few of them.
+ * 2. The tree (`broadcast-tree.ts`). Small pulses from a root lay a tree over these links before the first event needs it. The links in the
+ *    tree are called eager, the others lazy.
  * 3. Dissemination (`dissemination.ts`, after Plumtree). Payloads travel on eager links, and their ids on all links. A node that hears an
- * id but does not get the payload asks for it.
+ *    id but does not get the payload asks for it.
  * 4. Anti-entropy (`anti-entropy.ts`). Neighbours compare their seen events from time to time, which catches any remaining loss.
  * 5. Receipts (`receipts.ts`). If the origin wants a report, receipts are merged on the way back along the event's path.
  * 6. The shortcut (`shortcut.ts`). If multicast reaches enough members, an event goes out in one datagram, and the tree serves the rest.

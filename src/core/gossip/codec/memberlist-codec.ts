@@ -1,6 +1,6 @@
 /**
  * Encodes and decodes memberlist's messages, for packets and for short streams (docs/specs/04-gossip.md §3). The layers around them are in
- * `packet.ts` and `stream.ts`. The receiver, not the codec, checks whether a message is plausible.
+ * `packet.ts` and `memberlist-stream.ts`. The receiver, not the codec, checks whether a message is plausible.
  *
  * A message is a type byte and a map of its fields, keyed by their names in Go. Bytes after it are ignored. Decoding returns the message or
  * a `WireError`, and never throws. Only the payloads of ack and user are views into the packet; everything else is copied.

@@ -11,8 +11,8 @@
  *
  * 1. Rumors (`rumors.ts`). A change is pushed at once to a few random nodes, which push it on. This is fast, but may miss a node.
  * 2. Rounds. From time to time a node sends one hash of all its digests to a random node. If the hashes are equal, nothing else is sent.
- * Otherwise the two narrow the difference down (`digest-tree.ts`, `reconciler.ts`), and each fetches the versions that it lacks
- * (`exchanges.ts`).
+ *    Otherwise the two narrow the difference down (`digest-tree.ts`, `reconciler.ts`), and each fetches the versions that it lacks
+ *    (`exchanges.ts`).
  *
  * This file only hands inputs to the parts. Membership (`../swim/swim.ts`), packets and streams are handled elsewhere.
  */
