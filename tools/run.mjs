@@ -43,7 +43,7 @@ const COMMANDS = {
   build: { help: 'compile everything into dist/', run: async () => (await build()).status },
   lint: { help: 'formatting, lint rules and the direction of imports', run: (args) => runChecks(['format', 'lint', 'rooms', ...args]) },
   format: { help: 'format the sources in place; `-- PATH …` only these', run: (args) => tool('oxfmt/bin/oxfmt', args) },
-  docs: { help: 'write anew what is generated: the pages of docs/reference, the kernels', run: docs },
+  docs: { help: 'write anew what is generated: the pages of docs/reference, the table of rooms, the kernels', run: docs },
   screenshots: { help: "make the dashboard's pictures in docs/images anew", run: screenshots },
   bench: { help: 'the questions in bench/; `-- QUESTION [arguments]` measures one', run: bench },
 }
@@ -197,7 +197,9 @@ async function demo(args) {
 /** @param {readonly string[]} args */
 async function docs(args) {
   await requireBuild()
-  const statuses = ['docs', 'kernel'].map((name) => run(process.execPath, [path.join(ROOT, `dist/tools/${name}.js`), ...args]))
+  const statuses = ['docs', 'architecture-table', 'kernel'].map((name) =>
+    run(process.execPath, [path.join(ROOT, `dist/tools/${name}.js`), ...args]),
+  )
   return Math.max(...statuses)
 }
 

@@ -10,7 +10,8 @@ const PROGRAM_LIMIT_MS = 10 * 60_000
 /** Checks that the generated pages of docs/reference, and the bytes of the kernel, are up to date. */
 export async function checkDocs(context: Context): Promise<PartResult> {
   const pages = await runProgram(context, 'dist/tools/docs.js', ['--check'])
-  return addResults([pages, await runProgram(context, 'dist/tools/kernel.js', ['--check'])])
+  const rooms = await runProgram(context, 'dist/tools/architecture-table.js', ['--check'])
+  return addResults([pages, rooms, await runProgram(context, 'dist/tools/kernel.js', ['--check'])])
 }
 
 /**

@@ -1,26 +1,31 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { complaintAboutImport, importsOf } from './rooms.ts'
+import { complaintAboutImport, complaintsAboutNames, complaintsAboutOrder, importsOf } from './rooms.ts'
 
 function complaint(file: string, source: string): string | undefined {
   return importsOf(source).flatMap((found) => complaintAboutImport(file, found) ?? [])[0]
 }
 
 const allowed: [string, string][] = [
+  ['src/agent/records/records.test.ts', "import { FakeCluster } from '../contents/testing/fake-cluster.ts'"],
   ['src/core/wire/reader.ts', "import { equalBytes } from '../lib/bytes.ts'"],
   ['src/core/swarm/peer.ts', "import {\n  a,\n  b,\n} from '../content/manifest.ts'"],
   ['src/core/wire/reader.test.ts', "import assert from 'node:assert/strict'"],
   ['src/sim/network.ts', "import { Peer } from '../core/swarm/index.ts'"],
   ['src/agent/store/store.ts', "import { hash } from '@napi-rs/blake-hash'"],
   ['src/agent/store/store-output.ts', "import { writeOutput } from '../../outputs/output.ts'"],
-  ['src/agent/contents/openings.ts', "import { fail } from '../errors.ts'"],
-  ['src/agent/deliveries/sending/supply.ts', "import type { Calls } from '../contents/calls.ts'"],
+  ['src/agent/contents/openings.ts', "import { fail } from '../base/errors.ts'"],
+  ['src/agent/deliveries/sending/supply.ts', "import type { Calls } from '../calls/member-calls.ts'"],
   ['src/cli/get.ts', "import { writeOutput } from '../outputs/output.ts'"],
   ['src/cli/send.ts', "import type { Delivery } from '../agent/http/types.ts'"],
-  ['src/cli/agent-command.ts', "const { main } = await import('../agent/main.ts')"],
+  ['src/cli/agent-command.ts', "const { main } = await import('../agent/agent-process.ts')"],
 ]
 
 const refused: [string, string][] = [
+  ['src/agent/store/store.ts', "import type { DataPlane } from '../data-plane/data-plane.ts'"],
+  ['src/agent/multicast/ring-cipher.ts', "import type { Gossip } from '../gossip/gossip.ts'"],
+  ['src/agent/base/clock.ts', "import { startAgent } from '../agent.ts'"],
+  ['src/agent/store/store.ts', "import { ManualClock } from '../base/testing/manual-clock.ts'"],
   ['src/core/lib/bytes.ts', "import { Reader } from '../wire/reader.ts'"],
   ['src/core/wire/reader.ts', "export * from '../content/manifest.ts'"],
   ['src/core/gossip/member.ts', "import type { Frame } from '../swarm/frames.ts'"],
@@ -33,7 +38,7 @@ const refused: [string, string][] = [
   ['src/agent/http/api-server.ts', "import { createServer } from 'http'"],
   ['src/agent/http/api-server.ts', "import { ERRORS } from '#src/agent/base/errors.js'"],
   ['src/agent/contents/openings.ts', "import type { Catalog } from '../deliveries/catalog.ts'"],
-  ['src/cli/send.ts', "import { startAgent } from '../agent/main.ts'"],
+  ['src/cli/send.ts', "import { startAgent } from '../agent/agent-process.ts'"],
   ['src/cli/send.ts', "import type { Peer } from '../core/swarm/index.ts'"],
 ]
 
@@ -47,4 +52,17 @@ for (const [file, source] of refused) {
 
 test('an import in the middle of a file is found', () => {
   assert.deepEqual(importsOf("const a = 1\nimport { b } from './b.ts'\n"), [{ specifier: './b.ts', isType: false, isDynamic: false }])
+})
+
+test('a row that names a later room is refused, for it could close a circle', () => {
+  const low = { folder: 'low', about: '', mayImport: [] }
+  const high = { folder: 'high', about: '', mayImport: ['low'] }
+  assert.deepEqual(complaintsAboutOrder([low, high]), [])
+  assert.match(complaintsAboutOrder([{ ...low, mayImport: ['high'] }, high]).join(), /^low may not import high/)
+})
+
+test('a folder of the agent needs a row, and two files need two names', () => {
+  assert.deepEqual(complaintsAboutNames(['src/agent/agent.ts', 'src/cli/main.ts', 'src/sim/main.ts']), [])
+  assert.match(complaintsAboutNames(['src/agent/attic/box.ts']).join(), /^src\/agent\/attic has no row/)
+  assert.match(complaintsAboutNames(['src/cli/key-commands.ts', 'src/agent/gossip/key-changes.ts']).join(), /have the same name/)
 })

@@ -1,73 +1,19 @@
 /**
- * The rooms of the source tree and who may import whom: the table of ARCHITECTURE.md as a check. Project references make a wrong
- * import between the top rooms a compile error; this covers the rooms inside core as well, and imports of packages.
+ * Holds the source tree against room-table.ts: the direction of imports, the use of packages, and the names of files.
  *
- * Imports are found by their text, which is reliable because the formatter writes them all alike; it is no parser.
+ * Imports are found by their text. That is reliable because the formatter writes them all alike.
  */
 import { readFile, readdir } from 'node:fs/promises'
 import path from 'node:path'
 import { builtinModules } from 'node:module'
+import { ROOMS } from './room-table.ts'
+import type { Room } from './room-table.ts'
 
-interface Room {
-  /** Folder, relative to the root. */
-  readonly folder: string
-  /** Folders it may import from, beside itself. */
-  readonly mayImport: readonly string[]
-  /** Parts of those that it may not: what is built on it. */
-  readonly mayNotImport?: readonly string[]
-  /** Folders it may import types from. */
-  readonly mayImportTypesOf?: readonly string[]
-  /** Whether its files, tests apart, may use packages and Node's modules. */
-  readonly mayUsePackages: boolean
-}
-
-const CORE = 'src/core'
-
-/** The most particular room that holds a file is the one whose rules apply. */
-export const ROOMS: readonly Room[] = [
-  { folder: 'src/core/lib', mayImport: [], mayUsePackages: false },
-  { folder: 'src/core/wire', mayImport: ['src/core/lib'], mayUsePackages: false },
-  { folder: 'src/core/content', mayImport: ['src/core/lib', 'src/core/wire'], mayUsePackages: false },
-  { folder: 'src/core/gossip', mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'], mayUsePackages: false },
-  { folder: 'src/core/swarm', mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'], mayUsePackages: false },
-  { folder: 'src/core/multicast', mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'], mayUsePackages: false },
-  { folder: 'src/core/layers', mayImport: ['src/core/lib', 'src/core/wire'], mayUsePackages: false },
-  { folder: 'src/core/live', mayImport: ['src/core/lib', 'src/core/wire'], mayUsePackages: false },
-  { folder: CORE, mayImport: [CORE], mayUsePackages: false },
-  { folder: 'src/sim', mayImport: [CORE], mayUsePackages: true },
-  { folder: 'src/outputs', mayImport: [CORE], mayUsePackages: true },
-  {
-    folder: 'src/agent/contents',
-    mayImport: [CORE, 'src/outputs', 'src/agent'],
-    mayNotImport: ['src/agent/deliveries', 'src/agent/http'],
-    mayUsePackages: true,
-  },
-  {
-    folder: 'src/agent/chains',
-    mayImport: [CORE, 'src/agent'],
-    mayNotImport: ['src/agent/topics', 'src/agent/streams', 'src/agent/http'],
-    mayUsePackages: true,
-  },
-  {
-    folder: 'src/agent/releases',
-    mayImport: [CORE, 'src/outputs', 'src/agent'],
-    mayNotImport: ['src/agent/deliveries', 'src/agent/http'],
-    mayUsePackages: true,
-  },
-  { folder: 'src/engines', mayImport: [CORE, 'src/outputs'], mayUsePackages: true },
-  { folder: 'src/agent', mayImport: [CORE, 'src/outputs'], mayUsePackages: true },
-  {
-    folder: 'src/cli',
-    mayImport: ['src/core/lib', 'src/core/live', 'src/outputs', 'src/engines', 'src/sim', 'src/dashboard/model'],
-    mayImportTypesOf: ['src/agent'],
-    mayUsePackages: true,
-  },
-  { folder: 'src/dashboard/model', mayImport: ['src/core/lib'], mayImportTypesOf: ['src/agent'], mayUsePackages: false },
-  { folder: 'src/dashboard', mayImport: ['src/core/lib'], mayImportTypesOf: ['src/agent'], mayUsePackages: true },
-]
+/** Entry points have the names that their users expect. */
+const ENTRY_NAMES: ReadonlySet<string> = new Set(['index.ts', 'main.ts'])
 
 export interface Import {
-  /** What stands between the quotes. */
+  /** The text between the quotes. */
   readonly specifier: string
   /** True for `import type` and `export type`: gone after compiling. */
   readonly isType: boolean
@@ -90,43 +36,71 @@ export function importsOf(source: string): Import[] {
   return imports
 }
 
-/** @returns what is wrong with one import of one file (both relative to the root), or undefined. */
+/** @returns the fault of one import of one file (both relative to the root), or undefined. */
 export function complaintAboutImport(file: string, { specifier, isType, isDynamic }: Import): string | undefined {
   const room = roomOf(file)
   if (room === undefined) return undefined
+  const fault = (reason: string): string => `${file} imports ${specifier}: ${reason}`
   if (!specifier.startsWith('.')) {
-    if (specifier.startsWith('#')) return `${file} imports ${specifier}: inside src/ imports are relative`
-    const isTest = file.endsWith('.test.ts')
-    if (!room.mayUsePackages && !isTest) return `${file} imports ${specifier}: ${room.folder} uses no package and no module of Node`
-    if (builtinModules.includes(specifier)) return `${file} imports ${specifier}: write node:${specifier}`
-    return undefined
+    if (specifier.startsWith('#')) return fault('inside src/ imports are relative')
+    if (room.isPure === true && !file.endsWith('.test.ts')) return fault(`${room.folder} uses no package and no module of Node`)
+    return builtinModules.includes(specifier) ? fault(`write node:${specifier}`) : undefined
   }
   const target = path.join(path.dirname(file), specifier)
-  const allowed = [room.folder, ...room.mayImport, ...(isType ? (room.mayImportTypesOf ?? []) : [])]
-  const refused = room.mayNotImport?.find((folder) => target.startsWith(`${folder}/`))
-  if (refused !== undefined) return `${file} imports ${specifier}: ${refused} is built on ${room.folder}, not the other way round`
-  if (allowed.some((folder) => target.startsWith(`${folder}/`))) return undefined
-  // The command line starts the agent in the foreground: the one thing of it that is loaded, and only then.
-  if (room.folder === 'src/cli' && isDynamic && target.startsWith('src/agent/')) return undefined
+  if (isForTests(target) && !isForTests(file)) return fault('the package ships no test helper')
+  if (roomOf(target) === room) return undefined
+  const allowed = [...room.mayImport, ...(isType ? (room.mayImportTypesOf ?? []) : [])]
+  // A test may set up the rooms above its own.
+  if (isForTests(file) && file.startsWith('src/agent/')) allowed.push('src/agent')
+  // The command line loads parts of the agent only when it needs them: to run one, or to word an error.
+  if (room.folder === 'src/cli' && isDynamic) allowed.push('src/agent')
+  if (allowed.some((other) => target === other || target.startsWith(`${other}/`))) return undefined
   const permitted = [...room.mayImport, ...(room.mayImportTypesOf ?? []).map((folder) => `types of ${folder}`)]
-  return `${file} imports ${specifier}: ${room.folder} may import ${permitted.length > 0 ? permitted.join(', ') : 'no other room'}`
+  return fault(`${room.folder} may import ${permitted.length > 0 ? permitted.join(', ') : 'no other room'} (tools/checks/room-table.ts)`)
 }
 
+/** @returns a line for each row that names a room after it. A table without such rows has no circle. */
+export function complaintsAboutOrder(rooms: readonly Room[]): string[] {
+  return rooms.flatMap(({ folder, mayImport }, index) =>
+    mayImport
+      .filter((other) => rooms.slice(index + 1).some((later) => later.folder === other))
+      .map((other) => `${folder} may not import ${other}, which stands after it in tools/checks/room-table.ts`),
+  )
+}
+
+/** @returns a line for each folder of the agent without a row, and for each name that two files of the product share. */
+export function complaintsAboutNames(files: readonly string[]): string[] {
+  const complaints = new Set<string>()
+  const firsts = new Map<string, string>()
+  for (const file of files) {
+    const [folder, name] = [path.dirname(file), path.basename(file)]
+    if (roomOf(file)?.folder === 'src/agent' && folder !== 'src/agent') complaints.add(`${folder} has no row in tools/checks/room-table.ts`)
+    if (name.endsWith('.test.ts') || ENTRY_NAMES.has(name)) continue
+    if (firsts.has(name)) complaints.add(`${file} and ${firsts.get(name)} have the same name: give them names that tell them apart`)
+    else firsts.set(name, file)
+  }
+  return [...complaints]
+}
+
+function isForTests(file: string): boolean {
+  return file.endsWith('.test.ts') || file.includes('/testing/')
+}
+
+/** The innermost room that holds a file. */
 function roomOf(file: string): Room | undefined {
   return ROOMS.filter(({ folder }) => file.startsWith(`${folder}/`)).toSorted((a, b) => b.folder.length - a.folder.length)[0]
 }
 
-/** Checks every file below src/. */
+/** Checks the table, and every file below src/. */
 export async function checkRooms(root: string): Promise<string[]> {
   const entries = await readdir(path.join(root, 'src'), { recursive: true, withFileTypes: true })
   const files = entries
     .filter((entry) => entry.isFile() && /\.tsx?$/.test(entry.name))
-    .map((entry) => path.join(entry.parentPath, entry.name))
+    .map((entry) => path.relative(root, path.join(entry.parentPath, entry.name)))
   const complaints = await Promise.all(
-    files.map(async (file) => {
-      const name = path.relative(root, file)
-      return importsOf(await readFile(file, 'utf8')).flatMap((found) => complaintAboutImport(name, found) ?? [])
-    }),
+    files.map(async (file) =>
+      importsOf(await readFile(path.join(root, file), 'utf8')).flatMap((found) => complaintAboutImport(file, found) ?? []),
+    ),
   )
-  return complaints.flat()
+  return [...complaintsAboutOrder(ROOMS), ...complaintsAboutNames(files), ...complaints.flat()]
 }

@@ -1,4 +1,4 @@
-/** The entry module of the layer kernel. `tools/kernel.ts` compiles it to `kernel-bytes.ts`. */
+/** The entry module of the layer kernel. `tools/kernel.ts` compiles it to `layer-kernel-bytes.ts`. */
 export { addInput, beginSection, endSection, inputAt, nextByteAt, skipInput, takeApart, takePadding } from './take-apart.as'
 export { bytesLeft, goOnAt, isWithinBlock, placeBits, putTogether } from './put-together.as'
 export { findCopies, findMarks } from './find-copies.as'

@@ -1,6 +1,6 @@
 /**
  * The kernel of the erasure code and the authenticator, in AssemblyScript. The project's TypeScript build skips this file, and
- * `tools/kernel.ts` compiles it to WebAssembly with SIMD (`kernel-bytes.ts`). `simd-kernel.ts` fills its memory and calls it.
+ * `tools/kernel.ts` compiles it to WebAssembly with SIMD (`fec-kernel-bytes.ts`). `simd-kernel.ts` fills its memory and calls it.
  *
  * Multiplying 16 bytes by a constant takes two lookups in tables of 16 entries, one by the low and one by the high half of each byte. Each
  * lookup is one i8x16.swizzle (Plank, Greenan, Miller, "Screaming Fast Galois Field Arithmetic Using Intel SIMD Instructions", FAST 2013).

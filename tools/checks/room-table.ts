@@ -1,0 +1,242 @@
+/**
+ * The rooms of the source tree, from the ground up, and the rooms that each may import. A room may only name rooms that stand before it, so
+ * there is no circle. rooms.ts holds every import against this table, and `npm run docs` writes it into ARCHITECTURE.md.
+ */
+
+export interface Room {
+  /** Folder, relative to the root. Its sub-folders belong to it, unless they have a row of their own. */
+  readonly folder: string
+  readonly about: string
+  /** Folders and single files that it may import, beside itself. */
+  readonly mayImport: readonly string[]
+  /** Folders that it may import only types from. */
+  readonly mayImportTypesOf?: readonly string[]
+  /** Its files use no package and no module of Node; its tests may. */
+  readonly isPure?: true
+}
+
+/** Every room of the agent may import these, without naming them. */
+export const AGENT_GROUND: readonly string[] = ['src/core', 'src/outputs', 'src/agent/base']
+
+export const ROOMS: readonly Room[] = [
+  { folder: 'src/core/lib', about: 'bytes, bitfields, seeded random, timers, assert', mayImport: [], isPure: true },
+  {
+    folder: 'src/core/wire',
+    about: 'bounded reading and writing of bytes; faults in bytes as values',
+    mayImport: ['src/core/lib'],
+    isPure: true,
+  },
+  {
+    folder: 'src/core/content',
+    about: 'the FastCDC chunker; manifests, sealed or growing with signed segments; the tree of a directory',
+    mayImport: ['src/core/lib', 'src/core/wire'],
+    isPure: true,
+  },
+  {
+    folder: 'src/core/swarm',
+    about: 'frames, links, the peer machine, the tracker machine and the planner of the trees',
+    mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'],
+    isPure: true,
+  },
+  {
+    folder: 'src/core/gossip',
+    about:
+      '`codec/`: the wire format of memberlist and Serf; `swim/`: membership (SWIM with Lifeguard); `serf/`: tags, events, queries ' +
+      "and keys; `state/`: each node's keys, known to all; `broadcast/`: the trees that carry events. `gossip-machine.ts` joins them",
+    mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'],
+    isPure: true,
+  },
+  {
+    folder: 'src/core/multicast',
+    about:
+      'reliable sessions: `packets/`, `sender/`, `receiver/`, `rate/`, `fec/` (parity) and `payload/` (chunks in blocks). ' +
+      "`discovery/`: mDNS and beacons; `reach/`: the nodes that multicast reaches; `events/`: an event's datagram",
+    mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'],
+    isPure: true,
+  },
+  {
+    folder: 'src/core/layers',
+    about: 'takes gzip layers of images apart and puts them together bit for bit; the difference between two (`kernel/`: AssemblyScript)',
+    mayImport: ['src/core/lib', 'src/core/wire'],
+    isPure: true,
+  },
+  {
+    folder: 'src/core/live',
+    about: 'the formats of topics and streams: batches, records, positions, names; cuts MPEG-TS at key frames',
+    mayImport: ['src/core/lib', 'src/core/wire'],
+    isPure: true,
+  },
+  {
+    folder: 'src/sim',
+    about: 'a virtual network, disk, processor and clock; scenarios of swarms, gossip and multicast with their checks (docs/simulator.md)',
+    mayImport: ['src/core'],
+  },
+  {
+    folder: 'src/outputs',
+    about: 'writes a content to a path: replaced, kept and removed files, rights, mounts, links (docs/operating/deliveries.md)',
+    mayImport: ['src/core'],
+  },
+  {
+    folder: 'src/engines',
+    about: '`polycast image setup` and `check`: tells containerd, docker, podman, CRI-O and k3s of the mirror, and can undo that',
+    mayImport: ['src/core', 'src/outputs'],
+  },
+  agentRoom(
+    'base',
+    'the ground of all rooms below: the table of errors, clocks, waiting, the driver of machines, addresses, small logs on disk',
+  ),
+  agentRoom('threads', 'starts worker threads and carries calls between them'),
+  agentRoom('monitoring', 'the log, and the table of metrics'),
+  agentRoom('network', "the machine's interfaces, and the address that other members are told"),
+  agentRoom('serving', 'parts of every HTTP server here: listening, checks of the caller, bodies, ranges'),
+  agentRoom('membership', 'members, tags and selectors'),
+  agentRoom(
+    'certificates',
+    "a secured cluster's authority, certificates and revocations, and the protocol of joining (docs/specs/15-trust.md)",
+  ),
+  agentRoom('sources', 'reads files, http(s) and S3 (`s3/`); one conformance suite for all'),
+  agentRoom(
+    'store',
+    "contents on disk: journal, side files, chunk index, quota; bytes that lie in the machine's own files (`whereabouts.ts`)",
+    'sources',
+  ),
+  agentRoom('layers', 'makes and applies differences between layers, in threads of their own, while blobs still arrive', 'threads store'),
+  agentRoom(
+    'multicast',
+    '`sockets/`: many datagrams per system call; `session/`: the thread that drives sessions; `discovery/` and `reach/` run in ' +
+      "gossip's thread",
+    'threads network',
+  ),
+  agentRoom(
+    'gossip',
+    'the thread that drives the gossip machine. `joining/`; `events/`: outcomes and large payloads; `handlers/`: scripts; ' +
+      "`examination/`: the doctor's probes; `node/`: the library `polycast/gossip/node`",
+    'threads network membership multicast',
+  ),
+  agentRoom(
+    'data-plane',
+    'the thread that moves bytes: sockets under links, swarm sessions, ingest, readers of arriving contents, calls between nodes',
+    'threads monitoring certificates sources store multicast',
+  ),
+  agentRoom('calls', 'calls to members by name, and the fields that many calls share', 'membership data-plane'),
+  agentRoom(
+    'doctor',
+    "`polycast doctor`: gossip's findings, whether the ports answer from both sides, the rates of links",
+    'membership gossip data-plane',
+  ),
+  agentRoom('serf-rpc', "Serf's RPC protocol, for Serf's tools (docs/serf-rpc.md)", 'gossip'),
+  agentRoom(
+    'records',
+    'small facts with copies on three keepers, and their mending (docs/specs/17-records.md)',
+    'membership data-plane calls',
+  ),
+  agentRoom(
+    'etcd',
+    'decisions that all nodes see in one order, where the option `catalog` names an etcd (docs/operating/catalog.md)',
+    'sources',
+  ),
+  agentRoom(
+    'access',
+    'tokens of the HTTP API, signed orders and their limits (docs/specs/14-access.md)',
+    'membership certificates data-plane',
+  ),
+  agentRoom(
+    'contents',
+    'brings a content to this node: from its source, from members, or rebuilt from an older build',
+    'membership sources store layers data-plane calls records',
+  ),
+  agentRoom(
+    'releases',
+    "a receiver's side of releases: folders, the link `current`, hooks, undo (docs/specs/18-releases.md)",
+    'store calls',
+  ),
+  agentRoom(
+    'deliveries',
+    '`sending/`, `receiving/` and `getting/`; `ledger/`: their record on this disk; `heirs/`: copies of orders and their drivers; ' +
+      '`rolling/`: batches and undo',
+    'membership sources layers data-plane calls records etcd access contents releases',
+  ),
+  agentRoom(
+    'catalog',
+    'moved names, pinned copies, export and import (docs/operating/catalog.md)',
+    'calls records etcd contents deliveries',
+  ),
+  agentRoom(
+    'config',
+    'the table of options; flags, validation and the reference page come from it',
+    'membership certificates sources multicast gossip data-plane etcd contents releases',
+  ),
+  agentRoom(
+    'trust',
+    'keeps a node in a secured cluster: joining, renewing, tokens, revoking (docs/specs/15-trust.md)',
+    'network membership certificates gossip data-plane records access config',
+  ),
+  agentRoom(
+    'images',
+    "the mirror for container engines: registries' answers, rights, preheating (`preheat/`) (docs/specs/12-images.md)",
+    'serving membership sources data-plane calls access contents deliveries config',
+  ),
+  agentRoom(
+    'chains',
+    "the one mechanism under topics and streams: own chains, copies, readers' places (docs/specs/16-chains.md)",
+    'gossip data-plane calls',
+  ),
+  agentRoom('topics', 'subscriptions, and the rules for slow subscribers', 'chains'),
+  agentRoom('streams', 'sources, viewers and playlists of live streams', 'chains'),
+  agentRoom('live', 'loads chains, topics and streams at their first use', 'monitoring data-plane chains topics streams'),
+  agentRoom(
+    'board',
+    "the dashboard's data as one document; it reads the cluster only while somebody looks (docs/operating/dashboard.md)",
+    'membership data-plane calls contents deliveries images chains topics streams',
+  ),
+  agentRoom(
+    'http',
+    'the HTTP API and its OpenAPI document; the read-only address for players and browsers',
+    'serving membership certificates sources store multicast gossip data-plane doctor access contents releases deliveries catalog ' +
+      'config trust images chains topics streams live board',
+  ),
+  agentRoom(
+    'startup',
+    "the steps of a start: the data directory's owner, own tags, files with secrets, the service manager",
+    'monitoring membership store deliveries config',
+  ),
+  {
+    folder: 'src/agent',
+    about: 'the roof: `agent.ts` puts one node together, and `agent-process.ts` runs it as a process',
+    mayImport: [...AGENT_GROUND, 'src/agent'],
+  },
+  {
+    folder: 'src/dashboard/model',
+    about: 'the board in words, for the page and for `polycast top`',
+    mayImport: ['src/core/lib'],
+    mayImportTypesOf: ['src/agent'],
+    isPure: true,
+  },
+  {
+    folder: 'src/dashboard',
+    about: 'the page, in Preact, built by Vite',
+    mayImport: ['src/core/lib', 'src/dashboard/model'],
+    mayImportTypesOf: ['src/agent'],
+  },
+  {
+    folder: 'src/cli',
+    about: '`polycast`, which talks to an agent over the HTTP API; `topics/` is also the library `polycast/topics`',
+    mayImport: [
+      'src/core/lib',
+      'src/core/live',
+      'src/outputs',
+      'src/engines',
+      'src/sim',
+      'src/agent/base/waiting.ts',
+      'src/dashboard/model',
+    ],
+    mayImportTypesOf: ['src/agent'],
+  },
+]
+
+/** `uses` names the rooms of the agent that it may import, with spaces between them. */
+function agentRoom(name: string, about: string, uses = ''): Room {
+  const others = uses.split(' ').flatMap((other) => (other === '' ? [] : `src/agent/${other}`))
+  const folder = `src/agent/${name}`
+  return { folder, about, mayImport: [...AGENT_GROUND.filter((ground) => ground !== folder), ...others] }
+}
