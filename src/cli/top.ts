@@ -1,4 +1,5 @@
 /** `polycast top`: the dashboard in a terminal, from the same board and the same view model as the page. */
+import { onAbort } from '../agent/base/waiting.ts'
 import type { Board, BoardFocus, BoardUpdate } from '../agent/board/board-data.ts'
 import { BoardFeed, Refusal, type AskBoard, type FeedState } from '../dashboard/model/board-feed.ts'
 import { viewOf } from '../dashboard/model/board-view.ts'
@@ -80,7 +81,7 @@ class BoardStates {
     this.#url = api.url
     this.feed = new BoardFeed(ask, (state) => this.#give(state))
     this.feed.start(focus)
-    interrupted.addEventListener('abort', () => this.close(), { once: true })
+    onAbort(interrupted, () => this.close())
   }
 
   /** Undefined once it is closed. Errors: the agent's refusals. */

@@ -8,6 +8,7 @@ import type { Coordinate, QueryFilter } from '../../../core/gossip/codec/serf-me
 import { compileExpression } from '../../../core/gossip/serf/expression.ts'
 import { fail } from '../../base/errors.ts'
 import { Listeners } from '../../base/listeners.ts'
+import { onAbort } from '../../base/waiting.ts'
 import { changedTags, tagsProblem, type Member, type TagsChange } from '../../membership/member.ts'
 import type { EventOptions, EventReport, GossipMember, KeyReport, MemberEvent, QueryOptions, QueryReply } from '../gossip.ts'
 import { asMember } from '../gossip-member.ts'
@@ -206,7 +207,7 @@ export class ClusterGossip extends FakeNodeGossip {
     const id = this.#cluster.sendQuery(asked, name, payload, options, Date.now() + timeoutMs)
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, timeoutMs)
-      signal?.addEventListener('abort', () => {
+      onAbort(signal, () => {
         clearTimeout(timer)
         resolve()
       })

@@ -2,6 +2,7 @@
  * One node on a fake membership, that hears what it says itself. A query is acknowledged by every live member that it is for, and answered
  * by those that have an answer.
  */
+import { onAbort } from '../../base/waiting.ts'
 import type { Finding } from '../examination/diagnosis.ts'
 import { fail } from '../../base/errors.ts'
 import { matches } from '../../membership/selector.ts'
@@ -155,7 +156,7 @@ export class FakeGossip extends FakeNodeGossip {
         const outcome = this.outcomes.get(from)
         if (outcome !== undefined) onReply({ type: 'outcome', from, outcome })
       }
-    await Promise.race([this.queryEnd, new Promise((resolve) => signal?.addEventListener('abort', resolve))])
+    await Promise.race([this.queryEnd, new Promise<void>((resolve) => onAbort(signal, resolve))])
     return { acks: options.wantsAck === true ? meant.length : 0, responses: answering.length }
   }
 

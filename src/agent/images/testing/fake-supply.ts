@@ -1,4 +1,5 @@
 /** A supply of blobs for tests: it reads them from their source at once, and fails as it is told to. */
+import { onAbort } from '../../base/waiting.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../contents/blob-supply.ts'
 import { fail, type PolycastError } from '../../base/errors.ts'
 import { digestOf } from './mock-registry.ts'
@@ -25,8 +26,7 @@ export class FakeSupply implements BlobSupply {
     this.orders.push(order)
     const failure = this.failures.shift()
     if (failure !== undefined) throw failure
-    if (this.isWaiting)
-      await new Promise((_resolve, reject) => signal.addEventListener('abort', () => reject(fail('cancelled', { reason: 'test' }))))
+    if (this.isWaiting) await new Promise((_resolve, reject) => onAbort(signal, () => reject(fail('cancelled', { reason: 'test' }))))
     const held = this.blobs.get(order.digest) ?? this.others.find(({ blobs }) => blobs.has(order.digest))?.blobs.get(order.digest)
     const bytes = held ?? (await read(order, signal))
     this.blobs.set(order.digest, bytes)
