@@ -4,6 +4,7 @@
  *
  * A delivery with a time needs no telling once that is over: its receivers know their deadline. docs/specs/03-deliveries.md §5.
  */
+import { setMaxListeners } from 'node:events'
 import { pause, within } from '../../base/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
 import { asPolycastError, fail, isPolycastError, serialiseError } from '../../base/errors.ts'
@@ -43,6 +44,7 @@ export class Recalls {
 
   constructor(parts: Parts) {
     this.#parts = parts
+    setMaxListeners(0, this.#closing.signal)
   }
 
   /** Begins to tell those who are there, and the others when they come. */
