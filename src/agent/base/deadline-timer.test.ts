@@ -3,7 +3,10 @@ import { test, type TestContext } from 'node:test'
 import { DeadlineTimer } from './deadline-timer.ts'
 
 /** A timer on a clock of its own. `pass` moves the clock and Node's timers, `sleep` only the clock. */
-function open(t: TestContext, isLazy: boolean): { timer: DeadlineTimer; wakes: number[]; pass(ms: number): void; sleep(ms: number): void } {
+function open(
+  t: TestContext,
+  isLazy: boolean,
+): { timer: DeadlineTimer; wakes: number[]; pass: (ms: number) => void; sleep: (ms: number) => void } {
   t.mock.timers.enable({ apis: ['setTimeout'] })
   let now = 0
   const wakes: number[] = []

@@ -25,7 +25,10 @@ interface TestNode {
 
 /** An owner that keeps the log and answers no call. */
 function ownerOf(logged: string[]): Remote<DataNodeOwner> {
-  return { call: () => new Promise(() => undefined), tell: (_method, ...args) => void logged.push(String(args[1] as string)) }
+  const tell = (method: string, ...args: unknown[]): void => {
+    if (method === 'log') logged.push(args[1] as string)
+  }
+  return { call: () => new Promise(() => undefined), tell }
 }
 
 async function openNode(t: TestContext, name: string): Promise<TestNode> {
