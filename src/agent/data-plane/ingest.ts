@@ -56,7 +56,7 @@ const WHOLE_BYTES = 1024 * 1024
 const BATCH_BYTES = 4 * 1024 * 1024
 const BATCH_MS = 20
 const BATCH_SHARE = 1 / 16
-const MOST_BATCH_MS = 100
+const MAX_BATCH_MS = 100
 /** Bytes written but not yet on the disk, above which the source waits. */
 const MAX_WRITING_BYTES = 4 * 1024 * 1024
 
@@ -195,7 +195,7 @@ class Growing {
   /** Hands on a batch if one is due: its whole runs, or all chunks where they fill no run. The timer comes back for the rest. */
   #takeDue(): void {
     const now = performance.now()
-    const batchMs = Math.min(MOST_BATCH_MS, Math.max(BATCH_MS, (now - this.#begunAt) * BATCH_SHARE))
+    const batchMs = Math.min(MAX_BATCH_MS, Math.max(BATCH_MS, (now - this.#begunAt) * BATCH_SHARE))
     if (this.#rest.bytes >= BATCH_BYTES || now - this.#takenAt >= batchMs) {
       const count = this.#lengths.length
       const inRuns = count - ((this.#chunks + count) % this.#session.peer.runChunks)

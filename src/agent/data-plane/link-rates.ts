@@ -6,7 +6,7 @@
 /** After so long without an acknowledgement another transfer begins, ms. */
 const PAUSE_MS = 10_000
 /** Less than this is carried too soon to tell a rate, bytes. */
-const LEAST_BYTES = 256 * 1024
+const MIN_BYTES = 256 * 1024
 /** Of more members, those that were sent something last. */
 const MAX_MEMBERS = 1024
 
@@ -37,7 +37,7 @@ export class LinkRates {
     current.bytes += bytes
     current.busyMs += busyMs
     current.at = now
-    if (current.bytes >= LEAST_BYTES) entry.last = current
+    if (current.bytes >= MIN_BYTES) entry.last = current
     this.#entries.delete(member)
     this.#entries.set(member, entry)
     if (this.#entries.size > MAX_MEMBERS) this.#entries.delete(this.#entries.keys().next().value!)

@@ -56,7 +56,7 @@ export interface IntakeHost {
 const STALLED_MS = 2500
 const LOOK_MS = 250
 /** Bytes of chunks that are brought at once: what a buffer that is used again has room for. */
-const MOST_BROUGHT_BYTES = 2 * 1024 * 1024
+const MAX_BROUGHT_BYTES = 2 * 1024 * 1024
 
 type Chunks = AssemblerOutput & { readonly type: 'chunks' }
 
@@ -350,7 +350,7 @@ function consecutive(chunks: readonly Chunks[]): [Chunks, ...Chunks[]][] {
   for (const run of chunks.toSorted((a, b) => a.firstChunk - b.firstChunk)) {
     bytes += run.bytes.length
     const group = groups.at(-1)
-    if (group !== undefined && run.firstChunk === next && bytes <= MOST_BROUGHT_BYTES) group.push(run)
+    if (group !== undefined && run.firstChunk === next && bytes <= MAX_BROUGHT_BYTES) group.push(run)
     else {
       groups.push([run])
       bytes = run.bytes.length

@@ -38,7 +38,7 @@ const MAX_AGAIN_MS = 60_000
 /** Who has got everything is not invited again because it has not said so yet, ms. */
 const SERVED_MS = 1500
 /** Without header and UDP: what the smallest network that IPv4 allows lets through. */
-const LEAST_DATAGRAM_BYTES = 512
+const MIN_DATAGRAM_BYTES = 512
 
 interface Dropped {
   readonly until: number
@@ -136,7 +136,7 @@ export class MulticastOrigin {
       for (const sending of this.#running.values()) if (sending.has(id)) isIn = true
       if (!isIn) lacking.add(id)
     }
-    return reached.filter(({ name, datagramBytes }) => lacking.has(name) && datagramBytes >= LEAST_DATAGRAM_BYTES)
+    return reached.filter(({ name, datagramBytes }) => lacking.has(name) && datagramBytes >= MIN_DATAGRAM_BYTES)
   }
 
   #isWorthIt(totalBytes: number | undefined): boolean {

@@ -21,9 +21,9 @@ export interface SuppliedHost {
 }
 
 /** Bytes of chunks that are brought at once: what a buffer that is used again has room for. */
-const MOST_BROUGHT_BYTES = 2 * 1024 * 1024
+const MAX_BROUGHT_BYTES = 2 * 1024 * 1024
 /** Bytes that may wait for their entries in the manifest before no more are taken. */
-const MOST_WAITING_BYTES = 8 * 1024 * 1024
+const MAX_WAITING_BYTES = 8 * 1024 * 1024
 
 export class SuppliedBytes {
   readonly #host: SuppliedHost
@@ -50,7 +50,7 @@ export class SuppliedBytes {
     this.#parts.push(bytes)
     this.#length += bytes.length
     this.#take()
-    while (this.#length > MOST_WAITING_BYTES && !this.isEnded) await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    while (this.#length > MAX_WAITING_BYTES && !this.isEnded) await new Promise<void>((resolve) => this.#waiting.push(resolve))
     await this.#host.caughtUp()
   }
 
@@ -112,7 +112,7 @@ export class SuppliedBytes {
     for (let end = 0; this.#from + end < manifest.knownBytes;) {
       const length = manifest.chunkBytes(first + lengths.length)
       end += length
-      if (end > this.#length || (end > MOST_BROUGHT_BYTES && lengths.length > 0)) break
+      if (end > this.#length || (end > MAX_BROUGHT_BYTES && lengths.length > 0)) break
       lengths.push(length)
     }
     return lengths

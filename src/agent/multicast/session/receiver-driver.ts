@@ -26,9 +26,9 @@ const DROPS_MS = 200
  * Between two reads, ms. With longer ones there are fewer, and repairs come later by as much: a nap is half a block at the most. Where nothing
  * but repairs is awaited, naps are short.
  */
-const LEAST_NAP_MS = 0.2
-const MOST_NAP_MS = 60
-const MOST_LAST_NAP_MS = 2
+const MIN_NAP_MS = 0.2
+const MAX_NAP_MS = 60
+const MAX_LAST_NAP_MS = 2
 /** Naps from this length on are a timer's matter, ms. */
 const TIMER_MS = 2
 /** What may come in a nap: so much, and no more than this share of the socket's buffer. The system counts a datagram several times, and a process is woken late at times. */
@@ -55,7 +55,7 @@ export class ReceiverDriver implements Paced {
   #isReading = false
   /** When a read found something last. */
   #foundAt = 0
-  #napMs = LEAST_NAP_MS
+  #napMs = MIN_NAP_MS
   #nap: NodeJS.Timeout | undefined
   /** The machine's time, which does not go back: when the last datagram came, or later. */
   #machineAt = 0
@@ -126,9 +126,9 @@ export class ReceiverDriver implements Paced {
     if (now - this.#foundAt > QUIET_MS) return this.#endReading()
     const wanted = Math.min(NAP_BYTES, NAP_SHARE * socket.receiveBufferBytes)
     const share = (socket.counters.receivedBytes - receivedBytes) / wanted
-    if (share > 1) this.#napMs = Math.max(this.#napMs / 2, LEAST_NAP_MS)
-    else if (share < 0.5) this.#napMs = Math.min(this.#napMs * 1.1, MOST_NAP_MS)
-    const napMs = this.#machine!.isEndKnown ? Math.min(this.#napMs, MOST_LAST_NAP_MS) : this.#napMs
+    if (share > 1) this.#napMs = Math.max(this.#napMs / 2, MIN_NAP_MS)
+    else if (share < 0.5) this.#napMs = Math.min(this.#napMs * 1.1, MAX_NAP_MS)
+    const napMs = this.#machine!.isEndKnown ? Math.min(this.#napMs, MAX_LAST_NAP_MS) : this.#napMs
     if (napMs < TIMER_MS) return performance.now() + napMs
     this.#nap = setTimeout(this.#wakeUp, Math.round(napMs))
     return Infinity

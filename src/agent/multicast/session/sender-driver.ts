@@ -17,8 +17,8 @@ import type { SenderEvent, SenderSettings } from './session-protocol.ts'
  * some milliseconds leave a session no place in it: with 64 KiB it had 280 of 1,000 Mbit/s beside one TCP flow, whatever its rate.
  */
 const SEND_BUFFER_MS = 10
-const LEAST_SEND_BUFFER_BYTES = 64 * 1024
-const MOST_SEND_BUFFER_BYTES = 2 * 1024 * 1024
+const MIN_SEND_BUFFER_BYTES = 64 * 1024
+const MAX_SEND_BUFFER_BYTES = 2 * 1024 * 1024
 /** Who leaves the link to others leaves them this host's queue as well, and has the place of one message in it. */
 const SCAVENGER_SEND_BUFFER_BYTES = 16 * 1024
 /**
@@ -34,13 +34,13 @@ const FEEDBACK_BUFFER_BYTES = 1024 * 1024
 const BURST_DATAGRAMS = 64
 /** Datagrams for which a turn waits, unless that takes too long: they go to the system together. Of large ones fewer: the pacing lets 96 KiB go at once. */
 const GATHERED_DATAGRAMS = 32
-const MOST_GATHERED_BYTES = 48 * 1024
+const MAX_GATHERED_BYTES = 48 * 1024
 /** Between two turns that send, ms: shorter than timers could, and less than what the pacing lets one catch up. */
-const LEAST_STEP_MS = 0.15
-const MOST_STEP_MS = 1.9
+const MIN_STEP_MS = 0.15
+const MAX_STEP_MS = 1.9
 /** Where the system has no place for more, so much of its buffer is to be sent before it is asked again; never sooner than after this, ms. */
 const FULL_SHARE = 1 / 4
-const LEAST_FULL_MS = 0.3
+const MIN_FULL_MS = 0.3
 /** How often its figures are told, ms. */
 const STATUS_MS = 100
 
@@ -57,7 +57,7 @@ export class SenderDriver implements Paced {
   #hasBeenFull = false
   #takenBytesPerSec = Infinity
   #datagramBytes = 0
-  #sendBufferBytes = LEAST_SEND_BUFFER_BYTES
+  #sendBufferBytes = MIN_SEND_BUFFER_BYTES
   #isScavenger = false
   #isOver = false
 
@@ -151,7 +151,7 @@ export class SenderDriver implements Paced {
 
   #fitSendBuffer(): void {
     const wanted = (Math.min(this.#machine!.rateBytesPerSec, this.#takenBytesPerSec) * SEND_BUFFER_MS) / 1000
-    const bytes = Math.min(Math.max(wanted, LEAST_SEND_BUFFER_BYTES), MOST_SEND_BUFFER_BYTES)
+    const bytes = Math.min(Math.max(wanted, MIN_SEND_BUFFER_BYTES), MAX_SEND_BUFFER_BYTES)
     if (bytes < SEND_BUFFER_SLACK * this.#sendBufferBytes && this.#sendBufferBytes < SEND_BUFFER_SLACK * bytes) return
     this.#sendBufferBytes = bytes
     this.#data!.socket.setSendBuffer(bytes)
@@ -159,12 +159,12 @@ export class SenderDriver implements Paced {
 
   #fullMs(): number {
     const bytes = this.#isScavenger ? SCAVENGER_SEND_BUFFER_BYTES : this.#sendBufferBytes
-    return Math.max(LEAST_FULL_MS, Math.min((1000 * FULL_SHARE * bytes) / this.#machine!.rateBytesPerSec, MOST_STEP_MS))
+    return Math.max(MIN_FULL_MS, Math.min((1000 * FULL_SHARE * bytes) / this.#machine!.rateBytesPerSec, MAX_STEP_MS))
   }
 
   #stepMs(): number {
-    const gatheredBytes = Math.min(GATHERED_DATAGRAMS * this.#datagramBytes, MOST_GATHERED_BYTES)
-    return Math.min(Math.max((1000 * gatheredBytes) / this.#machine!.rateBytesPerSec, LEAST_STEP_MS), MOST_STEP_MS)
+    const gatheredBytes = Math.min(GATHERED_DATAGRAMS * this.#datagramBytes, MAX_GATHERED_BYTES)
+    return Math.min(Math.max((1000 * gatheredBytes) / this.#machine!.rateBytesPerSec, MIN_STEP_MS), MAX_STEP_MS)
   }
 
   close(): void {

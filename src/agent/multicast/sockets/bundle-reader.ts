@@ -26,9 +26,9 @@ const SLOT_BYTES = 65_536
 /** Room for control data: when a message came, the size of its datagrams, drops, and what else somebody has asked the socket for. */
 const CONTROL_BYTES = 128
 /** Calls before the event loop gets its turn. */
-const MOST_CALLS = 16
+const MAX_CALLS = 16
 /** No datagram has waited for longer, ms, whatever clocks say that were set meanwhile. */
-const MOST_WAIT_MS = 1000
+const MAX_WAIT_MS = 1000
 
 /** A datagram, and when it came by `performance.now()`. The bytes are used again when this returns. */
 export type DatagramListener = (bytes: Buffer, arrivedAt: number) => void
@@ -90,7 +90,7 @@ export class BundleReader {
     const { view, address, dataAt } = this.#area
     let count = 0
     this.hasMore = false
-    for (let call = 0; call < MOST_CALLS && !this.#isClosed; call++) {
+    for (let call = 0; call < MAX_CALLS && !this.#isClosed; call++) {
       // What the call before wrote there.
       for (let index = 0; index < MESSAGES; index++) view.setUint32(index * MESSAGE.bytes + MESSAGE.controlBytes, CONTROL_BYTES, true)
       const messages = this.#calls.recvmmsg(this.#handle.fd, address, MESSAGES, DONT_WAIT, 0)
@@ -142,7 +142,7 @@ export class BundleReader {
       const dataAt = at + CONTROL_HEADER_BYTES
       if (level === UDP.level && type === UDP.gather) this.#datagramBytes = Math.max(1, view.getInt32(dataAt, true))
       if (level === SOCKET.level && type === SOCKET.arrival) {
-        this.#arrivedAt = Math.min(now, Math.max(timeMs(view, dataAt) - clockMs, now - MOST_WAIT_MS))
+        this.#arrivedAt = Math.min(now, Math.max(timeMs(view, dataAt) - clockMs, now - MAX_WAIT_MS))
       }
       if (level === SOCKET.level && type === SOCKET.drops) this.drops = view.getUint32(dataAt, true)
       if (length < CONTROL_HEADER_BYTES) break

@@ -24,10 +24,10 @@ const SLOTS = 64
  * Datagrams of one message, at the most. More would save little, and come all at once: receivers that read them one by one have lost some
  * of 44. An interface with a low rate lets fewer through in one piece, and takes apart what is more.
  */
-const MOST_IN_BUNDLE = 16
+const MAX_IN_BUNDLE = 16
 
 /** Of the datagrams in one message in sum, bytes: what one UDP datagram of IPv4 may have. */
-const MOST_BUNDLE_BYTES = 65_507
+const MAX_BUNDLE_BYTES = 65_507
 
 /** Control data of a message: a header and the size of its datagrams, padded. */
 const CONTROL_BYTES = 24
@@ -58,7 +58,7 @@ export class BundleSender {
   constructor(options: BundleSenderOptions) {
     this.#options = options
     const { calls, datagramBytes } = options
-    this.#mostInBundle = Math.max(1, Math.min(MOST_IN_BUNDLE, Math.floor(MOST_BUNDLE_BYTES / datagramBytes)))
+    this.#mostInBundle = Math.max(1, Math.min(MAX_IN_BUNDLE, Math.floor(MAX_BUNDLE_BYTES / datagramBytes)))
     this.#area = messageArea(calls, SLOTS, CONTROL_BYTES, SLOTS * datagramBytes)
     const { view, controlsAt } = this.#area
     for (let slot = 0; slot < SLOTS; slot++) {
