@@ -1,5 +1,5 @@
 /**
- * The agent's end of a thread of `worker.ts`: started with its first job, ended when there was none for a while. A job takes bytes from what it is
+ * The agent's end of a thread of `LayerJobs`: started with its first job, ended when there was none for a while. A job takes bytes from what it is
  * given only as fast as it uses them, and works ahead by some pieces only.
  */
 import { Worker } from 'node:worker_threads'
@@ -8,7 +8,7 @@ import { OnDemandThread } from '../threads/on-demand-thread.ts'
 import type { LayerPiece } from './apply-difference.ts'
 import { newRing, RingWriter } from './byte-ring.ts'
 import type { Scratch } from './older-layer.ts'
-import type { LayerJob, LayerJobs } from './worker-job.ts'
+import type { LayerJob, LayerJobs } from './layer-jobs.ts'
 
 /** The thread ends when there was no job for so long, ms. */
 const IDLE_MS = 60_000
