@@ -206,7 +206,7 @@ test('the dashboard', async (all) => {
         }`)
       await setHidden(true)
       await page.evaluate('window.asked = 0; window.fetchBefore = fetch; window.fetch = (...all) => (asked++, fetchBefore(...all)); 0')
-      await page.waitForTimeout(1500)
+      await page.waitForTimeout(2500)
       assert.equal(await page.evaluate('asked'), 0)
       simulated.agent = { ...simulated.agent, version: '9.9.9' }
       await Promise.all([page.waitForEvent('load'), setHidden(false)])

@@ -1,7 +1,7 @@
 /** Lays out the dashboard's view as lines for a terminal. Every string passes through `printable` in `lineText`, so no name brings an escape code. */
 import type { BoardView, ChainsView } from '../dashboard/model/board-view.ts'
 import type { DeliveryView } from '../dashboard/model/shown-delivery-view.ts'
-import type { Flow, NodeView } from '../dashboard/model/shown-node-view.ts'
+import type { Flow, NodeView, SwarmView } from '../dashboard/model/shown-node-view.ts'
 import { numberText, type Fact, type NodeState } from '../dashboard/model/view-words.ts'
 import type { Square } from '../dashboard/model/zones-view.ts'
 import { formatTable, printable } from './readable.ts'
@@ -27,6 +27,8 @@ const MARKS: Readonly<Record<NodeState, readonly [Style, string]>> = {
   left: ['quiet', '_'],
 }
 const INDENT = '  '
+const GAP = '   '
+const MAX_CHUNK_MARKS = 64
 
 /** The same parts as the page has, the failures first. */
 export function topLines(view: BoardView, columns: number): Line[] {
@@ -38,8 +40,9 @@ export function topLines(view: BoardView, columns: number): Line[] {
     ],
     delivery === undefined ? [[view.emptyText]] : deliveryLines(delivery, columns),
     delivery === undefined ? [] : failureLines(delivery, columns),
+    delivery?.notes.flatMap((note) => wrapped(note, columns, 'warning')) ?? [],
     silentLines(view, columns),
-    batchLines(delivery),
+    batchLines(delivery, columns),
     node === undefined ? [] : nodeLines(node, columns),
     zoneLines(view, columns),
     listLines(view),
@@ -61,13 +64,8 @@ export function lineText(line: Line, columns: number, hasColours: boolean): stri
   return pieces.join('')
 }
 
-function deliveryLines({ name, state, route, headline, facts, notes }: DeliveryView, columns: number): Line[] {
-  return [
-    [['bold', name], `  ${state}  `, ['quiet', route]],
-    [['bold', headline]],
-    ...wrapped(factsText(facts), columns),
-    ...notes.flatMap((note) => wrapped(note, columns, 'warning')),
-  ]
+function deliveryLines({ name, state, route, headline, facts }: DeliveryView, columns: number): Line[] {
+  return [[['bold', name], `  ${state}  `, ['quiet', route]], [['bold', headline]], ...factLines(facts, columns)]
 }
 
 function failureLines({ failures, failedCount }: DeliveryView, columns: number): Line[] {
@@ -82,35 +80,40 @@ function failureLines({ failures, failedCount }: DeliveryView, columns: number):
 function silentLines({ silent: { count, nodes } }: BoardView, columns: number): Line[] {
   if (count === 0) return []
   const more = count > nodes.length ? [`and ${numberText(count - nodes.length)} more`] : []
-  const text = [...nodes.map(({ name, why }) => `${name} (${why})`), ...more].join(', ')
-  return [[['warning', `${numberText(count)} silent`]], ...wrapped(text, columns)]
+  const items = [...nodes.map(({ name, why }) => `${name} (${why})`), ...more]
+  return [[['warning', `${numberText(count)} silent`]], ...packed(items, columns)]
 }
 
-function batchLines(delivery: DeliveryView | undefined): Line[] {
+function batchLines(delivery: DeliveryView | undefined, columns: number): Line[] {
   if (delivery?.batches === undefined) return []
   const { summary, steps } = delivery.batches
-  const styles = { over: 'good', now: 'turn', paused: 'warning', later: 'quiet' } as const
-  return [[['bold', 'Batches'], `  ${summary}`], steps.map(({ number, size, state }) => [styles[state], `${INDENT}${number}: ${size}`])]
+  const items = steps.map(({ number, size, words }) => `${number}: ${words} (${size})`)
+  return [[['bold', 'Batches'], `  ${summary}`], ...packed(items, columns)]
 }
 
 function nodeLines({ name, state, stateWords, facts, receipt, swarm, problem }: NodeView, columns: number): Line[] {
-  const flowsText = (flows: readonly Flow[]): string => flows.map((flow) => `${flow.name} (${flow.bytes})`).join(', ') || 'nobody'
   const texts = [
-    factsText(facts),
-    receipt && factsText(receipt.facts),
     receipt?.error && `${receipt.error.message} ${receipt.error.advice}`,
     ...(receipt?.output ? receipt.output.split(/\r?\n/).map((line) => `| ${line.replaceAll('\t', '  ')}`) : []),
     problem,
-    ...(swarm === undefined ? [] : [`Gets from: ${flowsText(swarm.getsFrom)}`, `Gives to: ${flowsText(swarm.givesTo)}`, swarm.more]),
-    swarm && `Chunks: ${swarm.chunks} ${swarm.parts.map((part) => (part === 9 ? '#' : part > 0 ? '+' : '.')).join('')}`,
+    ...(swarm === undefined ? [] : swarmTexts(swarm)),
   ]
   return [
     [
       ['bold', `Node ${name}  `],
       [MARKS[state][0], stateWords],
     ],
+    ...factLines(facts, columns),
+    ...factLines(receipt?.facts ?? [], columns),
     ...texts.flatMap((text) => (text ? wrapped(text, columns) : [])),
   ]
+}
+
+function swarmTexts({ getsFrom, givesTo, more, chunks, parts }: SwarmView): string[] {
+  const flowsText = (flows: readonly Flow[]): string => flows.map(({ name, bytes }) => `${name} (${bytes})`).join(', ') || 'nobody'
+  const markOf = (some: readonly number[]): string => (Math.min(...some) === 9 ? '#' : Math.max(...some) > 0 ? '+' : '.')
+  const map = rowsOf(parts, Math.max(1, Math.ceil(parts.length / MAX_CHUNK_MARKS))).map(markOf)
+  return [`Gets from: ${flowsText(getsFrom)}`, `Gives to: ${flowsText(givesTo)}`, more, `Chunks: ${chunks} ${map.join('')}`]
 }
 
 function zoneLines({ zones, legend, node }: BoardView, columns: number): Line[] {
@@ -118,12 +121,12 @@ function zoneLines({ zones, legend, node }: BoardView, columns: number): Line[] 
     name === node?.name ? 'chosen' : MARKS[state][0],
     state === 'receiving' ? String(Math.min(9, Math.floor(percent / 10))) : MARKS[state][1],
   ]
-  const key = legend.map(({ state, count, words }) => `[${MARKS[state][1]}]\u00A0${numberText(count)}\u00A0${words}`).join('  ')
+  const key = legend.map(({ state, count, words }) => `[${MARKS[state][1]}] ${numberText(count)} ${words}`)
   const grids = zones.flatMap(({ name, summary, squares }): Line[] => [
     [`${INDENT}${name}  `, ['quiet', summary]],
     ...rowsOf(squares, columns - INDENT.length).map((row) => [INDENT, ...joinRuns(row.map(markOf))]),
   ])
-  return [[['bold', 'Nodes']], ...wrapped(key, columns, 'quiet'), ...grids]
+  return [[['bold', 'Nodes']], ...packed(key, columns), ...grids]
 }
 
 function listLines({ deliveries, moreDeliveries }: BoardView): Line[] {
@@ -144,8 +147,20 @@ function tableLines(headings: readonly string[], rows: readonly (readonly string
   return lines.map((line, index) => [index === 0 ? ['bold', line] : line])
 }
 
-function factsText(facts: readonly Fact[]): string {
-  return facts.map(([label, value]) => `${label}: ${value}`).join('   ')
+function factLines(facts: readonly Fact[], columns: number): Line[] {
+  const items = facts.map(([label, value]) => `${label}: ${value}`)
+  return packed(items, columns)
+}
+
+/** Indented lines with as many items as fit. Only an item that is longer than a line is broken. */
+function packed(items: readonly string[], columns: number): Line[] {
+  const texts: string[] = []
+  for (const item of items) {
+    const last = texts.at(-1)
+    if (last !== undefined && (INDENT + last + GAP + item).length <= columns) texts[texts.length - 1] = last + GAP + item
+    else texts.push(item)
+  }
+  return texts.flatMap((text) => wrapped(text, columns))
 }
 
 /** Indented lines that break at spaces, and inside a word that is longer than a line. */

@@ -1,5 +1,5 @@
 /**
- * Keeps a viewer's copy of the board current: it asks the agent once a second for the changes, and notices when the agent is gone.
+ * Keeps a viewer's copy of the board current: it asks the agent every second or two for the changes, and notices when the agent is gone.
  *
  * It goes on asking while the agent is gone. An agent that has restarted does not know the cursor, and answers with the whole board.
  */
@@ -8,6 +8,8 @@ import { applyPatch } from '../../core/lib/merge-patch.ts'
 
 /** The pause between two requests. */
 export const POLL_MS = 1000
+/** With more nodes the pause is twice as long. A browser without a GPU needs some 40 ms to draw a frame with 1,000 of them. */
+const MAX_NODES_AT_FULL_PACE = 500
 /** An agent that takes longer counts as gone. */
 const TIMEOUT_MS = 8000
 
@@ -79,7 +81,8 @@ export class BoardFeed {
     clearTimeout(timeout)
     this.#isAsking = false
     if (!this.#isRunning) return
-    if (this.#state.refusal === undefined) this.#timer = setTimeout(() => void this.#poll(), focus === this.#focus ? POLL_MS : 0)
+    const pauseMs = Object.keys(this.#state.board?.nodes ?? {}).length > MAX_NODES_AT_FULL_PACE ? 2 * POLL_MS : POLL_MS
+    if (this.#state.refusal === undefined) this.#timer = setTimeout(() => void this.#poll(), focus === this.#focus ? pauseMs : 0)
     this.#onState(this.#state)
   }
 

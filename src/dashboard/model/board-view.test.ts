@@ -22,7 +22,7 @@ test('the delivery, its batches, the savings and the node are put into words', (
   assert.equal(delivery.batches?.summary, 'Batch 1 of 2, 1 failed (limit 0), paused by its failures')
   assert.deepEqual(
     delivery.batches.steps.map(({ state }) => state),
-    ['over', 'paused'],
+    ['stopped', 'paused'],
   )
   assert.deepEqual(
     savings.map(({ figure }) => figure),

@@ -30,9 +30,18 @@ export interface FailureView {
 export interface BatchesView {
   readonly summary: string
   /** The batches around the present one. */
-  readonly steps: readonly { readonly number: number; readonly size: string; readonly state: 'over' | 'now' | 'paused' | 'later' }[]
+  readonly steps: readonly BatchStep[]
 }
 
+export interface BatchStep {
+  readonly number: number
+  readonly size: string
+  /** `stopped`: the last one before failures paused the delivery. */
+  readonly state: keyof typeof STEP_WORDS
+  readonly words: string
+}
+
+const STEP_WORDS = { over: 'over', now: 'switching', stopped: 'stopped', paused: 'held back', later: 'later' } as const
 const MAX_STEPS = 12
 /** Of these, so many come before the present batch. */
 const STEPS_BEFORE = 3
@@ -85,11 +94,14 @@ function batchesViewOf({ endedAt, failedCount, states }: ShownDelivery, { sizes,
     ...(pausedBy === undefined ? [] : [pausedBy === 'failures' ? 'paused by its failures' : 'paused by an operator']),
   ].join(', ')
   const first = Math.max(0, Math.min(begun - 1 - STEPS_BEFORE, sizes.length - MAX_STEPS))
-  const steps = sizes.slice(first, first + MAX_STEPS).map((size, index): BatchesView['steps'][number] => {
+  const stateOf = (number: number): BatchStep['state'] => {
+    if (number > begun) return number === begun + 1 && pausedBy !== undefined ? 'paused' : 'later'
+    if (number === begun && pausedBy === 'failures') return 'stopped'
+    return number === begun && endedAt === undefined && switching > 0 ? 'now' : 'over'
+  }
+  const steps = sizes.slice(first, first + MAX_STEPS).map((size, index): BatchStep => {
     const number = first + index + 1
-    const isNow = number === begun && endedAt === undefined && switching > 0
-    const isHeld = number === begun + 1 && pausedBy !== undefined
-    return { number, size: countText(size, 'node'), state: isNow ? 'now' : number <= begun ? 'over' : isHeld ? 'paused' : 'later' }
+    return { number, size: countText(size, 'node'), state: stateOf(number), words: STEP_WORDS[stateOf(number)] }
   })
   return { summary, steps }
 }

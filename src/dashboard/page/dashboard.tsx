@@ -13,6 +13,7 @@ import { ProgressChart } from './progress-chart.tsx'
 import { TokenForm } from './token-form.tsx'
 
 const TOKEN_CODES = ['token-needed', 'token-refused', 'role-too-small']
+const LINK_WORDS = { connecting: 'connecting', live: 'live', lost: 'no answer', refused: 'not admitted' } as const
 
 export function Dashboard(): JSX.Element {
   const [focus, choose] = useFocus()
@@ -23,7 +24,8 @@ export function Dashboard(): JSX.Element {
     setToken(token)
     askAgain()
   }
-  useEffect(() => void (document.title = titleOf(view, lost !== undefined)), [view, lost])
+  const title = titleOf(view, lost !== undefined)
+  useEffect(() => void (document.title = title), [title])
   const link = lost ? 'lost' : refusal ? 'refused' : board ? 'live' : 'connecting'
   return (
     <>
@@ -34,7 +36,7 @@ export function Dashboard(): JSX.Element {
         <span class="quiet">{view?.agent}</span>
         <span class="census">{view?.census}</span>
         <span class={`link ${link}`} role="status">
-          {link}
+          {LINK_WORDS[link]}
         </span>
         {view && hasToken() && <button onClick={() => changeToken('')}>Forget token</button>}
       </header>
@@ -69,6 +71,9 @@ function Panels({ board, view, focus, choose, isStale }: PanelsProps): JSX.Eleme
         ))}
         {delivery ? <DeliveryPanel delivery={delivery} /> : <section class="empty">{view.emptyText}</section>}
         {delivery && <FailuresPanel delivery={delivery} choose={choose} />}
+        {delivery?.notes.map((note) => (
+          <p class="banner">{note}</p>
+        ))}
         <SilentPanel silent={view.silent} choose={choose} />
         {delivery?.batches && <BatchesPanel batches={delivery.batches} />}
         <NodeGrid view={view} chosen={focus.node} choose={choose} />

@@ -6,13 +6,7 @@ import type { SilentNodes } from '../model/zones-view.ts'
 import { Facts, NodeButton } from './page-parts.tsx'
 import type { Choose } from './page-state.ts'
 
-const STEP_WORDS = { over: 'over', now: 'switching', paused: 'held back', later: 'later' } as const
-
-export function DeliveryPanel({
-  delivery: { name, state, route, headline, facts, shares, notes },
-}: {
-  delivery: DeliveryView
-}): JSX.Element {
+export function DeliveryPanel({ delivery: { name, state, route, headline, facts, shares } }: { delivery: DeliveryView }): JSX.Element {
   return (
     <section class="delivery" aria-label="Delivery">
       <h2>
@@ -30,9 +24,6 @@ export function DeliveryPanel({
           <i key={state} class={`is-${state}`} style={{ flexGrow: count }} />
         ))}
       </div>
-      {notes.map((note) => (
-        <p class="note">{note}</p>
-      ))}
     </section>
   )
 }
@@ -84,10 +75,10 @@ export function BatchesPanel({ batches: { summary, steps } }: { batches: Batches
         Batches <span class="quiet">{summary}</span>
       </h2>
       <ol class="steps">
-        {steps.map(({ number, size, state }) => (
+        {steps.map(({ number, size, state, words }) => (
           <li key={number} class={state}>
             <b>
-              {number}: {STEP_WORDS[state]}
+              {number}: {words}
             </b>{' '}
             {size}
           </li>

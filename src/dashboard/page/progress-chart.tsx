@@ -1,6 +1,6 @@
 /** A chart of the shown delivery while this page has watched it: the rate of all receivers, and how many have it. */
 import type { JSX } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import UPlot from 'uplot'
 import 'uplot/dist/uPlot.min.css'
 import type { ShownDelivery } from '../../agent/board/board-data.ts'
@@ -40,7 +40,7 @@ export function ProgressChart({ shown, at }: { shown: ShownDelivery; at: number 
 function Plot({ points, memberCount }: { points: readonly Point[]; memberCount: number }): JSX.Element {
   const box = useRef<HTMLDivElement>(null)
   const plot = useRef<UPlot | undefined>(undefined)
-  useEffect(() => {
+  useLayoutEffect(() => {
     const element = box.current!
     const made = new UPlot(optionsOf(element, memberCount), [[], [], []], element)
     const resizing = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }))
@@ -55,7 +55,8 @@ function Plot({ points, memberCount }: { points: readonly Point[]; memberCount: 
       made.destroy()
     }
   }, [memberCount])
-  useEffect(() => {
+  // Before the browser paints, so that an answer costs one frame and not two.
+  useLayoutEffect(() => {
     plot.current?.setData([points.map((point) => point[0]), points.map((point) => point[1]), points.map((point) => point[2])])
   }, [points, memberCount])
   return <div ref={box} role="img" aria-label="The rate, and the number of nodes that are done, over time" />
