@@ -121,10 +121,17 @@ test('the dashboard', async (all) => {
 
   await all.test('top prints the same once, as text or as JSON', async () => {
     const source = await cluster.file('top.bin', sampleBytes('top', 64 * KIB))
-    await a.api('POST', '/v1/deliveries?reply=end', { source, selector: 'name=b', name: 'top', dest: 'top', id: 'for-top' })
-    const [text, json] = await Promise.all([c.cli('top', 'for-top', '--node', 'b'), c.cli('top', 'for-top', '--json')])
+    const { contentId } = await a.send(source, { selector: 'name=b', dest: 'top', id: 'for-top' })
+    // The swarm ends at b with the content, and b still tells whom it got it from.
+    assert.deepEqual(await b.api('DELETE', `/v1/contents/${contentId}?force=true`), { isDone: true })
+    const [text, json, unknown] = await Promise.all([
+      c.cli('top', 'for-top', '--node', 'b'),
+      c.cli('top', 'for-top', '--json'),
+      c.cli('top', 'none'),
+    ])
     assert.match(text.stdout, /1 of 1 has it[^]*Gets from: a \(64.0 KiB\)[^]*\n {2}o#\n/, text.stderr)
     assert.equal((JSON.parse(json.stdout) as Board).shown?.states, '-d-')
+    assert.deepEqual([unknown.code, unknown.stdout.includes('No node knows a delivery with the id none.')], [1, true])
   })
 
   await all.test('page and top tell when their agent is gone, and go on when it is back', needs('chromium', 'script'), async (t) => {

@@ -24,20 +24,26 @@ export function top(delivery: string | undefined, options: TopOptions): Promise<
   const focus = { delivery, node: options.node }
   const isScreen = process.stdout.isTTY && process.stdin.isTTY && process.env['TERM'] !== 'dumb'
   return untilInterrupted(options, async (context) => {
-    if (isScreen && options.once !== true && !context.isJson) await runScreen(context, focus)
-    else await printOnce(context, focus)
+    if (!isScreen || options.once === true || context.isJson) return printOnce(context, focus)
+    await runScreen(context, focus)
     return 0
   })
 }
 
-async function printOnce(context: Context, focus: BoardFocus): Promise<void> {
+/** Gives the exit code: 1 if the delivery that was asked for is not shown. The output says why. */
+async function printOnce(context: Context, focus: BoardFocus): Promise<number> {
   const states = new BoardStates(context, focus)
   let board = await states.nextBoard()
   for (let answers = 1; answers < answersToWaitFor(board); answers++) board = await states.nextBoard()
   states.close()
-  if (context.isJson) return context.printJson(board)
+  if (context.isJson) context.printJson(board)
+  else context.print(textOf(board))
+  return focus.delivery !== undefined && board.shown === undefined ? 1 : 0
+}
+
+function textOf(board: Board): string {
   const lines = topLines(viewOf(board), process.stdout.columns || PLAIN_COLUMNS)
-  context.print(lines.map((line) => `${lineText(line, Infinity, process.stdout.isTTY && !process.env['NO_COLOR'])}\n`).join(''))
+  return lines.map((line) => `${lineText(line, Infinity, process.stdout.isTTY && !process.env['NO_COLOR'])}\n`).join('')
 }
 
 function answersToWaitFor({ isLoading, shown }: Board): number {

@@ -53,7 +53,9 @@ const CALL_OPTIONS = { timeoutMs: 3000 }
 
 export function agentSources(parts: BoardParts): BoardSources {
   const { calls, cluster } = parts.deliveries
-  const pulls = async (): Promise<{ id: string; info(): DeliveryInfo }[]> => (await parts.images()).preheats.list()
+  // Images cannot be loaded on a full disk. Then this node has taken no order to pull one, and the deliveries are still to be shown.
+  const pulls = async (): Promise<{ id: string; info(): DeliveryInfo }[]> =>
+    (await parts.images().catch(() => undefined))?.preheats.list() ?? []
   const pullOf = async (id: string): Promise<DeliveryInfo | undefined> => (await pulls()).find((pull) => pull.id === id)?.info()
   // An order to pull an image has no stamps of its own.
   const endedPulls = new WeakMap<object, IndexedDelivery>()

@@ -12,6 +12,7 @@ export const POLL_MS = 1000
 const MAX_NODES_AT_FULL_PACE = 500
 /** An agent that takes longer counts as gone. */
 const TIMEOUT_MS = 8000
+const TIMED_OUT = new Error(`no answer within ${TIMEOUT_MS / 1000} s`)
 
 /** The agent has answered, and asking again would not help: the token is missing or wrong, or the request is. */
 export class Refusal extends Error {
@@ -70,13 +71,14 @@ export class BoardFeed {
     clearTimeout(this.#timer)
     const focus = this.#focus
     const request = new AbortController()
-    const timeout = setTimeout(() => request.abort(), TIMEOUT_MS)
+    const timeout = setTimeout(() => request.abort(TIMED_OUT), TIMEOUT_MS)
     this.#request = request
     this.#isAsking = true
     try {
       this.#take(await this.#ask(pathOf({ ...focus, cursor: this.#cursor }), request.signal))
     } catch (error) {
-      if (this.#isRunning) this.#failed(error, request.signal.aborted)
+      // A request that `stop` has given up says nothing about the agent.
+      if (!request.signal.aborted || request.signal.reason === TIMED_OUT) this.#failed(request.signal.reason ?? error)
     }
     clearTimeout(timeout)
     this.#isAsking = false
@@ -93,9 +95,9 @@ export class BoardFeed {
     this.#state = { board: board ?? (applyPatch(this.#state.board, changes) as Board) }
   }
 
-  #failed(error: unknown, isTimeout: boolean): void {
+  #failed(error: unknown): void {
     const { board } = this.#state
-    const reason = isTimeout ? `no answer within ${TIMEOUT_MS / 1000} s` : error instanceof Error ? error.message : String(error)
+    const reason = error instanceof Error ? error.message : String(error)
     this.#state = error instanceof Refusal ? { board, refusal: error } : { board, lost: { since: this.#answeredAt, reason } }
   }
 }
