@@ -1,4 +1,4 @@
-// Measures the dashboard with simulated nodes: the CPU of all processes of Chromium, the CPU of the serving process, and the bytes on the wire.
+// Measures the dashboard with simulated nodes: the CPU of Chromium and of the serving process, and the bytes on the wire.
 // Usage: node bench/dashboard/run.mjs [NODES] [SECONDS]
 
 import { execFileSync } from 'node:child_process'

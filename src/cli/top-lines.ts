@@ -1,4 +1,4 @@
-/** Lays out the dashboard's view as lines for a terminal. Every string passes through `printable` in `lineText`, so no name brings an escape code. */
+/** Lays out the dashboard's view as lines for a terminal. `lineText` makes every string printable, so no name brings an escape code. */
 import type { BoardView, ChainsView } from '../dashboard/model/board-view.ts'
 import type { DeliveryView } from '../dashboard/model/shown-delivery-view.ts'
 import type { Flow, NodeView, SwarmView } from '../dashboard/model/shown-node-view.ts'

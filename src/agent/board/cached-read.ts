@@ -1,4 +1,4 @@
-/** The last result of a read that may be slow or fail. It is read again only when a viewer asks and the result is old, and never twice at once. */
+/** The last result of a read that may be slow or fail. It is read again when a viewer finds it old, and never twice at once. */
 import type { Clock } from '../base/clock.ts'
 import { asPolycastError } from '../base/errors.ts'
 

@@ -1,8 +1,8 @@
 /**
  * The board's list of deliveries.
  *
- * A delivery to a thousand members is some hundred kilobytes, and the cluster keeps hundreds of them. So this reads the index, and then only
- * the listed deliveries whose stamps have changed.
+ * A delivery to a thousand members is some hundred kilobytes, and the cluster keeps hundreds of them. So this reads the index, and then
+ * only the listed deliveries whose stamps have changed.
  */
 import type { DeliveryInfo } from '../deliveries/delivery-info.ts'
 import type { DeliveryRow } from './board-data.ts'

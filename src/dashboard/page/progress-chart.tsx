@@ -10,8 +10,8 @@ import { numberText } from '../model/view-words.ts'
 /** About ten minutes. Older points go. */
 const MAX_POINTS = 600
 const HEIGHT = 130
-/** uPlot declares its sides as a const enum, which has no values at run time. */
-const RIGHT = 1 as UPlot.Axis.Side
+// oxlint-disable-next-line typescript/no-unsafe-enum-assignment -- uPlot's sides are a const enum, which has no values at run time
+const RIGHT: UPlot.Axis.Side = 1
 const FONT = '11px system-ui, sans-serif'
 const BYTE_STEPS = Array.from({ length: 50 }, (_, power) => 2 ** power)
 const COUNT_STEPS = [1, 10, 100, 1000, 10_000].flatMap((step) => [step, 2 * step, 5 * step])
