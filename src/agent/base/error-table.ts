@@ -643,6 +643,13 @@ export const ERRORS = {
     exitCode: 1,
     isRetryable: true,
   },
+  'delivery-forgotten': {
+    message: 'The delivery {id} may have ended while this node was away: the other nodes have forgotten deliveries that are as old.',
+    advice: 'If it is still wanted, send it again. Where it is listed as running: polycast deliveries resume {id}, or cancel it.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
   'delivery-undecided': {
     message: 'The delivery {id} waits: {reason}.',
     advice:

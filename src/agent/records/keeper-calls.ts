@@ -44,12 +44,13 @@ export class KeeperCalls {
     }
   }
 
-  /** Reads one subject, or all of a kind, at one member. */
-  async read(name: string, what: ReadParams, owner?: string): Promise<Map<string, HeldRecord[]>> {
+  /** Reads one subject, or all of a kind, at one member. `floor` is 0 unless the member lacks the one subject. */
+  async read(name: string, what: ReadParams, owner?: string): Promise<{ found: Map<string, HeldRecord[]>; floor: number }> {
     const found = new Map<string, HeldRecord[]>()
     let params = what
     for (let page = 0; page < MAX_PAGES; page++) {
-      const { subjects, hasMore } = await this.call(name, 'records.read', params, readResult, owner)
+      const { subjects, hasMore, floor } = await this.call(name, 'records.read', params, readResult, owner)
+      if (floor !== undefined) return { found: new Map(), floor }
       for (const { subject, records } of subjects) {
         if ('subject' in what ? subject !== what.subject : !subject.startsWith(`${what.kind}/`)) continue
         found.set(subject, [...(found.get(subject) ?? []), ...arrived(records, this.#parts.time.now())])
@@ -57,6 +58,6 @@ export class KeeperCalls {
       }
       if (!hasMore || subjects.length === 0) break
     }
-    return found
+    return { found, floor: 0 }
   }
 }

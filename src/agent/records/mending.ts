@@ -202,7 +202,7 @@ export class Mending {
     for (const { subject, holders } of its) if (!refused.has(subject)) holders.add(name)
     // A pinned subject stays here, so this node has to hear that the pin is gone.
     for (const subject of sent.filter((one) => store.isPinned(one) && !refused.has(one)))
-      await take(subject, (await keeperCalls.read(name, { subject })).get(subject) ?? [])
+      await take(subject, (await keeperCalls.read(name, { subject })).found.get(subject) ?? [])
   }
 
   /** Sends those of the subjects that the keeper has otherwise. */

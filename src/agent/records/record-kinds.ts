@@ -5,6 +5,13 @@ const MIB = 1024 * 1024
 export interface Kind {
   /** Beyond this the oldest subjects that are not pinned are dropped. Beyond twice this new subjects are refused, beyond three times all growth. */
   readonly maxBytes: number
+  /** The subjects without a pin that are kept, however small they are. */
+  readonly maxUnpinned?: number
+  /**
+   * Its subjects lose their pins in the end. So a pinned copy below the floor may come from a node that has missed the end, and a keeper
+   * that lacks the subject does not take it.
+   */
+  readonly hasPinsThatEnd?: true
   /** Seeds may do everything. `read`: other members may read. `own`: a member may read and write the subjects that name it as their owner. */
   readonly forMembers: 'nothing' | 'read' | 'own'
 }
@@ -13,7 +20,7 @@ export type KindName = 'delivery' | 'machine' | 'name' | 'source' | 'token'
 
 const KINDS: Readonly<Record<KindName, Kind>> = {
   /** An order with its receipts, by the id of the delivery. */
-  delivery: { maxBytes: 64 * MIB, forMembers: 'own' },
+  delivery: { maxBytes: 64 * MIB, maxUnpinned: 500, hasPinsThatEnd: true, forMembers: 'own' },
   /** The content that a moved name stands for. */
   name: { maxBytes: 16 * MIB, forMembers: 'read' },
   /** The content that a URL stood for, with the source's version of it. */

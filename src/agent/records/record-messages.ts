@@ -63,8 +63,14 @@ export const readParams: z.ZodType<ReadParams> = z.union([z.object({ subject, af
 export interface ReadResult {
   readonly subjects: readonly SentSubject[]
   readonly hasMore: boolean
+  /** The floor of its kind, where one subject was asked for and is not there. */
+  readonly floor?: number
 }
-export const readResult: z.ZodType<ReadResult> = z.object({ subjects: z.array(sentSubject), hasMore: z.boolean() })
+export const readResult: z.ZodType<ReadResult> = z.object({
+  subjects: z.array(sentSubject),
+  hasMore: z.boolean(),
+  floor: z.exactOptional(bytes),
+})
 
 /** `records.compare`: the sum of the buckets that both keep. With `isAsking` the called keeper sends what it has more, too. */
 export interface CompareParams {

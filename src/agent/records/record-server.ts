@@ -1,4 +1,4 @@
-/** Answers the calls about records, and holds callers to what they may do (kinds.ts). docs/specs/17-records.md §4. */
+/** Answers the calls about records, and holds callers to what they may do (record-kinds.ts). docs/specs/17-records.md §4. */
 import type { Calls } from '../calls/member-calls.ts'
 import type { SteadyTime } from '../base/steady-time.ts'
 import type { Caller } from '../data-plane/data-plane.ts'
@@ -77,6 +77,8 @@ function read(parts: Parts, params: ReadParams, from: Caller): ReadResult {
   const isAllowed =
     'subject' in params ? mayRead(parts, from, params.subject) : isTrusted(parts, from) || kindNamed(params.kind).forMembers === 'read'
   if (!isAllowed) throw refusal(from)
+  if ('subject' in params && store.get(params.subject) === undefined && store.floorOf(params.subject) > 0)
+    return { subjects: [], hasMore: false, floor: store.floorOf(params.subject) }
   const [lastSubject, lastKey] = params.after ?? ['', '']
   const names = 'subject' in params ? [params.subject] : [...store.subjects(params.kind)].filter((name) => name >= lastSubject).toSorted()
   function* inOrder(): Generator<[string, HeldRecord[]]> {

@@ -105,3 +105,14 @@ test('the order in which records come changes neither sums nor what a floor drop
   }
   assert.equal(sums[0], sums[1])
 })
+
+test('about 500 ended deliveries are kept, however small they are, beside all that run', async (t) => {
+  const store = await RecordStore.open(await scratch(t))
+  t.after(() => store.close())
+  await store.put('delivery/runs', [record(1, { isPinned: true })])
+  await Promise.all(Array.from({ length: 2_000 }, (_, index) => store.put(`delivery/${index}`, [record(index + 2)])))
+  const left = [...store.subjects('delivery')]
+  assert.ok(left.length > 500 && left.length < 560, `${left.length} are left`)
+  assert.ok(left.includes('delivery/runs') && left.includes('delivery/1500'))
+  assert.equal(await store.put('delivery/old', [record(5, { isPinned: true })]), false, 'its end may have been dropped')
+})

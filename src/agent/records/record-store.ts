@@ -42,6 +42,8 @@ interface Shelf {
   floor: number
   /** Pinned subjects may fill the room; then the next cut waits until this much is held. */
   nextCutBytes: number
+  /** Subjects with a pin. */
+  pinned: number
 }
 
 export class RecordStore {
@@ -94,7 +96,7 @@ export class RecordStore {
     return Object.fromEntries([...this.#shelves].filter(([, { floor }]) => floor > 0).map(([kind, { floor }]) => [kind, floor]))
   }
 
-  /** Records of a new subject need this stamp at least, unless they are pinned. */
+  /** Records of a new subject need this stamp at least. Pinned ones don't, unless their kind has `hasPinsThatEnd`. */
   floorOf(subject: string): number {
     return this.#shelves.get(kindNameOf(subject))?.floor ?? 0
   }
@@ -115,7 +117,9 @@ export class RecordStore {
     const known = shelf.subjects.get(subject)?.records
     const newer = records.filter((record) => !known?.has(record.key) || isNewer(record, known.get(record.key)!))
     if (newer.length === 0) return false
-    if (known === undefined && newer.every(({ stamp, isPinned }) => stamp < shelf.floor && isPinned !== true)) return false
+    const mayEnter = ({ stamp, isPinned }: HeldRecord): boolean =>
+      stamp >= shelf.floor || (isPinned === true && kindNamed(kind).hasPinsThatEnd !== true)
+    if (known === undefined && !newer.some(mayEnter)) return false
     const growth = newer.reduce((sum, record) => sum + sizeOf(record) - (known?.has(record.key) ? sizeOf(known.get(record.key)!) : 0), 0)
     if (growth > 0 && shelf.bytes > (known === undefined ? 2 : 3) * this.#maxBytes(kind))
       throw fail('overloaded', { reason: `it keeps ${shelf.subjects.size} subjects of records like ${subject.slice(0, 100)} already` })
@@ -159,18 +163,20 @@ export class RecordStore {
   }
 
   #shelf(kind: string): Shelf {
-    const shelf = this.#shelves.get(kind) ?? { subjects: new Map(), bytes: 0, floor: 0, nextCutBytes: this.#maxBytes(kind) }
+    const shelf = this.#shelves.get(kind) ?? { subjects: new Map(), bytes: 0, floor: 0, nextCutBytes: this.#maxBytes(kind), pinned: 0 }
     this.#shelves.set(kind, shelf)
     return shelf
   }
 
   async #cut(kind: string, shelf: Shelf): Promise<void> {
-    if (shelf.bytes <= shelf.nextCutBytes) return
+    const { maxUnpinned = Infinity } = kindNamed(kind)
+    const isFull = shelf.bytes > shelf.nextCutBytes
+    if (!isFull && CUT_TO * (shelf.subjects.size - shelf.pinned) <= maxUnpinned) return
     const maxBytes = this.#maxBytes(kind)
     const oldestFirst = [...shelf.subjects.values()].filter(({ pins }) => pins === 0).toSorted((a, b) => a.stamp - b.stamp)
     let [bytes, floor] = [shelf.bytes, 0]
-    for (const held of oldestFirst) {
-      if (bytes <= CUT_TO * maxBytes) break
+    for (const [index, held] of oldestFirst.entries()) {
+      if ((!isFull || bytes <= CUT_TO * maxBytes) && oldestFirst.length - index <= maxUnpinned) break
       bytes -= held.bytes
       floor = stampAfter(held.stamp)
     }
@@ -211,7 +217,9 @@ export class RecordStore {
     held.stamp = Math.max(held.stamp, record.stamp)
     // A higher term may bring a lower stamp. All keepers have to drop the subject at the same floor, whichever record came first.
     if (before !== undefined && before.stamp > record.stamp) held.stamp = highestStamp(held.records.values())
+    const wasPinned = held.pins > 0
     held.pins += Number(record.isPinned === true) - Number(before?.isPinned === true)
+    shelf.pinned += Number(held.pins > 0) - Number(wasPinned)
     this.#count(subject, shelf, sum, bytes)
   }
 
@@ -220,6 +228,7 @@ export class RecordStore {
     const held = shelf.subjects.get(subject)
     if (held === undefined) return
     shelf.subjects.delete(subject)
+    shelf.pinned -= Number(held.pins > 0)
     this.#count(subject, shelf, -held.sum, -held.bytes)
   }
 

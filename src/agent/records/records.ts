@@ -65,6 +65,8 @@ export interface Read {
   readonly records: Subject
   /** The nodes that have answered, this one first. */
   readonly from: readonly string[]
+  /** A keeper lacks the subject, and has dropped newer ones than any copy that was found. It may have dropped a later state of this one. */
+  readonly mayBeOutdated: boolean
 }
 
 /** Subjects whose last stamp is remembered. */
@@ -130,6 +132,11 @@ export class Records {
     return this.#store.isPinned(subject)
   }
 
+  /** Whether the copy here was last written before the floor of its kind, so that only its pin keeps it. */
+  isBelowFloor(subject: string): boolean {
+    return highestStamp(this.#store.get(subject)?.values() ?? []) < this.#store.floorOf(subject)
+  }
+
   /** Calls back when a subject changes here; the function returned ends it. */
   onChange(listener: (subject: string) => void): () => void {
     this.#listeners.add(listener)
@@ -152,14 +159,17 @@ export class Records {
   /** The newest of each record of a subject. Resolves when all keepers have answered or failed, or earlier by `isEnough`. Never rejects. */
   async read(subject: string, reach: Reach = {}): Promise<Read> {
     const records = new Map(this.#store.get(subject))
+    let floor = 0
     const from = await this.#askKeepers(subject, reach, async (name, owner) => {
-      const found = (await this.#keeperCalls.read(name, { subject }, owner)).get(subject) ?? []
+      const answer = await this.#keeperCalls.read(name, { subject }, owner)
+      const found = answer.found.get(subject) ?? []
+      floor = Math.max(floor, answer.floor)
       merge(records, found)
       if (found.length > 0) this.#saw(subject, highestStamp(found))
       // On a full disk the copy here stays behind; the answer is right all the same.
       if (this.#store.get(subject) !== undefined) await this.#take(subject, found).catch(() => undefined)
     }).enough
-    return { records: new Map(records), from }
+    return { records: new Map(records), from, mayBeOutdated: records.size > 0 && highestStamp(records.values()) < floor }
   }
 
   /** All subjects of a kind, from every keeper that answers. Never rejects. */
@@ -170,7 +180,7 @@ export class Records {
     const others = this.keepers.all().filter(({ name }) => name !== selfName)
     await Promise.allSettled(
       others.map(async ({ name }) => {
-        for (const [subject, found] of await this.#keeperCalls.read(name, { kind })) {
+        for (const [subject, found] of (await this.#keeperCalls.read(name, { kind })).found) {
           if (!subjects.has(subject)) subjects.set(subject, new Map())
           merge(subjects.get(subject)!, found)
         }

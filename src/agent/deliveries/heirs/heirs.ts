@@ -12,9 +12,8 @@ import { Queues } from '../../base/queues.ts'
 import { ballotOf, compareBallots } from '../../records/record.ts'
 import type { Records } from '../../records/records.ts'
 import type { Catalog, OrderRecord } from '../ledger/catalog.ts'
-import { askParams } from '../delivery-messages.ts'
 import { hasHalf, idOf, subjectOf } from './lead.ts'
-import { drivesResult } from './lead-messages.ts'
+import { drivesParams, drivesResult } from './lead-messages.ts'
 import { inherited, isWorthTakingBack } from './inheritance.ts'
 import type { OrderCopies, Warrant } from './order-copies.ts'
 import { driverIn, headOf, ORDER_KEY, orderOf } from './order-records.ts'
@@ -69,7 +68,12 @@ export class Heirs {
 
   constructor(parts: HeirsParts) {
     this.#parts = parts
-    parts.calls.handle('delivery.drives', askParams, ({ id }) => Promise.resolve({ drives: this.#isDriver(id) }))
+    parts.calls.handle('delivery.drives', drivesParams, ({ id, isBelowFloor }) => {
+      const drives = this.#isDriver(id)
+      // A new keeper takes no order from below its floor. A write lifts the order above it.
+      if (drives && isBelowFloor === true) void parts.copies.copyAll({ id })
+      return Promise.resolve({ drives })
+    })
   }
 
   /** To be called once the members are known. */
@@ -91,22 +95,23 @@ export class Heirs {
     return this.#watches.get(id)?.hindrance
   }
 
-  /** After a start: finds out whether this node still drives an order of its catalog. Never rejects. */
-  async stillDrives(order: LedOrder): Promise<boolean> {
+  /** After a start: finds out whether this node still drives an order of its catalog. It is `forgotten` where an heir may have ended it so long ago that the keepers have dropped it. Never rejects. */
+  async fateOf(order: LedOrder): Promise<'driven' | 'moved' | 'forgotten'> {
     const { id, lead } = order
     const { records, copies } = this.#parts
     const isEnough = (names: readonly string[]): boolean => names.length >= 2 && hasHalf(lead.voters, names)
     // A reading changes only the subjects that lie here.
     if (records.held(subjectOf(id)) === undefined) await copies.copyAll(order)
-    await records.read(subjectOf(id), { also: lead.voters, isEnough })
+    const { mayBeOutdated } = await records.read(subjectOf(id), { also: lead.voters, isEnough })
     const isDriver = this.#isDriver(id)
+    if (isDriver && mayBeOutdated) return 'forgotten'
     // The process may have ended between the catalog and the copies.
     if (isDriver) void copies.copyAll(order)
     else {
       this.#parts.stepDown(id)
       this.look(id)
     }
-    return isDriver
+    return isDriver ? 'driven' : 'moved'
   }
 
   /** A receiver says that another node drives an order. */
@@ -245,9 +250,10 @@ export class Heirs {
 
   /** A driver that does not answer counts as driving: gossip decides who is dead. */
   async #drives(name: string, id: string): Promise<boolean> {
-    const { calls, callTimeoutMs: timeoutMs } = this.#parts
+    const { records, calls, callTimeoutMs: timeoutMs } = this.#parts
+    const params = { id, isBelowFloor: records.isBelowFloor(subjectOf(id)) }
     const answer = await calls
-      .call({ name }, 'delivery.drives', { id }, drivesResult, { timeoutMs, signal: this.#closing.signal })
+      .call({ name }, 'delivery.drives', params, drivesResult, { timeoutMs, signal: this.#closing.signal })
       .catch(() => undefined)
     return answer?.drives !== false
   }

@@ -9,6 +9,10 @@ import { deliveryId, orderSignature, receipt } from '../delivery-messages.ts'
 import { shownOrder } from './order-records.ts'
 
 /** `delivery.drives`: whether the called node drives a delivery, or has driven it to its end. */
+export const drivesParams: z.ZodType<{ id: string; isBelowFloor?: boolean }> = z.object({
+  id: deliveryId,
+  isBelowFloor: z.exactOptional(z.boolean()),
+})
 export const drivesResult: z.ZodType<{ drives: boolean }> = z.object({ drives: z.boolean() })
 
 /** How new one node's copy of a delivery is. */

@@ -75,7 +75,7 @@ export class OrderCopies {
   }
 
   /** Writes all of an order, with its members. Never rejects. */
-  async copyAll({ id }: OrderRecord): Promise<Written> {
+  async copyAll({ id }: Pick<OrderRecord, 'id'>): Promise<Written> {
     const order = this.#driven(id)
     if (order === undefined) return { by: [] }
     for (const name of Object.keys(order.members)) this.#dueOf(id).members.add(name)
@@ -115,8 +115,9 @@ export class OrderCopies {
     const reach = { also: voters, isEnough: (names: readonly string[]) => hasMajority(voters, names) && names.length >= 2 }
     const before = ballotOf(records.held(subject))
     // First without a trace: a term that a minority has raised would only unseat a driver that works.
-    const { from } = await records.read(subject, reach)
+    const { from, mayBeOutdated } = await records.read(subject, reach)
     if (!isEnough(from)) throw undecided(head, from)
+    if (mayBeOutdated && warrant === 'own') throw fail('delivery-forgotten', { id })
     const highest = ballotOf(records.held(subject))
     if (highest.term !== before.term && warrant === 'own') throw fail('delivery-moved', { id, driver: highest.by })
     const isOver = headOf(records.held(subject))?.ended !== undefined

@@ -170,8 +170,7 @@ export class Outbound {
       },
       failed: (error) => {
         parts.log.warn({ delivery: order.id, code: error.code, reason: error.message }, 'a delivery failed at its source')
-        this.#endReading(error)
-        void this.#stop((receiver) => this.#receiptFor(receiver, 'failed', error), false, error)
+        void this.giveUp(error)
       },
       lost: () => this.#rescue(),
       renewed: () => {
@@ -235,6 +234,12 @@ export class Outbound {
     const told = this.#toldOfEnd
     if (told === undefined || lead === undefined || rollout === undefined || hasHalf(lead.voters, told)) return
     throw fail('cancel-unconfirmed', { id, names: lead.voters.filter((name) => !told.includes(name)).join(', ') })
+  }
+
+  /** Ends it with an error for all members that have no receipt. */
+  giveUp(error: PolycastError): Promise<void> {
+    this.#endReading(error)
+    return this.#stop((receiver) => this.#receiptFor(receiver, 'failed', error), false, error)
   }
 
   /** Says something to those who look at it. */

@@ -184,7 +184,12 @@ export class Outbounds {
     const order = this.#parts.catalog.orders.get(outbound.id)
     if (order?.lead === undefined) return outbound.start()
     await this.#parts.acquainted
-    if (await this.cluster.heirs.stillDrives({ ...order, lead: order.lead })) outbound.start()
+    const fate = await this.cluster.heirs.fateOf({ ...order, lead: order.lead })
+    if (fate === 'driven') outbound.start()
+    if (fate !== 'forgotten') return
+    const error = fail('delivery-forgotten', { id: order.id })
+    this.#parts.log.warn({ delivery: order.id, code: error.code, reason: error.message }, 'a delivery is not taken up again')
+    await outbound.giveUp(error)
   }
 
   #resumed(order: OrderRecord): Outbound {
