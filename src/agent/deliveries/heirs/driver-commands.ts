@@ -1,6 +1,6 @@
 /**
- * Brings a person's word about a delivery to its driver, from any node. Where the driver is gone, a keeper takes the delivery over for it.
- * In a secured cluster the word is signed, and the driver looks at who has signed it. docs/specs/17-records.md §8.
+ * Brings an operator's command about a delivery to its driver, from any node. Where the driver is gone, a keeper takes the delivery over for it.
+ * In a secured cluster the command is signed, and the driver checks the signer. docs/specs/17-records.md §8.
  */
 import type { OrderGiver } from '../../access/api-access.ts'
 import type { OrderGuard } from '../../access/order-guard.ts'
@@ -17,7 +17,7 @@ import { subjectOf } from './lead.ts'
 import { commandParams } from './lead-messages.ts'
 import type { Command, CommandParams } from './lead-messages.ts'
 import type { Lookup } from './lookup.ts'
-import { headOf } from './order-records.ts'
+import { driverIn, headOf } from './order-records.ts'
 
 interface Parts {
   readonly calls: Calls
@@ -32,6 +32,8 @@ interface Parts {
 
 /** A claim is three rounds of calls, and a cancel waits for members. */
 const CALL_TIMEOUT_MS = 30_000
+/** Another heir may claim the delivery at the same moment, and win. The command follows it so many times. */
+const MAX_MOVES = 3
 
 export class Commands {
   readonly #parts: Parts
@@ -50,13 +52,21 @@ export class Commands {
       if (name === calls.selfName) await this.#obey(params, name)
       else await calls.call({ name }, 'delivery.command', params, nothing, { timeoutMs: CALL_TIMEOUT_MS, signal })
     }
+    const giveToHeir = async (name: string, moves: number): Promise<void> => {
+      try {
+        await give(name, true)
+      } catch (error) {
+        if (moves === 0 || !isPolycastError(error, 'delivery-moved')) throw error
+        await giveToHeir(String(error.params['driver']), moves - 1)
+      }
+    }
     if (running(id) !== undefined || catalog.orders.get(id)?.ended !== undefined) return give(calls.selfName, false)
     const found = await lookup.find(id)
     if (found === undefined) throw fail('delivery-not-found', { id })
     if (!found.isRunning && command === 'cancel') return
     const first = calls.isLive(found.by) ? [() => give(found.by, false)] : []
     let failure: unknown
-    for (const attempt of [...first, ...found.holders.map((name) => () => give(name, true))]) {
+    for (const attempt of [...first, ...found.holders.map((name) => () => giveToHeir(name, MAX_MOVES))]) {
       try {
         return await attempt()
       } catch (error) {
@@ -84,6 +94,8 @@ export class Commands {
     if (command === 'cancel') {
       outbound?.cancel('it was cancelled through the API')
       await outbound?.ended
+      const driver = driverIn(records.held(subjectOf(id)))
+      if (isAdrift && driver !== '' && driver !== calls.selfName) throw fail('delivery-moved', { id, driver })
       return outbound?.mustBeOver()
     }
     if (outbound === undefined && !isAdrift) throw fail('usage', { reason: `The delivery ${id} has ended; send it again to go on.` })

@@ -172,3 +172,14 @@ test('a delivery to 6,000 members is copied and shown whole', async (t) => {
   assert.equal(delivery.info().members.length, 6000)
   assert.deepEqual(await bed.shown('web1', delivery.id, hasEnded), JSON.parse(JSON.stringify(delivery.info())))
 })
+
+test('a cancel holds although an heir claims the order at the same moment', async (t) => {
+  for (let turn = 0; turn < 12; turn++) {
+    const { bed } = await underWay(t, SEEDS, ['web2'])
+    const at = SEEDS[turn % SEEDS.length]!
+    bed.kill('ci')
+    for (let step = 0; step < turn; step += SEEDS.length) await new Promise((resolve) => setImmediate(resolve))
+    await bed.awaited(bed.of(at).cluster.command('d1', 'cancel'))
+    assert.equal((await bed.shown('web1', 'd1', hasEnded)).state, 'cancelled')
+  }
+})
