@@ -6,6 +6,7 @@
  * differences is one small call, however many records there are. A node that is no keeper of a subject drops it once its keepers have it.
  * A node without records does nothing, and has no timer.
  */
+import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '../base/clock.ts'
 import { isLive } from '../calls/member-calls.ts'
 import type { Calls, ServiceLog } from '../calls/member-calls.ts'
@@ -58,7 +59,7 @@ const MAX_SUMS = 160
 export class Mending {
   readonly #parts: Parts
   /** The names of the keepers at the last round. */
-  #pool = ''
+  #pool: readonly string[] = []
   #due: { readonly at: number; readonly cancel: () => void } | undefined
   #endSettling: (() => void) | undefined
   #running: Promise<void> | undefined
@@ -93,9 +94,10 @@ export class Mending {
   }
 
   memberChanged(member: Member): void {
-    const { store, clock } = this.#parts
-    if (store.isEmpty && !this.#isAsking) return
-    if (isLive(member) && member.isSeed) this.soon()
+    const { calls, store, clock } = this.#parts
+    if (store.isEmpty && !(this.#isAsking && calls.self.isSeed)) return
+    // A keeper that has restarted may have lost its disk.
+    if (isLive(member) && (member.isSeed || this.#pool.includes(member.name))) this.soon()
     // Thousands of members may change at once: the pool is looked at once for all of them.
     this.#endSettling ??= clock.schedule(isLive(member) ? SOON_MS : SETTLED_MS, () => {
       this.#runIfPoolChanged()
@@ -134,7 +136,7 @@ export class Mending {
   }
 
   #runIfPoolChanged(): void {
-    if (this.#pool !== namesOf(this.#parts.keepers.all())) void this.run()
+    if (!isDeepStrictEqual(this.#pool, namesOf(this.#parts.keepers.all()))) void this.run()
   }
 
   async #runAll(): Promise<void> {
@@ -154,11 +156,13 @@ export class Mending {
     const pool = keepers.all()
     this.#pool = namesOf(pool)
     const others = pool.filter(({ name }) => name !== calls.selfName)
+    // Without records only seeds ask each other. So the start of a cluster opens no links between its other members.
+    const asked = store.isEmpty ? others.filter(({ isSeed }) => isSeed && calls.self.isSeed) : others
     const foreign = [...store.subjects()]
       .filter((subject) => !keepers.isKeeper(calls.selfName, subject))
       .map((subject): Foreign => ({ subject, sum: store.sumOf(subject), holders: new Set() }))
     let isWhole = true
-    for (const { name } of others) {
+    for (const { name } of asked) {
       try {
         if (others.length < pool.length) await this.#levelWith(name)
         await this.#handOver(name, foreign)
@@ -167,7 +171,7 @@ export class Mending {
         log.debug({ member: name, reason: asPolycastError(error).message }, 'a keeper of records did not answer; trying again later')
       }
     }
-    if (isWhole && others.length > 0) this.#isAsking = false
+    if (isWhole && asked.length > 0) this.#isAsking = false
     const handedOver = foreign.filter(
       ({ subject, sum, holders }) => keepers.areAll(holders, subject) && store.sumOf(subject) === sum && !store.isPinned(subject),
     )
@@ -239,6 +243,6 @@ export class Mending {
   }
 }
 
-function namesOf(members: readonly Member[]): string {
-  return JSON.stringify(members.map(({ name }) => name).toSorted())
+function namesOf(members: readonly Member[]): string[] {
+  return members.map(({ name }) => name).toSorted()
 }
