@@ -40,6 +40,7 @@ const STATIC: Lane = [
   { name: 'lint', title: 'lint rules', run: checkLint },
   { name: 'rooms', title: 'direction of imports', run: checkImports },
   { name: 'unused', title: 'unused code and dependencies', run: checkUnused },
+  { name: 'comments', title: 'plain comments', run: async (context) => checkComments(context) },
   { name: 'links', title: 'links and paths in the docs', run: async (context) => checkLinks(context) },
   { name: 'docs', title: 'generated docs', run: checkDocs },
 ]

@@ -41,7 +41,7 @@ export async function runPure(context: Context, files: readonly string[], node: 
   return await runTests(context, { node, script: runner, args, label: 'the pure tests', limitMs: PURE_LIMIT_MS })
 }
 
-/** Runs files each in a process of its own, as many at a time as there are cores for, at most `atOnce`. */
+/** Runs files each in a process of its own, `atOnce` at a time, and at most one more than there are cores. */
 export async function runEach(
   context: Context,
   files: readonly string[],
@@ -58,7 +58,7 @@ export async function runEach(
       results.push(result)
     }
   }
-  await Promise.all(Array.from({ length: Math.min(atOnce, availableParallelism()) }, worker))
+  await Promise.all(Array.from({ length: Math.min(atOnce, availableParallelism() + 1) }, worker))
   return addResults(results)
 }
 
