@@ -41,7 +41,10 @@ const COMMANDS = {
   test: { help: 'all checks; `-- PART …` only these parts, `--files TEXT` only test files with TEXT in their path', run: test },
   demo: { help: 'one seed and 8 agents on this machine, and a file delivered to them; `-- PATH|URL` to choose the file', run: demo },
   build: { help: 'compile everything into dist/', run: async () => (await build()).status },
-  lint: { help: 'formatting, lint rules and the direction of imports', run: (args) => runChecks(['format', 'lint', 'rooms', ...args]) },
+  lint: {
+    help: 'formatting, lint rules and the direction of imports',
+    run: (args) => runChecks(['format', 'lint', 'rooms', 'comments', ...args]),
+  },
   format: { help: 'format the sources in place; `-- PATH …` only these', run: (args) => tool('oxfmt/bin/oxfmt', args) },
   docs: { help: 'write anew what is generated: the pages of docs/reference, the table of rooms, the kernels', run: docs },
   screenshots: { help: "make the dashboard's pictures in docs/images anew", run: screenshots },

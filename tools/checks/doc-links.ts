@@ -13,7 +13,7 @@ const LINK = /\]\(([^)\s]+)\)/g
 const PROJECT_PATH = new RegExp(`(?<![\\w./@#-])(?:${FOLDERS.join('|')})/[\\w./-]*[\\w/](?![\\w./-]*[*{<…])`, 'g')
 const SOURCE_NAME = /`(\w[\w./-]*\.(?:ts|mjs))`/g
 const PAGE_IN_CODE = /(?<![\w./-])docs\/[\w/-]+\.md(?:#[\w-]+)?/g
-const CODE = /\.(ts|mjs)$/
+const CODE = /\.(tsx?|mjs)$/
 /** The changelog names files that are gone, and tests make up names. */
 const UNCHECKED = /^CHANGELOG\.md$|\.test\.ts$/
 

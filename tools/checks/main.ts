@@ -6,15 +6,15 @@ import { checkDocs, checkSameTraces, checkSimulator } from './built.ts'
 import { killChildren } from './child.ts'
 import { NEWER_NODES, newerNode } from './newer-node.ts'
 import { addResults, notRun, verdict, type Context, type Part, type PartResult } from './part.ts'
-import { checkFormat, checkImports, checkLinks, checkLint, checkUnused } from './static.ts'
+import { checkComments, checkFormat, checkImports, checkLinks, checkLint, checkUnused } from './static.ts'
 import { findTestFiles, runEach, runPure } from './test-files.ts'
 import { whyNoTestbed } from './testbed.ts'
 
 /** The time for all checks together, in milliseconds: twice what they take, so that a slow machine still gets a result. */
 const TOTAL_LIMIT_MS = 80 * 60_000
 
-/** Process tests that run at a time; on fewer cores fewer. */
-const PROCESSES_AT_ONCE = 2
+/** Files of process tests that run at a time. They wait much, so three keep two cores busy. */
+const PROCESSES_AT_ONCE = 3
 
 const SLOWEST_SHOWN = 8
 

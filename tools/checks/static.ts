@@ -1,7 +1,8 @@
-/** Checks that run no code of the project: formatting, lint rules, direction of imports, unused code, links in the docs. */
+/** Checks that run no code of the project: formatting, lint rules, direction of imports, unused code, comments, links in the docs. */
 import path from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
 import { runChild } from './child.ts'
+import { complaintsAboutComments } from './comments.ts'
 import { brokenLinks, readTexts } from './doc-links.ts'
 import { verdict, type Context, type PartResult } from './part.ts'
 import { checkRooms } from './rooms.ts'
@@ -23,13 +24,18 @@ export async function checkUnused(context: Context): Promise<PartResult> {
 }
 
 export async function checkImports(context: Context): Promise<PartResult> {
-  const complaints = await checkRooms(context.root)
-  for (const complaint of complaints) process.stdout.write(`  ${complaint}\n`)
-  return verdict(complaints.length === 0)
+  return told(await checkRooms(context.root))
+}
+
+export function checkComments(context: Context): PartResult {
+  return told(complaintsAboutComments(readTexts(context.root)))
 }
 
 export function checkLinks(context: Context): PartResult {
-  const complaints = brokenLinks(readTexts(context.root))
+  return told(brokenLinks(readTexts(context.root)))
+}
+
+function told(complaints: readonly string[]): PartResult {
   for (const complaint of complaints) process.stdout.write(`  ${complaint}\n`)
   return verdict(complaints.length === 0)
 }
