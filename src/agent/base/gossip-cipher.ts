@@ -18,13 +18,13 @@ export const aesGcm: Cipher = {
     try {
       return Buffer.concat([decipher.update(sealed.subarray(0, sealed.length - TAG_BYTES)), decipher.final()])
     } catch {
-      // The tag does not fit: the key is another one, or the bytes were changed. That is an answer, not a failure.
+      // The tag does not match: the key is wrong, or the bytes were altered. That is a normal result, not a failure.
       return undefined
     }
   },
 }
 
-/** 12 random bytes. With one key, 2^32 packets are the most that NIST SP 800-38D §8.3 allows for random nonces. */
+/** 12 random bytes. With random nonces, NIST SP 800-38D §8.3 allows at most 2^32 packets per key. */
 export function randomNonce(): Uint8Array {
   return randomFillSync(new Uint8Array(NONCE_BYTES))
 }

@@ -1,21 +1,23 @@
 /**
- * The time that gossip goes by: never backwards, and on while the host sleeps.
+ * Gossip's clock. It never runs backwards, and it keeps running while the host sleeps.
  *
- * The monotonic clock stands still while a machine is suspended, so that a laptop that wakes up would think that no time has passed; the
- * wall clock goes on, but is set at times, after a boot by half a century. So where the wall clock gains on the monotonic one at a stroke, the
- * machine's uptime, which counts sleep, says how much of it was sleep. That is added: the machine sees that it was away, and doubts itself before others.
+ * The monotonic clock stops during a suspend, so a laptop that wakes up would think that no time had passed. The wall clock keeps running,
+ * but is sometimes set, after a boot even by half a century.
+ *
+ * So when the wall clock suddenly gains on the monotonic one, the uptime, which includes sleep, tells how much of the gain was sleep. That
+ * part is added. The machine then sees that it was away, and doubts itself before it accuses others.
  */
 import { uptime } from 'node:os'
 
 const MIN_GAIN_MS = 1000
-/** Jumps that are remembered. */
+/** The most jumps that are remembered. */
 const MAX_JUMPS = 16
 
-/** That the wall clock went otherwise than the monotonic one. */
+/** A jump of the wall clock against the monotonic one. */
 export interface ClockJump {
-  /** By this clock. */
+  /** The time of the jump, by this clock. */
   readonly at: number
-  /** Ahead, or back where it is negative. */
+  /** Positive for a jump ahead, negative for one back. */
   readonly byMs: number
 }
 
@@ -30,7 +32,7 @@ export class GossipClock {
   #lastWall: number
   #jumps: ClockJump[] = []
 
-  /** Each in ms; `uptimeMs` counts sleep. */
+  /** All three clocks give ms. `uptimeMs` includes sleep. */
   constructor(
     monotonic: () => number = () => performance.now(),
     wall: () => number = () => Date.now(),
@@ -44,14 +46,14 @@ export class GossipClock {
     this.#awakeMs = uptimeMs() - this.#lastMonotonic
   }
 
-  /** Milliseconds since some time before. */
+  /** Milliseconds since an arbitrary start. */
   now(): number {
     const monotonic = this.#monotonic()
     const wall = this.#wall()
     const gained = wall - this.#lastWall - (monotonic - this.#lastMonotonic)
     if (gained > MIN_GAIN_MS) {
       const sleptMs = this.#uptime() - monotonic - this.#awakeMs
-      // Some systems tell whole seconds.
+      // Some systems give the uptime in whole seconds only.
       if (sleptMs > this.#offsetMs + MIN_GAIN_MS) this.#offsetMs = sleptMs
     }
     if (Math.abs(gained) > MIN_GAIN_MS) {
@@ -62,12 +64,12 @@ export class GossipClock {
     return monotonic + this.#offsetMs
   }
 
-  /** The last times that the wall clock was set, or the host slept, for `doctor`. */
+  /** The last jumps, from setting the wall clock or from sleep, for `doctor`. */
   get jumps(): readonly ClockJump[] {
     return this.#jumps
   }
 
-  /** Milliseconds since 1970 of a time of this clock. */
+  /** Converts a time of this clock to ms since 1970. */
   toWall(time: number): number {
     return this.#wall() - (this.now() - time)
   }

@@ -1,6 +1,6 @@
 /**
- * The file of gossip keys: base64, the primary key first, as a JSON array (the key ring file of Serf) or one to a line. What is changed
- * while the cluster runs is written back, as JSON, so that a node that starts again has the keys of the others.
+ * The file of gossip keys. The keys are base64 with the primary one first, either as a JSON array (Serf's key ring file) or one per line.
+ * Changes made while the cluster runs are written back as JSON, so that a restarted node has the same keys as the others.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -9,7 +9,7 @@ import { fail } from './errors.ts'
 import { explainError } from './errno.ts'
 import { textOf } from './text-file.ts'
 
-/** The keys of a file. Throws `config-invalid` where it cannot be read, or holds no keys of 16, 24 or 32 bytes. */
+/** Reads the keys. Throws `config-invalid` if the file is unreadable, or does not hold keys of 16, 24 or 32 bytes. */
 export function readKeyFile(path: string): Uint8Array[] {
   const problem = (reason: string): Error =>
     fail('config-invalid', { key: 'gossip-key-file', value: path, where: 'the file itself', reason })
@@ -22,13 +22,13 @@ export function readKeyFile(path: string): Uint8Array[] {
   const keys = textsOf(text)?.map((line) => new Uint8Array(Buffer.from(line, 'base64')))
   if (keys === undefined || keys.length === 0) throw problem('it holds no keys; make one with: polycast keygen')
   if (keys.length > MAX_KEYS) throw problem(`it holds ${keys.length} keys, and ${MAX_KEYS} are the most`)
-  // The key itself is not named: what is in this file is secret even where it is wrong.
+  // The error does not quote the key: this file's contents are secret even if they are wrong.
   const wrong = keys.findIndex((key) => !isKey(key))
   if (wrong >= 0) throw problem(`its key ${wrong + 1} has ${keys[wrong]!.length} bytes after base64, and not 16, 24 or 32`)
   return keys
 }
 
-/** Writes the keys aside and puts them in place at once, for this user alone. */
+/** Replaces the file atomically. Only this user can read it. */
 export function writeKeyFile(path: string, keys: readonly Uint8Array[]): void {
   mkdirSync(dirname(path), { recursive: true })
   const aside = `${path}.new`
@@ -43,7 +43,7 @@ function textsOf(text: string): string[] | undefined {
     const list: unknown = JSON.parse(text)
     return Array.isArray(list) && list.every((item) => typeof item === 'string') ? list : undefined
   } catch {
-    // Not JSON after all; what is wrong with it is said by who asked.
+    // Not JSON after all. The caller reports the error.
     return undefined
   }
 }

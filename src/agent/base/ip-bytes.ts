@@ -1,7 +1,7 @@
-/** IP addresses as gossip carries them, 4 or 16 bytes, and as text. */
+/** Converts IP addresses between text and the 4 or 16 bytes that gossip carries. */
 import { isIP } from 'node:net'
 
-/** The bytes of an address; undefined for what is none. A zone (`%eth0`) has no bytes and is left out. */
+/** The bytes of an address; undefined if the text is not one. A zone (`%eth0`) is dropped. */
 export function ipBytes(text: string): Uint8Array | undefined {
   const address = text.replace(/%.*$/, '')
   if (isIP(address) === 4) return Uint8Array.from(address.split('.'), Number)
@@ -30,7 +30,7 @@ export function ipText(bytes: Uint8Array): string {
   if (bytes.length === 4) return bytes.join('.')
   if (isMapped(bytes)) return bytes.subarray(12).join('.')
   const groups = Array.from({ length: 8 }, (_, index) => (bytes[2 * index]! << 8) | bytes[2 * index + 1]!)
-  // RFC 5952 §4.2: the longest run of zeros, two at the least, the first of several, is left out.
+  // RFC 5952 §4.2: the first longest run of zeros is left out, if it has at least two groups.
   let best = { at: -1, length: 1 }
   for (let at = 0; at < 8; at++) {
     let length = 0

@@ -1,25 +1,25 @@
 /**
- * A command that a shell runs, within bounds: its output is kept up to a length, it has a time, and it ends with all that it started.
+ * Runs a shell command within bounds: its output is capped, it has a timeout, and it is ended together with all processes that it started.
  *
- * The shell leads a process group of its own, so that what it started can be ended with it. A run is over when its output is closed: a
- * process that it leaves behind with that output open belongs to it, and is ended with it when the time is over. With `mayStartDaemons`
- * the run is over when the shell ends, and such a process lives on.
+ * For that, the shell leads its own process group. A run is over when its output is closed. So a background process that keeps the output
+ * open still belongs to the run, and is ended at the timeout. With `mayStartDaemons` the run is over when the shell ends, and such a
+ * process lives on.
  */
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { onAbort } from './waiting.ts'
 import { timerDelayMs } from './clock.ts'
 
-/** What is kept of the output, bytes: the last ones, as Serf does. */
+/** The most bytes of output that are kept. As in Serf, they are the last ones. */
 export const MAX_OUTPUT_BYTES: number = 8192
-/** What is looked at of the standard error alone, bytes: the first ones. */
+/** The first this many bytes of standard error are also kept separately. */
 const MAX_COMPLAINT_BYTES = 1024
-/** For ending after SIGTERM; then comes SIGKILL. */
+/** The time between SIGTERM and SIGKILL. */
 const END_GRACE_MS = 1000
-/** How long output is still read after the shell has ended, where a daemon keeps it open. */
+/** How long output is still read after the shell has ended, if a daemon keeps it open. */
 const LAST_OUTPUT_MS = 100
 
-/** What is run. */
+/** A command to run. */
 export interface ScriptRun {
   /** For `/bin/sh -c`. */
   readonly script: string
@@ -35,20 +35,20 @@ export interface ScriptRun {
   readonly mayStartDaemons?: boolean
 }
 
-/** How it ended. */
+/** The result of a run. */
 export interface ScriptEnd {
   readonly result: 'done' | 'failed' | 'timed-out' | 'stopped'
-  /** Standard output and standard error, as they came. */
+  /** Standard output and standard error, interleaved as they came. */
   readonly output: Uint8Array
-  /** Whether there was more. */
+  /** Whether the output was truncated. */
   readonly isCut: boolean
-  /** How it failed, in words. */
+  /** The reason for a failure, in words. */
   readonly reason: string
-  /** Of a command that ended by itself. */
+  /** Set if the command ended by itself. */
   readonly exitCode?: number
   /** The signal that ended the shell. */
   readonly killedBy?: string
-  /** How its standard error began. */
+  /** The start of its standard error. */
   readonly complaint: string
 }
 
@@ -79,7 +79,7 @@ export function runScript({ script, environment, input, timeoutMs, signal, maySt
     }
     const endsAt = performance.now() + timeoutMs
     const wait = (): void => {
-      // It may be longer than a timer can be: then there is another one.
+      // The timeout may exceed the longest timer, so chain timers until it is reached.
       timer = setTimeout(
         () => {
           if (performance.now() < endsAt) wait()
@@ -94,7 +94,7 @@ export function runScript({ script, environment, input, timeoutMs, signal, maySt
     child.stderr?.on('data', (piece: Buffer) => {
       if (complaint.length < MAX_COMPLAINT_BYTES) complaint = Buffer.concat([complaint, piece]).subarray(0, MAX_COMPLAINT_BYTES)
     })
-    // One that reads nothing of its input is no failure.
+    // A command need not read its input.
     child.stdin?.on('error', () => undefined)
     child.stdin?.end(input)
     child.on('error', (error) => {
@@ -137,8 +137,8 @@ export function runScript({ script, environment, input, timeoutMs, signal, maySt
 const REASONS = { 'timed-out': 'its time was over', stopped: 'the agent stops' }
 
 /**
- * Gives output that is still open to a `cat` of its own, which throws it away. A daemon that wrote to a closed pipe would die of SIGPIPE,
- * at the latest when the agent ends.
+ * Hands output that is still open to a separate `cat`, which discards it. A daemon that wrote to a closed pipe would die of SIGPIPE, at the
+ * latest when the agent ends.
  */
 function handOverOutput({ stdout, stderr }: ChildProcess): void {
   for (const stream of [stdout, stderr]) {
@@ -158,7 +158,7 @@ function endGroup({ pid }: ChildProcess, signal: NodeJS.Signals): void {
   try {
     process.kill(-pid, signal)
   } catch {
-    // The group is gone already: there is nothing left to end.
+    // The group is already gone.
   }
 }
 
