@@ -1,6 +1,6 @@
 /**
- * Which version of Polycast each member runs. Every agent tells its own in the state that all nodes know of each other, under a key that users
- * neither see nor set.
+ * Tracks which version of Polycast each member runs. Every agent publishes its own in its node state, under a key that users can neither
+ * see nor set.
  */
 import { fail } from '../base/errors.ts'
 import { CHAIN_PREFIX } from './chain-gossip.ts'
@@ -9,17 +9,17 @@ import type { StateChange } from './gossip.ts'
 const KEY = 'polycast-version'
 const MAX_SHOWN = 64
 
-/** What a node sets of itself. */
+/** The state entry with a node's own version. */
 export function versionEntry(version: string): { key: string; value: Uint8Array } {
   return { key: KEY, value: Buffer.from(version) }
 }
 
-/** The state without what agents tell of themselves. */
+/** A node's state without Polycast's own keys. */
 export function ofUsers(state: ReadonlyMap<string, Uint8Array>): ReadonlyMap<string, Uint8Array> {
   return new Map([...state].filter(([key]) => !isOwn(key)))
 }
 
-/** Users have all other keys to themselves. Throws `bad-request`. */
+/** Throws `bad-request` if the key is one of Polycast's own. */
 export function requireUsers(key: string): void {
   if (isOwn(key)) throw fail('bad-request', { reason: `the key ${key} is Polycast's own` })
 }
@@ -28,7 +28,7 @@ function isOwn(key: string): boolean {
   return key === KEY || key.startsWith(CHAIN_PREFIX)
 }
 
-/** The versions that were heard of. */
+/** The known versions, by node. */
 export class AgentVersions {
   readonly #byNode = new Map<string, string>()
 
@@ -36,7 +36,7 @@ export class AgentVersions {
     return this.#byNode.get(node)
   }
 
-  /** Whether the change was one of a version. */
+  /** Applies a change if it is about a version. Returns whether it was. */
   take({ node, key, value }: StateChange): boolean {
     if (key !== KEY) return false
     if (value === undefined) this.#byNode.delete(node)

@@ -1,20 +1,20 @@
 /**
- * The share of gossip that topics and streams use: keys of the node state that users neither see nor set, and notices over the broadcast trees.
- * It keeps the values as bytes, so an agent that has no use for them never loads their code.
+ * The part of gossip that topics and streams use: keys of the node state that users can neither see nor set, and notices over the broadcast
+ * trees. Values are kept as bytes, so an agent without topics or streams never loads their code.
  */
 import { Listeners } from '../base/listeners.ts'
 import type { StateChange } from './gossip.ts'
 
-/** Keys of the state that begin so belong here. */
+/** The prefix of these keys in the node state. */
 export const CHAIN_PREFIX = '_polycast/'
 
-/** A key without the prefix; the value is undefined once it is gone. */
+/** A key without the prefix, and its value; undefined once it is removed. */
 export type ChainState = Pick<StateChange, 'node' | 'key' | 'value'>
 
 export interface ChainCarrier {
   /** Sets or removes a key of this node's state. */
   set(key: string, value: Uint8Array | undefined): Promise<void>
-  /** Sends bytes to all other members. They may get lost, and come in any order. */
+  /** Sends bytes to all other members. They may be lost or reordered. */
   notify(bytes: Uint8Array): Promise<void>
 }
 
@@ -42,7 +42,7 @@ export class ChainGossip implements ChainCarrier {
     this.#changes.add(listener)
   }
 
-  /** Whether the change was one of these keys. */
+  /** Applies a change if it is about one of these keys. Returns whether it was. */
   take({ node, key: full, value }: ChainState): boolean {
     if (!full.startsWith(CHAIN_PREFIX)) return false
     const key = full.slice(CHAIN_PREFIX.length)

@@ -1,6 +1,6 @@
 /**
- * The main thread's end of gossip: starts the worker and turns its messages into the `Gossip` interface. Keeps a copy of the members, so
- * that who asks for them need not wait.
+ * The main thread's end of gossip. It starts the worker and implements the `Gossip` interface with its messages. It keeps a copy of the
+ * members, so that they can be read synchronously.
  */
 import type { Worker } from 'node:worker_threads'
 import { systemClock } from '../base/clock.ts'
@@ -43,25 +43,25 @@ import { ReportedEvents } from './events/reported-events.ts'
 import type { FormerMember, GossipOwner, GossipWorkerEvent, GossipWorkerOptions, JoinOutcome } from './gossip-protocol.ts'
 
 export interface StartGossipOptions {
-  /** As `startGossipThread` gives it. */
+  /** The thread from `startGossipThread`. */
   readonly thread: Worker
   readonly worker: GossipWorkerOptions
-  /** Of Polycast, for the other members to know. */
+  /** The version of Polycast, which is published to the other members. */
   readonly version: string
-  /** Notes all tags for the next start, before a change of them counts. */
+  /** Stores all tags for the next start. It is called before a change takes effect. */
   readonly keepTags: (tags: Readonly<Record<string, string>>) => Promise<void>
   readonly retryMinMs: number
   readonly retryMaxMs: number
   readonly log: (level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
-  /** The worker ended by itself: nothing works any more. */
+  /** Called if the worker ends by itself. Gossip no longer works after that. */
   readonly onCrash: (error: PolycastError) => void
 }
 
 const RECHECK_MS = 30_000
-/** Of many members of before, so many are asked again at a time. */
+/** The most former members that are tried in one retry. */
 const MAX_REJOINS = 16
 
-/** Gossip of one node, as its main thread has it. */
+/** One node's gossip, as its main thread sees it. */
 export class GossipClient implements Gossip {
   readonly chains: ChainGossip = new ChainGossip({
     set: (key, value) => (value === undefined ? this.#call('removeState', key) : this.#call('setState', key, value)),
@@ -89,10 +89,10 @@ export class GossipClient implements Gossip {
   #carrier: { readonly carrier: PayloadCarrier; readonly maxBytes: number } | undefined
   readonly #reported: ReportedEvents
   #cancelRejoin: () => void = () => undefined
-  /** Where members were at the last start. */
+  /** The members of the previous run, with their addresses. */
   #before: readonly FormerMember[] = []
   #hasLeft = false
-  /** The last change of tags that was begun. */
+  /** The most recently started change of tags. */
   #changing: Promise<unknown> = Promise.resolve()
 
   constructor(options: StartGossipOptions) {
@@ -159,12 +159,12 @@ export class GossipClient implements Gossip {
     return this.#memberEvents.add(listener)
   }
 
-  /** Calls back with the address that others reach this node at from now on, where that is another one, or the first. */
+  /** Calls back with this node's advertised address when it changes, or when it is first known. */
   onMoved(listener: (address: string) => void): () => void {
     return this.#moves.add(listener)
   }
 
-  /** `hasBefore`: members are known from before the start, which it goes back to by itself. */
+  /** Starts the worker. `hasBefore` says that members of a previous run are known; the node rejoins them by itself. */
   async start(): Promise<{ gossipPort: number; hasBefore: boolean }> {
     this.#thread = new WorkerThread<GossipNode>(this.#options.thread, {
       name: 'gossip',
@@ -181,7 +181,10 @@ export class GossipClient implements Gossip {
     return { gossipPort: port, hasBefore: rejoin.length > 0 }
   }
 
-  /** Resolves once another member is there, and with it all whom that one knows; or when `isOver` resolves. Those remembered as dead tell nothing. */
+  /**
+   * Resolves once another member is present, along with all members that it knows, or when `isOver` resolves. Members remembered as dead do
+   * not count.
+   */
   async met(isOver: Promise<unknown>): Promise<void> {
     let unwatch = (): void => undefined
     const first = new Promise<void>((resolve) => {
@@ -193,7 +196,7 @@ export class GossipClient implements Gossip {
     })
     await Promise.race([first, isOver])
     unwatch()
-    // Its answer comes after all members that the worker has told until now.
+    // The answer to this call comes after all member events that the worker has sent so far.
     await this.gossipStats().catch(() => undefined)
   }
 
@@ -207,12 +210,12 @@ export class GossipClient implements Gossip {
     return joined
   }
 
-  /** Addresses that were to be joined, and no longer are; members that were found by them stay. */
+  /** Stops joining these addresses. Members that were found through them stay. */
   forgetAddresses(addresses: readonly string[]): void {
     this.#joiner.forget(addresses)
   }
 
-  /** Where it is not for good, the next start finds the members again without any address. */
+  /** Leaves the cluster. Unless it is for good, the next start finds the members again without any address. */
   async leave({ isForGood = true }: { readonly isForGood?: boolean } = {}): Promise<void> {
     this.#joiner.stop()
     if (this.#thread?.isRunning === true && !this.#hasLeft) {
@@ -230,7 +233,7 @@ export class GossipClient implements Gossip {
     await this.#thread?.close()
   }
 
-  /** One after the other: each begins with what the one before has made. */
+  /** Changes run one at a time, each on the result of the previous one. */
   changeTags(change: TagsChange): Promise<Readonly<Record<string, string>>> {
     return this.replaceTags(async () => {
       const tags = changedTags(this.self.tags, change)
@@ -241,7 +244,7 @@ export class GossipClient implements Gossip {
     })
   }
 
-  /** The whole new set of tags of this node, made once all changes before are done. */
+  /** Replaces all tags of this node. `make` is called once all earlier changes are done. */
   replaceTags(make: () => Promise<Readonly<Record<string, string>>>): Promise<Readonly<Record<string, string>>> {
     const changing = this.#changing.then(async () => {
       const tags = await make()
@@ -253,7 +256,7 @@ export class GossipClient implements Gossip {
   }
 
   async forget(name: string, { isPrune }: { isPrune: boolean }): Promise<void> {
-    // What is forgotten here already, others may not have heard of: it is said again.
+    // A prune is sent even for a member that is already forgotten here, since others may have missed it.
     if (!isPrune && !this.#members.has(name)) throw fail('member-not-found', { name })
     await this.#call('forget', name, isPrune)
   }
@@ -264,7 +267,7 @@ export class GossipClient implements Gossip {
 
   // ---- events and queries ----
 
-  /** From now on, payloads up to so many bytes that are too long for an event go by this carrier, where all members can take them so. */
+  /** Sets the carrier for payloads of up to `maxBytes` that are too large for an event. It is used only if all members understand it. */
   carryPayloads(carrier: PayloadCarrier, maxBytes: number): void {
     this.#carrier = { carrier, maxBytes }
     this.#largeEvents = new LargeEvents({
@@ -290,7 +293,7 @@ export class GossipClient implements Gossip {
 
   async #sendToAll(name: string, payload: Uint8Array, options: EventOptions): Promise<EventReport | undefined> {
     const isLarge = Buffer.byteLength(name) + payload.length > DEFAULT_SERF_LIMITS.maxSpreadEventBytes
-    // An agent of Serf could not follow: what it would miss is refused, as any event is that is too long for it.
+    // A Serf agent could not fetch the payload. If there is one, the event is refused like any other that is too large for it.
     if (isLarge && this.#largeEvents !== undefined && this.#others().every(({ isPolycast }) => isPolycast)) {
       return this.#largeEvents.send(name, payload, options)
     }
@@ -334,7 +337,7 @@ export class GossipClient implements Gossip {
     return this.#queries.add(listener)
   }
 
-  /** Calls back with each question of another node's doctor about deliveries, which is no query for anybody else. */
+  /** Calls back with each question about deliveries from another node's doctor. These queries go to no other listener. */
   onConsultation(listener: (query: IncomingQuery) => void): () => void {
     return this.#consultations.add(listener)
   }
@@ -385,27 +388,27 @@ export class GossipClient implements Gossip {
 
   // ---- multicast ----
 
-  /** By member: how it is reached by multicast and broadcast from this node, an entry per link; members of whom nothing is known are not in it. */
+  /** By member: how multicast and broadcast from this node reach it, one entry per link. Members of which nothing is known are absent. */
   reach(): ReadonlyMap<string, readonly ReachEntry[]> {
     return this.#reach
   }
 
-  /** Calls back with the whole of it after each change. */
+  /** Calls back with the whole table after each change. */
   onReach(listener: (reach: ReadonlyMap<string, readonly ReachEntry[]>) => void): () => void {
     return this.#reachChanges.add(listener)
   }
 
-  /** This node will soon send to many: for some seconds, it is found out as quickly as can be who is reached. */
+  /** This node will soon send to many members. For some seconds, reach is probed as fast as possible. */
   async reachWanted(): Promise<void> {
     await this.#call('reachWanted')
   }
 
-  /** Takes other keys for this node alone, the primary one first; does nothing where gossip is not encrypted. */
+  /** Replaces the keys of this node only, the primary one first. Does nothing if gossip is not encrypted. */
   replaceKeys(keys: readonly Uint8Array[]): Promise<void> {
     return this.#call('replaceKeys', keys)
   }
 
-  /** The keys of gossip, the primary one first; none where it is in the clear. */
+  /** The keys of gossip, the primary one first; none if it is not encrypted. */
   ringKeys(): Promise<readonly Uint8Array[]> {
     return this.#call('ringKeys')
   }
@@ -439,7 +442,7 @@ export class GossipClient implements Gossip {
         return
       case 'moved':
         this.#moves.call(message.address)
-        // Those who could not be reached from where it was, or from nowhere.
+        // Retry the addresses that were unreachable from the old address, or without one.
         this.#joiner.retry()
         if (this.#others().length === 0 && this.#before.length > 0) void this.#rejoin()
         return
@@ -456,7 +459,7 @@ export class GossipClient implements Gossip {
       case 'query':
         if (this.#reported.take(message.query)) return
         if (message.query.name === DOCTOR_QUERY) return this.#consultations.call(message.query)
-        // The handlers are one of them.
+        // The event handlers are one of the listeners.
         return this.#queries.call({ ...message.query, isFollowed: this.#queries.count > 1 })
       case 'state':
         return this.#versions.take(message.change) || this.chains.take(message.change) ? undefined : this.#states.call(message.change)
@@ -465,7 +468,7 @@ export class GossipClient implements Gossip {
       case 'reach':
         return this.#reachChanged(message.entries)
       case 'conflict-lost':
-        // It goes without a word: a leave by its name would be taken for the other one's.
+        // Do not announce a leave: the others would apply it to the node that keeps the name.
         this.#hasLeft = true
         return this.#conflicts.call(fail('name-conflict', { name: this.#options.worker.name, address: message.address }))
       case 'log':
@@ -473,7 +476,10 @@ export class GossipClient implements Gossip {
     }
   }
 
-  /** Those that the snapshot names: one that answers is enough. Where none does, all may have been switched off together, and are asked until somebody is there. */
+  /**
+   * Rejoins the members in the snapshot; one answer is enough. If none answers, all may have been switched off together, so they are
+   * retried until some member is present.
+   */
   async #rejoin(failures: number = 0): Promise<void> {
     const { log, retryMinMs, retryMaxMs } = this.#options
     this.#cancelRejoin()
@@ -511,7 +517,7 @@ export class GossipClient implements Gossip {
     this.#memberEvents.call({ ...event, member })
   }
 
-  /** Other members that are there. */
+  /** The other members that are alive or leaving. */
   #others(): GossipMember[] {
     const { name: self } = this.#options.worker
     return [...this.#members.values()].filter(({ name, status }) => name !== self && (status === 'alive' || status === 'leaving'))

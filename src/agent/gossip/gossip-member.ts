@@ -1,4 +1,4 @@
-/** Members of the machine as the rest of the agent sees them. */
+/** Converts the machine's members to the forms that the rest of the agent uses. */
 import { POLYCAST_TAG } from '../../core/gossip/polycast-tag.ts'
 import type { SerfMember } from '../../core/gossip/serf/serf-types.ts'
 import { isSeedBy } from '../membership/member.ts'
@@ -24,12 +24,12 @@ export function memberOf(member: SerfMember, changedAt: number): GossipMember {
   }
 }
 
-/** Sets of tags, and of versions, that are remembered. */
+/** The most distinct sets of tags, and of versions, that are cached. */
 const MAX_VALUES = 512
 
 /**
- * The members as the main thread keeps them. What came from the worker is a copy of its own in everything: tags and versions, which most
- * members have alike, are kept once.
+ * Deduplicates the members that the main thread keeps. Each message from the worker is a deep copy, but most members have the same tags and
+ * versions, so these are stored once.
  */
 export class MemberCopies {
   readonly #tags: Map<string, GossipMember['tags']> = new Map()
@@ -51,7 +51,7 @@ function once<T>(values: Map<string, T>, key: string, value: T): T {
   return value
 }
 
-/** The same as selectors, deliveries and `polycast members` know it: without the tag that Polycast sets itself. */
+/** A member as selectors, deliveries and `polycast members` see it: without the tag that Polycast sets itself. */
 export function asMember({ name, address, port, tags, status, isSuspect, incarnation }: GossipMember): Member {
   const own = ownTags(tags)
   return {
@@ -66,7 +66,7 @@ export function asMember({ name, address, port, tags, status, isSuspect, incarna
   }
 }
 
-/** By the tags that they were made from, which many members share. */
+/** Caches the tags without Polycast's own, by the full tags, which many members share. */
 const OWN_TAGS: WeakMap<GossipMember['tags'], Member['tags']> = new WeakMap()
 
 function ownTags(tags: GossipMember['tags']): Member['tags'] {
@@ -79,7 +79,7 @@ function ownTags(tags: GossipMember['tags']): Member['tags'] {
   return own
 }
 
-/** 0 for a member that has no swarm port: an agent of Serf, or one that says nonsense. */
+/** Returns 0 for a member without a valid swarm port, such as a Serf agent. */
 function portOf(text: string | undefined): number {
   const port = Number(text)
   return Number.isInteger(port) && port > 0 && port < 65_536 ? port : 0

@@ -1,6 +1,9 @@
 /**
- * The gossip worker's heart: drives the machine with sockets, files and the clock, and turns what it puts out into events for the main
- * thread. An `if` about the protocol has no place here.
+ * The core of gossip's worker. It drives a `GossipMachine` with sockets, files and the clock, and turns its outputs into events for the
+ * main thread. The main thread calls its public methods through `gossip-client.ts`.
+ *
+ * Around the machine it runs the things that need the real world: the snapshot and key files, this node's own address, discovery on the
+ * LAN, the beacons of multicast, and the doctor. Rules of the protocol belong in the machine, not here.
  */
 import { randomBytes } from 'node:crypto'
 import { isIP } from 'node:net'
@@ -53,16 +56,16 @@ import type {
 } from './gossip-protocol.ts'
 import type { DoctorReport, EventReport, QueryReply } from './gossip.ts'
 
-/** 2025: a clock that shows less has not been set since the machine was booted, and tells nothing. */
+/** The start of 2025. A clock that shows less has not been set since boot, and is not used. */
 const EARLIEST_CLOCK_MS = 1_735_689_600_000
 const MAX_STREAMS_IN = 128
-/** Of the addresses that are known at the start, so many say from where they are reached. */
+/** The most addresses, of those known at the start, whose routes are looked up to choose this node's own address. */
 const MAX_ROUTES = 8
 const MAX_STREAMS_OUT = 256
 const VERSIONS = [1, 5, 2, 2, 5, 5] as const
-/** Beyond this, what can't be read is counted and not logged, lines per second. */
+/** The most log lines per second about unreadable bytes. Further ones are only counted. */
 const MAX_UNREADABLE_LINES = 2
-/** What this node is at while others have no address for it; nobody is ever told. */
+/** This node's placeholder address while it has no real one. It is never sent to others. */
 const NOWHERE = '0.0.0.0'
 
 export class GossipNode {
@@ -82,11 +85,11 @@ export class GossipNode {
   #nextEvent = 1
   #nextQuery = 1
   #lastEventTime = 0
-  /** A report that came while its event was still being handled: nobody else is there. */
+  /** A report that came while its event was still being handled, because there is no other member. */
   #earlyReport: EventReport | undefined
-  /** Why the machine did not carry out the input that it is handling. */
+  /** The machine's reason for rejecting the present input. */
   #rejection: string | undefined
-  /** Where the other agent is that was last seen to have this node's name. */
+  /** The address of the agent that last claimed this node's name. */
   #claimant = ''
   #unreadableLines = 0
   #unreadableSecond = 0
@@ -95,13 +98,13 @@ export class GossipNode {
   readonly #doctor: Doctor
   #discovery: Discovery | undefined
   #ownAddress: OwnAddress | undefined
-  /** It leaves until the next start alone. */
+  /** The node leaves only until its next start. */
   #isComingBack = false
-  /** Whether another member was there since this one has its address. */
+  /** Whether another member has been seen since this node got its present address. */
   #hasMet = false
-  /** Nothing is said and nothing heard before others can reach this node. */
+  /** Nothing is sent or received until this node has an address that others can reach. */
   #isOnline = false
-  /** Begins to look for others, and for whom multicast reaches. */
+  /** Starts discovery and the beacons of multicast. */
   #startFinding: () => void = () => undefined
 
   constructor(options: GossipWorkerOptions, post: (event: GossipWorkerEvent) => void) {
@@ -162,7 +165,7 @@ export class GossipNode {
     })
   }
 
-  /** Listens and begins. Rejects with `address-in-use`, `address-unusable` or `data-dir-unusable`. */
+  /** Listens and starts the machine. Rejects with `address-in-use`, `address-unusable` or `data-dir-unusable`. */
   async start(): Promise<GossipReady> {
     const { name, profile, swarmPort, tags, reconnectTimeoutMs, tombstoneTimeoutMs } = this.#options
     const port = await this.#sockets.start()
@@ -212,7 +215,7 @@ export class GossipNode {
     return { port, self: this.#member(machine.serf.self()), rejoin }
   }
 
-  /** The address that others are told, looked for where the members are: those to join, those of before, those that are here. */
+  /** Chooses the address to advertise, by the routes to the members: the addresses to join, the former members, and the present ones. */
   async #findAddress(snapshot: readonly string[]): Promise<OwnAddress> {
     const { bind, advertise, join } = this.#options
     const before = snapshot.flatMap((line) => /^alive: .* (\S+)$/.exec(line)?.[1] ?? [])
@@ -235,7 +238,10 @@ export class GossipNode {
     return this.#ownAddress
   }
 
-  /** From where this node sends to another member, it is reached as well. One that has told an address of this machine has told a wrong one. */
+  /**
+   * The source address towards another member is one at which this node can be reached. A member that advertises an address of this machine
+   * is wrong, and is skipped.
+   */
   async #met({ name, address }: SerfMember): Promise<void> {
     if (this.#hasMet || name === this.#options.name) return
     const host = ipText(address)
@@ -290,12 +296,12 @@ export class GossipNode {
     void this.#reach.start()
   }
 
-  /** The keys of what goes to the whole LAN, which has no way to listen to both: with the gossip that is sent it gets its first ones. */
+  /** The keys for packets to the whole LAN. Those cannot be accepted both plain and encrypted, so they switch when outgoing gossip does. */
   get #lanKeyring(): Keyring | undefined {
     return this.#options.encryption === 'understood' ? undefined : this.#keyring
   }
 
-  /** What tells this cluster's packets from those of others on the same network. */
+  /** The name that tells this cluster's packets from those of other clusters on the same network. */
   #cluster(): string {
     const { cluster, label } = this.#options
     return label === '' ? cluster : `${cluster}/${label}`
@@ -312,7 +318,7 @@ export class GossipNode {
     }
   }
 
-  /** What is done to the keys counts from now on, whether it can be kept or not: without a word, the next start would be without it. */
+  /** Stores the changed keys. They apply at once even if that fails, so warn: the next start would silently lack them. */
   #keepKeys(operation: string): void {
     const { keyFile } = this.#options
     this.#log('info', 'the keys of gossip were changed', { operation })
@@ -341,7 +347,7 @@ export class GossipNode {
     this.#driver?.handle(input)
   }
 
-  /** Has the machine carry out what somebody asked for; throws `bad-request` where it does not. */
+  /** Passes a caller's request to the machine. Throws `bad-request` if the machine rejects it. */
   #order(input: GossipInput): void {
     this.#rejection = undefined
     this.#handle(input)
@@ -449,12 +455,12 @@ export class GossipNode {
     }
   }
 
-  /** Of a machine that is only switched off, nobody is to know at its next start that it had left. */
+  /** Keeps `leave` out of the snapshot of a node that is only switched off, so that its next start rejoins. */
   #isKept(snapshotLine: string): boolean {
     return !this.#isComingBack || snapshotLine !== 'leave'
   }
 
-  /** Asks these nodes, or all, what they hear of this one. */
+  /** Asks these nodes, or all, when they last heard this one. */
   async #consult(nodes: readonly string[] | undefined, timeoutMs: number): Promise<ReadonlyMap<string, AnsweredQuery>> {
     const answers = new Map<string, AnsweredQuery>()
     const allAnswered = new AbortController()
@@ -507,7 +513,7 @@ export class GossipNode {
     const event = this.#nextEvent++
     this.#order({ type: 'event', event, ...order })
     if (!order.wantsReport) return undefined
-    // Its own, which this node was told of first of all.
+    // The machine delivers an own event locally first, so the last event is this one.
     const time = this.#lastEventTime
     const early = this.#earlyReport
     this.#earlyReport = undefined
@@ -604,13 +610,13 @@ export class GossipNode {
     await this.#sockets.close()
   }
 
-  // ---- what the main thread is told ----
+  // ---- conversions for the main thread ----
 
   #member(member: SerfMember): ReturnType<typeof memberOf> {
     return memberOf(member, this.#clock.toWall(member.changedAt))
   }
 
-  /** Times of the evidence as people read them. */
+  /** Converts the times in a verdict to wall-clock times. */
   #verdict(verdict: Verdict | undefined): Verdict | undefined {
     if (verdict === undefined) return undefined
     const wall = (time: number): number => Math.round(this.#clock.toWall(time))
@@ -632,7 +638,7 @@ export class GossipNode {
   }
 
   #unreadable(from: string, kind: 'packet' | 'stream', reason: string): void {
-    // The port that somebody connects from says nothing.
+    // The source port of a connection is random, so leave it out.
     this.#senders.unreadable(kind === 'packet' ? from : (parseAddress(from, 1)?.host ?? from), reason, this.#clock.now())
     const second = Math.floor(this.#clock.now() / 1000)
     if (second !== this.#unreadableSecond) this.#unreadableLines = 0
@@ -645,7 +651,7 @@ export class GossipNode {
   }
 }
 
-/** Whom to ask for the cluster: those that were alive; where there were none, those that had failed may be back. */
+/** The members to rejoin: those that were alive. If there were none, those that had failed, since they may be back. */
 function formerMembers(snapshot: readonly string[]): FormerMember[] {
   const { alive, members } = readSnapshot(snapshot, false)
   const former = alive.size > 0 ? [...alive] : [...members].map(([name, { endpoint }]) => [name, endpoint] as const)

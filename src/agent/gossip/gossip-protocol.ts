@@ -5,46 +5,46 @@ import type { ReachEntry } from '../../core/multicast/reach/reach-types.ts'
 import type { DiscoverySettings } from '../multicast/discovery/discovery.ts'
 import type { IncomingQuery, MemberEvent, GossipMember, StateChange, UserEventRecord } from './gossip.ts'
 
-/** What the worker has to know from the start. */
+/** The settings that the worker needs at its start. */
 export interface GossipWorkerOptions {
   readonly name: string
   readonly bind: string
-  /** IP address that others reach this node at; undefined where it is to be found out, and followed. */
+  /** The IP address at which others reach this node. If undefined, it is detected and followed. */
   readonly advertise: string | undefined
-  /** Addresses of the configuration to join: they tell which network the members are on. */
+  /** The configured addresses to join. They show which network the members are on. */
   readonly join: readonly string[]
   readonly port: number
   readonly swarmPort: number
   readonly tags: Readonly<Record<string, string>>
-  /** `serf` has the times of Serf's own agents in everything. */
+  /** The profile `serf` has all the times of Serf's own agents. */
   readonly profile: ProfileName
   readonly label: string
   readonly isCompressing: boolean
   /** Where the key ring is kept; undefined for plain gossip. */
   readonly keyFile: string | undefined
-  /** Whether the node is in a secured cluster: then it tells its name to nobody without the keys. */
+  /** Whether the node is in a secured cluster. It then reveals its name only to nodes that have the keys. */
   readonly isSecured: boolean
-  /** `understood`: nothing is encrypted yet, `sent`: what is not encrypted is taken still. */
+  /** `understood`: outgoing gossip is not encrypted yet. `sent`: it is, but plain gossip is still accepted. */
   readonly encryption: 'required' | 'sent' | 'understood'
-  /** Where it is noted who was there, for a start without any address to join; undefined for nowhere. */
+  /** The file that records the members, for a start without an address to join; undefined for none. */
   readonly snapshotFile: string | undefined
-  /** Where the number of starts is kept. */
+  /** The file that holds the generation of the last start. */
   readonly generationFile: string
-  /** How long a failed member is tried to be reached, and one that left is remembered, ms. */
+  /** How long a failed member is retried, and how long one that left is remembered. */
   readonly reconnectTimeoutMs: number
   readonly tombstoneTimeoutMs: number
-  /** Where beacons of multicast are sent; undefined for no multicast. */
+  /** The port and TTL of the multicast beacons; undefined for no multicast. */
   readonly multicast: { readonly port: number; readonly ttl: number } | undefined
   /** Name of the cluster, for discovery and for beacons. */
   readonly cluster: string
-  /** Undefined where nobody is looked for. */
+  /** Undefined if discovery is off. */
   readonly discovery: DiscoverySettings | undefined
 }
 
 /** How an attempt to join an address ended. */
 export interface JoinOutcome {
   readonly address: string
-  /** Undefined where it worked; this node's own address counts as neither. */
+  /** Undefined on success. This node's own address counts as neither success nor failure. */
   readonly error: string | undefined
   readonly isSelf: boolean
 }
@@ -68,13 +68,13 @@ export interface OutgoingQuery {
   readonly timeoutMs: number | undefined
 }
 
-/** A member of before the start, and where it was. */
+/** A member of the previous run, with its address. */
 export interface FormerMember {
   readonly name: string
   readonly address: string
 }
 
-/** What the worker says when it is ready: its port, itself, and who its snapshot says was there. */
+/** The worker's message when it is ready: its port, its own member, and the members in its snapshot. */
 export interface GossipReady {
   readonly port: number
   readonly self: GossipMember
@@ -88,17 +88,17 @@ export interface GossipOwner {
 
 export type GossipWorkerEvent =
   | { readonly type: 'member'; readonly event: MemberEvent }
-  /** One that was there before the start is missing; it is no event. */
+  /** A member of the previous run is missing. This is not a member event. */
   | { readonly type: 'recalled'; readonly member: GossipMember }
-  /** Of this node itself, without being an event: its incarnation, after it has contradicted somebody. */
+  /** This node's own entry has changed without a member event: it has a new incarnation after a refutation. */
   | { readonly type: 'self'; readonly self: GossipMember }
-  /** Others reach this node at another address from now on, or at one at all. */
+  /** This node has a new advertised address, or its first. */
   | { readonly type: 'moved'; readonly address: string }
   | { readonly type: 'user-event'; readonly event: UserEventRecord }
   | { readonly type: 'query'; readonly query: IncomingQuery }
   | { readonly type: 'notice'; readonly bytes: Uint8Array }
   | { readonly type: 'state'; readonly change: StateChange }
-  /** Who is reached by multicast, all of it, after each change. */
+  /** The whole table of multicast reach, after each change. */
   | { readonly type: 'reach'; readonly entries: readonly ReachEntry[] }
   /** Another node has this node's name, and keeps it. */
   | { readonly type: 'conflict-lost'; readonly address: string; readonly reason: string }

@@ -1,9 +1,9 @@
 /**
- * The sockets of gossip: packets over UDP and streams over TCP, on one port, to and from messages. Carries out what the machine wants
- * sent and tells it what came; decides nothing about the protocol. docs/specs/04-gossip.md §1, §4, §6.
+ * Gossip's sockets: packets over UDP and streams over TCP, on one port. This class encodes and sends the machine's messages, and decodes
+ * incoming ones for it. It makes no decisions about the protocol. docs/specs/04-gossip.md §1, §4, §6.
  *
- * Bytes that can't be read are counted and logged at debug level by their reason: an agent with another key or label on the same network is
- * no event, but an operator who asks why a node is alone finds it in the counters (`doctor` reads them).
+ * Unreadable bytes are counted, and logged with their reason at debug level. An agent with another key or label on the same network is not
+ * an incident. But an operator who asks why a node is alone finds it in the counters, which `doctor` reads.
  */
 import { randomBytes } from 'node:crypto'
 import { createSocket, type RemoteInfo, type Socket as PacketSocket } from 'node:dgram'
@@ -23,10 +23,10 @@ import { ipBytes, ipText } from '../base/ip-bytes.ts'
 import type { StreamObservation } from './examination/observations.ts'
 import { BARE, pingStream } from './examination/stream-ping.ts'
 
-/** What the network tells the machine. */
+/** The machine's inputs from the network. */
 export type TransportInput = Extract<SwimInput, { type: 'packet' | 'send-failed' | 'stream-opened' | 'stream-answered' | 'stream-failed' }>
 
-/** What the machine wants of the network. */
+/** The machine's outputs to the network. */
 export type TransportOutput =
   | Extract<SwimOutput, { type: 'send' | 'open-stream' | 'close-stream' | 'answer' | 'refuse' }>
   /** A stream that is written, closed, and not answered. */
@@ -39,17 +39,17 @@ export interface GossipSocketsOptions {
   /** Payload of a packet, bytes. */
   readonly packetBytes: number
   readonly framing: Framing
-  /** How long a stream may take in all, ms. */
+  /** The timeout for a whole stream. */
   readonly streamTimeoutMs: number
   readonly maxStreamsIn: number
   readonly maxStreamsOut: number
-  /** Whether packets to this member carry a checksum: it is known to read it. */
+  /** Whether packets to this member carry a checksum, because it is known to understand one. */
   readonly hasChecksum: (node: string) => boolean
   readonly onInput: (input: TransportInput) => void
   readonly onUnreadable: (from: string, kind: 'packet' | 'stream', reason: string) => void
 }
 
-/** What went over the sockets since the start. */
+/** The traffic since the start. */
 export interface TrafficCounters {
   packetsSent: number
   packetsReceived: number
@@ -89,13 +89,13 @@ export class GossipSockets {
   #server: Server | undefined
   /** Streams that this node opened, by the machine's number. */
   readonly #opened: Map<number, Socket> = new Map()
-  /** Streams that others opened, by a number of this object's. */
+  /** Streams that other nodes opened, by a number that this class assigns. */
   readonly #requests: Map<number, Socket> = new Map()
   readonly #sockets: Set<Socket> = new Set()
   #streamsIn = 0
   #streamsOut = 0
   #nextRequest = 1
-  /** A broadcast is sent again and again: its bytes are made once. */
+  /** A broadcast is sent many times, so its bytes are cached. */
   readonly #encoded: WeakMap<PacketMessage, Uint8Array> = new WeakMap()
   #isClosed = false
 
@@ -109,12 +109,12 @@ export class GossipSockets {
     return this.#encode(message).length + PART_OVERHEAD_BYTES
   }
 
-  /** Bytes of messages that a packet holds. */
+  /** The room for messages in one packet. */
   get packetRoom(): number {
     return packetRoom(this.#options.framing, true, this.#options.packetBytes)
   }
 
-  /** Binds both; the port. Rejects with `address-in-use` or `address-unusable`. */
+  /** Binds both sockets and returns the port. Rejects with `address-in-use` or `address-unusable`. */
   async start(): Promise<number> {
     for (let tries = 1; ; tries++) {
       const server = await this.#listen(this.#options.port)
@@ -126,7 +126,7 @@ export class GossipSockets {
         return port
       } catch (error) {
         server.close()
-        // The stream's port was picked by the system, and another program has the same one for packets.
+        // The system picked a TCP port whose UDP port another program holds, so try another.
         if (this.#options.port !== 0 || tries >= MAX_PORT_TRIES) throw error
       }
     }
@@ -152,21 +152,21 @@ export class GossipSockets {
     }
   }
 
-  /** Sends one message in a packet of so many bytes, where it does not have more without that: receivers do not look at what follows it. */
+  /** Sends one message in a packet that is padded to at least `bytes`. Receivers ignore the bytes after the message. */
   sendPadded(to: Endpoint, message: PacketMessage, bytes: number): void {
     const plain = encodePacketMessage(message)
     const { framing } = this.#options
     const bare = composePacket([plain], { ...framing, isCompressing: false }, false)
-    // By chance, that no layer makes it shorter.
+    // The padding is random, so that no layer can compress it.
     const padding = randomBytes(Math.max(0, bytes - bare.length))
     const packet = composePacket([concatBytes([plain, padding])], { ...framing, isCompressing: false }, false)
     this.counters.packetsSent++
     this.counters.packetBytesSent += packet.length
-    // A packet that cannot be sent is one that is not answered.
+    // A packet that cannot be sent simply counts as unanswered.
     this.#packets?.send(packet, to.port, this.#host(to), () => undefined)
   }
 
-  /** Pings by TCP, and tells what becomes of it in more words than the machine needs. Never rejects. */
+  /** Pings by TCP, with a more detailed result than the machine needs. Never rejects. */
   pingStream(to: Endpoint, ping: Ping, timeoutMs: number): Promise<StreamObservation> {
     const socket = connect({ host: this.#host(to), port: to.port })
     this.#sockets.add(socket)
@@ -185,7 +185,7 @@ export class GossipSockets {
   #bindPackets(port: number): Promise<PacketSocket> {
     const socket = createSocket({
       type: this.#isV6 ? 'udp6' : 'udp4',
-      // Addresses alone are sent to: to look them up as names takes a turn of the event loop for each packet.
+      // Destinations are always IP addresses. The default lookup would cost a turn of the event loop for each packet.
       lookup: (address, _options, callback) => callback(null, address, this.#isV6 ? 6 : 4),
     })
     return new Promise((resolve, reject) => {
@@ -195,7 +195,7 @@ export class GossipSockets {
       })
       socket.bind(port, this.#options.bind, () => {
         socket.removeAllListeners('error')
-        // What the system reports of an earlier packet (nobody listens there) is known from the silence.
+        // The system may report that an earlier packet found no listener. The missing answer shows that anyway.
         socket.on('error', () => undefined)
         socket.on('message', (bytes, from) => this.#packet(bytes, from))
         growReceiveBuffer(socket)
@@ -236,19 +236,19 @@ export class GossipSockets {
   #encode(message: PacketMessage): Uint8Array {
     const known = this.#encoded.get(message)
     if (known !== undefined) return known
-    // A copy: what they were written into has room for more, and thousands of broadcasts may wait.
+    // Copy, because the writer's buffer is larger than the message, and thousands of broadcasts may be queued.
     const bytes = copyBytes(encodePacketMessage(message))
     this.#encoded.set(message, bytes)
     return bytes
   }
 
-  /** An IPv4 member as a socket of IPv6 reaches it, where it takes both. */
+  /** The host to send to. A dual-stack IPv6 socket needs an IPv4 address in mapped form. */
   #host({ address }: Endpoint): string {
     const text = ipText(address)
     return this.#isV6 && !text.includes(':') && isUnspecified(this.#options.bind) ? `::ffff:${text}` : text
   }
 
-  // ---- streams of others ----
+  // ---- incoming streams ----
 
   async #listen(port: number): Promise<Server> {
     const server = createServer((socket) => this.#accept(socket))
@@ -283,8 +283,8 @@ export class GossipSockets {
       if (typeof message !== 'string') return this.#options.onInput({ type: 'stream-opened', request, from, message })
       this.counters.unreadableStreams++
       this.#options.onUnreadable(formatAddress(ipText(from.address), from.port), 'stream', message)
-      // As memberlist's own agents answer: whoever joins with another key learns why.
-      // One of another label could not read it with any key: what it says is no secret.
+      // Answer with the error, as memberlist's agents do, so that a node that joins with another key learns why. A node with another label
+      // could not decrypt it with any key, so it gets the text plain; that is no secret.
       const isOfAnother = unreadableCause(message) === 'label'
       this.#answer(request, { type: 'error', reason: message }, isOfAnother ? BARE : this.#options.framing)
     })
@@ -299,7 +299,7 @@ export class GossipSockets {
     socket.end(bytes)
   }
 
-  // ---- streams of this node ----
+  // ---- outgoing streams ----
 
   #openStream(stream: number, to: Endpoint, message: StreamMessage): void {
     let isOver = false
@@ -329,7 +329,7 @@ export class GossipSockets {
     socket?.end()
   }
 
-  /** Connects and writes; undefined, and `failed` called soon, where there are too many streams already. */
+  /** Connects and writes. If too many streams are open, returns undefined and calls `failed` soon after. */
   #connect(to: Endpoint, message: StreamMessage, failed: (reason: string, isRefused?: boolean) => void): Socket | undefined {
     if (this.#isClosed || this.#streamsOut >= this.#options.maxStreamsOut) {
       setImmediate(() => failed(`${this.#options.maxStreamsOut} connections are open already`))
@@ -346,7 +346,7 @@ export class GossipSockets {
     return socket
   }
 
-  /** What holds for every stream: an end in time, and no error that nobody hears. */
+  /** Gives a stream its timeout and an error listener, and tracks it until it closes. */
   #watch(socket: Socket, closed: () => void): void {
     this.#sockets.add(socket)
     socket.setNoDelay(true)
@@ -359,7 +359,7 @@ export class GossipSockets {
     })
   }
 
-  /** Calls back once, with the message or what is wrong. */
+  /** Calls back once, with the message or an error text. */
   #decode(socket: Socket, isFromOpener: boolean, callback: (message: StreamMessage | string) => void): void {
     const decoder = new StreamDecoder(this.#options.framing, isFromOpener)
     let isDone = false
@@ -375,21 +375,21 @@ export class GossipSockets {
 }
 
 function endpointOf(address: string, port: number): Endpoint | undefined {
-  // The system wrote it, so it needs no check; this is done for every packet.
+  // The address comes from the system, so it needs no check. This runs for every packet.
   if (address !== '' && !address.includes(':')) return { address: new Uint8Array(address.split('.').map(Number)), port }
   const bytes = ipBytes(address)
   if (bytes === undefined) return undefined
   return { address: ipText(bytes).includes(':') ? bytes : (ipBytes(ipText(bytes)) ?? bytes), port }
 }
 
-/** As much as the system gives, up to 2 MiB: what comes while the thread is busy waits there. */
+/** Grows the receive buffer as far as the system allows, up to 2 MiB. Packets wait there while the thread is busy. */
 function growReceiveBuffer(socket: PacketSocket): void {
   for (let bytes = RECEIVE_BUFFER_BYTES; bytes >= MIN_RECEIVE_BUFFER_BYTES; bytes /= 2) {
     try {
       socket.setRecvBufferSize(bytes)
       return
     } catch {
-      // The system allows less; half of it may do.
+      // The system allows less, so try half.
     }
   }
 }

@@ -1,12 +1,12 @@
 /**
- * The thread of gossip before it has anything to do: its modules are loaded while the rest of the agent starts. `GossipClient` tells it what it has to know.
+ * Starts gossip's thread early, so that its modules load while the rest of the agent starts. `GossipClient` sends it its settings later.
  */
 import { Worker } from 'node:worker_threads'
 
 export function startGossipThread(): Worker {
   return new Worker(new URL('./gossip.worker.js', import.meta.url), {
     name: 'gossip',
-    // What it holds is the table of members, which is old; what it makes anew is small and short-lived.
+    // A small young generation is enough: the table of members is long-lived, and new objects are small and short-lived.
     resourceLimits: { maxYoungGenerationSizeMb: 2 },
   })
 }

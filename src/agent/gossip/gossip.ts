@@ -1,9 +1,9 @@
 /**
- * Gossip as the rest of the agent sees it: the membership, and what members tell each other without a centre: events, queries, the
- * state that each node keeps for all to see, keys, distances.
+ * The interface of gossip for the rest of the agent. It covers membership, and all that members exchange without a central server: events,
+ * queries, each node's state, keys and distances.
  *
- * Not here: how. The machines of `core/gossip` decide, in a worker of their own, so that a busy event loop accuses nobody; `client.ts` is
- * this interface's end of that worker.
+ * The machines of `core/gossip` implement it. They run in their own worker, so that a busy main thread causes no false accusations.
+ * `gossip-client.ts` connects this interface to that worker.
  */
 import type { PolycastError } from '../base/errors.ts'
 import type { Selector } from '../membership/selector.ts'
@@ -16,41 +16,41 @@ import type { Finding } from './examination/diagnosis.ts'
 import type { HandlerOutcome } from './events/handler-outcome.ts'
 import type { MemberOutcome } from './events/roll-call.ts'
 
-/** A member as Serf tells it, with what only gossip knows. */
+/** A member as Serf describes it, plus the fields that only gossip knows. */
 export interface GossipMember {
   readonly name: string
   /** IP address, as text. */
   readonly address: string
   readonly port: number
-  /** With the tags that Polycast sets itself. */
+  /** Including the tags that Polycast sets itself. */
   readonly tags: Readonly<Record<string, string>>
   readonly status: 'alive' | 'leaving' | 'left' | 'failed'
   readonly isSuspect: boolean
   readonly incarnation: number
-  /** Least, greatest and spoken version of memberlist's protocol, then of Serf's. */
+  /** The lowest, highest and current version of memberlist's protocol, then of Serf's. */
   readonly versions: readonly number[]
-  /** Another Polycast node, not an agent of Serf alone. */
+  /** True for a Polycast node, false for a plain Serf agent. */
   readonly isPolycast: boolean
   /** When it changed last, ms since 1970. */
   readonly changedAt: number
   readonly lastRttMs: number | undefined
 }
 
-/** Something that became of a member. */
+/** A change of a member. */
 export interface MemberEvent {
   readonly change: 'joined' | 'updated' | 'suspected' | 'cleared' | 'failed' | 'left' | 'leaving' | 'reaped'
   readonly member: GossipMember
   readonly verdict: Verdict | undefined
 }
 
-/** An event that somebody sent to all; each comes once. */
+/** An event from some member. Each is delivered once. */
 export interface UserEventRecord {
   readonly name: string
   readonly payload: Uint8Array
   /** Lamport time of events. */
   readonly time: number
   readonly canCoalesce: boolean
-  /** It was sent to some members alone; its time is one of queries. */
+  /** It was sent only to some members. Its time is then a Lamport time of queries. */
   readonly isAimed?: boolean
 }
 
@@ -58,32 +58,32 @@ export interface UserEventRecord {
 export interface LostEvent {
   readonly name: string
   readonly time: number
-  /** Who sent it. */
+  /** The sender. */
   readonly from: string
-  /** Of its payload. */
+  /** The size of its payload. */
   readonly bytes: number
   readonly error: PolycastError
 }
 
 export interface EventOptions {
-  /** Of several with this name that come shortly after each other, handlers need the last one alone. */
+  /** If several events with this name come in quick succession, handlers need only the last. */
   readonly canCoalesce?: boolean
   /** Wait for the receipts of all nodes. */
   readonly wantsReport?: boolean
-  /** Only these members are told of it; there is always a report then, of who has got it. */
+  /** Send it only to these members. There is then always a report of which ones got it. */
   readonly to?: Selector
   /** How long a report waits for handlers to end, ms; 5 s by default. */
   readonly reportMs?: number
 }
 
-/** Who has got an event. Members that are agents of Serf give no receipts and are not counted. */
+/** The report on which members have an event. Serf agents send no receipts and are not counted. */
 export interface EventReport {
   readonly reached: number
   readonly of: number
   readonly missing: readonly string[]
   /** Lamport time of the event. */
   readonly time?: number
-  /** What became of it at each member that it was for, this node and those that are down with them. */
+  /** The outcome at each member that it was meant for, including this node and members that are down. */
   readonly members?: readonly MemberOutcome[]
 }
 
@@ -91,11 +91,11 @@ export interface QueryOptions {
   readonly filters?: readonly QueryFilter[]
   /** Every member that the query is for acknowledges it. */
   readonly wantsAck?: boolean
-  /** Members of Polycast that give no answer say why. */
+  /** Polycast members that give no answer report the outcome instead. */
   readonly wantsOutcome?: boolean
-  /** Answers come by way of so many other members as well. */
+  /** Answers are also relayed through this many other members. */
   readonly relayFactor?: number
-  /** By default what the size of the cluster asks for. */
+  /** The default depends on the size of the cluster. */
   readonly timeoutMs?: number
 }
 
@@ -104,7 +104,7 @@ export type QueryReply =
   | { readonly type: 'response'; readonly from: string; readonly payload: Uint8Array }
   | { readonly type: 'outcome'; readonly from: string; readonly outcome: HandlerOutcome }
 
-/** A query that this node is meant by. */
+/** A query that is meant for this node. */
 export interface IncomingQuery {
   /** For `respond`. */
   readonly id: number
@@ -114,9 +114,9 @@ export interface IncomingQuery {
   readonly time: number
   /** Answers after this come too late, ms since 1970. */
   readonly deadlineAt: number
-  /** Who asks wants to know what becomes of it where it is not answered. */
+  /** The asker wants an outcome if there is no answer. */
   readonly wantsOutcome?: boolean
-  /** Others than the event handlers hear of it here, and may answer. */
+  /** Listeners other than the event handlers also get it here, and may answer. */
   readonly isFollowed?: boolean
 }
 
@@ -129,68 +129,68 @@ export interface StateChange {
   readonly version: number
 }
 
-/** What the members answered to a change of keys, or to the question for them. */
+/** The members' answers to a change or a listing of keys. */
 export interface KeyReport {
   /** Members that were asked, that answered, and that answered with an error. */
   readonly members: number
   readonly responses: number
   readonly errors: number
-  /** Names of members that are down and did not answer: they come back with the keys that they had. */
+  /** Members that are down and did not answer. They will come back with their old keys. */
   readonly absent: readonly string[]
-  /** By member: what went wrong. */
+  /** By member: its error message. */
   readonly messages: Readonly<Record<string, string>>
-  /** By key, in base64: how many members have it; and as primary key. */
+  /** By key, in base64: how many members have it, and how many use it as their primary key. */
   readonly keys: Readonly<Record<string, number>>
   readonly primaryKeys: Readonly<Record<string, number>>
 }
 
-/** One member, address or the node itself, and what is wrong with it. */
+/** One member, address or the node itself, with its findings. */
 export interface Examination {
   readonly name: string
-  /** `host:port`; the target as it was given where that stands for none. */
+  /** `host:port`, or the target as it was given if it resolves to no address. */
   readonly address: string
-  /** This node itself, an address of no member, or how the member stands. */
+  /** `self` for this node, `unknown` for an address of no member, else the member's status. */
   readonly status: 'self' | 'unknown' | GossipMember['status']
-  /** The cause first; none where all is well. */
+  /** The cause first; empty if all is well. */
   readonly findings: readonly Finding[]
 }
 
-/** What was found when members were examined. */
+/** The result of an examination. */
 export interface DoctorReport {
-  /** Who looked. */
+  /** The node that did the examination. */
   readonly node: string
   /** This node first. */
   readonly examined: readonly Examination[]
-  /** Members that were left out because there are so many. */
+  /** The number of members that were left out because there are too many. */
   readonly skipped: number
-  /** Of this node; undefined where a member was named, or multicast is off. */
+  /** Multicast at this node; undefined if a target was named, or multicast is off. */
   readonly multicast: MulticastReport | undefined
 }
 
-/** One node's view of the cluster, and its voice in it. */
+/** One node's access to the cluster's gossip. */
 export interface Gossip extends Membership {
-  /** All members with what gossip knows of them, sorted by name. */
+  /** All members with gossip's details, sorted by name. */
   gossipMembers(): GossipMember[]
-  /** Calls back with each thing that becomes of a member; the function returned ends it. */
+  /** Calls back with each change of a member. Returns a function that unsubscribes. */
   onMemberEvent(listener: (event: MemberEvent) => void): () => void
-  /** Changes tags of this node, for later starts too, and gives all of them; rejects with `bad-request` where they are not allowed. */
+  /** Changes this node's tags, for later starts too, and returns all of them. Rejects with `bad-request` if they are not allowed. */
   changeTags(change: TagsChange): Promise<Readonly<Record<string, string>>>
-  /** Makes a failed member a left one, or with `isPrune` has all forget it at once, whether it is known here or not. */
+  /** Marks a failed member as left. With `isPrune` all members forget it at once, even if it is unknown here. */
   forget(name: string, options: { readonly isPrune: boolean }): Promise<void>
-  /** Why a member is not alive; undefined for one that is, or is not known. */
+  /** Why a member is not alive; undefined if it is alive or unknown. */
   explain(name: string): Promise<Verdict | undefined>
 
   /**
-   * Sends an event to all; a long payload goes by the swarm. Resolves once it is on its way, or with the report that is wanted. Rejects
-   * with `bad-request` where it is too long, and where a payload is shared: `overloaded`, `no-space`, `quota-exceeded`.
+   * Sends an event to all members; a large payload goes by the swarm. Resolves once it is on its way, or with the report if one is wanted.
+   * Rejects with `bad-request` if it is too large. Sharing a payload can also fail with `overloaded`, `no-space` or `quota-exceeded`.
    */
   event(name: string, payload: Uint8Array, options?: EventOptions): Promise<EventReport | undefined>
   onEvent(listener: (event: UserEventRecord) => void): () => void
-  /** What comes of an event at this node's handlers, for who wants to know. */
+  /** Notes the outcome of an event at this node's handlers, for a sender that asks. */
   noteOutcome(event: UserEventRecord, outcome: Promise<HandlerOutcome>): void
   /** Calls back with each event whose payload could not be fetched, in place of the event. */
   onLostEvent(listener: (event: LostEvent) => void): () => void
-  /** Asks all that the filters match; resolves when the time is over, or `signal` ends it. */
+  /** Asks all members that match the filters. Resolves at the timeout, or when `signal` aborts. */
   query(
     name: string,
     payload: Uint8Array,
@@ -200,22 +200,22 @@ export interface Gossip extends Membership {
   ): Promise<{ acks: number; responses: number }>
   onQuery(listener: (query: IncomingQuery) => void): () => void
   respond(id: number, payload: Uint8Array): Promise<void>
-  /** Tells who asked what became of a query, if that is wanted; it can still be answered. */
+  /** Reports a query's outcome, if the asker wants it. The query can still be answered afterwards. */
   explainOutcome(id: number, outcome: HandlerOutcome): Promise<void>
 
-  /** Which version of Polycast a member runs, where it says so. */
+  /** The version of Polycast that a member runs, if it has published one. */
   agentVersion(node: string): string | undefined
-  /** The state of a node, by key; empty where nothing is known. */
+  /** A node's state by key; empty if nothing is known. */
   state(node: string): Promise<ReadonlyMap<string, Uint8Array>>
-  /** Sets a key of this node's own state; `ttlMs` after which it goes by itself. Rejects with `bad-request` beyond the limits. */
+  /** Sets a key of this node's state, which expires after `ttlMs`. Rejects with `bad-request` beyond the limits. */
   setState(key: string, value: Uint8Array, ttlMs?: number): Promise<void>
   removeState(key: string): Promise<void>
-  /** Calls back with each change of any node's state; the function returned ends it. */
+  /** Calls back with each change of any node's state. Returns a function that unsubscribes. */
   onState(listener: (change: StateChange) => void): () => void
 
-  /** Changes keys on all members, or asks for them. Rejects with `gossip-not-encrypted` where it is not. */
+  /** Changes or lists the keys on all members. Rejects with `gossip-not-encrypted` if there are none. */
   keys(operation: 'install' | 'use' | 'remove' | 'list', key?: Uint8Array): Promise<KeyReport>
-  /** Where a member is in the space of round-trip times; this node where no name is given. */
+  /** A member's position in the space of round-trip times; this node's by default. */
   coordinate(name?: string): Promise<Coordinate | undefined>
   /** Examines a member or an address, or this node and its members, by asking them; takes some seconds. */
   doctor(target?: string): Promise<DoctorReport>

@@ -1,4 +1,4 @@
-/** What the answers to a change of keys add up to. */
+/** How the answers to a change of keys are summed up. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeSerfMessage } from '../../core/gossip/codec/serf-codec.ts'
@@ -20,7 +20,7 @@ function answerOf(from: string): QueryReply {
 for (const { answers, told } of [
   { answers: ['n1', 'n2'], told: { members: 2, responses: 2, absent: ['n3'], isEnded: true } },
   { answers: ['n1'], told: { members: 2, responses: 1, absent: ['n3'], isEnded: false } },
-  // One that is taken for failed, and is not any more, counts as soon as it answers.
+  // A member that was considered failed, but is back, counts as soon as it answers.
   { answers: ['n3', 'n1', 'n2'], told: { members: 3, responses: 3, absent: [], isEnded: true } },
 ]) {
   test(`of n1 and n2 (alive) and n3 (failed), ${answers.join(', ')} answer`, async () => {

@@ -1,4 +1,4 @@
-/** Changing the keys of gossip on all members: Serf's queries for it, and what their answers add up to. */
+/** Changes the keys of gossip on all members by Serf's queries, and sums up their answers. */
 import { decodeSerfMessage, encodeSerfMessage } from '../../core/gossip/codec/serf-codec.ts'
 import { isKey } from '../../core/gossip/codec/keyring.ts'
 import { isWireError } from '../../core/wire/wire-error.ts'
@@ -8,10 +8,10 @@ import type { GossipMember, KeyReport, QueryReply } from './gossip.ts'
 const QUERIES = { install: '_serf_install-key', use: '_serf_use-key', remove: '_serf_remove-key', list: '_serf_list-keys' } as const
 
 /**
- * Asks all members and counts what they answer.
+ * Asks all members and counts their answers.
  *
- * @param members those that have not left; those that have failed are not waited for
- * @param ask sends a query and resolves when its time is over, or `signal` ends it, as it does when all have answered
+ * @param members those that have not left; failed ones are not waited for
+ * @param ask sends a query, and resolves at its timeout or when `signal` aborts, which happens once all have answered
  */
 export async function changeKeys(
   operation: keyof typeof QUERIES,

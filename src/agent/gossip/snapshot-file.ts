@@ -1,19 +1,21 @@
 /**
- * The file in which is noted who was there and how far the clocks were, line by line as Serf's agents do, so that a node that was killed finds
- * the cluster again without any address to join. Lines are appended as things happen; when the file has grown beyond what it says, it is
- * written anew. A line that was cut off by a crash is left out when it is read.
+ * The snapshot file records the members and the Lamport clocks line by line, as Serf's agents do. With it, a node that was killed finds its
+ * cluster again without any address to join.
+ *
+ * Lines are appended as things happen. When the file has grown well beyond its content, it is compacted. A line that a crash has cut off is
+ * skipped on reading.
  */
 import { closeSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, writeFileSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 
-/** Below this the file is never written anew, bytes. */
+/** A smaller file is never compacted. */
 const MIN_COMPACT_BYTES = 128 * 1024
-/** How much longer than what it says it may be. */
+/** The file is compacted when it has grown to this many times its last compacted size. */
 const COMPACT_FACTOR = 2
-/** The longest file that is read, bytes: beyond, it is no snapshot. */
+/** A larger file cannot be a snapshot, and is refused. */
 const MAX_FILE_BYTES = 64 * 1024 * 1024
 
-/** Which cluster a snapshot is of, as the configuration has it: a remark on the first line. */
+/** The configured cluster to which a snapshot belongs. It is a remark on the file's first line. */
 export interface ClusterMark {
   readonly cluster: string
   /** Addresses to join. */
@@ -21,8 +23,8 @@ export interface ClusterMark {
 }
 
 /**
- * Whether a snapshot is of the cluster that a node is to be in now. One that is sent to none of the addresses of before is on its way to another cluster, and would make
- * one of both; without any address it can only go back.
+ * Whether a snapshot belongs to the cluster that the node is configured for now. A node that is sent to none of its earlier addresses is
+ * moving to another cluster, and its old members would merge the two. A node without any address can only go back.
  */
 export function isOfCluster(lines: readonly string[], { cluster, join }: ClusterMark): boolean {
   const remark = lines.find((line) => line.startsWith(REMARK))
@@ -51,7 +53,7 @@ export class SnapshotFile {
     this.#onError = onError
   }
 
-  /** The lines that are there; none where there is no file, or it cannot be read. */
+  /** Reads the lines; none if the file is missing or unreadable. */
   read(): string[] {
     try {
       const text = readFileSync(this.#path, 'utf8')
@@ -63,7 +65,7 @@ export class SnapshotFile {
     }
   }
 
-  /** Appends a line; `all` gives what the whole file is to say when it is written anew. */
+  /** Appends a line. `all` supplies the whole content if the file is compacted instead. */
   append(line: string, all: () => readonly string[]): void {
     try {
       if (this.#descriptor === undefined || this.#bytes > this.#compactBytes) return this.rewrite(all())
@@ -73,7 +75,7 @@ export class SnapshotFile {
     }
   }
 
-  /** Writes the file anew, aside, and puts it in place at once. */
+  /** Replaces the file atomically. */
   rewrite(lines: readonly string[]): void {
     const aside = `${this.#path}.new`
     try {
@@ -95,7 +97,7 @@ export class SnapshotFile {
     this.#descriptor = undefined
   }
 
-  /** Gossip goes on without its snapshot; the next line tries anew. */
+  /** Gossip goes on without its snapshot. The next line tries again. */
   #failed(error: Error): void {
     this.#onError(error)
     if (this.#descriptor !== undefined) closeSync(this.#descriptor)
@@ -104,15 +106,16 @@ export class SnapshotFile {
 }
 
 /**
- * The number of this start: one more than the last that the file knows. A file that is gone or broken is made good for by the clock; so is a full disk, on which an
- * agent has to start so that somebody can free it: `onFull` is told.
+ * The generation of this start: the wall clock, or one more than the last stored generation if that is higher. So the clock stands in for a
+ * missing or broken file. It also does on a full disk, since the agent must start there to let an operator free space; `onFull` is then
+ * called.
  */
 export function nextGeneration(path: string, wallClockMs: number, onFull: (error: Error) => void): number {
   let last = 0
   try {
     last = Number(readFileSync(path, 'utf8'))
   } catch {
-    // The first start; or a disk that lost it, for which the clock stands in.
+    // This is the first start, or the file was lost. The clock stands in.
   }
   const generation = Math.max(Number.isSafeInteger(last) && last > 0 ? last + 1 : 0, Math.floor(wallClockMs))
   const aside = `${path}.new`

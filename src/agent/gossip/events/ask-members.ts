@@ -1,4 +1,4 @@
-/** Asking the members of a selector: in as many queries as their names need, until all have said what became of it. */
+/** Asks the members of a selector, in as many queries as their names need, until all have reported an outcome. */
 import { encodeSerfMessage } from '../../../core/gossip/codec/serf-codec.ts'
 import type { QueryFilter } from '../../../core/gossip/codec/serf-messages.ts'
 import { DEFAULT_SERF_LIMITS } from '../../../core/gossip/serf/serf-types.ts'
@@ -12,7 +12,7 @@ export interface Question {
   readonly options: QueryOptions
 }
 
-/** Resolves when the time is over, `signal` ends it, or nothing more will come. Errors: bad-request, as `query`. */
+/** Resolves at the timeout, when `signal` aborts, or when the roll is complete. Errors: bad-request, as `query`. */
 export async function askMembers(
   gossip: Pick<Gossip, 'self' | 'query'>,
   { name, payload, options }: Question,
@@ -24,7 +24,7 @@ export async function askMembers(
   const { filters = [] } = options
   const fits = (part: readonly QueryFilter[]): boolean =>
     queryBytes(gossip.self.name, name, payload, part) <= DEFAULT_SERF_LIMITS.maxQueryBytes
-  // What is too long in any case, gossip refuses in its own words.
+  // If no split makes the query fit, send it whole, so that gossip refuses it with its own error.
   const parts = splitFilters(filters, fits) ?? [filters]
   const complete = new AbortController()
   const counts = await Promise.all(
@@ -46,7 +46,7 @@ export async function askMembers(
   return { acks: sum(({ acks }) => acks), responses: sum(({ responses }) => responses) }
 }
 
-/** How long a query of this node can become, whatever its numbers. */
+/** An upper bound for the size of a query of this node, with all its numbers at their largest. */
 function queryBytes(sourceNode: string, name: string, payload: Uint8Array, filters: readonly QueryFilter[]): number {
   const most = 0xffff_ffff
   return encodeSerfMessage({

@@ -1,13 +1,14 @@
 /**
- * What became of the last events here, for those who ask: a question may come before the event does, and before its handlers have ended.
+ * Remembers the outcomes of recent events at this node, for senders that ask. The question may arrive before the event, or before its
+ * handlers have ended.
  */
 import type { UserEventRecord } from '../gossip.ts'
 import type { HandlerOutcome } from './handler-outcome.ts'
 
-/** Events that are remembered; then the oldest is forgotten. */
+/** The most events that are remembered. The oldest is forgotten. */
 export const MAX_REMEMBERED: number = 1024
 
-/** Which event it is. */
+/** Identifies an event. */
 export type EventId = Pick<UserEventRecord, 'name' | 'time' | 'isAimed'>
 
 interface Entry {
@@ -20,12 +21,15 @@ interface Entry {
 export class EventOutcomes {
   readonly #entries = new Map<string, Entry>()
 
-  /** Resolves when the handlers of the event have ended here; never where it does not come. */
+  /** Resolves when the event's handlers have ended here. It never resolves if the event does not arrive. */
   of(id: EventId): Promise<HandlerOutcome> {
     return this.#entry(id).outcome
   }
 
-  /** An event is here. Where it may be coalesced, others of its name from before, which handlers have not been called for, went into it. */
+  /**
+   * Notes an event's outcome. If the event can be coalesced, it also settles the open earlier events of its name, which were merged into
+   * it.
+   */
   note(id: EventId & Partial<Pick<UserEventRecord, 'canCoalesce'>>, outcome: Promise<HandlerOutcome>): void {
     const own = this.#entry(id)
     const { isAimed: isOwnAimed } = own.id

@@ -1,7 +1,7 @@
 /**
- * What became of an event or a query at one member: how its handlers ended, as it is told to who asked (docs/specs/04-gossip.md §7.4).
+ * The outcome of an event or a query at one member: how its handlers ended, as reported to the asker (docs/specs/04-gossip.md §7.4).
  *
- * It has to fit into a response, and what a command complains of may hold anything: one line of it is told, as short plain text.
+ * An outcome must fit into a response, and a command's error output can hold anything. So only one line of it is sent, as short plain text.
  */
 import { within } from '../../base/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -10,24 +10,27 @@ import { lazySchema, type LazySchema } from '../../base/lazy-schema.ts'
 /** How the handlers of one member ended. */
 export interface HandlerOutcome {
   /**
-   * `answered`: one has sent an answer, and none failed. `done`: all ended well, without one. `received`: it is here, and nobody has asked for
-   * more. `no-handler`: there is none for it. `running`: one had not ended when the time for the answer was over. `lost`: an event came without
-   * its payload, and nobody was told of it; of a query, the answer did not come.
+   * - `answered`: a handler sent an answer, and none failed.
+   * - `done`: all handlers succeeded, without an answer.
+   * - `received`: the event arrived, and no more was asked.
+   * - `no-handler`: no handler matches it.
+   * - `running`: a handler was still running at the deadline.
+   * - `lost`: an event's payload could not be fetched, so it was not delivered; or a query's answer did not arrive.
    */
   readonly result: 'answered' | 'done' | 'received' | 'no-handler' | 'running' | 'lost' | 'failed'
-  /** Of a failure: how, in words. */
+  /** The reason for a failure, in words. */
   readonly reason?: string
-  /** Of a command that ended by itself. */
+  /** Set if the command ended by itself. */
   readonly exitCode?: number
   /** The first line that the command wrote to its standard error. */
   readonly complaint?: string
 }
 
-/** Of each text, in UTF-8. */
+/** The limit for each text, in UTF-8. */
 export const MAX_TEXT_BYTES: number = 200
-/** So long before the time is over it is said that a handler still runs, ms; of a short time a quarter. */
+/** `running` is reported this long before the deadline, or a quarter of the time before it if that is less. */
 const SAY_BEFORE_MS = 500
-/** Of all as JSON, where quotes take twice their room: a response has 1024 bytes with the name of its member. */
+/** The limit for the whole JSON, in which quotes take double room. A response has 1024 bytes, including its member's name. */
 const MAX_OUTCOME_BYTES = 640
 
 const outcome: LazySchema<HandlerOutcome> = lazySchema((z) => {
@@ -51,18 +54,18 @@ export function encodeOutcome({ result, reason, exitCode, complaint }: HandlerOu
   return bytes.length <= MAX_OUTCOME_BYTES ? bytes : Buffer.from(JSON.stringify({ ...told, complaint: undefined }))
 }
 
-/** Undefined for what is none, or says something that this version does not know. */
+/** Returns undefined for bytes that are malformed, or have a result that this version does not know. */
 export function decodeOutcome(bytes: Uint8Array): HandlerOutcome | undefined {
   return outcome.acceptJson(bytes)
 }
 
-/** What the outcomes of several handlers come to: a failure counts most, then an answer. */
+/** Merges the outcomes of several handlers. A failure wins, then an answer. */
 export function together(outcomes: readonly HandlerOutcome[]): HandlerOutcome {
   const find = (wanted: HandlerOutcome['result']): HandlerOutcome | undefined => outcomes.find(({ result }) => result === wanted)
   return find('failed') ?? find('answered') ?? outcomes[0] ?? { result: 'no-handler' }
 }
 
-/** How it ended, or shortly before the time for saying so is over that it still runs, or what is given for that. */
+/** Waits for the outcome until shortly before the deadline. After that it returns `otherwise`, by default `running`. */
 export async function inTime(
   ending: Promise<HandlerOutcome>,
   deadlineAt: number,
@@ -73,10 +76,10 @@ export async function inTime(
   return (await within(clock, Math.max(leftMs - SAY_BEFORE_MS, leftMs * 0.75), ending)) ?? otherwise
 }
 
-/** What colours a terminal's text, and the like. */
+/** Escape sequences of terminals, such as colours. */
 const TERMINAL_SEQUENCE = /\p{Cc}\[[\d;?]*[A-Za-z]/gu
 
-/** The first line that says something, without what steers a terminal, and not too long. */
+/** The first non-empty line of a text, without control characters, and truncated. */
 export function plainLine(text: string): string {
   const line = text
     .replaceAll(TERMINAL_SEQUENCE, '')
@@ -84,7 +87,7 @@ export function plainLine(text: string): string {
     .map((one) => one.replaceAll(/[\s\p{Cc}\p{Cf}]+/gu, ' ').trim())
     .find((one) => one !== '')
   if (line === undefined || Buffer.byteLength(line) <= MAX_TEXT_BYTES) return line ?? ''
-  // The cut may go through a character; what is left of that is taken off.
+  // The cut may split a character, so remove its remains.
   const cut = Buffer.from(line).subarray(0, MAX_TEXT_BYTES - Buffer.byteLength('…'))
   return `${cut.toString('utf8').replace(/\uFFFD+$/, '')}…`
 }

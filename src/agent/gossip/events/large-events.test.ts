@@ -1,4 +1,4 @@
-/** Events with payloads that go by another way: what is announced, fetched, told of, lost and reported. The carrier is one in memory. */
+/** Events whose payloads travel separately: announcing, fetching, delivering, losing and reporting them. The carrier is in memory. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pass, passUntil, until } from '../../base/testing/test-time.ts'
@@ -10,7 +10,7 @@ import { QUIET_MS } from './payload-reports.ts'
 
 const MAX_BYTES = 1000
 
-/** A node whose events are heard by itself alone, until a test hands them to another one. */
+/** A node that alone receives its events, until a test hands them to another one. */
 class Node {
   readonly name: string
   readonly large: LargeEvents
@@ -19,7 +19,7 @@ class Node {
   readonly lost: LostEvent[] = []
   readonly log: string[] = []
   readonly receipts: [to: string, PayloadReceipt][] = []
-  /** Held back until it settles, by content id. */
+  /** By content id: the fetch waits until this settles. */
   readonly gates: Map<string, Promise<void>> = new Map()
   missing: string[] = []
   receipt: (from: string, receipt: PayloadReceipt) => void = () => undefined
@@ -116,7 +116,7 @@ test('a payload that cannot be fetched, or is too long here, is a lost event', a
   const take = (changed: object): boolean => b.large.take({ ...event, payload: Buffer.from(JSON.stringify({ ...content, ...changed })) })
   take({ bytes: MAX_BYTES + 1 })
   assert.equal(b.lost[1]?.error.code, 'bad-request')
-  // What no node of Polycast sends is none of its events, nor any other.
+  // A malformed announcement is swallowed, and not delivered as any event.
   for (const changed of [{ contentId: 'x' }, { bytes: -1 }, { trackers: [] }]) assert.ok(take(changed))
   assert.ok(b.large.take({ ...event, payload: Uint8Array.of(0xff) }))
   assert.equal(b.lost.length, 2)

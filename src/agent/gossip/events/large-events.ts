@@ -1,11 +1,12 @@
 /**
- * Events whose payload is longer than an event may be: the payload goes as a content, by the swarm, and the event only names it.
+ * Events whose payload is too large for an event. The payload travels as a content through the swarm, and the event only refers to it.
  *
- * Who sends one shares its payload and sends an event under a name of Polycast's own (docs/specs/06-broadcast.md §12). Who gets that fetches
- * the payload and only then tells of the event, with its own name, as if it had come whole: each once, in the order in which they are
- * ready. One that cannot be fetched is told of as lost. Where a report is wanted, each receiver tells the sender when it has the payload.
+ * The sender shares the payload, and sends an event under a reserved name (docs/specs/06-broadcast.md §12). A receiver fetches the payload,
+ * and only then delivers the event under its real name, as if it had come whole. Each is delivered once, in the order in which the payloads
+ * become ready. If a payload cannot be fetched, the event is reported as lost. If the sender wants a report, each receiver sends it a
+ * receipt.
  *
- * Not here: how payloads travel. The delivery service does that, behind `PayloadCarrier`.
+ * The delivery service moves the payloads, behind `PayloadCarrier`.
  */
 import { randomBytes } from 'node:crypto'
 import type { Clock } from '../../base/clock.ts'
@@ -14,14 +15,14 @@ import { lazySchema, type LazySchema } from '../../base/lazy-schema.ts'
 import type { EventOptions, EventReport, LostEvent, UserEventRecord } from '../gossip.ts'
 import { PayloadReports } from './payload-reports.ts'
 
-/** Names of events that begin so are Polycast's own. */
+/** Event names with this prefix are reserved for Polycast. */
 export const RESERVED_PREFIX = '_polycast_'
-/** The event that names a payload. */
+/** The name of the event that refers to a payload. */
 export const PAYLOAD_EVENT = '_polycast_payload'
-/** Payloads that are shared, and that are fetched, at a time. */
+/** The most payloads that are shared at once, and the most that are fetched at once. */
 const MAX_SHARING = 4
 const MAX_FETCHING = 4
-/** Events that wait for their turn to be fetched; a further one is lost. */
+/** The most events that wait to be fetched. A further one is lost. */
 const MAX_WAITING = 256
 
 /** All that a node needs in order to fetch a payload. */
@@ -32,21 +33,21 @@ export interface PayloadReference {
   /** The node that shared it, and its swarm addresses. */
   readonly node: string
   readonly trackers: readonly string[]
-  /** Of its swarm, in a secured cluster. */
+  /** The pass for its swarm, in a secured cluster. */
   readonly pass?: string
 }
 
-/** What a receiver tells the node that shared a payload. */
+/** A receiver's receipt to the node that shared a payload. */
 export interface PayloadReceipt {
   /** The sender's own number for the report. */
   readonly report: string
-  /** Whether the payload is here now; it will not be where not. */
+  /** Whether the payload has arrived. If not, the receiver has given up. */
   readonly isHere: boolean
 }
 
 /** Brings payloads from node to node. */
 export interface PayloadCarrier {
-  /** Makes a payload one that others can fetch. Errors: no-space, quota-exceeded, data-dir-unusable. */
+  /** Makes a payload available to other nodes. Errors: no-space, quota-exceeded, data-dir-unusable. */
   share(payload: Uint8Array): Promise<PayloadReference>
   /** Errors: transfer-stalled, content-not-found, content-damaged, no-space, quota-exceeded, cancelled. */
   fetch(reference: PayloadReference, signal: AbortSignal): Promise<Uint8Array>
@@ -61,9 +62,9 @@ export interface LargeEventsOptions {
   readonly clock: Clock
   /** The longest payload that is sent or fetched, bytes. */
   readonly maxBytes: number
-  /** This node. */
+  /** This node's name. */
   readonly self: string
-  /** Other nodes of Polycast that are alive. */
+  /** The other Polycast nodes that are alive. */
   readonly receivers: () => string[]
   /** Sends an event that is short enough. */
   readonly send: (name: string, payload: Uint8Array, options: EventOptions) => Promise<EventReport | undefined>
@@ -90,7 +91,7 @@ const announced: LazySchema<Announced> = lazySchema((z) =>
   }),
 )
 
-/** The large events of one node, both ways. */
+/** Sends and receives the large events of one node. */
 export class LargeEvents {
   readonly #options: LargeEventsOptions
   readonly #reports: PayloadReports
@@ -105,7 +106,7 @@ export class LargeEvents {
     options.carrier.onReceipt((from, receipt) => this.#reports.receipt(from, receipt))
   }
 
-  /** Sends one. Errors: bad-request (longer than this node takes), overloaded, and as `share`. */
+  /** Sends a large event. Errors: bad-request (above this node's limit), overloaded, and as `share`. */
   async send(name: string, payload: Uint8Array, options: EventOptions): Promise<EventReport | undefined> {
     const { carrier, maxBytes, send } = this.#options
     if (payload.length > maxBytes) {
@@ -131,7 +132,7 @@ export class LargeEvents {
     }
   }
 
-  /** Takes an event that came if it names a payload; any other one is not for this. */
+  /** Takes an incoming event if it refers to a payload. Returns whether it did. */
   take(event: UserEventRecord): boolean {
     if (event.name !== PAYLOAD_EVENT) return false
     const { maxBytes, log } = this.#options
@@ -149,7 +150,7 @@ export class LargeEvents {
     return true
   }
 
-  /** Fetches no more. */
+  /** Stops all fetching. */
   close(): void {
     this.#waiting.length = 0
     this.#closing.abort()

@@ -1,20 +1,20 @@
 /**
- * Who has got the payload of a large event: gathers the receipts of the receivers until all have answered, are gone, or nothing has been
- * heard of any for a while.
+ * Finds out which nodes have the payload of a large event. It gathers receipts until every receiver has answered or is gone, or no receipt
+ * has come for a while.
  */
 import type { Clock } from '../../base/clock.ts'
 import type { EventReport } from '../gossip.ts'
 
-/** Without any receipt for so long, a report is over: the others are missing. */
+/** A report ends after this long without a receipt. The remaining receivers count as missing. */
 export const QUIET_MS: number = 30_000
-/** How often it is looked who is gone. */
+/** The interval between checks for receivers that are gone. */
 const LOOK_MS = 500
 
-/** The report that is being gathered of one event. */
+/** The report on one event, while it is gathered. */
 export interface PayloadReport {
-  /** The report, once it is complete; `untold`: who did not even get the event, as far as is known. */
+  /** Resolves with the complete report. `untold` names the nodes known to have missed even the event. */
   ended(untold: readonly string[]): Promise<EventReport>
-  /** Receipts are none of its any more. */
+  /** Stops taking receipts. */
   close(): void
 }
 
@@ -23,14 +23,14 @@ interface Gathering {
   readonly missing: Set<string>
   readonly of: number
   lastAt: number
-  /** Ends it where it can end; undefined while the event itself is being sent. */
+  /** Ends the report if it is complete. Does nothing while the event itself is still being sent. */
   look: () => void
 }
 
 /** The reports of the events that this node sends. */
 export class PayloadReports {
   readonly #clock: Clock
-  /** Other nodes of Polycast that are alive. */
+  /** The other Polycast nodes that are alive. */
   readonly #receivers: () => string[]
   readonly #gathering: Map<string, Gathering> = new Map()
 
@@ -39,7 +39,7 @@ export class PayloadReports {
     this.#receivers = receivers
   }
 
-  /** Begins one: receipts with its number count for it from now on. */
+  /** Opens a report. Receipts with its number count for it from now on. */
   open(number: string): PayloadReport {
     const names = this.#receivers()
     const gathering: Gathering = {
@@ -61,11 +61,11 @@ export class PayloadReports {
     if (gathering === undefined || !gathering.open.delete(from)) return
     gathering.lastAt = this.#clock.now()
     if (!isHere) gathering.missing.add(from)
-    // Who is gone is looked at by the timer: not for each of ten thousand receipts.
+    // The timer checks for receivers that are gone. Doing that for each of ten thousand receipts would be too slow.
     if (gathering.open.size === 0) gathering.look()
   }
 
-  /** Ends all of them with what is known. */
+  /** Ends all reports with the receipts so far. */
   close(): void {
     for (const gathering of this.#gathering.values()) {
       gathering.lastAt = -Infinity

@@ -1,8 +1,8 @@
-/** A selector as the filters of a query, so that only the members that it means answer. */
+/** Turns a selector into the filters of a query, so that only the selected members answer. */
 import type { QueryFilter } from '../../../core/gossip/codec/serf-messages.ts'
 import type { Selector } from '../../membership/selector.ts'
 
-/** Filters that match what the selector matches: names as they are, the values of a tag as one regular expression. */
+/** Filters that match the same members as the selector. Names stay a list, and the values of a tag become one regular expression. */
 export function queryFilters({ terms }: Selector): QueryFilter[] {
   return [...terms].map(([key, values]) =>
     key === 'name'
@@ -11,7 +11,7 @@ export function queryFilters({ terms }: Selector): QueryFilter[] {
   )
 }
 
-/** The same filters as several queries, each member in one of them, where one has no room for all names; undefined where that does not help. */
+/** Splits the list of names over several queries if one has no room for it. Returns undefined if splitting does not help. */
 export function splitFilters(
   filters: readonly QueryFilter[],
   fits: (filters: readonly QueryFilter[]) => boolean,
@@ -27,7 +27,7 @@ export function splitFilters(
   return parts.includes(undefined) ? undefined : parts.flatMap((part) => part ?? [])
 }
 
-/** A value as the regular expression (Go's and JavaScript's) that matches it alone. */
+/** Escapes a value for a regular expression, in both Go's and JavaScript's syntax. */
 function quote(value: string): string {
   return value.replaceAll(/[\\.+*?()|[\]{}^$]/g, String.raw`\$&`)
 }

@@ -1,4 +1,4 @@
-/** Events for some members, and reports: nodes in memory, whose queries reach those that the filters match. */
+/** Aimed events and reports, among nodes in memory whose queries reach the members that the filters match. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { matches as matchesFilter } from '../../../core/gossip/serf/queries.ts'
@@ -10,7 +10,7 @@ import type { QueryOptions, QueryReply, UserEventRecord } from '../gossip.ts'
 import type { HandlerOutcome } from './handler-outcome.ts'
 import { ReportedEvents } from './reported-events.ts'
 
-/** Kinds of members: those that know aimed events, agents of an earlier version, and such of Serf. */
+/** The kinds of member: one that knows aimed events, an earlier version, a Serf agent, and a dead one. */
 type Kind = 'new' | 'old' | 'serf' | 'dead'
 
 class Bed {
@@ -20,7 +20,7 @@ class Bed {
   readonly shared = new Map<string, Uint8Array>()
   readonly queries: QueryOptions[] = []
   readonly #members: Member[]
-  /** What handlers come to, by node; without one they go on. */
+  /** By node: the outcome of its handlers. Without one they keep running. */
   outcomes: Record<string, HandlerOutcome> = {}
   /** Payloads cannot be fetched. */
   isLost = false

@@ -1,9 +1,12 @@
 /**
- * Events whose sender hears what becomes of them at each member: those that are for some members alone, and those that a report is wanted of.
+ * Events whose sender learns the outcome at each member: aimed events, which are only for some members, and events with a report.
+ * docs/specs/04-gossip.md §7.9.
  *
- * An event of Serf goes to all, and says of nobody whom it is for. So one that is for some goes as a query: its filters keep it from all others, agents of
- * Serf and of earlier versions among them, and its name from the handlers of those that match and do not know it. What became of an event that
- * went to all is asked for afterwards. docs/specs/04-gossip.md §7.9.
+ * A Serf event goes to all members and cannot name its receivers. So an aimed event is sent as a query. Its filters keep it from all other
+ * members, including Serf agents and earlier versions. Its reserved name keeps it from the handlers of members that match but do not
+ * understand it.
+ *
+ * For an event that went to all, the outcomes are fetched by a query afterwards.
  */
 import type { QueryFilter } from '../../../core/gossip/codec/serf-messages.ts'
 import { OWN_PREFIX } from '../../../core/gossip/serf/internal-queries.ts'
@@ -23,16 +26,16 @@ import type { PayloadCarrier, PayloadReference } from './large-events.ts'
 import { queryFilters } from './query-filter.ts'
 import { RollCall } from './roll-call.ts'
 
-/** The query that is an event for the members that its filters match. */
+/** The query that carries an aimed event. */
 export const AIMED_QUERY: string = `${OWN_PREFIX}event`
-/** The query for what became of an event that went to all. */
+/** The query for the outcome of an event that went to all. */
 export const OUTCOME_QUERY: string = `${OWN_PREFIX}outcome`
 
-/** How long the members have for saying what became of an event, unless the sender says otherwise, ms. */
+/** The default time that members have to report an event's outcome. */
 const REPORT_MS = 5000
-/** The same where they have to fetch its payload first. */
+/** The same if they must fetch its payload first. */
 const CARRIED_REPORT_MS = 30_000
-/** Payloads up to this length go with the query, bytes; longer ones as a content. */
+/** Payloads up to this size travel in the query, and larger ones as a content. */
 const MAX_INLINE_BYTES = 400
 
 interface AimedEvent {
@@ -67,9 +70,9 @@ const eventId: LazySchema<EventId> = lazySchema((z) => z.object({ name: z.string
 export interface ReportedEventsOptions {
   readonly clock: Clock
   readonly gossip: Pick<Gossip, 'self' | 'members' | 'query' | 'explainOutcome'>
-  /** An event that is for this node. */
+  /** Delivers an event that is meant for this node. */
   readonly deliver: (event: UserEventRecord) => void
-  /** For payloads that are too long for a query; none before the agent has one. */
+  /** The carrier for payloads too large for a query; undefined until the agent has one. */
   readonly carrier: () => { readonly carrier: Pick<PayloadCarrier, 'share' | 'fetch'>; readonly maxBytes: number } | undefined
   readonly log: (level: 'debug' | 'warn', message: string, fields: Record<string, unknown>) => void
 }
@@ -85,7 +88,7 @@ export class ReportedEvents {
 
   // ---- the sender ----
 
-  /** Sends an event to the members of a selector alone. Errors: selector-empty, bad-request, and as `share`. */
+  /** Sends an event only to the members of a selector. Errors: selector-empty, bad-request, and as `share`. */
   async send(name: string, payload: Uint8Array, to: Selector, options: EventOptions): Promise<EventReport> {
     const roll = new RollCall(to, this.#options.gossip.members(), ({ swarmPort }) => swarmPort > 0)
     if (roll.isEmpty) throw fail('selector-empty', { selector: to.text })
@@ -103,13 +106,13 @@ export class ReportedEvents {
       roll,
       options.reportMs ?? (event.content === undefined ? REPORT_MS : CARRIED_REPORT_MS),
     )
-    // Who has got the query, and does not know what it is, has told nobody of the event.
+    // A member that acknowledged the query without an outcome does not understand it, and has not delivered the event.
     const members = roll.members.map((member) => (member.outcome === 'silent' ? { ...member, outcome: 'unable' as const } : member))
     const missing = members.filter(({ outcome }) => NOT_HERE.has(outcome)).map((member) => member.name)
     return { reached: members.length - missing.length, of: members.length, missing, members }
   }
 
-  /** Adds to the report of an event that went to all what became of it at each member. */
+  /** Adds each member's outcome to the report of an event that went to all. */
   async complete(name: string, report: EventReport, reportMs: number = REPORT_MS): Promise<EventReport> {
     const { time, missing } = report
     if (time === undefined) return report
@@ -121,7 +124,7 @@ export class ReportedEvents {
       ...report,
       members: roll.members.map((member) => {
         if (isMissing.has(member.name)) return { name: member.name, outcome: 'no-answer' }
-        // The event's own report knows better: what is missing is a word on its handlers.
+        // The event's own report shows that it arrived. Only the outcome of the handlers is missing.
         return member.outcome === 'silent' || member.outcome === 'no-answer' ? { name: member.name, outcome: 'received' } : member
       }),
     }
@@ -138,10 +141,10 @@ export class ReportedEvents {
     return { content: await carried.carrier.share(payload) }
   }
 
-  /** Asks all that the roll awaits, in as many queries as their names need; ends when all have said something. */
+  /** Asks all members that the roll awaits, in as many queries as their names need. Ends when all have reported. */
   async #ask(name: string, question: object, filters: readonly QueryFilter[], roll: RollCall, reportMs: number): Promise<void> {
     const payload = Buffer.from(JSON.stringify(question))
-    // Agents of Serf would log that they do not know it.
+    // Leave out Serf agents, which would log the query as unknown.
     const known = { type: 'tag', tag: POLYCAST_TAG, expression: '.' } as const
     const options = { filters: [...filters, known], wantsAck: true, wantsOutcome: true, relayFactor: 2, timeoutMs: reportMs }
     await askMembers(this.#options.gossip, { name, payload, options }, roll, () => undefined, this.#closing.signal)
@@ -149,12 +152,12 @@ export class ReportedEvents {
 
   // ---- the members ----
 
-  /** What comes of an event here, for those who ask. */
+  /** Notes an event's outcome at this node, for a sender that asks. */
   note(event: UserEventRecord, outcome: Promise<HandlerOutcome>): void {
     this.#outcomes.note(event, outcome)
   }
 
-  /** Takes a query that came if it is one of these; any other one is not for this. */
+  /** Takes an incoming query if it is one of the two above. Returns whether it did. */
   take(query: IncomingQuery): boolean {
     if (query.name === AIMED_QUERY) void this.#explain(query, this.#receive(query))
     else if (query.name === OUTCOME_QUERY) {
@@ -196,7 +199,7 @@ export class ReportedEvents {
     return carried.carrier.fetch(content, this.#closing.signal)
   }
 
-  /** Says what became of it, in the time that there is for that. */
+  /** Reports the outcome before the query's deadline. */
   async #explain({ id, deadlineAt }: IncomingQuery, ending: Promise<HandlerOutcome>): Promise<void> {
     const { clock, gossip, log } = this.#options
     const outcome = await inTime(ending, deadlineAt, clock)
@@ -206,5 +209,5 @@ export class ReportedEvents {
   }
 }
 
-/** Outcomes of members that have not got it. */
+/** The outcomes that mean that a member did not get the event. */
 const NOT_HERE: ReadonlySet<string> = new Set(['lost', 'unable', 'no-answer', 'dead', 'unknown'])

@@ -31,7 +31,7 @@ test('what a member says of itself counts, but nothing hides a failure', () => {
     [[ack], 'silent'],
     [[response, ack], 'answered'],
     [[outcome('no-handler'), ack], 'no-handler'],
-    // Somebody beside the handlers has answered, by Serf's RPC.
+    // A client of Serf's RPC has answered, not a handler.
     [[outcome('no-handler'), response], 'answered'],
     [[response, outcome('answered')], 'answered'],
     [[outcome('answered')], 'lost'],

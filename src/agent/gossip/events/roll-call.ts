@@ -1,7 +1,8 @@
 /**
- * Who was meant by a question or an event, and what became of it at each: gathered from what comes back, and from who should have said something.
+ * Lists the members that a query or an event was meant for, with the outcome at each. It combines the replies with the list of members that
+ * should have replied.
  *
- * Members that are down and names that nobody has are in it from the start: whoever is meant gets a line.
+ * Members that are down and unknown names are included from the start, so every intended receiver gets a line.
  */
 import { matches, namesOf } from '../../membership/selector.ts'
 import type { Selector } from '../../membership/selector.ts'
@@ -9,19 +10,23 @@ import type { Member } from '../../membership/member.ts'
 import type { QueryReply } from '../gossip.ts'
 import type { HandlerOutcome } from './handler-outcome.ts'
 
-/** What became of it at one member. */
+/** The outcome at one member. */
 export interface MemberOutcome extends Omit<HandlerOutcome, 'result'> {
   name: string
   /**
-   * `silent`: it has it, and says no more: an agent of Serf, or of an earlier version. `no-answer`: nothing came from it. `unable`: events for some
-   * members alone are not known there. `dead`: it was not there. `unknown`: no member has that name. The others as its handlers ended.
+   * The result of its handlers, or one of these:
+   * - `silent`: it acknowledged but reported nothing. It is a Serf agent, or an earlier version.
+   * - `no-answer`: no reply came from it.
+   * - `unable`: it does not understand aimed events.
+   * - `dead`: it was down.
+   * - `unknown`: no member has that name.
    */
   outcome: HandlerOutcome['result'] | 'silent' | 'no-answer' | 'unable' | 'dead' | 'unknown'
 }
 
-/** What came from one member so far. */
+/** The replies of one member so far. */
 interface Entry {
-  /** Where nothing comes. */
+  /** The outcome if no reply comes. */
   readonly expected: 'no-answer' | 'unable' | 'dead' | 'unknown'
   isAcknowledged: boolean
   hasAnswered: boolean
@@ -30,32 +35,32 @@ interface Entry {
 
 export class RollCall {
   readonly #entries = new Map<string, Entry>()
-  /** Of whom something is still to come. */
+  /** The members from which a reply is still expected. */
   readonly #awaited = new Set<string>()
-  /** Members that were alive at the start, and are meant. */
+  /** The number of selected members that were alive at the start. */
   readonly of: number
 
-  /** Of members that cannot take it, nothing is awaited. */
+  /** No reply is expected from members that `canTake` rejects. */
   constructor(selector: Selector, members: readonly Member[], canTake: (member: Member) => boolean = () => true) {
     const meant = members.filter((member) => member.status !== 'left' && matches(selector, member))
     for (const member of meant) this.#add(member.name, member.status === 'dead' ? 'dead' : canTake(member) ? 'no-answer' : 'unable')
     this.of = meant.filter(({ status }) => status === 'alive').length
-    // A name beside tags may be one that the tags rule out.
+    // Check names against all members: the selector's tags may have ruled out a known one.
     const known = new Set(members.flatMap(({ name, status }) => (status === 'left' ? [] : [name])))
     for (const name of namesOf(selector)) if (!known.has(name)) this.#add(name, 'unknown')
   }
 
-  /** Nobody is meant. */
+  /** Whether the selector means no member at all. */
   get isEmpty(): boolean {
     return this.#entries.size === 0
   }
 
-  /** All that are there have said how it ended, and the answers that they speak of are here. */
+  /** Whether all awaited members have reported an outcome, and all answers that they mention have arrived. */
   get isComplete(): boolean {
     return this.#awaited.size === 0
   }
 
-  /** By name. */
+  /** The outcomes, sorted by name. */
   get members(): MemberOutcome[] {
     return [...this.#entries].map(([name, entry]) => ({ name, ...outcomeOf(entry) })).toSorted((a, b) => (a.name < b.name ? -1 : 1))
   }
@@ -76,7 +81,7 @@ export class RollCall {
   }
 }
 
-/** An answer says more than how the handlers ended, unless one failed; it may have come from somebody else than a handler. */
+/** An answer outranks the handlers' outcome unless one failed, since the answer may come from something other than a handler. */
 function outcomeOf({ expected, isAcknowledged, hasAnswered, outcome }: Entry): Omit<MemberOutcome, 'name'> {
   if (hasAnswered && outcome?.result !== 'failed') return { outcome: 'answered' }
   if (outcome === undefined) return { outcome: isAcknowledged ? 'silent' : expected }

@@ -1,4 +1,4 @@
-/** Each cause by what is observed of it. */
+/** Each cause, from the observations that it produces. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { diagnoseSelf, diagnoseTarget, nameUnknown, type FindingCode } from './diagnosis.ts'

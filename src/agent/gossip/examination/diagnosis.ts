@@ -1,11 +1,13 @@
 /**
- * What is wrong with a member, or with the way to it: from what was observed to findings with a cause and a remedy, as a pure function.
- * Not here: how it is observed (`doctor.ts`).
+ * Turns observations of a member, and of the path to it, into findings with a cause and a remedy. This is a pure function; `examiner.ts`
+ * makes the observations.
  *
- * The idea: the same member is tried by several ways that fail for different reasons. Pings of several sizes by UDP tell whether packets
- * get there and back, and of which size; a ping by TCP has another protocol and sees refusals; pings by way of other members tell the
- * member's own fault from that of the path; an answer that the member is asked over TCP to send by UDP tells the way back alone; and
- * what the member itself says that it has heard, by way of others, tells the way there.
+ * The member is tried in several ways that fail for different reasons:
+ * - UDP pings of several sizes show whether packets get there and back, and up to which size.
+ * - A TCP ping uses another protocol, and sees refusals.
+ * - Pings through other members tell a fault of the member from a fault of the path.
+ * - An echo, requested by TCP and sent by UDP, tests only the way back.
+ * - The member's own report of when it last heard this node, relayed by others, tests only the way there.
  */
 import type { UnreadableCause } from '../../../core/gossip/codec/unreadable.ts'
 import type { HeldUp, PingCount, SelfObservation, StreamObservation, TargetObservation } from './observations.ts'
@@ -51,34 +53,34 @@ export type FindingCode =
 /** One thing that is wrong. */
 export interface Finding {
   readonly code: FindingCode
-  /** A problem keeps the member from being reached, or from being seen as it is; a warning may. */
+  /** A problem keeps the member from being reached or seen correctly. A warning may do so. */
   readonly severity: 'problem' | 'warning'
-  /** What is so, and the cause. */
+  /** The fault and its cause. */
   readonly sentence: string
-  /** What was observed. */
+  /** The observations behind it. */
   readonly evidence: readonly string[]
-  /** What to do. */
+  /** The remedy. */
   readonly advice: string
 }
 
-/** Of packets that were sent in both directions, the share lost from which it is told. */
+/** Loss is reported above this share of the round trips. */
 const MIN_LOSS_SHARE = 0.1
-/** Above this share of small packets lost, nothing is said about large ones. */
+/** If more than this share of the small packets is lost, nothing is concluded about large ones. */
 const MAX_SMALL_LOSS_SHARE = 0.34
-/** The smallest packets that a path of Ethernet may lose for their size: below, every path of IPv4 passes them. */
+/** Every IPv4 path carries packets up to this size, so only larger ones can be lost for their size. */
 const SMALL_BYTES = 576
-/** Timers that are later than this are told, ms. */
+/** Timers that are later than this are reported. */
 const MAX_TIMER_LAG_MS = 300
-/** How long ago something must have been to be of no interest, ms. */
+/** Older incidents are ignored. */
 export const INTEREST_MS: number = 10 * 60_000
 
-/** What is wrong with a member or an address, the cause first; nothing where it is well. */
+/** The findings on a member or an address, the cause first; none if it is well. */
 export function diagnoseTarget(seen: TargetObservation): Finding[] {
   const findings = [...pathFindings(seen), ...ownFindings(seen)]
   return findings.map((finding) => ({ ...finding, evidence: [...evidenceOf(seen), ...finding.evidence] }))
 }
 
-/** What is wrong with this node itself. */
+/** The findings on this node itself. */
 export function diagnoseSelf({ name, healthScore, heldUps, clockJumps, timerLagMs, strangers }: SelfObservation): Finding[] {
   const findings: Finding[] = []
   const jumps = clockJumps.filter(({ agoMs }) => agoMs < INTEREST_MS)
@@ -117,7 +119,7 @@ export function diagnoseSelf({ name, healthScore, heldUps, clockJumps, timerLagM
   return findings
 }
 
-/** Whom the name of a target stands for could not be told. */
+/** The finding for a target that is neither a member nor a resolvable address. */
 export function nameUnknown(target: string, reason: string): Finding {
   return {
     code: 'name-unknown',
@@ -129,7 +131,7 @@ export function nameUnknown(target: string, reason: string): Finding {
   }
 }
 
-// ---- the member, and the way to it ----
+// ---- the member, and the path to it ----
 
 function pathFindings(seen: TargetObservation): Finding[] {
   const cause = cipherCause(seen)
@@ -137,7 +139,7 @@ function pathFindings(seen: TargetObservation): Finding[] {
   return seen.pings.some(({ answered }) => answered > 0) ? packetsAnswered(seen) : packetsSilent(seen)
 }
 
-/** Bytes that cannot be read explain all the rest. */
+/** Looks for a wrong key or label, which would explain all other symptoms. */
 function cipherCause({ stream, unreadable, pings }: TargetObservation): Exclude<UnreadableCause, 'damaged'> | undefined {
   const isSilent = pings.every(({ answered }) => answered === 0)
   const cause = stream.cause ?? (isSilent && stream.result !== 'answered' ? unreadable?.cause : undefined)
@@ -175,7 +177,7 @@ function cipherFinding({ name, stream, unreadable }: TargetObservation, cause: k
   }
 }
 
-/** Packets go there and come back, some at least. */
+/** The findings if at least some UDP pings were answered. */
 function packetsAnswered(seen: TargetObservation): Finding[] {
   const { name, pings, stream } = seen
   const findings: Finding[] = []
@@ -219,7 +221,7 @@ function tcpFinding({ name, address, stream, hasAnotherName }: TargetObservation
   }
 }
 
-/** Nothing came back by UDP. */
+/** The findings if no UDP ping was answered. */
 function packetsSilent(seen: TargetObservation): Finding[] {
   const { name, address, stream, hasAnotherName, relays } = seen
   const reaching = relays.filter(({ outcome }) => outcome === 'ack').map(({ via }) => via)
@@ -284,7 +286,7 @@ function packetsSilent(seen: TargetObservation): Finding[] {
   }
 }
 
-/** TCP works, UDP does not: in which direction. */
+/** TCP works and UDP does not. Works out in which direction. */
 function udpFinding({ name, address, echoed, told }: TargetObservation): Finding {
   const hearsUs = told === undefined ? undefined : told.heardAgoMs !== undefined && told.heardAgoMs < told.windowMs
   const advice = `Allow UDP of the gossip port between this node and ${address} in the firewalls and security groups of both, in both directions.`
@@ -329,7 +331,7 @@ function anotherNode(name: string, address: string): Finding {
   }
 }
 
-/** What the member says of itself. */
+/** Findings from the member's own report. */
 function ownFindings({ name, told }: TargetObservation): Finding[] {
   const held = told?.heldUps.filter(({ agoMs }) => agoMs < INTEREST_MS) ?? []
   return told === undefined || held.length === 0 ? [] : [heldUp('member-held-up', name, held, told.healthScore)]

@@ -1,4 +1,4 @@
-/** What `polycast doctor` tells of multicast: who hears whom on each interface, and what is wrong. */
+/** The part of `polycast doctor`'s report about multicast: which nodes hear each other on each interface, and the findings. */
 import type { MatrixEntry, PathState } from '../../../core/multicast/reach/reach-types.ts'
 import type { Finding } from './diagnosis.ts'
 import type { DoctorReport } from '../gossip.ts'
@@ -11,14 +11,14 @@ export interface MulticastLinkReport {
   readonly family: number
   readonly address: string
   readonly group: string
-  /** Of the multicast that comes to this node. */
+  /** The state of the multicast that comes to this node. */
   readonly state: PathState
   readonly sinceMs: number
-  /** False for an interface that is only listened at. */
+  /** False for an interface on which this node only listens. */
   readonly isSending: boolean
   /** Payload of the largest datagram that is tried. */
   readonly maxBytes: number
-  /** Who hears whom; on links of many nodes, what this node hears and who hears it alone. */
+  /** Which nodes hear each other. On a link with many nodes, only the pairs that include this node. */
   readonly matrix: readonly MatrixEntry[]
 }
 
@@ -28,7 +28,7 @@ export interface MulticastReport {
   readonly findings: readonly Finding[]
 }
 
-/** A report with what was observed of multicast, where that is on and was asked for. */
+/** Adds the observations of multicast to a report, if there are any. */
 export function withMulticast(report: DoctorReport, observation: MulticastObservation | undefined): DoctorReport {
   return observation === undefined ? report : { ...report, multicast: reportOf(report.node, observation) }
 }

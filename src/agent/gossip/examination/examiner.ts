@@ -1,12 +1,13 @@
 /**
- * `polycast doctor`: examines members and addresses from the node's own gossip port, with the protocol's own messages, and hands what it
- * saw to `diagnosis.ts`. It reads along with what comes, takes out the answers to its own questions, and changes nothing in the membership.
+ * Examines members and addresses for `polycast doctor`, and hands its observations to `diagnosis.ts`. It uses the node's own gossip port
+ * and the protocol's own messages. It watches the incoming packets, takes out the answers to its own probes, and changes nothing in the
+ * membership.
  *
- * - Pings by UDP, with bytes after the message that receivers do not look at, so that each packet has a size of its own.
- * - A ping by TCP, which tells refusals, another key and another label.
- * - Pings by way of other members.
- * - By TCP, a response that the member is to pass on to this node, which it does by UDP: the way back, alone.
- * - A query that Polycast nodes answer by way of others: when they heard this node last, and whether they were held up.
+ * - UDP pings, padded to several sizes with bytes that receivers ignore.
+ * - A TCP ping, which reveals refusals, another key and another label.
+ * - Pings through other members.
+ * - A response sent by TCP, which the member relays back to this node by UDP. This tests only the way back.
+ * - A query that Polycast nodes also answer through others: when they last heard this node, and whether they were stalled.
  */
 import { decodeSerfMessage, encodeSerfMessage } from '../../../core/gossip/codec/serf-codec.ts'
 import { unreadableCause } from '../../../core/gossip/codec/unreadable.ts'
@@ -26,21 +27,21 @@ import { ipText } from '../../base/ip-bytes.ts'
 import type { HeldUp, PeerReport, TargetObservation } from './observations.ts'
 import type { SenderTable } from './sender-table.ts'
 
-/** Payloads of packets that are tried. The last is the largest that gossip sends. */
+/** The payload sizes of the pings. The last is the largest that gossip sends. */
 const SIZES: readonly number[] = [64, 576, 1200, 1400]
 const ROUNDS = 5
 const ROUND_MS = 150
-/** For an answer by UDP, after the last round. */
+/** The timeout for an answer by UDP. */
 const ANSWER_MS = 1000
 const STREAM_MS = 2500
 const QUERY_MS = 1500
 const RELAYS = 3
-/** Members that are examined at a time; of more, those that are not well come first. */
+/** The most members in one examination. If there are more, the unhealthy ones come first. */
 const MAX_EXAMINED = 64
 const MAX_HELD_UPS = 8
 const MAX_STRANGERS = 8
 const LAG_STEP_MS = 50
-/** Far from where the machine's own numbers begin. */
+/** Far from the start of the machine's own sequence numbers. */
 const FIRST_SEQUENCE = 0xf000_0000
 const LAST_SEQUENCE = 0xffff_fff0
 
@@ -51,9 +52,9 @@ export interface DoctorOptions {
   readonly self: () => SerfMember
   readonly members: () => readonly SerfMember[]
   readonly healthScore: () => number
-  /** Endpoints that a host and port stand for; an error in words. */
+  /** Resolves a host and port to endpoints, or to an error text. */
   readonly resolve: (address: string) => Promise<readonly Endpoint[] | string>
-  /** Sends the doctor's query and resolves with the answers by member when its time is over. */
+  /** Sends the doctor's query. Resolves with the answers by member when it ends. */
   readonly ask: (nodes: readonly string[] | undefined, timeoutMs: number) => Promise<ReadonlyMap<string, AnsweredQuery>>
 }
 
@@ -65,7 +66,7 @@ export interface AnsweredQuery {
 
 interface Target {
   readonly name: string
-  /** For pings; empty where the name is not known. */
+  /** The name in pings; empty if it is unknown. */
   readonly node: string
   readonly endpoint: Endpoint
   readonly status: Examination['status']
@@ -74,7 +75,7 @@ interface Target {
 
 export class Doctor {
   readonly #options: DoctorOptions
-  /** Answers that are waited for, by their number. */
+  /** Callbacks for the awaited answers, by sequence number. */
   readonly #awaited: Map<number, (kind: 'ack' | 'nack' | 'echo') => void> = new Map()
   #nextSequence = FIRST_SEQUENCE
   #heldUps: { readonly at: number; readonly forMs: number }[] = []
@@ -83,12 +84,12 @@ export class Doctor {
     this.#options = options
   }
 
-  /** This node did not get to run. */
+  /** Notes that this node was stalled. */
   heldUp(forMs: number): void {
     this.#heldUps = [...this.#heldUps.slice(1 - MAX_HELD_UPS), { at: this.#options.clock.now(), forMs }]
   }
 
-  /** Looks at what came; gives what is left of it for the machine. */
+  /** Takes the answers to its own probes out of an input, and returns the rest for the machine. */
   take(input: TransportInput): TransportInput | undefined {
     if (input.type !== 'packet') return input
     this.#options.senders.heard(addressOf(input.from), this.#options.clock.now())
@@ -97,7 +98,7 @@ export class Doctor {
     return messages.length === input.messages.length ? input : messages.length === 0 ? undefined : { ...input, messages }
   }
 
-  /** What this node says to one that asks it. */
+  /** This node's answer to another node's doctor. */
   report(asker: string): Uint8Array {
     const member = this.#options.members().find(({ name }) => name === asker)
     const { heardAt } = member === undefined ? { heardAt: undefined } : this.#options.senders.get(addressOf(member))
@@ -163,9 +164,9 @@ export class Doctor {
     return all.filter(({ agoMs }) => agoMs < INTEREST_MS)
   }
 
-  // ---- whom ----
+  // ---- choosing targets ----
 
-  /** Those that are not well first. */
+  /** All members that have not left, the unhealthy ones first. */
   #allTargets(): Target[] {
     const order = (member: SerfMember): number => (member.status === 'failed' ? 0 : member.isSuspect ? 1 : 2)
     const there = this.#options.members().filter(({ status }) => status !== 'left')
@@ -233,7 +234,7 @@ export class Doctor {
     return this.#options.sockets.pingStream(endpoint, { type: 'ping', sequence: this.#sequence(), node, ...this.#source() }, STREAM_MS)
   }
 
-  /** Each relay is asked twice, as packets may be lost. */
+  /** A relay is asked a second time unless it sent an ack, since packets may be lost. */
   async #relays({ node, name, endpoint }: Target): Promise<TargetObservation['relays']> {
     const self = this.#options.self().name
     const others = this.#options
@@ -259,7 +260,7 @@ export class Doctor {
     )
   }
 
-  /** Whether the member, asked by TCP, reaches this node by UDP; it is asked up to three times. */
+  /** Whether the member reaches this node by UDP when it is asked to by TCP. It is asked up to three times. */
   async #echo({ endpoint, node }: Target): Promise<boolean> {
     const { sockets, self } = this.#options
     const { address, port, name } = self()
@@ -313,7 +314,7 @@ export class Doctor {
   }
 }
 
-/** How late timers are, at the worst. */
+/** Measures the worst delay of timers. */
 class TimerLag {
   #worstMs = 0
   #last = performance.now()
@@ -331,13 +332,13 @@ class TimerLag {
   }
 }
 
-/** What another node said, which may be anything. */
+/** Parses another node's answer, which is not trusted. */
 function readReport({ payload, at }: AnsweredQuery, startedAt: number): PeerReport | undefined {
   let value: unknown
   try {
     value = JSON.parse(utf8Decode(payload) ?? '')
   } catch {
-    // It is of another version, or not honest: then it has said nothing.
+    // The node is another version, or dishonest. Treat it as no answer.
     return undefined
   }
   if (typeof value !== 'object' || value === null) return undefined

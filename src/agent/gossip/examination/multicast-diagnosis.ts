@@ -1,30 +1,35 @@
 /**
- * What is wrong with multicast at this node: from what the beacons showed to findings with a cause and a remedy, as a pure function. Not here:
- * how it is observed (`reach-service.ts`).
+ * Turns the observations of beacons into findings on multicast at this node, each with a cause and a remedy. This is a pure function;
+ * `reach-service.ts` makes the observations.
  *
- * The idea: what goes to a group, to everybody and to one node takes different ways through the same switches. What arrives of each, up to which
- * size, on which interface, since when and until when, tells the switch that forgets from the port that filters, and both from this
- * machine's own settings. All of it are warnings: what multicast does not carry, the swarm does.
+ * Multicast, broadcast and unicast take different paths through the same switches. The beacons show which of them arrive, up to which size,
+ * on which interface, and for how long. That tells a switch that forgets group members from a port that filters, and both from this
+ * machine's own settings.
+ *
+ * All findings are warnings, since the swarm carries any data that multicast does not.
  */
 import { MAX_BEACON_BYTES, type PeerView } from '../../../core/multicast/reach/reach-types.ts'
 import type { Finding } from './diagnosis.ts'
 import { isInSubnet, type NetworkInterface } from '../../network/interfaces.ts'
 import type { LinkObservation, MulticastObservation } from '../../multicast/reach/multicast-observation.ts'
 
-/** What is enough for sessions, which ask for twice that: 40 ms of a gigabit, about as long as a process does not get to run now and then. */
+/**
+ * A receive buffer that is enough for sessions, which ask for twice as much. It holds 40 ms of a gigabit, about the length of an occasional
+ * stall.
+ */
 export const WANTED_BUFFER_BYTES: number = 4 * 1024 * 1024
-/** After how long a switch forgets who joined, where nobody asks (RFC 9776 §8.4), less and more some seconds. */
+/** Without a querier, a switch forgets a group's members after this time (RFC 9776 §8.4), give or take some seconds. */
 const MEMBERSHIP_MS: readonly [number, number] = [200_000, 290_000]
-/** Before this, silence says nothing yet. */
+/** A shorter silence means nothing yet. */
 const SETTLED_MS = 6000
-/** Coming back once may be chance. */
+/** A single revival may be chance. */
 const MIN_REVIVALS = 2
 const LOSSY_SHARE = 0.05
 const MAX_NAMED = 8
 
 type Cause = Omit<Finding, 'severity'>
 
-/** All that is wrong, the cause before what follows from it. */
+/** All findings, each cause before its consequences. */
 export function diagnoseMulticast(observation: MulticastObservation): Finding[] {
   const { links, problems, maxReceiveBufferBytes } = observation
   const causes: (Cause | undefined)[] = [
@@ -57,12 +62,12 @@ function routeless({ interface: via, sendError, sentPackets }: LinkObservation):
   }
 }
 
-/** Nothing comes by multicast. */
+/** The finding if no multicast arrives. */
 function unheard(link: LinkObservation, observation: MulticastObservation): Cause | undefined {
   const { interface: via, state, sinceMs, livedMs, peers, family, group } = { ...link, family: link.link.family }
   const elsewhere = observation.links.find(
     (other) =>
-      // Who is bound to all interfaces hears the others where they are.
+      // A node bound to all interfaces also hears the others on an interface that it does not use.
       !other.link.isSending &&
       other.link.interface !== link.link.interface &&
       other.link.family === family &&
@@ -111,7 +116,7 @@ function unheard(link: LinkObservation, observation: MulticastObservation): Caus
   }
 }
 
-/** It comes, because the group is joined again each time that it stops. */
+/** The finding if multicast only keeps coming because the group is rejoined each time it stops. */
 function forgotten({ interface: via, revivals, livedMs }: LinkObservation): Cause | undefined {
   if (revivals < MIN_REVIVALS && !(revivals > 0 && isMembershipTime(livedMs))) return undefined
   return {
@@ -122,7 +127,7 @@ function forgotten({ interface: via, revivals, livedMs }: LinkObservation): Caus
   }
 }
 
-/** Others do not hear this node, or hear nothing at all. */
+/** The finding if other nodes do not hear this one, or hear no multicast at all. */
 function voiceless({ interface: via, peers, sinceMs, link, state, sendError }: LinkObservation): Cause | undefined {
   if (!link.isSending || sendError !== undefined || (state !== 'blocked' && sinceMs < SETTLED_MS)) return undefined
   const telling = peers.filter(({ hearsBytes }) => hearsBytes !== undefined)
@@ -149,7 +154,7 @@ function voiceless({ interface: via, peers, sinceMs, link, state, sendError }: L
   }
 }
 
-/** Small datagrams arrive and large ones do not. */
+/** The finding if small datagrams arrive and large ones do not. */
 function smaller({ interface: via, peers, link, state }: LinkObservation): Cause | undefined {
   const own = link.isSending && state === 'open' ? Math.min(link.maxBytes, MAX_BEACON_BYTES) : 0
   const lines: string[] = []

@@ -1,17 +1,20 @@
-/** What an examination of a member, or of this node, has seen: what `diagnosis.ts` finds causes in, gathered by `doctor.ts`. */
+/** The observations of a member, or of this node. `examiner.ts` gathers them, and `diagnosis.ts` finds the causes. */
 import type { UnreadableCause } from '../../../core/gossip/codec/unreadable.ts'
 
 /** Pings by UDP of one size. */
 export interface PingCount {
-  /** Of a packet's payload. */
+  /** The size of a packet's payload. */
   readonly bytes: number
   readonly sent: number
   readonly answered: number
 }
 
 /**
- * A ping by TCP. `silent`: no connection came about; `accepted`: one did, and nothing else came; `closed`: it was closed without an answer;
- * `unreadable`: an answer came that cannot be read, or says that this node's bytes could not be.
+ * The result of a TCP ping.
+ * - `silent`: no connection was established.
+ * - `accepted`: the connection was established, and nothing came.
+ * - `closed`: it was closed without an answer.
+ * - `unreadable`: the answer cannot be read, or says that this node's bytes could not be.
  */
 export interface StreamObservation {
   readonly result: 'answered' | 'refused' | 'unreachable' | 'silent' | 'accepted' | 'closed' | 'unreadable'
@@ -19,52 +22,52 @@ export interface StreamObservation {
   readonly cause: UnreadableCause | undefined
 }
 
-/** What a member says of itself when it is asked. */
+/** A member's own report, in answer to the doctor's query. */
 export interface PeerReport {
   /** How long ago it heard this node by UDP, ms; undefined for never. */
   readonly heardAgoMs: number | undefined
-  /** How long ago the examination began when that came, ms: what was heard since was part of it. */
+  /** The time from the start of the examination to this report. Packets heard within it belong to the examination. */
   readonly windowMs: number
   readonly heldUps: readonly HeldUp[]
   readonly healthScore: number
 }
 
-/** That a node did not get to run. */
+/** A stall of a node. */
 export interface HeldUp {
   readonly agoMs: number
   readonly forMs: number
 }
 
-/** What was observed of one member or address. */
+/** The observations of one member or address. */
 export interface TargetObservation {
   readonly name: string
   /** `host:port`. */
   readonly address: string
   readonly pings: readonly PingCount[]
   readonly stream: StreamObservation
-  /** Whether another node answers at this address; where it was looked at. */
+  /** Whether another node answers at this address. This is checked only if the TCP ping was closed. */
   readonly hasAnotherName: boolean
-  /** Others that were asked to ping it. */
+  /** The members that were asked to ping it. */
   readonly relays: readonly { readonly via: string; readonly outcome: 'ack' | 'nack' | 'silent' }[]
-  /** Whether an answer that it was asked for over TCP came by UDP; undefined where it could not be asked. */
+  /** Whether an echo requested by TCP came back by UDP; undefined if none was requested. */
   readonly echoed: boolean | undefined
-  /** How long ago anything of it was heard by UDP, ms; undefined for never. */
+  /** How long ago its last UDP packet arrived; undefined for never. */
   readonly heardAgoMs: number | undefined
-  /** What came from its address and could not be read. */
+  /** Unreadable bytes that came from its address. */
   readonly unreadable:
     | { readonly cause: UnreadableCause; readonly reason: string; readonly agoMs: number; readonly count: number }
     | undefined
-  /** What it said by way of others. */
+  /** Its own report, which is also relayed by other members. */
   readonly told: PeerReport | undefined
 }
 
-/** What was observed of this node itself. */
+/** The observations of this node itself. */
 export interface SelfObservation {
   readonly name: string
   readonly healthScore: number
   readonly heldUps: readonly HeldUp[]
   readonly clockJumps: readonly { readonly agoMs: number; readonly byMs: number }[]
-  /** How late timers were during the examination, at the worst, ms. */
+  /** The worst delay of timers during the examination. */
   readonly timerLagMs: number
   /** Addresses whose bytes cannot be read, and which belong to no member. */
   readonly strangers: readonly {

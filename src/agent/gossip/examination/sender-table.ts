@@ -1,14 +1,13 @@
 /**
- * What came over UDP, by the address that it came from: when something that could be read came last, and when something that could not.
- * Of use to `doctor` alone. Anybody can send from made-up addresses, so that there is a limit: beyond it, who was heard of longest ago is
- * forgotten.
+ * Records for each sender's address when its last readable packet came, and when its last unreadable bytes did. Only `doctor` uses this.
+ * Source addresses can be forged, so the table is bounded and evicts the address that has been silent longest.
  */
 import { unreadableCause, type UnreadableCause } from '../../../core/gossip/codec/unreadable.ts'
 
-/** Addresses that are remembered. */
+/** The most addresses that are remembered. */
 const MAX_SENDERS = 4096
 
-/** What came from one address; times in ms of the node's clock. */
+/** The record of one address. Times are in ms of the node's clock. */
 export interface SenderRecord {
   readonly packets: number
   readonly heardAt: number | undefined
@@ -19,7 +18,7 @@ const NOTHING: SenderRecord = { packets: 0, heardAt: undefined, unreadable: unde
 
 export class SenderTable {
   readonly #limit: number
-  /** In the order in which they were heard of last. */
+  /** Ordered by when each was last heard. */
   readonly #senders: Map<string, SenderRecord> = new Map()
 
   constructor(limit: number = MAX_SENDERS) {
@@ -41,7 +40,7 @@ export class SenderTable {
     this.#put(address, { ...before, unreadable: { count, at: now, cause: unreadableCause(reason), reason } })
   }
 
-  /** Those whose bytes could not be read since then, the latest first. */
+  /** The senders of unreadable bytes since `time`, the latest first. */
   unreadableSince(time: number): (readonly [string, NonNullable<SenderRecord['unreadable']>])[] {
     return [...this.#senders]
       .flatMap(([address, { unreadable }]) => (unreadable !== undefined && unreadable.at >= time ? [[address, unreadable] as const] : []))

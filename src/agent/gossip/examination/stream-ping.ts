@@ -1,6 +1,6 @@
 /**
- * A ping by TCP that is looked at closely: whether a connection comes about, is refused or is closed, and whether what answers can be read.
- * The machine's own pings by stream need less; the doctor needs this.
+ * A TCP ping that reports in detail: whether the connection is established, refused or closed, and whether the answer is readable. The
+ * doctor needs this; the machine's own pings need less.
  */
 import type { Socket } from 'node:net'
 import type { Framing } from '../../../core/gossip/codec/framing.ts'
@@ -11,7 +11,7 @@ import { isWireError } from '../../../core/wire/wire-error.ts'
 import { explainError } from '../../base/errno.ts'
 import type { StreamObservation } from './observations.ts'
 
-/** No layer at all. */
+/** A framing without label, compression or encryption. */
 export const BARE: Framing = { label: new Uint8Array(0), isCompressing: false, encryption: undefined }
 
 /** Sends a ping over a socket that is connecting, and destroys it in the end. Never rejects. */
@@ -25,7 +25,7 @@ export function pingStream(socket: Socket, ping: Ping, framing: Framing, timeout
     }
     const timer = setTimeout(() => end(isConnected ? 'accepted' : 'silent', ''), timeoutMs)
     const decoder = new StreamDecoder(framing, false)
-    // Who has another key or label says so in plain words, where it says anything.
+    // A node with another key or label may send its error unencrypted.
     const plain = new StreamDecoder(BARE, false)
     socket.on('connect', () => {
       isConnected = true
@@ -51,7 +51,7 @@ export function pingStream(socket: Socket, ping: Ping, framing: Framing, timeout
   })
 }
 
-/** What the other side says of this one's bytes, as seen from here. */
+/** Turns the other side's complaint about this node's bytes into the cause as seen from here. */
 function causeOfTheirs(reason: string): UnreadableCause {
   const cause = unreadableCause(reason)
   return cause === 'plain' ? 'sealed' : cause === 'sealed' ? 'plain' : cause

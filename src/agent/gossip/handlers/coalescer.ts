@@ -1,29 +1,29 @@
 /**
- * Bursts made short before handlers see them, as Serf's agent does: many members that join in a second are one call of a handler, and
- * of several user events that may be coalesced the last one is told.
+ * Coalesces bursts before handlers see them, as Serf's agent does. Many members that join within a second cause one call of a handler. Of
+ * several user events that can be coalesced, only the last is passed on.
  *
- * Where it departs from Serf: an update that follows a join in one burst does not hide the join, for a handler that is for joins alone
- * would never hear of the member; and what only Polycast tells (suspicion, leaving) is gathered apart, so that it hides nothing.
+ * It departs from Serf in two ways. An update that follows a join in the same burst does not hide the join, or a handler for joins would
+ * never hear of the member. And Polycast's own kinds (suspicion, leaving) are coalesced separately, so that they hide none of Serf's.
  */
 import type { Clock } from '../../base/clock.ts'
 import { MEMBER_KINDS } from './event-filter.ts'
 import type { GossipMember, MemberEvent, UserEventRecord } from '../gossip.ts'
 import { QuietWindow } from './quiet-window.ts'
 
-/** Members that a burst of one kind is about. */
+/** The members of one kind of event in a burst. */
 export interface MemberBurst {
-  /** As Serf calls it: `member-join`. */
+  /** Serf's name for the kind, such as `member-join`. */
   readonly kind: string
   readonly members: readonly GossipMember[]
 }
 
-/** Gathers what becomes of members. */
+/** Coalesces the changes of members. */
 export class MemberCoalescer {
   readonly #onBurst: (burst: MemberBurst) => void
   readonly #window: QuietWindow
-  /** By lane and member, what became of it last. */
+  /** The latest change, by lane (Serf's kinds or Polycast's) and member. */
   #latest = new Map<string, { readonly kind: string; readonly member: GossipMember }>()
-  /** By member, what of Serf's kinds was told last: the same is not told twice. Members that are reaped leave it. */
+  /** By member: the last of Serf's kinds that was passed on, so that it is not repeated. Reaped members are removed. */
   readonly #told = new Map<string, string>()
 
   constructor(clock: Clock, onBurst: (burst: MemberBurst) => void) {
@@ -60,7 +60,7 @@ export class MemberCoalescer {
     for (const [kind, members] of bursts) this.#onBurst({ kind, members })
   }
 
-  /** Whether handlers know it already; else they will. */
+  /** Whether handlers have already been told this. If not, it is noted as told. */
   #isTold(kind: string, name: string): boolean {
     if (OWN_KINDS.has(kind)) return false
     if (this.#told.get(name) === kind && kind !== MEMBER_KINDS.updated) return true
@@ -70,18 +70,18 @@ export class MemberCoalescer {
   }
 }
 
-/** What only Polycast tells. */
+/** The changes that only Polycast reports. */
 const OWN_CHANGES: ReadonlySet<MemberEvent['change']> = new Set(['suspected', 'cleared', 'leaving'])
 const OWN_KINDS: ReadonlySet<string> = new Set([...OWN_CHANGES].map((change) => MEMBER_KINDS[change]))
 
-/** User events that are gathered at the most; a burst that is longer is over early. */
+/** The most user events in one burst. A longer burst ends early. */
 export const MAX_GATHERED: number = 4096
 
-/** Gathers user events that may be coalesced; to be given no others. */
+/** Coalesces user events. It must only be given events that can be coalesced. */
 export class UserEventCoalescer {
   readonly #onEvent: (event: UserEventRecord) => void
   readonly #window: QuietWindow
-  /** By name, those of the highest time. */
+  /** By name: the events with the highest Lamport time. */
   #latest = new Map<string, UserEventRecord[]>()
   #gathered = 0
 
@@ -93,11 +93,11 @@ export class UserEventCoalescer {
   }
 
   add(event: UserEventRecord): void {
-    // Times of events for all and of those for some are of two clocks.
+    // Aimed events and events for all use different clocks.
     const key = `${event.isAimed === true ? 'aimed' : 'all'} ${event.name}`
     const known = this.#latest.get(key)
     const time = known?.[0]?.time ?? -1
-    // Events of one time know nothing of each other: none of them is the last.
+    // Events with the same time are concurrent, so all of them are kept.
     if (known !== undefined && event.time === time) known.push(event)
     else if (event.time > time) this.#latest.set(key, [event])
     this.#window.touch()

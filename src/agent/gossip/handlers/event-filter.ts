@@ -1,10 +1,10 @@
 /**
- * Which events are meant: by stream and by handlers alike, in the terms of Serf's handlers.
+ * The filter that selects events, for both the event stream and handlers. It uses the syntax of Serf's handlers.
  *
  *     filter = term *("," term)
  *     term   = "*" | "member" | MEMBER-KIND | "user" [":" NAME] | "query" [":" NAME]
  *
- * The kinds of member events are Serf's (join, leave, failed, update, reap), and three that only Polycast tells: `member-suspect`,
+ * The kinds of member events are Serf's (join, leave, failed, update, reap), and three that only Polycast reports: `member-suspect`,
  * `member-cleared` and `member-leaving`.
  */
 import type { MemberEvent } from '../gossip.ts'
@@ -21,15 +21,15 @@ export const MEMBER_KINDS: Readonly<Record<MemberEvent['change'], string>> = {
   reaped: 'member-reap',
 }
 
-/** One thing that a filter may match: a member event by its kind, or a user event or a query by its name. */
+/** The part of an event that a filter looks at: the kind of a member event, or the name of a user event or query. */
 export type EventKey = { readonly type: 'member'; readonly kind: string } | { readonly type: 'user' | 'query'; readonly name: string }
 
-/** A filter that was understood. */
+/** A parsed filter. */
 export type EventFilter = readonly string[]
 
 const KINDS: ReadonlySet<string> = new Set(['*', 'member', 'user', 'query', ...Object.values(MEMBER_KINDS)])
 
-/** Reads a filter; a string says what is wrong with it. */
+/** Parses a filter, or returns an error text. */
 export function parseEventFilter(text: string): EventFilter | string {
   const terms = text.split(',').map((term) => term.trim())
   for (const term of terms) {
@@ -39,7 +39,7 @@ export function parseEventFilter(text: string): EventFilter | string {
   return terms
 }
 
-/** Whether the filter means it. */
+/** Whether the filter matches the event. */
 export function matchesEvent(filter: EventFilter, key: EventKey): boolean {
   const whole = key.type === 'member' ? key.kind : `${key.type}:${key.name}`
   return filter.some((term) => term === '*' || term === key.type || term === whole)

@@ -1,4 +1,4 @@
-/** What a handler is told of an event: environment and standard input, as Serf's handlers are, with a name of Polycast's for each of Serf's. */
+/** The environment and standard input of a handler. They are as in Serf, with a `POLYCAST_` variable for each `SERF_` one. */
 import type { EventKey } from './event-filter.ts'
 import type { MemberBurst } from './coalescer.ts'
 import type { GossipMember, IncomingQuery, UserEventRecord } from '../gossip.ts'
@@ -10,7 +10,7 @@ export type HandlerEvent =
   | { readonly type: 'user'; readonly event: UserEventRecord }
   | { readonly type: 'query'; readonly query: IncomingQuery }
 
-/** What filters look at. */
+/** The key by which filters match the event. */
 export function keyOf(event: HandlerEvent): EventKey {
   switch (event.type) {
     case 'member':
@@ -22,7 +22,7 @@ export function keyOf(event: HandlerEvent): EventKey {
   }
 }
 
-/** The variables that tell of an event, under both prefixes. */
+/** The variables that describe an event, under both prefixes. */
 export function handlerEnvironment(event: HandlerEvent, self: Pick<Member, 'name' | 'tags'>): Record<string, string> {
   const told: Record<string, string> = { SELF_NAME: self.name, SELF_ROLE: self.tags['role'] ?? '' }
   for (const [key, value] of Object.entries(self.tags)) told[`TAG_${key.toUpperCase().replaceAll(/[^A-Z0-9_]/g, '_')}`] = value
@@ -67,12 +67,12 @@ function memberLine({ name, address, tags }: GossipMember): string {
   return `${[name, address, tags['role'] ?? '', list].map(clean).join('\t')}\n`
 }
 
-/** So that one member is one line of four columns, whatever its tags hold. */
+/** Escapes tabs and newlines, so that a member is always one line of four columns. */
 function clean(text: string): string {
   return text.replaceAll('\t', String.raw`\t`).replaceAll('\n', String.raw`\n`)
 }
 
-/** What an event is called in the log. */
+/** Describes an event for the log. */
 export function describeEvent(event: HandlerEvent): string {
   switch (event.type) {
     case 'member':

@@ -1,21 +1,21 @@
 /**
- * How an event handler is written, as Serf's are: what it is for, and the command that a shell runs then.
+ * The syntax of an event handler, as in Serf: an optional filter, and a shell command.
  *
  *     handler = [filter "="] command
  *
- * The filter is that of event-filter.ts; without one the handler is for everything.
+ * The filter is that of event-filter.ts; without one the handler gets all events.
  */
 import { parseEventFilter } from './event-filter.ts'
 import type { EventFilter } from './event-filter.ts'
 
-/** A handler that was understood. */
+/** A parsed handler. */
 export interface HandlerSpec {
   readonly filter: EventFilter
   /** For `/bin/sh -c`. */
   readonly script: string
 }
 
-/** Reads a handler; a string says what is wrong with it. */
+/** Parses a handler, or returns an error text. */
 export function parseHandler(text: string): HandlerSpec | string {
   const equals = text.indexOf('=')
   const script = text.slice(equals + 1).trim()

@@ -1,4 +1,4 @@
-/** When handlers are called and with what; commands are not run here (script.test.ts does). */
+/** When handlers are called, and with which input. No commands run here; script.test.ts covers that. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Member } from '../../membership/member.ts'
@@ -83,7 +83,7 @@ class Bed {
     this.tellQuery({ id, name: 'load', payload: Buffer.from('now\n'), from: 'n2', time: 9, deadlineAt, wantsOutcome: id >= 100 })
   }
 
-  /** Ends the run of an index, and lets what follows happen. */
+  /** Ends the run with this index, and lets its consequences happen. */
   async end(index: number, end?: Partial<ScriptEnd>): Promise<void> {
     this.runs[index]?.end(end)
     await new Promise((resolve) => setImmediate(resolve))

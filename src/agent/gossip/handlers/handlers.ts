@@ -1,10 +1,11 @@
 /**
- * Event handlers: commands that the node runs on member events, user events and queries, in the way of Serf's.
+ * Event handlers are commands that the node runs on member events, user events and queries, as Serf does.
  *
- * A handler is called for one event at a time, in the order in which they came: a script that keeps a list of members must not be
- * overtaken by itself. Different handlers run side by side. Bursts of members and of events that may be coalesced are one call
- * (coalescer.ts). What a handler prints for a query is the answer, if it ends well and in time. Who asks is told what became of it where
- * there is no answer: that a handler failed, how, or that there is none.
+ * Each handler gets one event at a time, in order, so that a script that keeps a list of members cannot overtake itself. Different handlers
+ * run concurrently. A burst of member events, or of events that can be coalesced, is one call (coalescer.ts).
+ *
+ * For a query, a handler's output is the answer if it succeeds in time. If there is no answer, the asker is told the outcome: that a
+ * handler failed and how, or that there is none.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '../../base/clock.ts'
@@ -19,38 +20,38 @@ import type { HandlerOutcome } from '../events/handler-outcome.ts'
 import type { HandlerSpec } from './handler-spec.ts'
 import type { ScriptEnd, ScriptRun } from '../../base/script.ts'
 
-/** What became of a call: it ran, its queue was full, or the time for the answer was over before its turn came. */
+/** The result of a call: how it ran, `dropped` from a full queue, or `late` if the query's deadline passed while it waited. */
 export type CallResult = ScriptEnd['result'] | 'dropped' | 'late'
 
-/** The part that can change while they are there. */
+/** The settings that can change at run time. */
 export interface HandlerSettings {
   readonly handlers: readonly HandlerSpec[]
   /** 0 is no limit. */
   readonly timeoutMs: number
 }
 
-/** What handlers are made with. */
+/** The options of `EventHandlers`. */
 export interface HandlersOptions extends HandlerSettings {
   readonly gossip: Pick<Gossip, 'self' | 'onMemberEvent' | 'onEvent' | 'onQuery' | 'respond' | 'explainOutcome' | 'noteOutcome'>
   readonly clock: Clock
-  /** What commands see beside the event. */
+  /** The commands' environment, besides the variables of the event. */
   readonly environment: Readonly<Record<string, string | undefined>>
   readonly run: (run: ScriptRun) => Promise<ScriptEnd>
   readonly log: {
     debug(fields: object, message: string): void
     warn(fields: object, message: string): void
   }
-  /** Told of each call, for the metrics. */
+  /** Called with the result of each call, for the metrics. */
   readonly onCall?: (result: CallResult) => void
 }
 
-/** Commands that run at the same time, of all handlers together. */
+/** The most commands that run at once, over all handlers. */
 export const MAX_RUNNING: number = 8
-/** Calls that wait for one handler. Beyond it the oldest is dropped: the later ones tell what is true now. */
+/** The most calls that wait for one handler. The oldest is dropped, since the later ones describe the present. */
 export const MAX_WAITING: number = 256
-/** Payload of the calls that wait for one handler, bytes. Beyond it the oldest is dropped as well, but never the last one. */
+/** The most bytes of payload that wait for one handler. The oldest call is dropped here too, but never the only one. */
 export const MAX_WAITING_BYTES: number = 64 * 1024 * 1024
-/** What is logged of a command's output, characters. */
+/** The most characters of a command's output that are logged. */
 const MAX_LOGGED = 1024
 
 /** One call of one handler. */
@@ -64,11 +65,11 @@ interface Lane {
   readonly waiting: Call[]
   waitingBytes: number
   isRunning: boolean
-  /** When it ran last, as a count of all runs: who waited longest is next. */
+  /** The number of its last run among all runs. The lane that has waited longest goes next. */
   turn: number
 }
 
-/** The handlers of a node; they are called from their making on. */
+/** The handlers of a node. They are active from construction on. */
 export class EventHandlers {
   readonly #options: HandlersOptions
   #lanes: readonly Lane[]
@@ -106,7 +107,7 @@ export class EventHandlers {
     ]
   }
 
-  /** Other handlers from now on. Those that stay keep what waits for them; a command that runs goes on, also where its handler is gone. */
+  /** Replaces the handlers. Unchanged ones keep their waiting calls. A running command goes on, even if its handler is removed. */
   configure({ handlers, timeoutMs }: HandlerSettings): void {
     const before = [...this.#lanes]
     this.#lanes = handlers.map((spec) => {
@@ -117,7 +118,7 @@ export class EventHandlers {
     endWaiting(before, 'the agent has other handlers now')
   }
 
-  /** Calls no more; ends the commands that run with all that they started, and waits for that. */
+  /** Stops calling handlers, ends the running commands with all their processes, and waits for that. */
   async close(): Promise<void> {
     for (const end of this.#ends) end()
     this.#members.close()
@@ -131,7 +132,7 @@ export class EventHandlers {
     this.#options.gossip.noteOutcome(event, this.#call({ type: 'user', event }))
   }
 
-  /** Has the handlers called that are for it; resolves when all have ended. */
+  /** Queues a call for each matching handler. Resolves when all have ended. */
   #call(event: HandlerEvent): Promise<HandlerOutcome> {
     const key = keyOf(event)
     const outcomes: Promise<HandlerOutcome>[] = []
@@ -147,11 +148,11 @@ export class EventHandlers {
     return Promise.all(outcomes).then(together)
   }
 
-  /** Tells who asked what becomes of a query, in its time. */
+  /** Reports a query's outcome to the asker before the deadline. */
   async #explain({ id, deadlineAt, isFollowed = false }: IncomingQuery, ending: Promise<HandlerOutcome>): Promise<void> {
     const { clock, gossip, log } = this.#options
     let outcome = await inTime(ending, deadlineAt, clock)
-    // Whoever follows the queries may still answer this one: until then, nobody is told that nobody does.
+    // Another listener may still answer this query, so hold `no-handler` back until shortly before the deadline.
     if (outcome.result === 'no-handler' && isFollowed) outcome = await inTime(new Promise(() => undefined), deadlineAt, clock, outcome)
     await gossip.explainOutcome(id, outcome).catch((error: unknown) => {
       log.debug({ reason: asPolycastError(error).message }, 'who asked was not told what became of the question')
@@ -224,7 +225,7 @@ export class EventHandlers {
   }
 }
 
-/** No call that waits for these handlers will be made. */
+/** Fails all calls that wait for these handlers. */
 function endWaiting(lanes: readonly Lane[], reason: string): void {
   for (const lane of lanes)
     for (let call = takeFirst(lane); call !== undefined; call = takeFirst(lane)) call.ended({ result: 'failed', reason })

@@ -1,9 +1,9 @@
-/** When a burst is over: things are gathered until it has been quiet for a while, or the first one has waited for long. */
+/** Decides when a burst is over: after a quiet period, or once its first item has waited long enough. */
 import type { Clock } from '../../base/clock.ts'
 
-/** Pause after which a burst is over; Serf's. */
+/** The quiet period that ends a burst, as in Serf. */
 export const QUIET_MS = 1000
-/** The longest that the first of a burst waits; Serf's. */
+/** The longest wait of a burst's first item, as in Serf. */
 export const MAX_GATHER_MS = 3000
 
 /** Calls back once for each burst. */
@@ -18,7 +18,7 @@ export class QuietWindow {
     this.#onQuiet = onQuiet
   }
 
-  /** Something came. */
+  /** Notes a new item. */
   touch(): void {
     this.#endQuiet?.()
     this.#endQuiet = this.#clock.schedule(QUIET_MS, () => {

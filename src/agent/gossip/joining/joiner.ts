@@ -1,7 +1,7 @@
 /**
- * Joins the addresses that a node was told, and goes on doing so: those that don't answer are tried again in growing, jittered pauses; those
- * that did are looked at now and then, by name, so that two halves of a cluster that were started apart, or were cut off from each other
- * for longer than anybody is remembered, become one by themselves.
+ * Joins a node's configured addresses, and keeps doing so. An address that does not answer is retried with jittered exponential backoff.
+ * One that has answered is resolved and checked again from time to time. So two halves of a cluster merge by themselves, even if they were
+ * started apart or were cut off for longer than members are remembered.
  */
 import type { Clock } from '../../base/clock.ts'
 import type { JoinOutcome } from '../gossip-protocol.ts'
@@ -10,10 +10,10 @@ export interface JoinerOptions {
   readonly clock: Clock
   /** At least 0 and less than 1. */
   readonly random: () => number
-  /** The first pause after a failure, ms; each further one is twice as long, up to the last. */
+  /** The pause after the first failure. It doubles with each further one, up to `retryMaxMs`. */
   readonly retryMinMs: number
   readonly retryMaxMs: number
-  /** How often addresses that answered are looked at again, ms. */
+  /** The interval at which addresses that answered are checked again. */
   readonly recheckMs: number
   readonly attempt: (address: string, onlyMissing: boolean) => Promise<JoinOutcome>
   readonly onFailure: (outcome: JoinOutcome) => void
@@ -21,7 +21,7 @@ export interface JoinerOptions {
 
 export class Joiner {
   readonly #options: JoinerOptions
-  /** By address: how often it has failed since it answered last. */
+  /** By address: the number of failures since it last answered. */
   readonly #failures: Map<string, number> = new Map()
   readonly #timers: Map<string, () => void> = new Map()
   readonly #wanted: Set<string> = new Set()
@@ -31,13 +31,13 @@ export class Joiner {
     this.#options = options
   }
 
-  /** Tries all addresses once and tells how that ended; goes on with them afterwards. */
+  /** Tries all addresses once and returns the outcomes. It keeps trying them afterwards. */
   join(addresses: readonly string[]): Promise<JoinOutcome[]> {
     for (const address of addresses) this.#wanted.add(address)
     return Promise.all(addresses.map((address) => this.#try(address, false)))
   }
 
-  /** Tries these no more. */
+  /** Stops trying these addresses. */
   forget(addresses: readonly string[]): void {
     for (const address of addresses) {
       this.#wanted.delete(address)
@@ -47,7 +47,7 @@ export class Joiner {
     }
   }
 
-  /** Tries all of them now: what kept them from answering may be over. */
+  /** Tries all addresses now, because the obstacle may be gone. */
   retry(): void {
     for (const address of this.#timers.keys()) void this.#try(address, true)
   }

@@ -1,4 +1,4 @@
-/** Joining by address: all endpoints that a name stands for are asked, and one that answers is enough. */
+/** Joins by address. All endpoints to which a name resolves are tried, and one answer is enough. */
 import { lookup } from 'node:dns/promises'
 import type { Endpoint } from '../../../core/gossip/codec/memberlist-messages.ts'
 import { formatAddress, parseAddress } from '../../base/addresses.ts'
@@ -6,7 +6,7 @@ import { ipBytes, ipText } from '../../base/ip-bytes.ts'
 import { foreignEndpoints } from './own-endpoints.ts'
 import type { JoinOutcome } from '../gossip-protocol.ts'
 
-/** The port of an address to join that has none. */
+/** The default port of an address to join. */
 export const DEFAULT_GOSSIP_PORT = 7946
 
 /** The joins of a node that are under way. */
@@ -16,13 +16,13 @@ export class Joins {
   /** By the endpoint as text. */
   readonly #waiting: Map<string, ((error: string | undefined) => void)[]> = new Map()
 
-  /** `bind` is what this node listens on; `exchange` has the machine join an endpoint; `exchanged` is to be called with what became of it. */
+  /** `bind` is this node's listening address. `exchange` makes the machine join an endpoint; pass its result to `exchanged`. */
   constructor(bind: string, exchange: (endpoint: Endpoint, node: string | undefined) => void) {
     this.#bind = bind
     this.#exchange = exchange
   }
 
-  /** Joins all endpoints of an address but this node's own and those that need not be joined; the outcome is the best of them. Never rejects. */
+  /** Joins all wanted endpoints of an address, except this node's own. It succeeds if any of them does. Never rejects. */
   async join(address: string, self: Endpoint, isWanted: (endpoint: Endpoint) => boolean = () => true, node?: string): Promise<JoinOutcome> {
     const endpoints = await endpointsOf(address)
     if (typeof endpoints === 'string') return { address, error: endpoints, isSelf: false }
@@ -36,7 +36,7 @@ export class Joins {
     return { address, error, isSelf: false }
   }
 
-  /** Joins one endpoint, with a name only if that member is there; the outcome is why it could not be, or undefined. Never rejects. */
+  /** Joins one endpoint; with `node`, only if that member is there. Resolves with an error text, or undefined. Never rejects. */
   joinEndpoint(endpoint: Endpoint, node?: string): Promise<string | undefined> {
     return new Promise((resolve) => {
       const key = textOf(endpoint)
@@ -47,7 +47,7 @@ export class Joins {
     })
   }
 
-  /** An exchange for a join has ended, by an error or well. */
+  /** Takes the result of a join's push/pull. */
   exchanged(endpoint: Endpoint, error: string | undefined): void {
     const key = textOf(endpoint)
     const waiting = this.#waiting.get(key) ?? []
@@ -55,14 +55,14 @@ export class Joins {
     for (const joined of waiting) joined(error)
   }
 
-  /** The node ends: no exchange that is under way will have an outcome. */
+  /** Fails all pending joins, because the node ends. */
   close(): void {
     for (const waiting of this.#waiting.values()) for (const joined of waiting) joined('this node was closed')
     this.#waiting.clear()
   }
 }
 
-/** All endpoints that an address stands for, or why there are none. */
+/** Resolves an address to all its endpoints, or to an error text. */
 export async function endpointsOf(address: string): Promise<Endpoint[] | string> {
   const parsed = parseAddress(address, DEFAULT_GOSSIP_PORT)
   if (parsed === undefined) return `"${address}" is no address: it is to be HOST or HOST:PORT`
@@ -77,7 +77,7 @@ export async function endpointsOf(address: string): Promise<Endpoint[] | string>
   }
 }
 
-/** An endpoint as people write it. */
+/** Formats an endpoint as `host:port`. */
 export function textOf({ address, port }: Endpoint): string {
   return formatAddress(ipText(address), port)
 }

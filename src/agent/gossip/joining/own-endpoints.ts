@@ -1,8 +1,9 @@
 /**
- * Which addresses to join are this node's own, so that all machines can have the same list of names.
+ * Recognises this node's own addresses among those to join, so that all machines can have the same list of names.
  *
- * A machine's name often stands for a loopback address, on Debian 127.0.1.1, and so does `localhost`, in both families: nobody else is there, unless
- * the whole cluster is on this machine. An agent that listens on every address is also at those that it tells nobody.
+ * A machine's own name often resolves to a loopback address (127.0.1.1 on Debian), and so does `localhost`, in both families. No other
+ * member is there, unless the whole cluster is on this machine. An agent that listens on all addresses is also at those that it does not
+ * advertise.
  */
 import { hostname } from 'node:os'
 import { sameEndpoint } from '../../../core/gossip/swim/endpoint.ts'
@@ -11,18 +12,18 @@ import { isLoopback, isUnspecified } from '../../base/addresses.ts'
 import { listAddresses } from '../../network/interfaces.ts'
 import { ipText } from '../../base/ip-bytes.ts'
 
-/** Where this node is. */
+/** This node's own addresses. */
 export interface OwnPlace {
-  /** As others are told. */
+  /** The advertised endpoint. */
   readonly self: Endpoint
   /** IP address that it listens on. */
   readonly bind: string
-  /** Instead of the machine's own, for tests. */
+  /** Replace the machine's own name and addresses, for tests. */
   readonly hostName?: string
   readonly addresses?: readonly string[]
 }
 
-/** Of the endpoints that `host` stands for, those where somebody else may be. */
+/** Selects the endpoints of `host` at which another node may be. */
 export function foreignEndpoints(endpoints: readonly Endpoint[], host: string, place: OwnPlace): Endpoint[] {
   const { self, bind, hostName = hostname() } = place
   const isHere = ({ address, port }: Endpoint): boolean => port === self.port && isLoopback(ipText(address))

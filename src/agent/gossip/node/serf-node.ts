@@ -1,9 +1,10 @@
 /**
- * A member of a Serf cluster, for programs of Node: sockets, time and the machine of `polycast/gossip` put together. What the agent of
- * Polycast has beside that (a worker of its own, a snapshot, the state of nodes, trees for events) is not here; who wants it drives a
- * `GossipMachine`.
+ * A member of a Serf cluster for Node programs. It joins a `SerfMachine` of `polycast/gossip` to sockets and a clock.
  *
- * The event loop that it runs on has to keep up: a program that computes for seconds is suspected meanwhile, and says so afterwards.
+ * It lacks the extras of Polycast's agent: a worker thread, a snapshot, the state of nodes, and trees for events. A program that needs the
+ * last two drives a `GossipMachine` itself.
+ *
+ * The event loop must keep up. A program that computes for seconds is suspected in the meantime, and refutes that afterwards.
  */
 import { randomBytes } from 'node:crypto'
 import { Keyring } from '../../../core/gossip/codec/keyring.ts'
@@ -29,29 +30,29 @@ const MAX_STREAMS = 128
 const VERSIONS = [1, 5, 2, 2, 5, 5] as const
 
 export interface SerfNodeOptions {
-  /** Of this node, unlike any other's. */
+  /** This node's name, unique in the cluster. */
   readonly name: string
-  /** IP address to listen at, and that others are told. */
+  /** The IP address to listen at. It is also advertised, unless `advertise` is set. */
   readonly bind: string
-  /** IP address that others are told, where it is another one. */
+  /** The IP address to advertise, if it differs from `bind`. */
   readonly advertise?: string
-  /** 7946; 0 takes any free one. */
+  /** 7946 by default; 0 picks a free port. */
   readonly port?: number
   readonly tags?: Readonly<Record<string, string>>
-  /** Keys of gossip, 16, 24 or 32 bytes each, the primary one first; by default it is in the clear. */
+  /** The keys of gossip, 16, 24 or 32 bytes each, the primary one first. By default gossip is not encrypted. */
   readonly keys?: readonly Uint8Array[]
-  /** Of the cluster, where it has one. */
+  /** The cluster's label, if it has one. */
   readonly label?: string
   readonly profile?: ProfileName
-  /** A member, this one too, is other than before; the verdict is why it is thought to be gone. */
+  /** Called when a member, possibly this one, has changed. The verdict says why it is thought to be gone. */
   readonly onMember?: (change: MemberChange, member: SerfMember, verdict: Verdict | undefined) => void
-  /** An event that somebody sent to all, this node too. */
+  /** Called with each event, including this node's own. */
   readonly onEvent?: (event: UserEvent) => void
-  /** A query for this node, until whose end it may be answered; it is acknowledged in any case. */
+  /** Called with each query for this node, which may be answered until its timeout. It is acknowledged in any case. */
   readonly onQuery?: (query: ReceivedQuery) => void
-  /** Another node has this one's name and keeps it: this one is to end, without a word. */
+  /** Called if another node keeps this one's name. This node should then `close`, not `leave`. */
   readonly onConflictLost?: (reason: string) => void
-  /** Somebody sent what cannot be read: with another key or label, or broken. */
+  /** Called for unreadable bytes: they have another key or label, or are damaged. */
   readonly onUnreadable?: (from: string, reason: string) => void
 }
 
@@ -59,7 +60,7 @@ export interface ReceivedQuery {
   readonly name: string
   readonly payload: Uint8Array
   readonly from: string
-  /** Answers it; throws `bad-request` where it is too late or too long. */
+  /** Answers the query. Throws `bad-request` if the answer is too late or too large. */
   readonly respond: (payload: Uint8Array) => void
 }
 
@@ -116,7 +117,7 @@ export class SerfNode {
     })
   }
 
-  /** Listens and begins. Errors as of `startSerfNode`. */
+  /** Listens and starts the machine. Errors as for `startSerfNode`. */
   async start(): Promise<void> {
     const { name, bind, advertise = bind, tags = {}, profile = 'lan' } = this.#options
     const address = ipBytes(advertise)
@@ -140,7 +141,7 @@ export class SerfNode {
     this.#driver.flush()
   }
 
-  /** For all that is not here: statistics, verdicts, coordinates. Inputs are this object's matter. */
+  /** The machine, for reading statistics, verdicts and coordinates. Do not give it inputs. */
   get machine(): SerfMachine {
     return this.#running.machine
   }
@@ -149,7 +150,7 @@ export class SerfNode {
     return this.machine.members()
   }
 
-  /** Joins a cluster by addresses of its members, `host` or `host:port`; how many of these answered. Errors: join-failed (none did). */
+  /** Joins a cluster by its members' addresses, `host` or `host:port`. Returns how many answered. Errors: join-failed (none did). */
   async join(...addresses: readonly string[]): Promise<number> {
     const self = this.machine.self()
     const outcomes = await Promise.all(addresses.map((address) => this.#joins.join(address, self)))
@@ -158,12 +159,12 @@ export class SerfNode {
     throw fail('join-failed', { reason: outcomes.map(({ address, error }) => `${address}: ${error ?? 'this node itself'}`).join('; ') })
   }
 
-  /** Tells all that something happened. Errors: bad-request (name and payload have more than 512 bytes). */
+  /** Sends an event to all members. Errors: bad-request (name and payload have more than 512 bytes). */
   event(name: string, payload: Uint8Array = new Uint8Array(0), canCoalesce: boolean = false): void {
     this.#order({ type: 'event', name, payload, canCoalesce })
   }
 
-  /** Asks all that the filters match; resolves when the time is over. Errors: bad-request (too long). */
+  /** Asks all members that match the filters, and resolves at the timeout. Errors: bad-request (too long). */
   query(name: string, payload: Uint8Array, options: SerfQueryOptions = {}): Promise<{ acks: number; responses: number }> {
     const { filters = [], wantsAck = false, relayFactor = 0, timeoutMs } = options
     const query = this.#nextQuery++
@@ -178,12 +179,12 @@ export class SerfNode {
     })
   }
 
-  /** The whole new set of tags of this node. Errors: bad-request (too long). */
+  /** Replaces all tags of this node. Errors: bad-request (too long). */
   setTags(tags: Readonly<Record<string, string>>): void {
     this.#order({ type: 'tags', tags: new Map(Object.entries(tags)) })
   }
 
-  /** Tells all that this node goes, and ends. */
+  /** Announces this node's leave, then closes it. */
   async leave(): Promise<void> {
     await new Promise<void>((resolve) => {
       this.#departures.push(resolve)
@@ -192,7 +193,7 @@ export class SerfNode {
     await this.close()
   }
 
-  /** Ends without a word, as a crash does. */
+  /** Ends without notice, like a crash. */
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
@@ -202,7 +203,7 @@ export class SerfNode {
     this.#driver?.stop()
     this.#driver = undefined
     await this.#sockets.close()
-    // Nobody is left waiting for what will not come any more.
+    // Release every caller that is still waiting.
     this.#joins.close()
     for (const departed of this.#departures.splice(0)) departed()
     for (const { done } of this.#queries.values()) done({ acks: 0, responses: 0 })
@@ -262,7 +263,7 @@ export class SerfNode {
         this.#rejection = output.reason
         return
       default:
-      // What is left is told by the members' changes as well, or is for the agent: its snapshot, its keys' file, its log.
+      // The other outputs are covered by the member events, or are for the agent's snapshot, key file and log.
     }
   }
 }

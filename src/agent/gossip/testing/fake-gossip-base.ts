@@ -1,7 +1,9 @@
 /**
- * What every gossip of the tests has, in memory: listeners of each kind, the state of nodes, what was asked of it, for tests to look at. Tests
- * say what happens by the listeners of each kind. Who is there, and what becomes of events, queries and keys, is the matter of the two
- * that are made of it: one node on a fake membership (fake-gossip.ts), and several in a cluster (fake-gossip-cluster.ts).
+ * The base of the in-memory fakes of `Gossip`. It has the listeners, the state of nodes, and a record of the calls for tests to inspect.
+ * Tests inject events by calling the listeners.
+ *
+ * Members, events, queries and keys are left to its two subclasses: one node on a fake membership (fake-gossip.ts), and several nodes in a
+ * cluster (fake-gossip-cluster.ts).
  */
 import type { Coordinate } from '../../../core/gossip/codec/serf-messages.ts'
 import type { Verdict } from '../../../core/gossip/swim/verdict.ts'
@@ -25,7 +27,7 @@ import type {
   UserEventRecord,
 } from '../gossip.ts'
 
-/** A value, and name and payload of an event, have no more bytes. */
+/** The size limit for a value, and for an event's name plus payload. */
 export const MAX_BYTES = 512
 
 export abstract class FakeNodeGossip implements Gossip {
@@ -80,7 +82,7 @@ export abstract class FakeNodeGossip implements Gossip {
 
   abstract keys(operation: 'install' | 'use' | 'remove' | 'list', key?: Uint8Array): Promise<KeyReport>
 
-  /** Those who follow what happens to members, events and queries. */
+  /** The number of listeners for members, events and queries. */
   get listenerCount(): number {
     return this.memberEvents.count + this.events.count + this.incomingQueries.count
   }
@@ -144,7 +146,7 @@ export abstract class FakeNodeGossip implements Gossip {
   }
 }
 
-/** As gossip refuses it. */
+/** The error with which gossip refuses something too large. */
 export function tooLong(what: string, bytes: number, most: number): Error {
   return fail('bad-request', { reason: `the ${what} has ${bytes} bytes, and ${most} is the most` })
 }

@@ -1,8 +1,8 @@
 /**
- * Several nodes in one cluster that lives in memory, each behind the interface `Gossip`: for tests of what stands on it.
+ * An in-memory cluster of several nodes, each with the interface `Gossip`, for tests of the code above it.
  *
- * What one node does, the others see at once. Queries are answered by listeners alone; the tests say what they answer. Refusals are
- * those that gossip makes: events, queries and tags that are too long, keys where there is no encryption.
+ * Each node sees the actions of the others at once. Queries are answered only by the tests' listeners. It refuses the same things as
+ * gossip: events, queries and tags that are too large, and key operations without encryption.
  */
 import type { Coordinate, QueryFilter } from '../../../core/gossip/codec/serf-messages.ts'
 import { compileExpression } from '../../../core/gossip/serf/expression.ts'
@@ -28,19 +28,19 @@ interface Asked {
   isOver: boolean
 }
 
-/** The cluster: makes nodes, and does to them what a network would. */
+/** Creates the nodes, and plays the network between them. */
 export class FakeGossipCluster {
   readonly nodes: Map<string, ClusterGossip> = new Map()
   readonly members: Map<string, GossipMember> = new Map()
   readonly asked: Map<number, Asked> = new Map()
   readonly coordinates: Map<string, Coordinate> = new Map()
-  /** Base64 of the keys that all members have, the primary one first; undefined where gossip is not encrypted. */
+  /** The keys that all members have, in base64, the primary one first; undefined if gossip is not encrypted. */
   keys: string[] | undefined
   #eventTime = 0
   #queryTime = 0
   #lastQueryId = 0
 
-  /** A node that is alive from now on. */
+  /** Adds a live node. */
   add(name: string, options: { address?: string; tags?: Readonly<Record<string, string>> } = {}): ClusterGossip {
     const member: GossipMember = {
       name,
@@ -56,14 +56,14 @@ export class FakeGossipCluster {
       lastRttMs: undefined,
     }
     const node = new ClusterGossip(this, name)
-    // A node for each ms along one axis.
+    // The nodes lie 1 ms apart on one axis.
     this.coordinates.set(name, { vector: [this.nodes.size / 1000, 0, 0, 0, 0, 0, 0, 0], height: 0, error: 0.1, adjustment: 0 })
     this.nodes.set(name, node)
     this.set(member, 'joined')
     return node
   }
 
-  /** The node is gone without a word. */
+  /** The node fails without notice. */
   crash(name: string): void {
     this.setStatus(name, 'failed', 'failed')
   }
@@ -89,7 +89,7 @@ export class FakeGossipCluster {
     for (const node of this.alive()) node.events.call({ name, payload, time, canCoalesce })
   }
 
-  /** Gives the number of the query. */
+  /** Sends a query and returns its id. */
   sendQuery(asked: Asked, name: string, payload: Uint8Array, options: QueryOptions, deadlineAt: number): number {
     const id = ++this.#lastQueryId
     const time = ++this.#queryTime
@@ -123,7 +123,7 @@ export class ClusterGossip extends FakeNodeGossip {
     return this.queries.at(-1)?.options
   }
 
-  /** Something became of a member. */
+  /** Tells the listeners of a change of a member. */
   changed(event: MemberEvent): void {
     this.#changes.call(asMember(event.member))
     this.memberEvents.call(event)

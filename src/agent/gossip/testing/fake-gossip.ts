@@ -1,6 +1,6 @@
 /**
- * One node on a fake membership, that hears what it says itself. A query is acknowledged by every live member that it is for, and answered
- * by those that have an answer.
+ * One node on a fake membership, which receives its own events. Every live member that a query is meant for acknowledges it, and those in
+ * `answers` answer it.
  */
 import { onAbort } from '../../base/waiting.ts'
 import type { Finding } from '../examination/diagnosis.ts'
@@ -24,20 +24,20 @@ import type { Membership } from '../../membership/membership.ts'
 import { FakeNodeGossip, MAX_BYTES, tooLong } from './fake-gossip-base.ts'
 
 export class FakeGossip extends FakeNodeGossip {
-  /** By member, what it answers to any query. */
+  /** By member: its answer to any query. */
   readonly answers: Map<string, Uint8Array> = new Map()
-  /** By member, what becomes of any query there; those that are in neither have no more to say than that they got it. */
+  /** By member: its outcome for any query. Members in neither map only acknowledge. */
   readonly outcomes: Map<string, HandlerOutcome> = new Map()
-  /** How events were sent. */
+  /** The options of each event that was sent. */
   readonly orders: EventOptions[] = []
   readonly forgotten: { name: string; isPrune: boolean }[] = []
   readonly responses: { id: number; payload: Uint8Array }[] = []
   readonly keyCalls: { operation: string; key: string | undefined }[] = []
   /** Members that an event does not reach. */
   missing: string[] = []
-  /** Held back until it settles: queries that go on, and reports of events. */
+  /** Queries and the reports of events do not end until this settles. */
   queryEnd: Promise<void> = Promise.resolve()
-  /** Of any target. */
+  /** The findings for any target. */
   findings: Finding[] = []
   keyErrors: Record<string, string> = {}
   keyAbsent: string[] = []
@@ -50,7 +50,7 @@ export class FakeGossip extends FakeNodeGossip {
     this.#membership = membership
   }
 
-  /** How many follow what happens. */
+  /** The number of listeners for members and state. */
   get followers(): number {
     return this.memberEvents.count + this.stateChanges.count
   }
