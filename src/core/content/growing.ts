@@ -4,7 +4,7 @@
  *
  *   header  = "PCG" 1, publicKey 32 bytes, nonce 16 bytes, averageBytes varint, mediaType text, treeBytes varint,
  *             expected varint                 (0: the size is not known; else the expected size + 1)
- *   segment = "PCS" 1, entries, signature 64 bytes             (entries: see format.ts)
+ *   segment = "PCS" 1, entries, signature 64 bytes             (entries: see format-header.ts)
  *   seal    = "PCE" 1, root lengthBytes, signature 64 bytes
  *
  * The growing id is the hash of the header. The header's key signs these messages with Ed25519:

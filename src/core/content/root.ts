@@ -4,7 +4,7 @@
  *
  *   root = "PCR" 1, totalBytes varint, chunkCount varint, averageBytes varint, mediaType text, treeBytes varint,
  *          ⌈chunkCount / 1024⌉ × 32 bytes of page hash
- *   page = "PCP" 1, entries                   (entries: see format.ts)
+ *   page = "PCP" 1, entries                   (entries: see format-header.ts)
  *
  * The content id is the hash of the root. Every value has one encoding, so that a page encoded again has the same hash.
  */
