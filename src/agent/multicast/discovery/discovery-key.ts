@@ -1,6 +1,6 @@
 /**
- * What the keys of gossip do for discovery: proofs and seals by keys that are derived from them (`ring-cipher.ts`), so that nothing that is
- * said on the network tells of the keys themselves. The primary key makes, each of the ring is accepted. docs/specs/09-discovery.md §3.
+ * The proofs and seals of discovery. Their keys are derived from the gossip keys (`ring-cipher.ts`), so nothing sent on the network reveals
+ * the gossip keys themselves. The primary key proves and seals, and every key of the ring is accepted. docs/specs/09-discovery.md §3.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { NONCE_BYTES, type Keyring } from '../../../core/gossip/codec/keyring.ts'
@@ -39,7 +39,7 @@ export function discoveryKey(keyring: Keyring): DiscoveryKey {
   }
 }
 
-/** The nonce is made of the name, so that the word stays the same: another name has another one, and the same one tells nothing new. */
+/** The nonce is derived from the name, so the pseudonym is stable. Another name gets another nonce, and a repeat reveals nothing new. */
 function conceal(name: string, key: Derived): string {
   const nonce = createHmac('sha256', key.name).update(name).digest().subarray(0, NONCE_BYTES)
   return Buffer.concat([nonce, aesGcm.seal(key.name, nonce, Buffer.from(name), NO_BYTES)]).toString('base64url')

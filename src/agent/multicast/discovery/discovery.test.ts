@@ -33,7 +33,7 @@ const ALL = [
   one('lo', '::1', 128),
 ]
 
-/** Per link: interface, the address that it speaks from, and what it announces. */
+/** For each link: the interface, the address that it sends from, and the addresses that it announces. */
 const links = (bind: string, all: readonly NetworkInterface[] = ALL): string[] =>
   [...wantedLinks(all, bind).values()].map(({ via, addresses }) => `${via.name} ${via.address}: ${addresses.map(ipText).join(' ')}`)
 

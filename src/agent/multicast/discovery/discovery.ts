@@ -1,6 +1,6 @@
 /**
- * Finds the other agents of the cluster on the networks that this machine is on, and has them joined: by DNS-SD, by beacons, and by Serf's
- * own way. One `NetworkLink` for each interface and family; what they find goes to one `JoinCandidates`. docs/specs/09-discovery.md.
+ * Finds the cluster's other agents on this machine's networks and joins them. It uses DNS-SD, beacons, and Serf's own mDNS service. There
+ * is one `NetworkLink` for each interface and family, and all of them feed one `JoinCandidates`. docs/specs/09-discovery.md.
  */
 import { randomBytes } from 'node:crypto'
 import { toHex } from '../../../core/lib/bytes.ts'
@@ -25,12 +25,12 @@ import { EVERYBODY } from '../sockets/link-socket.ts'
 import { UdpSocket } from '../sockets/udp-socket.ts'
 import { NetworkLink, type BeaconMaker } from './network-link.ts'
 
-/** What discovery is to do, as the configuration says. */
+/** The configuration of discovery. */
 export interface DiscoverySettings {
   /** Whether agents of this cluster are looked for. */
   readonly isOn: boolean
   readonly beaconPort: number
-  /** The name that agents of Serf are started with (`-discover`); undefined where none are looked for. */
+  /** The name given to Serf agents as `-discover`; undefined if Serf agents are not looked for. */
   readonly serfName: string | undefined
 }
 
@@ -44,12 +44,12 @@ export interface DiscoveryOptions {
   readonly clock: Pick<GossipClock, 'now'>
   readonly isMember: (found: Discovered) => boolean
   readonly memberCount: () => number
-  /** Why the join failed, or undefined. */
+  /** Joins an endpoint. Resolves to the reason for a failure, or undefined. */
   readonly join: (endpoint: DiscoveredEndpoint) => Promise<string | undefined>
   readonly log: (level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
 }
 
-/** Strangers that are not logged again. */
+/** Limit for the strangers that are remembered, so that each is logged only once. */
 const MAX_KNOWN_STRANGERS = 256
 
 export class Discovery {
@@ -79,7 +79,7 @@ export class Discovery {
     if (this.#options.settings.isOn) void this.#hearEverybody()
   }
 
-  /** What it has and has left out, of all links together. */
+  /** The counters of all links together. */
   stats(): Record<string, number> {
     const stats: Record<string, number> = {
       links: this.#links.size,
@@ -92,12 +92,12 @@ export class Discovery {
     return stats
   }
 
-  /** The keys of gossip are others now, and so are the proofs. */
+  /** The gossip keys have changed, so the proofs must be renewed. */
   keysChanged(): void {
     this.#reconcile(listInterfaces())
   }
 
-  /** Takes back what it says, and joins nobody any more. */
+  /** Withdraws this node's records and stops joining. */
   close(): void {
     this.#isClosed = true
     this.#unwatch?.()
@@ -151,7 +151,7 @@ export class Discovery {
     return false
   }
 
-  /** What this node says on a link where it has these addresses. */
+  /** This node's offer on a link where it has these addresses. */
   #offer(addresses: readonly Uint8Array[]): Offer {
     const { settings, identity, node, gossipPort: port } = this.#options
     const name = spokenName(node, identity)
@@ -172,12 +172,12 @@ export class Discovery {
       !isMember({ node: this.#nodes.get(`${via.name} ${instance}`) ?? instance, endpoints: [] })
     const browses: Browse[] = []
     if (settings.isOn) browses.push({ type: POLYCAST_SERVICE, isLegacy: false, isNeeded })
-    // Serf answers to the port that was asked from alone, and looks for others from such a port itself.
+    // Serf answers only to the port that asked, and asks from such a port itself.
     if (settings.serfName !== undefined) browses.push({ type: serfType(settings.serfName), isLegacy: true, isNeeded })
     return browses
   }
 
-  /** Hears those whose netmask is another one than this machine's. */
+  /** Listens on 255.255.255.255, to hear nodes whose netmask differs from this machine's. */
   async #hearEverybody(): Promise<void> {
     const onPacket = (bytes: Uint8Array, from: { readonly address: string }): void => {
       for (const link of this.#links.values()) {
@@ -196,7 +196,7 @@ export class Discovery {
     }
   }
 
-  // ---- who is found ----
+  // ---- discovered nodes ----
 
   #heardMdns(output: Exclude<MdnsLinkOutput, { type: 'send' | 'ask' }>, via: NetworkInterface): void {
     switch (output.type) {
@@ -265,7 +265,7 @@ export class Discovery {
   }
 }
 
-/** The links to have: for each interface and family on which this node can be reached, with all its addresses there. */
+/** The links to open: one for each interface and family on which this node can be reached, with its addresses there. */
 export function wantedLinks(
   all: readonly NetworkInterface[],
   bind: string,
@@ -274,7 +274,7 @@ export function wantedLinks(
   const bound = isUnspecified(bind) ? undefined : ipBytes(bind)
   for (const name of new Set(all.map((one) => one.name))) {
     const usable = all.filter((one) => one.name === name && !one.isLoopback)
-    // One of each family: of several, all lead to the same node. Gossip has no zones, so that addresses of one link are of no use to it.
+    // One address per family is enough, as all lead to this node. Link-local ones are useless, because gossip has no zones.
     const reached = ([4, 6] as const).flatMap((family) => {
       const own = usable.filter((one) => one.family === family && !one.isLinkLocal)
       const chosen = bound === undefined ? own[0] : own.find(({ address }) => ipText(ipBytes(address)!) === ipText(bound))
@@ -282,7 +282,7 @@ export function wantedLinks(
     })
     const addresses = reached.map(({ address }) => ipBytes(address)!)
     for (const { family, address } of reached) {
-      // Packets of IPv6 go out from the address of the link, which stays when the others change.
+      // IPv6 packets go out from the link-local address, which stays when the others change.
       const via = usable.find((one) => one.family === family && (family === 6 ? one.isLinkLocal : one.address === address))
       const chosen = via ?? usable.find((one) => one.address === address)!
       wanted.set(keyOf(chosen), { via: chosen, addresses })
@@ -291,7 +291,7 @@ export function wantedLinks(
   return wanted
 }
 
-/** Whether a node that is bound there can send to this address. */
+/** Whether a node that is bound to `bind` can send to this address. */
 function canReach(bind: string, address: Uint8Array): boolean {
   const isBoundToV4 = ipBytes(bind)?.length === 4
   return isUnspecified(bind) && !isBoundToV4 ? true : isBoundToV4 === (address.length === 4)
@@ -309,7 +309,7 @@ function typeText(type: readonly string[]): string {
   return type.join('.')
 }
 
-/** A host name of its own: the machine's may be announced by another responder on it, with other addresses. */
+/** A private host name. Another responder on this machine may announce the machine's own name, with other addresses. */
 function hostLabel(node: string, id: Uint8Array): string {
   return `${node.replaceAll(/[^A-Za-z0-9-]/g, '-').slice(0, 40)}-${toHex(id).slice(0, 8)}`
 }

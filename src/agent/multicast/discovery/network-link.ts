@@ -1,9 +1,9 @@
 /**
- * Discovery on one interface and family: the sockets of mDNS and of beacons, and the machines that they feed. It decides nothing about the
- * protocols. docs/specs/09-discovery.md §2, §4.
+ * Discovery on one interface and family: the sockets of mDNS and beacons, and the machines that they feed. It makes no protocol decisions.
+ * docs/specs/09-discovery.md §2, §4.
  *
- * A socket that cannot be opened (another program has the port for itself, the interface has just gone) is tried again for as long as the
- * link lasts; meanwhile the others do what they can.
+ * A socket may fail to open, because another program holds the port or the interface has just gone. It is then retried for as long as the
+ * link lasts, while the other sockets keep working.
  */
 import type { Random } from '../../../core/lib/random.ts'
 import {
@@ -25,7 +25,7 @@ import type { NetworkInterface } from '../../network/interfaces.ts'
 import { EVERYBODY, openBroadcastSocket, openLinkSocket, type LinkSocket } from '../sockets/link-socket.ts'
 import type { UdpSocket } from '../sockets/udp-socket.ts'
 
-/** What its beacons say; undefined for a link without any. */
+/** The settings for a link's beacons. */
 export interface BeaconMaker {
   readonly identity: ClusterIdentity
   readonly node: string
@@ -50,7 +50,7 @@ export interface NetworkLinkOptions {
 
 /** RFC 6762 §3. */
 const GROUPS = { 4: '224.0.0.251', 6: 'ff02::fb' } as const
-/** RFC 6762 §11: some drop what has any other TTL. */
+/** RFC 6762 §11: some hosts drop packets with any other TTL. */
 const MDNS_TTL = 255
 const RETRY_MS = 10_000
 
@@ -58,7 +58,7 @@ export class NetworkLink {
   readonly interface: NetworkInterface
   readonly #options: NetworkLinkOptions
   #offer: Offer
-  /** Undefined until their sockets are open: what they say before is lost. */
+  /** The machines are created only once their sockets are open, because earlier packets would be lost. */
   #mdns: MachineDriver<MdnsLinkInput, MdnsLinkOutput, MdnsLink> | undefined
   #beacon: MachineDriver<DiscoveryBeaconInput, DiscoveryBeaconOutput, DiscoveryBeacon> | undefined
   #group: GroupSocket | undefined
@@ -77,7 +77,7 @@ export class NetworkLink {
     if (hasBeacon || options.browses.some(({ isLegacy }) => isLegacy)) void this.#open('beacons', () => this.#openOwn())
   }
 
-  /** Everything that it says on this link. */
+  /** All records that it publishes on this link. */
   get records(): readonly DnsRecord[] {
     return this.#mdns?.machine.records ?? []
   }
@@ -95,12 +95,12 @@ export class NetworkLink {
     this.#mdns?.handle({ type: 'offer', offer })
   }
 
-  /** A datagram that came to everybody's address. */
+  /** Takes a datagram that came to a broadcast address. */
   heardBeacon(bytes: Uint8Array): void {
     this.#beacon?.handle({ type: 'packet', bytes })
   }
 
-  /** Says goodbye, if anybody can still hear it. */
+  /** Sends the mDNS goodbye, and closes the sockets. */
   close(): void {
     if (this.#isClosed) return
     this.#mdns?.handle({ type: 'stop' })
@@ -123,7 +123,7 @@ export class NetworkLink {
     this.#beacon = new MachineDriver(machine, clock, (output) => {
       if (output.type !== 'send') return this.#options.onBeacon(output)
       this.#own?.broadcast(output.bytes, beacon.port)
-      // Those whose netmask is another one hear this alone.
+      // Nodes with another netmask hear only this one.
       this.#own?.send(output.bytes, beacon.port, EVERYBODY)
     })
     this.#beacon.flush()
@@ -146,7 +146,7 @@ export class NetworkLink {
 
   // ---- sockets ----
 
-  /** Opens one, now or later. */
+  /** Opens a socket, and retries later if that fails. */
   async #open(what: string, open: () => Promise<void>, isAgain = false): Promise<void> {
     try {
       await open()

@@ -1,4 +1,4 @@
-/** Discovery as a node of gossip has it: who is a member, and which key there is, come from gossip. */
+/** Starts discovery for a gossip node. Gossip supplies the members and the keys. */
 import type { Keyring } from '../../../core/gossip/codec/keyring.ts'
 import type { SerfMachine } from '../../../core/gossip/serf/serf.ts'
 import type { Discovered } from '../../../core/multicast/discovery/membership-proof.ts'
@@ -10,7 +10,7 @@ export interface GossipOfNode extends Pick<DiscoveryOptions, 'clock' | 'join' | 
   readonly keyring: Keyring | undefined
 }
 
-/** Begins to look for others of the cluster of this name; undefined where that is not wanted. */
+/** Starts looking for other nodes of this cluster; undefined if discovery is not configured. */
 export function startDiscovery(
   node: { readonly name: string; readonly bind: string; readonly discovery: DiscoverySettings | undefined; readonly isSecured: boolean },
   cluster: string,

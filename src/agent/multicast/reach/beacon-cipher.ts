@@ -1,7 +1,7 @@
 /**
- * Beacons sealed under keys that are derived for them alone (`ring-cipher.ts`).
+ * Seals beacons under keys that are derived for this purpose alone (`ring-cipher.ts`).
  *
- * With a hundred beacons a second a key lasts for a year before random nonces of 96 bits come near their limit of 2^32.
+ * Random 96-bit nonces allow 2^32 messages per key. At a hundred beacons a second, that lasts for a year.
  */
 import { NONCE_BYTES, TAG_BYTES, type Keyring } from '../../../core/gossip/codec/keyring.ts'
 import { PLAIN_BEACONS, type BeaconCipher } from '../../../core/multicast/reach/group-datagram.ts'
@@ -10,7 +10,7 @@ import { derivedKey, derivedOf, openWithAny, sealWith } from '../ring-cipher.ts'
 const KEY_INFO = 'polycast multicast reach 1'
 const KEY_BYTES = 16
 
-/** The cipher of a cluster's beacons; without a key ring they are in the clear. */
+/** The cipher of a cluster's beacons. Without a key ring they are sent in the clear. */
 export function beaconCipher(keyring: Keyring | undefined): BeaconCipher {
   if (keyring === undefined) return PLAIN_BEACONS
   const keys = derivedOf(keyring, (key) => derivedKey(key, KEY_INFO, KEY_BYTES))

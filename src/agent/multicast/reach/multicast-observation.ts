@@ -10,7 +10,7 @@ export interface MulticastObservation {
   readonly problems: readonly { readonly interface: NetworkInterface; readonly error: PolycastError }[]
   /** Other members that are alive and speak the protocol. */
   readonly members: readonly { readonly name: string; readonly address: string }[]
-  /** The largest receive buffer that a program gets, bytes; undefined where the system does not tell. */
+  /** The largest receive buffer that a program can get, bytes; undefined if the system does not report it. */
   readonly maxReceiveBufferBytes: number | undefined
 }
 

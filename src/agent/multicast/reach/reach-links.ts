@@ -1,4 +1,4 @@
-/** Which links the beacons go over, and the sockets of one of them. */
+/** Chooses the links for reach beacons, and holds the sockets of one link. */
 import type { WellKnownGroups } from '../../../core/multicast/packets/group-addresses.ts'
 import type { ReachLink, ReachPath } from '../../../core/multicast/reach/reach-types.ts'
 import { isLoopback, isUnspecified } from '../../base/addresses.ts'
@@ -12,20 +12,22 @@ import type { SocketCounters, UdpSocket } from '../sockets/udp-socket.ts'
 export interface ChosenLink {
   readonly link: ReachLink
   readonly interface: NetworkInterface
-  /** Another key is another link: its sockets have to be opened anew. */
+  /** If the key changes, the link's sockets must be reopened. */
   readonly key: string
 }
 
 const HEADER_BYTES = { 4: 28, 6: 48 } as const
-/** A failure of longer ago is over: beacons go out more often. */
+/** A send error older than this counts as over, because beacons go out more often. */
 const RECENT_MS = 30_000
-/** Where the system does not tell. */
+/** The MTU assumed if the system does not report one. */
 const DEFAULT_MTU = 1500
 
 /**
- * One link per interface and family: with the address that the node is bound to, else the first one; IPv6 with the address of the link,
- * if there is one. It is sent on the interface that the node is bound to, or on all of them; the others are listened at, so that it is
- * noticed when the cluster is there. Loopback interfaces are for nodes that are bound to one.
+ * Chooses one link per interface and family. A link uses the address that the node is bound to, else the first one. IPv6 prefers the
+ * link-local address.
+ *
+ * Beacons go out on the interface that the node is bound to, or on all if it is bound to none. The other links only listen, to notice if
+ * the cluster is there. Loopback interfaces are used only by nodes that are bound to one.
  */
 export function chooseLinks(interfaces: readonly NetworkInterface[], bind: string): ChosenLink[] {
   const boundTo = isUnspecified(bind) ? undefined : interfaces.find(({ address }) => address === bind)?.name
@@ -46,7 +48,7 @@ export function chooseLinks(interfaces: readonly NetworkInterface[], bind: strin
     }
     chosen.set(id, { link, interface: one, key: keyOf(one) })
   }
-  // Those that are sent on first: of more than there may be, the others are left out.
+  // Sending links come first, because links beyond the limit are dropped from the end.
   return [...chosen.values()].toSorted((a, b) => Number(b.link.isSending) - Number(a.link.isSending))
 }
 
@@ -62,7 +64,7 @@ export interface LinkSocketsOptions {
   readonly onPacket: (path: ReachPath, from: string, bytes: Uint8Array) => void
 }
 
-/** The sockets of one link: of the group, of broadcasts, and the one that all goes out by, which gets what is for this node alone. */
+/** The sockets of one link: one for the group, one for broadcasts, and one that sends everything and receives unicast. */
 export class LinkSockets {
   readonly chosen: ChosenLink
   readonly #options: LinkSocketsOptions
@@ -116,7 +118,7 @@ export class LinkSockets {
     return this.#group.group
   }
 
-  /** Why the system did not send something of late. */
+  /** The error of a send that failed recently, if any. */
   get sendError(): PolycastError | undefined {
     return this.#link.socket.lastErrorAgoMs < RECENT_MS ? this.#link.socket.lastError : undefined
   }
@@ -148,6 +150,6 @@ export class LinkSockets {
 
 function groupOf({ link }: ChosenLink, { groups, ttl }: LinkSocketsOptions): string {
   if (link.family === 4) return groups.ipv4
-  // One of the link says on which interface it came; it does not pass routers.
+  // A link-local group shows on which interface a packet came, but it does not pass routers.
   return ttl === 1 ? groups.ipv6Link : groups.ipv6Site
 }

@@ -1,10 +1,10 @@
 /**
- * Reachability in the gossip worker: drives the machine of `core/multicast/reach` with the sockets of each link and the clock, follows the
- * interfaces as they come and go, and hands on the table. An `if` about the protocol has no place here.
+ * Runs the reach protocol in the gossip worker. It drives the machine of `core/multicast/reach` with the clock and each link's sockets,
+ * follows the interfaces as they come and go, and publishes the table. Protocol decisions belong in the machine.
  *
- * Events of the gossip layer go to the same group, and come from it; whom they reach, and what is new, `EventGroup` knows.
+ * Gossip events use the same group. `EventGroup` knows which members they reach, and which incoming ones are new.
  *
- * Nothing of it ends the node: a link that cannot be opened is tried again, and is a finding of the doctor.
+ * No failure here stops the node. A link that cannot be opened is retried, and the doctor reports it.
  */
 import type { Keyring } from '../../../core/gossip/codec/keyring.ts'
 import { randomBytes } from 'node:crypto'
@@ -27,27 +27,27 @@ export interface ReachServiceOptions {
   readonly name: string
   /** The cluster's name: the label of gossip. */
   readonly cluster: string
-  /** Grows with each start of the node, also where the clock was set back in between: ms since 1970 where it was not. */
+  /** Grows with each start of the node, even if the clock was set back in between. Normally it is ms since 1970. */
   readonly run: number
   readonly bind: string
   readonly port: number
   readonly ttl: number
   readonly keyring: Keyring | undefined
-  /** Other members that are alive and speak this. */
+  /** The other live members that speak this protocol. */
   readonly members: () => readonly { readonly name: string; readonly address: string }[]
   readonly onTable: (entries: readonly ReachEntry[]) => void
-  /** Whom events reach from here, and whether their links lose nothing; after each change. */
+  /** Called after each change with the members that events reach, and whether their links are lossless. */
   readonly onReached: (reached: ReachedMembers & { readonly isLossless: boolean }) => void
-  /** An event of another member came; the bytes are the receiver's. */
+  /** Called with another member's event. The callback owns the bytes. */
   readonly onEvent: (content: Uint8Array) => void
   readonly log: (level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
 }
 
-/** Between two attempts to open a link that cannot be. */
+/** Time between two attempts to open a failing link. */
 const REOPEN_MS = 3000
-/** Changes of the table that come within this time are told together. */
+/** Changes of the table within this time are published together. */
 const GATHER_MS = 50
-/** So many members changing at once are looked at together. */
+/** Changes of the members within this time are handled together. */
 const MEMBERS_MS = 100
 
 export class ReachService {
@@ -64,7 +64,7 @@ export class ReachService {
   #membersTimer: NodeJS.Timeout | undefined
   #reopenTimer: NodeJS.Timeout | undefined
   #stopWatching: () => void = () => undefined
-  /** Interfaces are looked at one after the other. */
+  /** Serialises the handling of interface changes. */
   #opening: Promise<void> = Promise.resolve()
   #isClosed = false
 
@@ -78,7 +78,7 @@ export class ReachService {
     this.#events = new EventGroup(node)
   }
 
-  /** Opens what can be opened. Never rejects. */
+  /** Opens the links that can be opened. Never rejects. */
   start(): Promise<void> {
     this.#stopWatching = followInterfaces(({ all }) => void this.#follow(all))
     this.membersChanged()
@@ -94,12 +94,12 @@ export class ReachService {
     }, MEMBERS_MS)
   }
 
-  /** Somebody is about to send to many. */
+  /** This node is about to send to many, so the table should be brought up to date. */
   wanted(): void {
     this.#driver.handle({ type: 'wanted' })
   }
 
-  /** Sends an event of this node to all whom `onReached` named last. What does not arrive is the tree's to repair. */
+  /** Sends an event of this node to the members that `onReached` last named. The broadcast tree repairs any loss. */
   sendEvent(content: Uint8Array): void {
     const datagram = this.#events.seal(content)
     for (const link of this.#events.links) this.#sockets.get(link)?.send('group', datagram)
@@ -174,7 +174,7 @@ export class ReachService {
       this.#options.log('info', 'an interface is gone, or has another address', { link: id })
     }
     for (const id of this.#problems.keys()) if (!keys.has(id)) this.#problems.delete(id)
-    // The machine forgets those that are opened anew.
+    // Make the machine forget the links that are about to be reopened.
     this.#tellLinks()
     for (const one of chosen) if (!this.#sockets.has(one.link.id) && !this.#isClosed) await this.#openLink(one)
     this.#tellLinks()
@@ -214,7 +214,7 @@ export class ReachService {
 
   #packet(link: string, path: ReachPath, from: string, bytes: Uint8Array): void {
     if (isEventDatagram(bytes)) {
-      // Only to the group: what comes to this node alone is no multicast.
+      // Accept events only from the group. A datagram sent to this node alone is not multicast.
       const content = path === 'group' && !this.#isClosed ? this.#events.open(bytes) : undefined
       if (content !== undefined) this.#options.onEvent(content)
       return

@@ -1,4 +1,4 @@
-/** Which groups another node may name for a session: those that `pickGroup` takes (core/multicast/addresses.ts), and no others. */
+/** Checks a group that another node names for a session. Only groups that `pickGroup` of core/multicast can choose are accepted. */
 import { ipBytes } from '../../base/ip-bytes.ts'
 
 /** Whether a group is source-specific, of the range for sessions, and not one that switches always flood. */

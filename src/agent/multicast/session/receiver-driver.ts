@@ -1,10 +1,11 @@
 /**
- * Drives the machine of one session's receiver: one socket hears the group, the other one speaks with the sender. What this host's
- * socket has dropped is read from the system and told to the machine, for nobody else can know that it was not the network.
+ * Drives the receiver machine of one session. One socket listens to the group, and the other talks to the sender. The driver also reads the
+ * socket's drop count from the system and passes it on, because the machine could not tell these drops from network loss.
  *
- * While data comes, the driver does not wait for each datagram: it naps, and then reads all that has come meanwhile. Being woken costs a process
- * several times what a datagram does. The machine is told when each one came, so that naps are neither in what it says of the queue on the path nor in
- * round trips. Blocks are handed on several at a time, for the same reason.
+ * While data flows, the driver does not wake for each datagram. It naps, and then reads everything that has arrived. Waking a process costs
+ * several times as much as handling a datagram. Blocks are handed on in batches for the same reason.
+ *
+ * The machine gets each datagram's arrival time, so naps do not inflate the measured queue or round trip.
  */
 import type { MulticastReceiver } from '../../../core/multicast/receiver/multicast-receiver.ts'
 import type { ReceiverOutput } from '../../../core/multicast/packets/session-machine-types.ts'
@@ -18,25 +19,28 @@ import type { DriverOwner } from './driver-owner.ts'
 import type { Paced, Pacer } from './session-pacer.ts'
 import type { ReceiverEvent, ReceiverSettings, SessionBlock } from './session-protocol.ts'
 
-/** A pause of 60 ms at a gigabit; the system gives what it has, mostly 208 KiB (twice of that as it tells it) unless its limit was raised. */
+/** Enough for a pause of 60 ms at a gigabit. The system grants at most its limit, usually 208 KiB, which it reports as twice that. */
 const RECEIVE_BUFFER_BYTES = 8 * 1024 * 1024
-/** How often the system is asked for what it has dropped, ms. */
+/** How often the socket's drop count is read, ms. */
 const DROPS_MS = 200
 /**
- * Between two reads, ms. With longer ones there are fewer, and repairs come later by as much: a nap is half a block at the most. Where nothing
- * but repairs is awaited, naps are short.
+ * Bounds of a nap, ms. Longer naps mean fewer reads but later repairs, so a nap covers at most half a block. When only repairs remain, naps
+ * are short.
  */
 const MIN_NAP_MS = 0.2
 const MAX_NAP_MS = 60
 const MAX_LAST_NAP_MS = 2
-/** Naps from this length on are a timer's matter, ms. */
+/** Naps of at least this length use a timer instead of the pacer, ms. */
 const TIMER_MS = 2
-/** What may come in a nap: so much, and no more than this share of the socket's buffer. The system counts a datagram several times, and a process is woken late at times. */
+/**
+ * The target for the bytes that arrive in one nap, and its limit as a share of the socket's buffer. The share is small because the system
+ * charges a datagram several times its size, and a process is sometimes woken late.
+ */
 const NAP_BYTES = 128 * 1024
 const NAP_SHARE = 1 / 12
-/** When nothing came for so long, ms, the event loop waits for the next datagram. */
+/** After this long without a datagram, ms, the event loop takes over the waiting again. */
 const QUIET_MS = 100
-/** Blocks are handed on when there are so many bytes of them, or after this time, ms. */
+/** Blocks are handed on once this many bytes have gathered, or after this time, ms. */
 const GATHERED_BYTES = 1024 * 1024
 const GATHER_MS = 100
 
@@ -48,16 +52,16 @@ export class ReceiverDriver implements Paced {
   #machine: MulticastReceiver | undefined
   #group: GroupSocket | undefined
   #link: LinkSocket | undefined
-  /** Datagrams that came meanwhile are read before a timeout is handled: the event loop runs timers before sockets. */
+  /** The event loop runs timers before sockets. So this timer defers its timeout until the waiting datagrams are read. */
   readonly #timer: DeadlineTimer = new DeadlineTimer(() => this.#armLater(), { clock: performance, isLazy: true })
   #afterDatagrams: NodeJS.Immediate | undefined
-  /** Whether it reads by itself. */
+  /** Whether the driver is reading the socket itself, instead of the event loop. */
   #isReading = false
-  /** When a read found something last. */
+  /** When a read last found something. */
   #foundAt = 0
   #napMs = MIN_NAP_MS
   #nap: NodeJS.Timeout | undefined
-  /** The machine's time, which does not go back: when the last datagram came, or later. */
+  /** The machine's time, which never goes back: the arrival of the last datagram, or later. */
   #machineAt = 0
   /** Blocks that were not handed on yet. */
   #blocks: SessionBlock[] = []
@@ -119,7 +123,7 @@ export class ReceiverDriver implements Paced {
     const { socket } = this.#group!
     const { receivedBytes } = socket.counters
     if (socket.read() > 0) this.#foundAt = now
-    // Who is far behind is so in its time as well: what has come and was not read yet is no silence.
+    // While unread datagrams remain, keep the machine's time at the last one read. A backlog must not look like silence.
     this.#lookAfter(socket.hasMore ? this.#machineAt : this.#now())
     if (this.#isOver) return Infinity
     if (socket.hasMore) return now
@@ -149,7 +153,7 @@ export class ReceiverDriver implements Paced {
     this.#link?.close()
   }
 
-  /** It was not open yet: there is nothing to say to anybody but who wanted it. */
+  /** Ends a session whose sockets were not open yet. Only its owner needs to be told. */
   #cancel(): void {
     this.close()
     this.#owner.onEnd(fail('cancelled', { reason: 'it is not needed any more' }))
@@ -162,7 +166,7 @@ export class ReceiverDriver implements Paced {
     this.#armLater()
   }
 
-  /** Many datagrams come in one turn of the event loop: what is due is looked at once after them. */
+  /** Many datagrams arrive in one turn of the event loop, so the deadlines are checked once after them. */
   #armLater(): void {
     this.#afterDatagrams ??= setImmediate(() => {
       this.#afterDatagrams = undefined
@@ -189,7 +193,7 @@ export class ReceiverDriver implements Paced {
     return (this.#machineAt = performance.now())
   }
 
-  /** Carries out what came of datagrams, and does what is due. */
+  /** Handles due timeouts and carries out the machine's outputs. */
   #lookAfter(now: number): void {
     const machine = this.#machine!
     if (machine.nextDeadline() <= now) machine.handleTimeout(now)
@@ -197,7 +201,7 @@ export class ReceiverDriver implements Paced {
   }
 
   #arm(): void {
-    // While it reads, it looks at what is due often enough.
+    // While the driver reads by itself, each turn checks the deadlines.
     if (this.#isOver || this.#isReading) return
     this.#lookAfter(this.#now())
     this.#timer.arm(this.#machine!.nextDeadline())
@@ -255,7 +259,7 @@ export class ReceiverDriver implements Paced {
   }
 }
 
-/** Bytes that may be given to another thread with their buffer: a copy where they are a small part of one, or share one of Node's pool. */
+/** Makes bytes safe to transfer to another thread. They are copied if they are a small part of their buffer, or may be in Node's pool. */
 function transferable(payload: Uint8Array): Uint8Array {
   const isMostOfIt = payload.buffer.byteLength <= payload.length + 8192 && payload.buffer instanceof ArrayBuffer
   return isMostOfIt && payload.length > 65_536 ? payload : Uint8Array.from(payload)

@@ -1,5 +1,6 @@
 /**
- * Drives the machine of one session's sender: its datagrams go out of a connected socket, which is quicker, feedback comes to another one.
+ * Drives the sender machine of one session. Datagrams go out through a connected socket, which is faster. Feedback comes to a second
+ * socket.
  */
 import type { MulticastSender } from '../../../core/multicast/sender/multicast-sender.ts'
 import type { SenderOutput } from '../../../core/multicast/packets/session-machine-types.ts'
@@ -12,47 +13,54 @@ import type { Paced, Pacer } from './session-pacer.ts'
 import type { SenderEvent, SenderSettings } from './session-protocol.ts'
 
 /**
- * What the system is asked to keep until it is sent: so much of the rate, ms. More is a queue in this very host, which the rate control would take for
- * one on the way: with 256 KiB a session on 50 Mbit/s took 1.3 times what the link needs. With less, programs of this host that fill a queue of
- * some milliseconds leave a session no place in it: with 64 KiB it had 280 of 1,000 Mbit/s beside one TCP flow, whatever its rate.
+ * The size of the send buffer, in ms of the rate.
+ *
+ * A larger buffer is a queue in this host, which the rate control would mistake for one on the path. With 256 KiB, a session on 50 Mbit/s
+ * took 1.3 times as long as the link needs.
+ *
+ * With a smaller buffer, other programs of this host that keep a queue of some milliseconds crowd the session out. With 64 KiB it got 280
+ * of 1,000 Mbit/s beside one TCP flow, regardless of its rate.
  */
 const SEND_BUFFER_MS = 10
 const MIN_SEND_BUFFER_BYTES = 64 * 1024
 const MAX_SEND_BUFFER_BYTES = 2 * 1024 * 1024
-/** Who leaves the link to others leaves them this host's queue as well, and has the place of one message in it. */
+/** A scavenger gives way to others in this host's queue too, so its buffer holds just one message. */
 const SCAVENGER_SEND_BUFFER_BYTES = 16 * 1024
 /**
- * It is for no more than so many times what the system took, where it had no place for more: a rate that has not found its link yet would make a buffer of
- * seconds, in which welcomes wait behind data until who joined is taken for deaf. With twice instead of ten times, a sender that a busy machine wakes
- * every 100 ms never filled its link again.
+ * When the buffer has been full, it is sized for at most this many times the rate that the system actually took. Otherwise a rate that has
+ * not found its link yet would build a buffer of seconds. Welcomes would wait in it until their receivers count as deaf. With a factor of
+ * two instead of ten, a sender that a busy machine wakes every 100 ms never filled its link again.
  */
 const TAKEN_FACTOR = 10
-/** It is changed when it is off by this factor. */
+/** The buffer is resized when it is off by this factor. */
 const SEND_BUFFER_SLACK = 1.5
 const FEEDBACK_BUFFER_BYTES = 1024 * 1024
-/** Datagrams sent in one turn, at the most, before feedback is read. */
+/** Limit for the datagrams sent in one turn, before feedback is read. */
 const BURST_DATAGRAMS = 64
-/** Datagrams for which a turn waits, unless that takes too long: they go to the system together. Of large ones fewer: the pacing lets 96 KiB go at once. */
+/**
+ * A turn waits until this many datagrams are due, unless that takes too long, so that they go to the system together. For large datagrams
+ * it waits for fewer, because the pacing allows only 96 KiB at once.
+ */
 const GATHERED_DATAGRAMS = 32
 const MAX_GATHERED_BYTES = 48 * 1024
-/** Between two turns that send, ms: shorter than timers could, and less than what the pacing lets one catch up. */
+/** Bounds for the time between two sending turns, ms. They are shorter than timers allow, and than the pacing's catch-up. */
 const MIN_STEP_MS = 0.15
 const MAX_STEP_MS = 1.9
-/** Where the system has no place for more, so much of its buffer is to be sent before it is asked again; never sooner than after this, ms. */
+/** When the send buffer is full, wait until this share of it should have drained, but at least the minimum, ms. */
 const FULL_SHARE = 1 / 4
 const MIN_FULL_MS = 0.3
-/** How often its figures are told, ms. */
+/** How often the status is reported, ms. */
 const STATUS_MS = 100
 
 export class SenderDriver implements Paced {
   readonly #owner: DriverOwner<SenderEvent>
   readonly #pacer: Pacer
-  /** There once the sockets are, and before anything else. */
+  /** Created once the sockets are open, before any other work. */
   #machine: MulticastSender | undefined
   #data: GroupSocket | undefined
   #control: LinkSocket | undefined
   #statusAt = 0
-  /** Bytes that were sent until then, whether the system had no place for more since, and what it took when that was so, bytes per second. */
+  /** The bytes sent at the last status, whether the buffer has been full since, and the rate that caps the buffer's size. */
   #statusBytes = 0
   #hasBeenFull = false
   #takenBytesPerSec = Infinity
@@ -174,7 +182,7 @@ export class SenderDriver implements Paced {
     this.#control?.close()
   }
 
-  /** It was not open yet: there is nothing to say to anybody but who wanted it. */
+  /** Ends a session whose sockets were not open yet. Only its owner needs to be told. */
   #cancel(): void {
     this.close()
     this.#owner.onEnd(fail('cancelled', { reason: 'it is not needed any more' }))
@@ -191,7 +199,7 @@ export class SenderDriver implements Paced {
     for (const output of this.#machine!.drain()) this.#do(output)
   }
 
-  /** In its place among the datagrams; where there is none it is lost, as it might be on the way. */
+  /** Queues a control packet in order with the data. If there is no room it is dropped, as it might be on the network. */
   #sendControl(bytes: Uint8Array): void {
     const { socket } = this.#data!
     if (socket.hasRoom || socket.flush()) socket.queue(bytes)

@@ -1,13 +1,15 @@
 /**
- * What seals the blocks and control packets of multicast sessions: AES-128-GCM under keys that are made for one session alone.
+ * Seals the blocks and control packets of multicast sessions with AES-128-GCM, under keys made for one session alone.
  *
- * All of a session's keys come from the gossip key by HKDF-SHA256 (RFC 5869), with the session's id and its random salt as the
- * salt of the derivation, so that no two sessions share a key: a block's number is nonce enough, and for a control packet its sender's
- * id, which receivers draw anew each time that they begin, with the packet's counter. Blocks are
- * sealed whole, 280 KB at a time, for AES-GCM in Node costs 13 to 37 µs per call (a gigabit has 85,000 packets a second).
+ * A session's keys come from the gossip key by HKDF-SHA256 (RFC 5869), salted with the session's id and its random salt. So no two sessions
+ * share a key, and a block's number is enough as its nonce. A control packet's nonce is its sender's id and its counter. Receivers draw a
+ * new id each time that they start.
  *
- * Whoever has the gossip key can make any packet here: what a member may not forge is the content, which is verified against its manifest.
- * Without a gossip key nothing is sealed; control packets have a checksum against chance. docs/specs/11-multicast-transfer.md §6.
+ * Blocks are sealed whole, 280 KB at a time, because AES-GCM in Node costs 13 to 37 µs per call and a gigabit has 85,000 packets a second.
+ *
+ * Any holder of the gossip key can forge any packet here. It still cannot forge the content, which is verified against its manifest.
+ * Without a gossip key nothing is sealed, and control packets have only a checksum against accidents. docs/specs/11-multicast-transfer.md
+ * §6.
  */
 import { createCipheriv, createDecipheriv, createHash, hkdfSync } from 'node:crypto'
 import { equalBytes } from '../../../core/lib/bytes.ts'
@@ -16,7 +18,7 @@ import type { SessionCipher } from '../../../core/multicast/packets/session-type
 /** Makes a 64-bit authenticator of packets from a key of 16 bytes. */
 export type TagMaker = (key: Uint8Array) => (packet: Uint8Array) => readonly [high: number, low: number]
 
-/** What the keys of a session are made of, beside the gossip key: both travel in the invitation. */
+/** The inputs for a session's keys besides the gossip key. Both travel in the invitation. */
 export interface SessionSeed {
   /** Eight bytes, in hex. */
   readonly sessionId: string
@@ -27,16 +29,16 @@ const KEY_BYTES = 16
 const NONCE_BYTES = 12
 const GCM_TAG_BYTES = 16
 const CHECKSUM_BYTES = 8
-/** Room after a sealed block for what makes it whole symbols, so that it need not be copied for that. */
+/** Spare room after a sealed block, so that it can be padded to whole symbols without a copy. */
 const PADDING_BYTES = 256
 const ALGORITHM = 'aes-128-gcm'
 
-/** Names a gossip key without telling anything of it: four bytes, in the invitation. */
+/** A four-byte id for a gossip key, for the invitation. It reveals nothing about the key. */
 export function keyIdOf(gossipKey: Uint8Array): Uint8Array {
   return derive(gossipKey, new Uint8Array(0), 'polycast multicast key id', 4)
 }
 
-/** The key whose id an invitation has, if it is one of these. */
+/** Finds the key with the id that an invitation names. */
 export function keyById(gossipKeys: readonly Uint8Array[], keyId: Uint8Array): Uint8Array | undefined {
   return gossipKeys.find((key) => equalBytes(keyIdOf(key), keyId))
 }
@@ -98,7 +100,7 @@ class GroupCipher implements SessionCipher {
   }
 }
 
-/** For groups without a gossip key: nothing is hidden, nobody is authenticated. */
+/** The cipher for groups without a gossip key. It neither encrypts nor authenticates. */
 export const OPEN_CIPHER: SessionCipher = {
   blockOverheadBytes: 0,
   controlOverheadBytes: CHECKSUM_BYTES,
@@ -130,7 +132,7 @@ function open(key: Uint8Array, nonce: Uint8Array, sealed: Uint8Array, aad: Uint8
   try {
     cipher.final()
   } catch {
-    // Node throws where the authenticator is wrong: for who asked that is an answer.
+    // Node throws if the tag is wrong. For the caller that is a normal result.
     return undefined
   }
   return payload
@@ -142,7 +144,7 @@ function blockNonce(block: number): Uint8Array {
   return nonce
 }
 
-/** Six bytes of who sends, and four of the counter. */
+/** Six bytes of the sender's id, and four of the counter. */
 function controlNonce(senderId: number, counter: number): Uint8Array {
   const nonce = Buffer.alloc(NONCE_BYTES)
   nonce.writeUIntBE(senderId, 0, 6)

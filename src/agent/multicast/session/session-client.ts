@@ -1,5 +1,6 @@
 /**
- * The data plane's end of the thread of multicast sessions: started with the first one, ended when there was none for a while.
+ * The data plane's client of the thread that runs multicast sessions. The thread starts with the first session, and ends when it has been
+ * idle for a while.
  */
 import { Worker } from 'node:worker_threads'
 import { asPolycastError, type PolycastError } from '../../base/errors.ts'
@@ -8,10 +9,10 @@ import { handOver } from '../../threads/thread-port.ts'
 import type { ReceiverEvent, ReceiverSettings, SenderEvent, SenderSettings } from './session-protocol.ts'
 import type { SessionHost } from './session-host.ts'
 
-/** MiB for young objects of the thread; with 2 collecting costs more, with V8's 48 it comes too late. */
+/** The size of the thread's young generation, MiB. With 2, collecting costs more. With V8's default of 48, it comes too late. */
 const YOUNG_GENERATION_MB = 4
 
-/** Told of what happens; after `failed`, `finished` or `ended` nothing more comes. */
+/** Receives a session's events. Nothing more comes after `failed`, `finished` or `ended`. */
 export interface SenderListener {
   event(event: SenderEvent): void
   failed(error: PolycastError): void
@@ -27,7 +28,7 @@ export interface SenderHandle {
   /** The next block; its buffer belongs to the session from here on. */
   block(payload: Uint8Array): void
   end(): void
-  /** Never faster than this from now on, bytes per second, whatever its settings allow; Infinity for no such limit. */
+  /** Caps the rate from now on, bytes per second, below the session's own settings. Infinity removes the cap. */
   limit(bytesPerSec: number): void
   stop(): void
 }
@@ -43,12 +44,12 @@ export interface MulticastSessions {
   prepare(): void
   send(settings: SenderSettings, listener: SenderListener): SenderHandle
   receive(settings: ReceiverSettings, listener: ReceiverListener): ReceiverHandle
-  /** Groups of all sessions that this node sends and receives now: another one keeps away from their Ethernet addresses. */
+  /** The groups of all current sessions of this node. A new session avoids their Ethernet addresses. */
   groups(): Iterable<string>
   close(): Promise<void>
 }
 
-/** The thread ends when there was no session for so long, ms. */
+/** The thread ends after this long without a session, ms. */
 const IDLE_MS = 600_000
 
 /** A crash of the thread fails its sessions. Deliveries then go on by the swarm, and the next session starts a new thread. */

@@ -1,6 +1,6 @@
 /**
- * The worker's side of multicast sessions: opens them, hands each what is for it, and ends with them. What a session does is the matter of
- * its machine, how it is driven that of `sender-driver.ts` and `receiver-driver.ts`.
+ * The worker's side of multicast sessions: it opens them and routes each call to its session. The machines of core run the protocol, and
+ * `sender-driver.ts` and `receiver-driver.ts` drive them.
  */
 import { randomBytes } from 'node:crypto'
 import { Random } from '../../../core/lib/random.ts'
@@ -28,7 +28,7 @@ export class SessionHost {
   readonly #parts: SessionHostParts
   readonly #pacer: Pacer = new Pacer()
   readonly #senders: Map<number, SenderDriver> = new Map()
-  /** Those of the senders. */
+  /** The rate control of each sending session. */
   readonly #rates: Map<number, SessionRate> = new Map()
   readonly #receivers: Map<number, ReceiverDriver> = new Map()
 
@@ -82,7 +82,7 @@ export class SessionHost {
 
   async #openSender(id: number, settings: SenderSettings, owner: DriverOwner<SenderEvent>): Promise<void> {
     const addresses = listInterfaces().filter(({ name, family }) => name === settings.interface && family === settings.family)
-    // An address that is unique says by itself on which of its interfaces a receiver finds the sender.
+    // Prefer an address that is not link-local. It alone tells a receiver on which of its interfaces to find the sender.
     const via = addresses.find(({ isLinkLocal }) => !isLinkLocal) ?? addresses[0]
     if (via === undefined) throw gone(settings.group, settings.interface)
     const { parameters, mode, rateBytesPerSec } = settings
@@ -92,7 +92,7 @@ export class SessionHost {
     const rate = rateOf(mode, rateBytesPerSec, via.name, performance.now())
     this.#senders.set(id, driver)
     this.#rates.set(id, rate)
-    // Its first waits begin with it, so that it is made last.
+    // The machine is made last, because its first timeouts start when it is made.
     await driver.open(settings, via, (now) => new MulticastSender({ parameters, cipher, code, rate }, now))
   }
 
@@ -112,12 +112,12 @@ export class SessionHost {
   }
 }
 
-/** Seeded by the system: a receiver's identity comes from it, which must not come again. */
+/** A generator seeded by the system. A receiver's id is drawn from it, and must never repeat. */
 function freshRandom(): Random {
   return new Random(randomBytes(16).toString('hex'))
 }
 
-/** The interface in whose subnet an address is; else the first one of its family that is no loopback. */
+/** The interface whose subnet holds the address; else the first one of its family that is not loopback. */
 function interfaceTowards(address: string): NetworkInterface | undefined {
   const family = address.includes(':') ? 6 : 4
   const all = listInterfaces().filter((one) => one.family === family)

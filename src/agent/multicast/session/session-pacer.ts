@@ -1,18 +1,21 @@
 /**
- * The clock of sessions: runs each when it wants to be run, in steps below the millisecond that timers have.
+ * The scheduler of sessions. It runs each when it is due, with a finer resolution than the millisecond of timers.
  *
- * Until the next one is due the thread waits in `Atomics.wait`, which wakes after 0.05 to 0.2 ms without using the CPU, runs it, and goes
- * once through the event loop, so that feedback is read and timers go off. A datagram's callback would do neither: it comes before anything
- * else that the loop has to do. Where nobody has to do anything within a few milliseconds, a timer takes over.
+ * Until the next one is due, the thread sleeps in `Atomics.wait`, which wakes within 0.05 to 0.2 ms and uses no CPU. It then runs the
+ * session and passes once through the event loop, so that feedback is read and timers fire. Sending from a datagram's callback would allow
+ * neither, because that callback runs before all other work of the loop. If nothing is due within a few milliseconds, a timer takes over.
  */
 
-/** What is run by the pacer. */
+/** A driver that the pacer runs. */
 export interface Paced {
-  /** Does what is due; returns when to run it again at the latest, ms. */
+  /** Does the work that is due. Returns the latest time for the next turn, ms. */
   turn(now: number): number
 }
 
-/** Nearer than this the thread waits, further away a timer does, ms: timers come up to 1.2 ms late. What comes meanwhile is read so much later. */
+/**
+ * Shorter waits block the thread and longer ones use a timer, ms. Timers fire up to 1.2 ms late. Datagrams that arrive during a blocking
+ * wait are read after it.
+ */
 const NEAR_MS = 2.5
 
 export class Pacer {
@@ -20,7 +23,7 @@ export class Pacer {
   readonly #due: Map<Paced, number> = new Map()
   readonly #cell: Int32Array = new Int32Array(new SharedArrayBuffer(4))
   #nextAt = Infinity
-  /** It will run in this turn of the event loop. */
+  /** A run is already scheduled for this turn of the event loop. */
   #isSoon = false
   #timer: NodeJS.Timeout | undefined
 
@@ -32,7 +35,7 @@ export class Pacer {
     this.#due.delete(paced)
   }
 
-  /** Something changed for one: it is run in this turn of the event loop. */
+  /** Runs a driver in this turn of the event loop, because something changed for it. */
   wake(paced: Paced): void {
     this.#due.set(paced, -Infinity)
     this.#nextAt = -Infinity
@@ -48,7 +51,7 @@ export class Pacer {
     for (const [paced, dueAt] of this.#due) {
       if (dueAt > now) continue
       const nextAt = paced.turn(now)
-      // It may have gone, or have been woken.
+      // The driver may have been removed or woken during its turn.
       if (this.#due.get(paced) === dueAt) this.#due.set(paced, nextAt)
     }
     this.#plan()

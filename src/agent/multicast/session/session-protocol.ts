@@ -11,10 +11,10 @@ import type {
 } from '../../../core/multicast/packets/session-machine-types.ts'
 import type { RateMode, SessionParameters } from '../../../core/multicast/packets/session-types.ts'
 
-/** What every member of a session needs of it, beside the machines' own parameters. */
+/** The settings that sender and receivers of a session share. */
 export interface SessionPlace {
   readonly parameters: SessionParameters
-  /** What the session's keys are made with, and the gossip key; undefined for one without encryption. */
+  /** The salt for the session's keys, and the gossip key, which is undefined without encryption. */
   readonly salt: Uint8Array
   readonly key: Uint8Array | undefined
   readonly group: string
@@ -28,19 +28,19 @@ export interface SenderSettings extends SessionPlace {
   readonly interface: string
   readonly family: 4 | 6
   readonly mode: RateMode
-  /** The rate of mode `fixed`, else the greatest one; 0 for none given. */
+  /** The rate in mode `fixed`, otherwise the highest rate; 0 if none is given. */
   readonly rateBytesPerSec: number
 }
 
 export interface ReceiverSettings extends SessionPlace {
-  /** The address that the sender sends from, and the port there that it listens at; without a zone. */
+  /** The sender's address, without a zone, and its port for feedback. */
   readonly sender: string
   readonly controlPort: number
   /** This node's name, as it was invited. */
   readonly name: string
-  /** What it lacks; the session's machines pass it on. */
+  /** This node's needs. The session's machines pass them on to the sender. */
   readonly app: Uint8Array
-  /** How many were invited. */
+  /** The number of invited receivers. */
   readonly invited: number
 }
 

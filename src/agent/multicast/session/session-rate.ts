@@ -1,13 +1,13 @@
-/** The rate control of a session, as the options and the interface ask for it. */
+/** Creates a session's rate control from the options and the interface's speed. */
 import { SessionRate } from '../../../core/multicast/rate/rate-control.ts'
 import type { RateMode } from '../../../core/multicast/packets/session-types.ts'
 import { linkAttribute } from '../../network/interfaces.ts'
 
-/** The rate of mode `fixed` where none is given, and the rate that the others begin with, bytes per second. */
+/** The default rate of mode `fixed`, and the first rate of the other modes, bytes per second. */
 const FIXED_BYTES_PER_SEC = 12_500_000
 const FIRST_BYTES_PER_SEC = 10_000_000
 
-/** @param rateBytesPerSec of mode `fixed` the rate, of the others the greatest one; 0 for none */
+/** @param rateBytesPerSec the rate in mode `fixed`, otherwise the highest rate; 0 for none */
 export function rateOf(mode: RateMode, rateBytesPerSec: number, interfaceName: string, now: number): SessionRate {
   if (mode === 'fixed') {
     const rate = rateBytesPerSec > 0 ? rateBytesPerSec : FIXED_BYTES_PER_SEC
@@ -21,7 +21,7 @@ export function rateOf(mode: RateMode, rateBytesPerSec: number, interfaceName: s
   )
 }
 
-/** What the interface itself carries; undefined where the system does not tell. */
+/** The interface's speed; undefined if the system does not report it. */
 function linkBytesPerSec(interfaceName: string): number | undefined {
   const megabits = Number(linkAttribute(interfaceName, 'speed'))
   return megabits > 0 ? megabits * 125_000 : undefined

@@ -1,8 +1,10 @@
 /**
- * Reads all that waits at a socket, many datagrams per system call; and several of one sender and size the kernel may hand over as one message
- * (generic receive offload). Waiting for something to come is the matter of Node's event loop: between `begin` and `end` this reads, else that does.
+ * Reads all datagrams that wait at a socket, many per system call. The kernel may also merge datagrams of one sender and size into one
+ * message (generic receive offload). This class never waits: it reads between `begin` and `end`, and Node's event loop reads at other
+ * times.
  *
- * With each datagram goes when the system got it: who reads rarely still knows how long it was on the way, and how long it has waited here.
+ * Each datagram comes with the kernel's arrival time. So a caller that reads rarely can still tell the time on the path from the time in
+ * the socket.
  */
 import { constants } from 'node:os'
 import {
@@ -19,18 +21,18 @@ import {
   type SystemCalls,
 } from './system-calls.ts'
 
-/** Messages of one call, at the most. */
+/** Limit for the messages of one call. */
 const MESSAGES = 64
-/** Room of a message: the longest that there can be, as it may have been put together. Memory that no message has reached is not taken. */
+/** Room for one message: the largest possible, because it may be merged. Memory that no message has touched costs nothing. */
 const SLOT_BYTES = 65_536
-/** Room for control data: when a message came, the size of its datagrams, drops, and what else somebody has asked the socket for. */
+/** Room for control data: the arrival time, the datagram size, the drop count, and anything else enabled on the socket. */
 const CONTROL_BYTES = 128
 /** Calls before the event loop gets its turn. */
 const MAX_CALLS = 16
-/** No datagram has waited for longer, ms, whatever clocks say that were set meanwhile. */
+/** Caps a datagram's waiting time, ms, in case the clock was set in the meantime. */
 const MAX_WAIT_MS = 1000
 
-/** A datagram, and when it came by `performance.now()`. The bytes are used again when this returns. */
+/** Receives a datagram and its arrival time on the clock of `performance.now()`. The bytes are reused after the call. */
 export type DatagramListener = (bytes: Buffer, arrivedAt: number) => void
 
 export class BundleReader {
@@ -38,15 +40,18 @@ export class BundleReader {
   drops = 0
   /** Between `begin` and `end`. */
   isReading = false
-  /** More may wait than the last `read` took. */
+  /** More datagrams may be waiting after the last `read`. */
   hasMore = false
   readonly #calls: SystemCalls
   readonly #handle: SocketHandle
   readonly #onDatagram: DatagramListener
   readonly #area: MessageArea
-  /** Of each message, its first datagram as it was last: most are as long as the one before, and a view costs more than the rest of reading. */
+  /**
+   * A cached view of each message's first datagram. Most have the same length as before, and a new view costs more than the rest of
+   * reading.
+   */
   readonly #views: Buffer[] = []
-  /** Of the present message: the size of its datagrams but the last, and when it came. */
+  /** For the current message: the size of all its datagrams but the last, and its arrival time. */
   #datagramBytes = 0
   #arrivedAt = 0
   #isClosed = false
@@ -59,7 +64,7 @@ export class BundleReader {
     for (let index = 0; index < MESSAGES; index++) setPiece(this.#area, index, this.#area.dataAt + index * SLOT_BYTES, SLOT_BYTES)
   }
 
-  /** From here on the event loop reads nothing: it could not tell apart what the kernel has put together. */
+  /** Stops the event loop's reading, because it could not split the messages that the kernel merges. */
   begin(): void {
     this.isReading = true
     this.#handle.recvStop()
@@ -68,9 +73,9 @@ export class BundleReader {
     this.#calls.setOption(this.#handle.fd, SOCKET.level, SOCKET.drops, 1)
   }
 
-  /** From here on the event loop reads, datagram by datagram. */
+  /** Lets the event loop read again, datagram by datagram. */
   end(): void {
-    // What was put together can be told apart only as long as that is on.
+    // Drain the socket first. Merged messages can be split only while the option is on.
     for (let time = 0; time < 4 && this.read() > 0; time++);
     this.isReading = false
     if (this.#isClosed) return
@@ -80,27 +85,28 @@ export class BundleReader {
     this.#handle.recvStart()
   }
 
-  /** The socket is about to be closed: its descriptor may soon be another's. */
+  /** Called before the socket is closed, because its descriptor may soon belong to another file. */
   close(): void {
     this.#isClosed = true
   }
 
-  /** Reads what waits; how many datagrams there were. */
+  /** Reads the waiting datagrams and returns their number. */
   read(): number {
     const { view, address, dataAt } = this.#area
     let count = 0
     this.hasMore = false
     for (let call = 0; call < MAX_CALLS && !this.#isClosed; call++) {
-      // What the call before wrote there.
+      // Reset the control lengths, which the previous call overwrote.
       for (let index = 0; index < MESSAGES; index++) view.setUint32(index * MESSAGE.bytes + MESSAGE.controlBytes, CONTROL_BYTES, true)
       const messages = this.#calls.recvmmsg(this.#handle.fd, address, MESSAGES, DONT_WAIT, 0)
       if (messages < 0) {
-        // Errors are those of what was sent before, and over once they are told; a signal is none.
+        // Any error but EAGAIN is a signal, or belongs to an earlier send and is cleared by being reported. So try again.
         this.hasMore = this.#calls.errno() !== constants.errno.EAGAIN
         if (!this.hasMore) break
         continue
       }
-      // In this order: where the process is held up between both, datagrams seem to have come later, which often happens to them, and never earlier.
+      // Read the clocks in this order. If the process stalls between them, datagrams then seem late, which is common anyway, and never
+      // early.
       const realMs = this.#calls.realTimeMs()
       const now = performance.now()
       const clockMs = realMs - now
@@ -119,7 +125,7 @@ export class BundleReader {
     return count
   }
 
-  /** @param message whose first datagram it is, or −1 */
+  /** @param message the index of the message if this is its first datagram, else −1 */
   #view(message: number, at: number, length: number): Buffer {
     const known = this.#views[message]
     if (known !== undefined && known.length === length) return known
@@ -128,7 +134,7 @@ export class BundleReader {
     return view
   }
 
-  /** What the system says of a message: of how large datagrams it was put together, if it was, and when it came. */
+  /** Reads a message's control data: the size of its datagrams if it was merged, its arrival time, and the drop count. */
   #readControl(index: number, bytes: number, now: number, clockMs: number): void {
     const { view, controlsAt } = this.#area
     this.#datagramBytes = bytes

@@ -1,4 +1,4 @@
-/** A sender of bundles and a kernel that takes what the test lets it, and shows what it was given. */
+/** Tests a bundle sender against a fake kernel, which accepts messages as the test directs and records them. */
 import assert from 'node:assert/strict'
 import { constants } from 'node:os'
 import { test } from 'node:test'
@@ -6,11 +6,11 @@ import { BundleSender } from './bundle-sender.ts'
 import { MESSAGE, type NativeMemory, type SystemCalls, VECTOR_BYTES } from './system-calls.ts'
 
 const SIZE = 100
-/** Where the memory is: beyond 32 bits, as addresses are. */
+/** The fake address of the memory. Like real ones, it needs more than 32 bits. */
 const ADDRESS = 0x7f12_3456_7000
 const { EAGAIN, EINTR, EINVAL, ENETDOWN } = constants.errno
 
-/** What one call does: takes so many messages, or fails. */
+/** The result of one call: it takes some messages, or fails. */
 type Answer = { readonly takes: number } | { readonly errno: number }
 
 class FakeKernel {
@@ -40,7 +40,7 @@ class FakeKernel {
     this.sender = new BundleSender({ calls, handle, datagramBytes: SIZE, onError })
   }
 
-  /** What the next calls do; all others take everything. */
+  /** Sets the results of the next calls. All other calls take everything. */
   answer(...answers: Answer[]): void {
     this.#answers.push(...answers)
   }

@@ -1,6 +1,6 @@
 /**
- * Sends datagrams of a connected socket many at a time: one system call for all that are due, and in it one message for up to 16 of the same
- * size, which the kernel, or the network card, takes apart (generic segmentation offload). On the wire they are what they would have been.
+ * Sends the datagrams of a connected socket in batches, with one system call for all that are due. Up to 16 datagrams of the same size form
+ * one message, which the kernel or the network card splits (generic segmentation offload). On the wire they are ordinary datagrams.
  */
 import { constants } from 'node:os'
 import { getSystemErrorName } from 'node:util'
@@ -17,16 +17,16 @@ import {
   type SystemCalls,
 } from './system-calls.ts'
 
-/** Datagrams that are sent by one call, at the most. */
+/** Limit for the datagrams of one call. */
 const SLOTS = 64
 
 /**
- * Datagrams of one message, at the most. More would save little, and come all at once: receivers that read them one by one have lost some
- * of 44. An interface with a low rate lets fewer through in one piece, and takes apart what is more.
+ * Limit for the datagrams of one message. More would save little, and would arrive all at once: with 44, receivers that read one by one
+ * lost some. An interface with a low rate passes fewer in one piece, and splits larger messages.
  */
 const MAX_IN_BUNDLE = 16
 
-/** Of the datagrams in one message in sum, bytes: what one UDP datagram of IPv4 may have. */
+/** Limit for the total bytes of one message: the size of the largest UDP datagram over IPv4. */
 const MAX_BUNDLE_BYTES = 65_507
 
 /** Control data of a message: a header and the size of its datagrams, padded. */
@@ -36,11 +36,11 @@ const { EAGAIN, EINTR, EINVAL, EIO, EMSGSIZE } = constants.errno
 
 export interface BundleSenderOptions {
   readonly calls: SystemCalls
-  /** Of a connected socket, which is not closed before this was used last. */
+  /** The handle of a connected socket. It must stay open while this sender is used. */
   readonly handle: SocketHandle
-  /** Bytes of most datagrams: these are bundled, none is longer. */
+  /** The usual and largest size of a datagram. Only datagrams of this size are bundled. */
   readonly datagramBytes: number
-  /** Called for a message that the system did not take, of so many datagrams, which are lost then. */
+  /** Called when the system refuses a message, with the number of datagrams that are lost. */
   readonly onError: (error: Error, datagrams: number) => void
 }
 
@@ -81,7 +81,7 @@ export class BundleSender {
     this.#lengths[this.#end++] = datagram.length
   }
 
-  /** Gives to the system what was added; false while it has no place for all of it. */
+  /** Sends the added datagrams. Returns false if the system had no room for all of them. */
   flush(): boolean {
     while (this.#head < this.#end) {
       const { calls, handle } = this.#options
@@ -98,7 +98,7 @@ export class BundleSender {
     return true
   }
 
-  /** Describes the datagrams to be sent as messages; how many. */
+  /** Lays out the pending datagrams as messages, and returns the number of messages. */
   #layOut(): number {
     const { view, dataAt } = this.#area
     const { datagramBytes } = this.#options
@@ -116,10 +116,10 @@ export class BundleSender {
     return messages
   }
 
-  /** The first message was refused: it is sent in single datagrams if that may help, else it is lost. */
+  /** The first message was refused. It is resent as single datagrams if that may help, and otherwise dropped. */
   #failed(errno: number, messages: number): void {
     const end = messages > 1 ? this.#starts[1]! : this.#end
-    // An interface without checksum offload, or a path of a smaller MTU, takes no bundles.
+    // An interface without checksum offload, or a path with a smaller MTU, refuses bundles.
     if (end - this.#head > 1 && (errno === EINVAL || errno === EIO || errno === EMSGSIZE)) {
       this.#mostInBundle = 1
       return

@@ -1,9 +1,11 @@
 /**
  * A socket for one group on one interface.
  *
- * On Linux it is bound to the group's address: one that is bound to no address gets what comes for every group that any program of the
- * machine has joined. Where several interfaces of the machine have joined the same group, the system still hands what comes on one of
- * them to the sockets of all, except for groups of one link in IPv6 (ff02::): who cares looks at the sender, with `isFromHere`.
+ * On Linux it is bound to the group's address. A socket bound to no address would get the traffic of every group that any program on the
+ * machine has joined.
+ *
+ * If several interfaces have joined the same group, the system still delivers a datagram from one of them to the sockets of all. Link-local
+ * IPv6 groups (ff02::) are the exception. A caller that cares can filter by the sender with `isFromHere`.
  */
 import type { Socket } from 'node:dgram'
 import type { PolycastError } from '../../base/errors.ts'
@@ -17,15 +19,15 @@ export interface GroupSocketOptions {
   readonly group: string
   readonly port: number
   readonly onPacket: PacketListener
-  /** It joins nothing and is bound to the interface's address and a free port, so that `port` is where it sends to alone. */
+  /** The socket joins nothing, and is bound to the interface's address and a free port. `port` is then only the destination. */
   readonly sendOnly?: boolean
-  /** Only what this sender sends is received: source-specific multicast. */
+  /** Receives only from this sender: source-specific multicast. */
   readonly source?: string
   /** Routers that a datagram may pass, plus one: 1 stays on the link. */
   readonly ttl?: number
   readonly receiveBufferBytes?: number
   readonly sendBufferBytes?: number
-  /** What comes from an address of another interface's subnet is dropped: for receivers that have to know where it came in. */
+  /** Drops datagrams from the subnet of another interface. For receivers that must know on which interface a datagram came. */
   readonly isFromHere?: boolean
   readonly bulk?: BulkOptions
   readonly impairment?: Impairment | undefined
@@ -40,15 +42,15 @@ export interface GroupSocket {
   /** Sends to the group. */
   send(bytes: Uint8Array): void
   /**
-   * Leaves the group and joins it again, which tells the switches anew that somebody is here; undefined, or why it cannot be joined. Where
-   * the interface itself went and came back, it has to be closed and opened.
+   * Leaves the group and joins it again, which renews the membership at the switches. Returns the error if joining fails. If the interface
+   * itself went away and came back, the socket must be closed and reopened instead.
    */
   rejoin(): PolycastError | undefined
   close(): void
 }
 
 const DEFAULT_TTL = 1
-/** Senders of which it is remembered where they are. */
+/** Limit for the cache of senders that `isFromHere` has classified. */
 const MAX_KNOWN_SENDERS = 4096
 
 /**
@@ -98,7 +100,7 @@ export async function openGroupSocket(options: GroupSocketOptions): Promise<Grou
         if (source === undefined) socket.raw.dropMembership(group, interfaceArgument(via))
         else socket.raw.dropSourceSpecificMembership(source, group, interfaceArgument(via))
       } catch {
-        // It was not a member any more, as after the interface was gone: it is to become one.
+        // The membership was already gone, as after the interface went down. Joining is all that is needed.
       }
       try {
         join(socket.raw)
@@ -111,7 +113,7 @@ export async function openGroupSocket(options: GroupSocketOptions): Promise<Grou
   }
 }
 
-/** What a socket needs so that its datagrams to groups leave on that interface. */
+/** Sets up a socket so that its datagrams to groups leave on that interface. */
 export function prepareSending(socket: Socket, via: NetworkInterface, ttl: number): void {
   socket.setMulticastInterface(interfaceArgument(via))
   socket.setMulticastTTL(ttl)
@@ -124,18 +126,18 @@ export function ownAddress(via: NetworkInterface): string {
   return via.family === 6 && via.isLinkLocal ? zoned(via.address, via) : via.address
 }
 
-/** Whether an IPv6 group is one of the link (or the machine) alone, so that its address needs a zone. */
+/** Whether an IPv6 group is link-local or interface-local, so that its address needs a zone. */
 export function isLinkScoped(group: string): boolean {
   return /^ff[0-9a-f][12]:/i.test(group)
 }
 
 function bindAddress(group: string, via: NetworkInterface): string {
-  // Windows binds to no group: there, everything for the port comes, and who reads it looks at the session.
+  // Windows cannot bind to a group. The socket gets everything for the port, and its reader filters by session.
   if (process.platform === 'win32') return via.family === 4 ? '0.0.0.0' : '::'
   return isLinkScoped(group) ? zoned(group, via) : group
 }
 
-/** Passes on what does not come from the subnet of another interface. */
+/** Wraps a listener so that it drops datagrams from the subnet of another interface. */
 function filtered(via: NetworkInterface, onPacket: PacketListener): PacketListener {
   const known = new Map<string, boolean>()
   return (bytes, from) => {

@@ -1,6 +1,6 @@
 /**
- * Faults of the network inside the process, for tests: every socket of multicast runs its datagrams, those that come and those that go,
- * through a model that loses, delays, reorders and duplicates them as its seed says. Off unless `POLYCAST_UDP_IMPAIRMENT` says otherwise.
+ * Network faults inside the process, for tests. Every multicast socket passes its incoming and outgoing datagrams through a seeded model
+ * that loses, delays, reorders and duplicates them. It is off unless `POLYCAST_UDP_IMPAIRMENT` is set.
  */
 import { ImpairmentModel, parseImpairment, type ImpairmentOptions } from '../../../core/multicast/impairment-model.ts'
 import { Random } from '../../../core/lib/random.ts'
@@ -9,13 +9,13 @@ import { fail } from '../../base/errors.ts'
 /** The environment variable that turns it on. */
 export const IMPAIRMENT_VARIABLE = 'POLYCAST_UDP_IMPAIRMENT'
 
-/** What is wrong with both directions of a socket, and where its chance comes from. */
+/** The faults for both directions of a socket, and their source of randomness. */
 export interface Impairment {
   readonly options: ImpairmentOptions
   readonly random: Random
 }
 
-/** What the environment asks for; undefined for a network as it is. Throws `bad-request` for what cannot be read. */
+/** The impairment that the environment asks for, if any. Throws `bad-request` if the variable is invalid. */
 export function impairmentFrom(environment: NodeJS.ProcessEnv, name: string): Impairment | undefined {
   const text = environment[IMPAIRMENT_VARIABLE]
   if (text === undefined || text === '') return undefined
@@ -24,7 +24,7 @@ export function impairmentFrom(environment: NodeJS.ProcessEnv, name: string): Im
   return { options: parsed.options, random: new Random(parsed.seed).fork(name) }
 }
 
-/** One direction: what is pushed in comes out late, twice or not at all. */
+/** One direction. An item that is pushed in may come out late, twice or not at all. */
 export class ImpairedPath<T> {
   readonly #model: ImpairmentModel
   readonly #deliver: (item: T) => void

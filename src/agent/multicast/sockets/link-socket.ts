@@ -1,20 +1,20 @@
 /**
- * Sockets of one interface that are not for one group: one that is bound to the interface's own address, to send to groups, to everybody
- * or to one node from there, and to get what is sent to that address; and one that hears what is sent to everybody in an IPv4 subnet.
+ * The sockets of an interface that do not belong to one group. A link socket is bound to the interface's own address. It sends multicast,
+ * broadcast and unicast from there, and receives unicast. A broadcast socket receives the broadcasts of an IPv4 subnet.
  *
- * Broadcast goes to the subnet's own address (10.0.0.255). 255.255.255.255 would leave by the default route, or not at all without one.
+ * Broadcasts go to the subnet's own address (10.0.0.255). 255.255.255.255 would leave by the default route, or not at all without one.
  */
 import type { Impairment } from './impairment.ts'
 import { isLinkScoped, ownAddress, prepareSending } from './group-socket.ts'
 import { zoned, type NetworkInterface } from '../../network/interfaces.ts'
 import { UdpSocket, type PacketListener } from './udp-socket.ts'
 
-/** All hosts of a network, whatever its subnet. */
+/** The broadcast address that reaches all hosts of a network, regardless of subnet. */
 export const EVERYBODY = '255.255.255.255'
 
 export interface LinkSocketOptions {
   readonly interface: NetworkInterface
-  /** The port that it is bound to; 0, any free one, unless given. */
+  /** The port to bind to. By default any free one. */
   readonly port?: number
   readonly onPacket: PacketListener
   /** Routers that a datagram to a group may pass, plus one. */
@@ -28,11 +28,11 @@ export interface LinkSocket {
   readonly interface: NetworkInterface
   readonly port: number
   readonly socket: UdpSocket
-  /** Sends to a group or a node; addresses of one link need no zone. */
+  /** Sends to a group or a node. Link-local addresses may be given without a zone. */
   send(bytes: Uint8Array, port: number, address: string): void
-  /** From now on `socket.send` sends there, which is quicker, and nothing comes but from there. */
+  /** Connects the socket. `socket.send` then sends to that address, which is faster, and only datagrams from there are received. */
   connect(port: number, address: string): Promise<void>
-  /** Sends to everybody in the subnet; does nothing where there is no such address. */
+  /** Broadcasts in the subnet. Does nothing if the interface has no broadcast address. */
   broadcast(bytes: Uint8Array, port: number): void
   close(): void
 }
@@ -72,14 +72,14 @@ export async function openLinkSocket(options: LinkSocketOptions): Promise<LinkSo
 }
 
 export interface BroadcastSocketOptions {
-  /** One of IPv4 that has a broadcast address. */
+  /** An IPv4 interface that has a broadcast address. */
   readonly interface: NetworkInterface
   readonly port: number
   readonly onPacket: PacketListener
   readonly impairment?: Impairment | undefined
 }
 
-/** Hears what is sent to everybody in the interface's subnet; undefined where that has no such address. Rejects as `openGroupSocket` does. */
+/** Opens a socket for the subnet's broadcasts; undefined without a broadcast address. Rejects as `openGroupSocket` does. */
 export async function openBroadcastSocket({
   interface: via,
   port,
@@ -87,7 +87,7 @@ export async function openBroadcastSocket({
   impairment,
 }: BroadcastSocketOptions): Promise<UdpSocket | undefined> {
   if (via.broadcast === undefined) return undefined
-  // Bound to that address where the system can: then nothing else comes, and other programs may be bound to it, too.
+  // Bind to the broadcast address if the system can. Then nothing else arrives, and other programs can bind to it too.
   const address = process.platform === 'win32' ? '0.0.0.0' : via.broadcast
   return UdpSocket.open({ family: 4, address, port, isShared: true, group: via.broadcast, interface: via.name, onPacket, impairment })
 }

@@ -1,41 +1,41 @@
 /**
- * System calls that Node does not offer, for sockets through which tens of thousands of datagrams go in a second: one call takes or gives
- * many (sendmmsg(2), recvmmsg(2), udp(7)). They are called by koffi, an optional dependency; where it or the calls are missing, Node's own
- * way serves, datagram by datagram (docs/decisions/0005-system-calls.md).
+ * System calls that Node does not offer, for sockets that carry tens of thousands of datagrams a second. One call sends or receives many
+ * (sendmmsg(2), recvmmsg(2), udp(7)). They are made through koffi, an optional dependency. If it or the calls are missing, Node's own API
+ * is used, datagram by datagram (docs/decisions/0005-system-calls.md).
  *
- * Structures are written by hand, for Linux on 64-bit machines with little endians: there glibc and musl lay them out alike.
+ * The structures are laid out by hand, for 64-bit little-endian Linux. glibc and musl agree on them there.
  */
 import { createRequire } from 'node:module'
 import { endianness } from 'node:os'
 import type { Socket } from 'node:dgram'
 import type * as Koffi from 'koffi'
 
-/** The calls, as errno tells of them: below 0 for a failure. Addresses are those of `NativeMemory`. */
+/** The calls. A negative result is a failure, which `errno` explains. Addresses are those of `NativeMemory`. */
 export interface SystemCalls {
   /** @returns how many messages were taken, or −1. */
   sendmmsg(descriptor: number, messages: number, count: number, flags: number): number
   /** @returns how many messages came, or −1. */
   recvmmsg(descriptor: number, messages: number, count: number, flags: number, timeout: number): number
-  /** Whether the system has taken it. */
+  /** Sets a socket option, and returns whether that worked. */
   setOption(descriptor: number, level: number, option: number, value: number): boolean
-  /** Of the last call; to be asked at once. */
+  /** The errno of the last call. It must be read at once. */
   errno(): number
-  /** The clock by which the system notes when a datagram came, ms since 1970 with their fractions. */
+  /** The clock of the kernel's arrival times, in fractional ms since 1970. */
   realTimeMs(): number
   memory(bytes: number): NativeMemory
 }
 
-/** Bytes that stay at their address: the system gets it, so that they have to be held for as long as it may use it. */
+/** Bytes with a fixed address. The system gets the address, so keep a reference for as long as it may use it. */
 export interface NativeMemory {
   readonly bytes: Buffer
   readonly view: DataView
   readonly address: number
 }
 
-/** Flag of both calls: never to wait. */
+/** MSG_DONTWAIT, the flag that keeps both calls from blocking. */
 export const DONT_WAIT = 0x40
 
-/** The layout of `struct mmsghdr`, 64 bytes: where its fields are. */
+/** The size of `struct mmsghdr`, and the offsets of its fields. */
 export const MESSAGE = { bytes: 64, vector: 16, vectorCount: 24, control: 32, controlBytes: 40, length: 56 } as const
 /** `struct iovec`: an address and a length, 8 bytes each. */
 export const VECTOR_BYTES = 16
@@ -45,20 +45,20 @@ export const CONTROL_HEADER_BYTES = 16
 /** UDP_SEGMENT and UDP_GRO, udp(7): one message is many datagrams of one size. */
 export const UDP = { level: 17, segment: 103, gather: 104 } as const
 /**
- * SO_TIMESTAMPNS and SO_RXQ_OVFL, socket(7): with each message comes when it came, a `struct timespec`, and how many the socket has dropped before it, 32
- * bits, once there were any.
+ * SO_TIMESTAMPNS and SO_RXQ_OVFL, socket(7). The first adds each message's arrival time, as a `struct timespec`. The second adds the
+ * socket's 32-bit drop count, once it has dropped any.
  */
 export const SOCKET = { level: 1, arrival: 35, drops: 40 } as const
 
-/** Messages laid out in memory, each of one piece and with room for control data, and room for what they are of. */
+/** Message headers laid out in memory. Each has one piece and room for control data, and the area has room for the payloads. */
 export interface MessageArea extends NativeMemory {
-  /** Where the pieces are described, `VECTOR_BYTES` each: an address and a length. */
+  /** The offset of the pieces' descriptors, `VECTOR_BYTES` each: an address and a length. */
   readonly vectorsAt: number
   readonly controlsAt: number
   readonly dataAt: number
 }
 
-/** Lays out so many messages. Where their pieces are, and how much control data there is, remains to be said. */
+/** Lays out `count` messages. The caller still has to set their pieces and control lengths. */
 export function messageArea(calls: SystemCalls, count: number, controlBytes: number, dataBytes: number): MessageArea {
   const vectorsAt = count * MESSAGE.bytes
   const controlsAt = vectorsAt + count * VECTOR_BYTES
@@ -74,13 +74,13 @@ export function messageArea(calls: SystemCalls, count: number, controlBytes: num
   return { ...memory, vectorsAt, controlsAt, dataAt }
 }
 
-/** Says where a message's piece is, and how long. */
+/** Sets the offset and length of a message's piece. */
 export function setPiece({ view, address, vectorsAt }: MessageArea, index: number, at: number, bytes: number): void {
   setWord(view, vectorsAt + index * VECTOR_BYTES, address + at)
   setWord(view, vectorsAt + index * VECTOR_BYTES + 8, bytes)
 }
 
-/** An address or a size: 64 bits, without the allocation of a bigint, as it is done for each message that is sent. */
+/** Writes a 64-bit address or size. It avoids allocating a bigint, because it runs for each message sent. */
 export function setWord(view: DataView, at: number, value: number): void {
   view.setUint32(at, value % 2 ** 32, true)
   view.setUint32(at + 4, Math.floor(value / 2 ** 32), true)
@@ -95,12 +95,12 @@ export function timeMs(view: DataView, at: number): number {
   return (view.getUint32(at, true) + view.getUint32(at + 4, true) * 2 ** 32) * 1000 + view.getUint32(at + 8, true) / 1e6
 }
 
-/** Set to anything, a program does without: for tests of Node's own way. */
+/** If this variable is set, the calls are not used. For tests of the fallback to Node's own API. */
 const PLAIN_VARIABLE = 'POLYCAST_PLAIN_UDP'
 
 let loaded: { readonly calls: SystemCalls | undefined } | undefined
 
-/** The calls; undefined where they are not to be had. Loading takes about 5 ms and 5 MB, once in each thread. */
+/** The calls; undefined if they are not available. Loading takes about 5 ms and 5 MB, once in each thread. */
 export function systemCalls(): SystemCalls | undefined {
   loaded ??= { calls: isSupported() ? load() : undefined }
   return loaded.calls
@@ -115,7 +115,7 @@ function load(): SystemCalls | undefined {
   try {
     return callsOf(createRequire(import.meta.url)('koffi') as typeof Koffi)
   } catch {
-    // Not installed, or not for this system, or the system's library lacks a call: it is optional.
+    // koffi is optional. It may be missing or not built for this system, or the C library may lack a call.
     return undefined
   }
 }
@@ -147,16 +147,16 @@ function callsOf(koffi: typeof Koffi): SystemCalls {
   }
 }
 
-/** What Node has of a socket that is bound. */
+/** Node's internal handle of a bound socket. */
 export interface SocketHandle {
   /** The descriptor, until the socket is closed. */
   readonly fd: number
-  /** Node's event loop reads from the socket, or leaves that to somebody else. */
+  /** Start and stop the event loop's reading from the socket. */
   recvStart(): void
   recvStop(): void
 }
 
-/** Nothing of Node's public interface tells it: undefined where it is kept elsewhere than up to Node 24. */
+/** Finds the handle, which Node's public API does not expose. Undefined if a Node version after 24 keeps it elsewhere. */
 export function handleOf(socket: Socket): SocketHandle | undefined {
   const key = Object.getOwnPropertySymbols(socket).find(({ description }) => description === 'state symbol')
   const state = key === undefined ? undefined : (socket as unknown as Record<symbol, { handle?: Partial<SocketHandle> | null }>)[key]
@@ -165,7 +165,7 @@ export function handleOf(socket: Socket): SocketHandle | undefined {
   return handle.fd !== undefined && handle.fd >= 0 ? (handle as SocketHandle) : undefined
 }
 
-/** The file descriptor of a connection; -1 once it is closed. It is asked for each time, since its number may then belong to another file. */
+/** The file descriptor of a connection; -1 once it is closed. Do not cache it: after a close, the number may belong to another file. */
 export function descriptorOf(socket: object): number {
   return (socket as { readonly _handle?: { readonly fd?: number } | null })._handle?.fd ?? -1
 }

@@ -1,7 +1,7 @@
 /**
- * One UDP socket with what multicast needs to know of it: what went through, what it lost because nobody read in time, how large its
- * buffer really is, and errors in words. What it is bound to and which groups it has joined is said by who opens it: `group-socket.ts`,
- * `link-socket.ts`. One for the datagrams of a session sends and reads many at a time, where the system can.
+ * A UDP socket with the extras that multicast needs: traffic counters, the count of datagrams dropped because they were not read in time,
+ * the real buffer size, and readable errors. `group-socket.ts` and `link-socket.ts` decide its address and groups. A session's socket sends
+ * and reads in batches if the system supports that.
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
@@ -14,20 +14,20 @@ import { BundleSender } from './bundle-sender.ts'
 import { ImpairedPath, impairmentFrom, type Impairment } from './impairment.ts'
 import { handleOf, systemCalls } from './system-calls.ts'
 
-/** One datagram and who sent it. `bytes` belongs to the receiver. */
+/** Receives one datagram and its sender. The listener owns `bytes`. */
 export type PacketListener = (bytes: Buffer, from: { readonly address: string; readonly port: number }) => void
 
-/** For many datagrams: that it sends by `queue`, or that it reads by `read`. */
+/** Turns on batching, either for sending by `queue` or for reading by `read`. */
 export type BulkOptions =
-  /** Bytes of most that are sent; none is longer. */
+  /** The usual and largest size of the datagrams sent. */
   | { readonly sendBytes: number }
-  /** One of several that were read at once; its bytes are used again when this returns. */
+  /** Receives each datagram of a batch. Its bytes are reused after the call. */
   | { readonly onDatagram: DatagramListener }
 
-/** Datagrams that wait for the system to take them, from which on none is to be added. */
+/** Without batching, no datagram is added while more than this many wait for the system. */
 const MAX_QUEUED_DATAGRAMS = 8
 
-/** What went through a socket since it was opened. */
+/** The traffic of a socket since it was opened. */
 export interface SocketCounters {
   sentPackets: number
   sentBytes: number
@@ -43,33 +43,33 @@ export interface UdpSocketOptions {
   readonly address: string
   /** 0 takes any free one. */
   readonly port: number
-  /** Whether several sockets may be bound to it; each gets every datagram of a group, and one of them every other one. */
+  /** Whether several sockets may bind to the address. Each gets every datagram of a group, but only one gets a unicast datagram. */
   readonly isShared: boolean
   /** For errors: the group, and the interface by name. */
   readonly group: string
   readonly interface: string
   readonly onPacket: PacketListener
-  /** Wanted; the system may give less. Undefined leaves what it gives by itself. */
+  /** The requested size; the system may grant less. Undefined keeps the system's default. */
   readonly receiveBufferBytes?: number | undefined
   readonly sendBufferBytes?: number | undefined
-  /** What the environment says unless given. */
+  /** By default it is read from the environment. */
   readonly impairment?: Impairment | undefined
   readonly bulk?: BulkOptions | undefined
-  /** Called once it is bound, before anything comes; what it throws becomes the error of opening. */
+  /** Called once the socket is bound, before anything is received. If it throws, opening fails with that error. */
   readonly prepare?: (socket: Socket) => void
 }
 
-/** The largest receive buffer that this machine gives to a program, bytes; undefined where it does not tell. */
+/** The largest receive buffer that this machine grants a program, bytes; undefined if it does not report that. */
 export function maxReceiveBufferBytes(): number | undefined {
   try {
     return Number(readFileSync('/proc/sys/net/core/rmem_max', 'utf8'))
   } catch {
-    // Only Linux tells.
+    // Only Linux has this file.
     return undefined
   }
 }
 
-/** Inodes of the sockets of this thread whose drops somebody reads, so that two with one address are told apart. */
+/** The inodes claimed by this thread's sockets for reading drop counts, so that two sockets with one address are told apart. */
 const claimedInodes: Set<string> = new Set()
 
 interface Outgoing {
@@ -88,14 +88,17 @@ export class UdpSocket {
   #reader: BundleReader | undefined
   #port = 0
   #receiveBufferBytes = 0
-  /** As the system told it: put in words when somebody asks, since while an interface is down each datagram fails. */
+  /** The raw error. It is worded only on demand, because every datagram fails while an interface is down. */
   #lastError: Error | undefined
   #lastErrorAt = -Infinity
   #inode: string | undefined
   #firstDrops = 0
   #isClosed = false
 
-  /** Binds it. Rejects with `address-in-use`, `multicast-interface-gone`, `multicast-too-many-groups`, `multicast-no-route`, `multicast-unusable`. */
+  /**
+   * Opens and binds a socket. Rejects with `address-in-use`, `multicast-interface-gone`, `multicast-too-many-groups`, `multicast-no-route`
+   * or `multicast-unusable`.
+   */
   static async open(options: UdpSocketOptions): Promise<UdpSocket> {
     const socket = new UdpSocket(options)
     await socket.#bind()
@@ -109,7 +112,7 @@ export class UdpSocket {
       type: family === 4 ? 'udp4' : 'udp6',
       reuseAddr: isShared,
       ipv6Only: family === 6,
-      // Addresses alone are sent to: looking them up as names costs a tenth of what a datagram takes.
+      // Destinations are always addresses. Looking them up as names would add a tenth to the cost of a datagram.
       lookup: (address, _options, callback) => callback(null, address, family),
     })
     const impairment = options.impairment ?? impairmentFrom(process.env, `${options.interface} ${options.address}`)
@@ -123,12 +126,12 @@ export class UdpSocket {
     return this.#port
   }
 
-  /** What the system gave, bytes; Linux counts its own management of datagrams in, and tells twice of what was asked for. */
+  /** The granted size, bytes. Linux includes its own overhead, and so reports twice the requested size. */
   get receiveBufferBytes(): number {
     return this.#receiveBufferBytes
   }
 
-  /** What the last datagram failed with that the system did not take. */
+  /** The error of the last datagram that the system refused. */
   get lastError(): PolycastError | undefined {
     return this.#lastError === undefined ? undefined : this.explain(this.#lastError)
   }
@@ -143,7 +146,7 @@ export class UdpSocket {
     return this.#socket
   }
 
-  /** Sends, to where it is connected to or to an address. Errors are counted: `lastError`. */
+  /** Sends to an address, or to the connected peer. Errors are counted and kept in `lastError`. */
   send(bytes: Uint8Array, port?: number, address?: string): void {
     if (this.#isClosed) return
     if (this.#out === undefined) this.#send({ bytes, port, address })
@@ -156,7 +159,7 @@ export class UdpSocket {
     return this.#sender?.hasRoom ?? (this.#isClosed || this.#socket.getSendQueueCount() <= MAX_QUEUED_DATAGRAMS)
   }
 
-  /** Sends to where it is connected to, with the next `flush` at the latest. */
+  /** Sends to the connected peer, with the next `flush` at the latest. */
   queue(bytes: Uint8Array): void {
     if (this.#sender === undefined) return this.send(bytes)
     this.#sender.add(bytes)
@@ -164,43 +167,43 @@ export class UdpSocket {
     this.counters.sentBytes += bytes.length
   }
 
-  /** Gives to the system what is queued; false while it has no place for all of it. */
+  /** Sends the queued datagrams. Returns false if the system had no room for all of them. */
   flush(): boolean {
     return this.#isClosed || (this.#sender?.flush() ?? this.hasRoom)
   }
 
-  /** Nothing comes by itself any more, but what `read` reads; false where this socket cannot do that. */
+  /** Switches from `onPacket` to explicit calls of `read`. Returns false if this socket cannot do that. */
   beginReading(): boolean {
     if (this.#reader === undefined || this.#isClosed) return false
     this.#reader.begin()
     return true
   }
 
-  /** Gives what waits to `bulk.onDatagram`; how many datagrams there were. */
+  /** Passes the waiting datagrams to `bulk.onDatagram`, and returns their number. */
   read(): number {
     return this.#isClosed ? 0 : (this.#reader?.read() ?? 0)
   }
 
-  /** Whether more may wait than `read` took. */
+  /** Whether more datagrams may be waiting after the last `read`. */
   get hasMore(): boolean {
     return this.#reader?.hasMore === true
   }
 
-  /** Everything comes by itself again. */
+  /** Switches back to `onPacket`. */
   endReading(): void {
     if (!this.#isClosed) this.#reader?.end()
   }
 
-  /** What the system is to keep until it is sent; it may give less. */
+  /** Sets the size of the send buffer. The system may grant less. */
   setSendBuffer(bytes: number): void {
     try {
       if (!this.#isClosed) this.#socket.setSendBufferSize(Math.round(bytes))
     } catch {
-      // As when it was opened: some systems refuse what is beyond their limit.
+      // Some systems refuse a size beyond their limit. The old size then stays.
     }
   }
 
-  /** Sends all its datagrams to one address, which is quicker; it then receives from there alone. */
+  /** Connects the socket to one address, which makes sending faster. It then receives only from there. */
   connect(port: number, address: string): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#socket.connect(port, address, ((error?: Error) =>
@@ -208,7 +211,7 @@ export class UdpSocket {
     })
   }
 
-  /** Datagrams that this socket dropped since it was opened, since nobody read them in time; undefined where the system does not tell. */
+  /** Datagrams dropped since the socket was opened because they were not read in time; undefined if the system does not report that. */
   drops(): number | undefined {
     if (this.#reader?.isReading === true) return this.#reader.drops
     if (this.#inode === undefined) return undefined
@@ -243,7 +246,7 @@ export class UdpSocket {
       socket.once('error', failed)
       socket.bind({ port, address, exclusive: true }, () => {
         socket.removeListener('error', failed)
-        // What comes back of earlier datagrams (nobody listens there) is no error of this socket.
+        // Later errors are replies to earlier datagrams, such as "port unreachable". They do not end this socket.
         socket.on('error', (error) => this.#failed(error))
         try {
           this.#port = socket.address().port
@@ -263,7 +266,7 @@ export class UdpSocket {
     })
   }
 
-  /** An impaired socket has each datagram by itself. */
+  /** Sets up batching. An impaired socket gets none, because the model handles datagrams one by one. */
   #openBulk(): void {
     const { bulk } = this.#options
     if (bulk === undefined || this.#in !== undefined) return
@@ -320,19 +323,19 @@ export class UdpSocket {
       if (receiveBufferBytes !== undefined) this.#socket.setRecvBufferSize(receiveBufferBytes)
       if (sendBufferBytes !== undefined) this.#socket.setSendBufferSize(sendBufferBytes)
     } catch {
-      // Some systems refuse what is beyond their limit, where Linux gives what it has: what was got is read back.
+      // Some systems refuse a size beyond their limit, while Linux caps it. Either way the real size is read back below.
     }
     this.#receiveBufferBytes = this.#socket.getRecvBufferSize()
   }
 
-  // ---- drops, which Node does not tell ----
+  // ---- drop counts, which Node does not report ----
 
-  /** Looks up which of the system's sockets this one is: the one with its address that this process has and no other of its own has claimed. */
+  /** Finds this socket in the system's table: it has this address, belongs to this process, and is not claimed by another `UdpSocket`. */
   #claimInode(): void {
     const candidates = this.#lines().filter(({ inode }) => !claimedInodes.has(inode))
     if (candidates.length === 0) return
     const own = candidates.length === 1 ? new Set(candidates.map(({ inode }) => inode)) : inodesOfProcess()
-    // The newest one: others may be older sockets of another thread with the same address.
+    // Take the newest. The others may be older sockets of another thread with the same address.
     const line = candidates.findLast(({ inode }) => own.has(inode))
     if (line === undefined) return
     this.#inode = line.inode
@@ -351,13 +354,13 @@ export class UdpSocket {
         return columns[1] === wanted && inode !== undefined ? [{ inode, drops }] : []
       })
     } catch {
-      // Only Linux tells.
+      // Only Linux has these files.
       return []
     }
   }
 }
 
-/** As the system writes an address and port: hexadecimal, in words of 32 bits whose bytes are turned around. */
+/** An address and port as /proc/net/udp writes them: hexadecimal, with the bytes of each 32-bit word reversed. */
 function localAddress(address: string, port: number): string {
   const words = Buffer.from(ipBytes(address) ?? []).swap32()
   return `${words.toString('hex')}:${port.toString(16).padStart(4, '0')}`.toUpperCase()
