@@ -107,8 +107,8 @@ class ArrivalUse implements BlobBytes {
 
 /** Attempts that may fail in a row without bringing a byte. */
 const MAX_IN_VAIN = 12
-const PAUSE_FIRST_MS = 100
-const PAUSE_MOST_MS = 5_000
+const FIRST_PAUSE_MS = 100
+const MAX_PAUSE_MS = 5_000
 /** After this time without progress, the giver is asked whether it still gives the blob, ms. */
 const STILL_MS = 1_000
 /** A giver that has the whole blob counts as lost after this time without progress, ms. */
@@ -288,7 +288,7 @@ export class BlobArrival {
         if (inVain > MAX_IN_VAIN) throw asPolycastError(error instanceof GiverLost ? (error.cause ?? this.#notFound({})) : error)
         log.debug({ digest: this.digest, reason: String(error) }, 'a blob has to come by another way')
         // The first retry has no pause, because a client may be waiting for the bytes.
-        if (inVain > 1) await pause(clock, Math.min(PAUSE_MOST_MS, PAUSE_FIRST_MS * 2 ** (inVain - 2)), signal)
+        if (inVain > 1) await pause(clock, Math.min(MAX_PAUSE_MS, FIRST_PAUSE_MS * 2 ** (inVain - 2)), signal)
       }
     }
   }

@@ -48,8 +48,8 @@ export interface PreheatOrder extends Omit<BringParams, 'manifests' | 'keys' | '
 /** If the order has no timeout, a member is given up after being unreachable for this time, ms. */
 const GRACE_MS = 30_000
 const CALL_TIMEOUT_MS = 20_000
-const RETRY_FIRST_MS = 200
-const RETRY_MOST_MS = 5_000
+const FIRST_RETRY_MS = 200
+const MAX_RETRY_MS = 5_000
 /** The interval of repeated calls to a working member, ms. With many members, calls and progress reports are rarer. */
 const AGAIN_MS = 30_000
 const AGAIN_MS_PER_MEMBER = 20
@@ -180,14 +180,14 @@ export class Preheat {
     const member = calls.member(receiver.name)
     let awayMs = member === undefined || member.status === 'dead' ? calls.goneForMs(receiver.name) : 0
     let awaySince = awayMs > 0 ? clock.now() - Math.min(awayMs, GRACE_MS) : undefined
-    for (let delayMs = RETRY_FIRST_MS; this.#isWanting(receiver);) {
+    for (let delayMs = FIRST_RETRY_MS; this.#isWanting(receiver);) {
       receiver.wake = new AbortController()
       try {
         const told = await this.#limiter.run(() => this.#call(receiver.name))
         awaySince = undefined
         receiver.mayRun = true
         this.heard(receiver.name, told)
-        delayMs = RETRY_FIRST_MS
+        delayMs = FIRST_RETRY_MS
         const againMs = Math.max(AGAIN_MS, size * AGAIN_MS_PER_MEMBER)
         if (this.#isWanting(receiver)) await pause(clock, againMs, AbortSignal.any([receiver.wake.signal, this.#abort.signal]))
         continue
@@ -205,7 +205,7 @@ export class Preheat {
         log.debug({ order: this.id, member: receiver.name, reason: error.message }, 'a member was not told of an image; trying again')
       }
       await pause(clock, delayMs, this.#abort.signal)
-      delayMs = Math.min(delayMs * 2, RETRY_MOST_MS)
+      delayMs = Math.min(delayMs * 2, MAX_RETRY_MS)
     }
   }
 
