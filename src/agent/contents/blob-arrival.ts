@@ -75,7 +75,7 @@ class ArrivalUse implements BlobBytes {
   }
 
   get from(): ArrivingBlob['from'] {
-    return this.#arrival.isRebuilt ? 'difference' : (this.#arrival.now?.from ?? 'peers')
+    return this.#arrival.isFromDifference ? 'difference' : (this.#arrival.now?.from ?? 'peers')
   }
 
   get totalBytes(): number | undefined {
@@ -207,9 +207,9 @@ export class BlobArrival {
     return this.#isWhole
   }
 
-  /** Whether the blob is being rebuilt from an older build. */
-  get isRebuilt(): boolean {
-    return this.#rebuilding?.isRunning === true
+  /** Whether the bytes come from a rebuild. That holds after its end too: a client is often slower than the rebuild. */
+  get isFromDifference(): boolean {
+    return this.#carrier?.from === 'peers' && (this.#rebuilding?.isRunning === true || this.#rebuilding?.isDone === true)
   }
 
   /** The current carrier, or the last one once the arrival has ended. */
@@ -397,7 +397,7 @@ export class BlobArrival {
    * Whether nothing arrives for the next STUCK_MS. False while this node rebuilds or waits for its disk: another giver would not help then.
    */
   async #isStuck(signal: AbortSignal): Promise<boolean> {
-    const isBusyHere = (): boolean => this.isRebuilt || this.#isWaitingForDisk
+    const isBusyHere = (): boolean => this.#rebuilding?.isRunning === true || this.#isWaitingForDisk
     if (isBusyHere()) return false
     const before = this.#progress
     await pause(this.#parts.clock, STUCK_MS, signal)

@@ -44,7 +44,7 @@ test('a blob that its giver has whole is asked for while the difference is being
 /** Rebuilds a blob of two pieces for 20 s. Returns the reported outcomes, and whether other nodes are asked for the rest. */
 async function rebuild(
   add: () => Promise<boolean>,
-  error?: Error,
+  error?: Error | 'gap',
 ): Promise<{ outcomes: RebuildOutcome[]; logged: string; isEnded: boolean }> {
   const clock = new ManualClock()
   const told = { outcomes: [] as RebuildOutcome[], logged: '', isEnded: false }
@@ -57,8 +57,8 @@ async function rebuild(
     transfers: { join: () => ({ done: new Promise(() => undefined), release: () => undefined }) },
     layers: {
       async *apply() {
-        yield { offset: 0, bytes: new Uint8Array(2 ** 20) }
-        if (error !== undefined) throw error
+        if (error !== 'gap') yield { offset: 0, bytes: new Uint8Array(2 ** 20) }
+        if (error instanceof Error) throw error
         yield { offset: 2 ** 20, bytes: new Uint8Array(2 ** 20) }
       },
     },
@@ -80,6 +80,7 @@ test('a rebuild whose bytes the store does not take is told as a stall', async (
 test('each rebuild is told once, with why it ended', async () => {
   for (const [error, outcome] of [
     [undefined, 'done'],
+    ['gap', 'damaged'],
     [fail('difference-damaged', { reason: 'it is cut off' }), 'damaged'],
     [fail('overloaded', { reason: 'too many' }), 'busy'],
     [fail('content-not-found', { id: 'aa', where: 'here' }), 'failed'],

@@ -72,6 +72,8 @@ export class Rebuilding {
   isRunning = false
   /** Whether a difference was found and the rebuild started. */
   hasBegun = false
+  /** Whether the rebuild went through to the end of the blob. */
+  isDone = false
   readonly #parts: RebuildingParts
   readonly #blob: WantedBlob
   readonly #signal: AbortSignal
@@ -94,8 +96,10 @@ export class Rebuilding {
     if (this.#signal.aborted) return this.#blob.onOutcome('overtaken')
     this.hasBegun = true
     this.isRunning = true
-    this.#blob.onOutcome(await this.#run(swarmId, found))
+    const outcome = await this.#run(swarmId, found)
     this.isRunning = false
+    this.isDone = outcome === 'done'
+    this.#blob.onOutcome(outcome)
   }
 
   async #find(answered: AbortController): Promise<Found | undefined> {
@@ -133,17 +137,21 @@ export class Rebuilding {
     const wait = (): (() => void) =>
       clock.schedule(STILL_MS, () => ended.abort(fail('transfer-stalled', { missing: 'rest of the difference', id: difference.swarmId })))
     let endWaiting = wait()
+    let madeBytes = 0
     let isAtEnd = false
+    // A section is left out if the older layer's streams are damaged.
+    const atEnd = (): RebuildOutcome => (madeBytes < totalBytes ? 'damaged' : 'done')
     try {
       for await (const { offset, bytes } of layers.apply(older, changes, { blobBytes: totalBytes, signal })) {
+        madeBytes += bytes.length
         isAtEnd = offset + bytes.length >= totalBytes
-        if (!(await orCancelled(supply.add(offset, bytes), signal))) return isAtEnd ? 'done' : 'overtaken'
+        if (!(await orCancelled(supply.add(offset, bytes), signal))) return isAtEnd ? atEnd() : 'overtaken'
         endWaiting()
         endWaiting = wait()
       }
-      return 'done'
+      return atEnd()
     } catch (error) {
-      if (this.#signal.aborted) return isAtEnd ? 'done' : 'overtaken'
+      if (this.#signal.aborted) return isAtEnd ? atEnd() : 'overtaken'
       // An aborted wait only says "cancelled"; the signal has the real reason.
       const { code, message } = asPolycastError(ended.signal.aborted ? ended.signal.reason : error)
       log.info({ digest, reason: message }, 'the rest of a blob comes as it is, and not by its difference to an older one')

@@ -246,7 +246,7 @@ export const METRICS = {
   swarmBadBytes: {
     name: 'polycast_swarm_bad_bytes_total',
     type: 'counter',
-    help: 'Bytes of chunks that did not have their hash; their senders were dropped.',
+    help: 'Bytes of chunks that did not have their hash; their senders were dropped. Wrong chunks of a rebuilt layer count too.',
     labels: [],
     stat: 'swarm.badBytes',
   },

@@ -182,6 +182,8 @@ export class Bringing {
           from ??= opened.from
         },
       )
+      // A rebuild begins only after the blob was opened.
+      if (blob.from === 'difference') from = blob.from
       if (signal.aborted) blob.release()
       else this.#held.push(blob)
       this.#arrived.push({ bytes: size, isFromDisk: from === 'disk' })
