@@ -96,3 +96,32 @@ test('an engine that was removed is set back with the others', async (context) =
   renameSync(`${program}.gone`, program)
   assert.deepEqual(machine.tree(), before)
 })
+
+const K3S = { k3s: 'k3s version v1.34.1+k3s1' }
+const REGISTRIES = '/etc/rancher/k3s/registries.yaml'
+
+test('k3s: a registry keeps the mirrors and TLS settings of "*", and the URL of an endpoint is not taken for a registry', async (context) => {
+  const own = 'mirrors:\n  "*":\n    endpoint: ["https://cache.example.com"]\n  quay.io:\n'
+  const login = 'configs:\n  "https://index.docker.io/v2":\n    auth: {username: a, password: b}\n'
+  for (const text of [own + login, 'configs:\n  "*":\n    tls: {insecure_skip_verify: true}\n']) {
+    const machine = SampleMachine.with(context, K3S, { [REGISTRIES]: text })
+    const named = await machine.setUp({ registries: ['ghcr.io'] })
+    assert.deepEqual(named.files, [])
+    assert.match(named.engines[0]?.notes.join() ?? '', /^ghcr\.io is not set up/)
+    await machine.setUp()
+    assert.equal(machine.file(REGISTRIES).match(/127\.0\.0\.1:5001/g)?.length, 1, 'only "*" gets the mirror')
+    assert.deepEqual(await asked(machine, ['ghcr.io', 'quay.io']), { 'ghcr.io': 'first', 'quay.io': 'first' })
+  }
+})
+
+test('k3s: options that give the entries a side effect are named', async (context) => {
+  const notesWith = async (files: Files): Promise<string> =>
+    (await SampleMachine.with(context, K3S, files).setUp({ isDryRun: true })).engines[0]?.notes.join('\n') ?? ''
+  const [config, unit] = ['/etc/rancher/k3s/config.yaml', '/etc/systemd/system/k3s-agent.service']
+  assert.equal(await notesWith({ [config]: '# embedded-registry: true\ndisable-default-registry-endpoint: false\n' }), '')
+  assert.match(await notesWith({ [`${config}.d/10.yaml`]: 'embedded-registry: true\n' }), /10\.yaml sets embedded-registry: .*port 5001/)
+  assert.match(
+    await notesWith({ [unit]: "ExecStart=/usr/local/bin/k3s \\\n  agent \\\n  '--disable-default-registry-endpoint' \\\n" }),
+    /pulls fail while the agent is stopped/,
+  )
+})

@@ -1,4 +1,7 @@
-/** k3s and RKE2. They write the hosts files of their own containerd anew at each start, from `registries.yaml`. */
+/**
+ * k3s and RKE2. At each start they write the hosts files of their own containerd anew, from `registries.yaml` (getHostConfigs in k3s's
+ * pkg/agent/containerd/config.go). A registry gets a file of its own if it has endpoints or is in `configs`. All others use that of `*`.
+ */
 import { parse } from 'yaml'
 import type { Draft } from '../draft.ts'
 import { serviceCommand, staleSince, type Action, type Engine, type Hints, type PullCommand, type Way, type Wish } from '../engine.ts'
@@ -6,9 +9,17 @@ import { ALL } from '../hosts-files.ts'
 import { flagValues, type Machine, type Process } from '../machine.ts'
 import { isLocalHost, type Image } from '../image-names.ts'
 import { isRecord } from '../toml.ts'
-import { addEndpoints, readRegistries } from './registries-yaml.ts'
+import { addEndpoints, readRegistries, type Registries } from './registries-yaml.ts'
 
 const SOCKET = 'unix:///run/k3s/containerd/containerd.sock'
+
+/** Options of the service that give the entries of setup a side effect, each with its note. */
+const SIDE_EFFECTS: Readonly<Record<string, string>> = {
+  'disable-default-registry-endpoint':
+    'a registry with an entry is not asked after its mirrors, so its pulls fail while the agent is stopped',
+  'embedded-registry':
+    'that registry gives all images of a registry with an entry to every node, without a secret. It also takes port 5001: give the agent and setup another --mirror',
+}
 
 type Distribution = 'k3s' | 'rke2'
 
@@ -55,16 +66,28 @@ class K3s implements Engine {
 
   async plan(draft: Draft, { mirror, registries: wished }: Wish): Promise<readonly string[]> {
     const text = (await draft.text(this.config)) ?? ''
-    const { endpoints, configured, rewritten } = readRegistries(this.config, text)
-    // The entry `*` does not cover a registry that has its own entry or a login.
-    const known = wished.includes(ALL) ? [...Object.keys(endpoints), ...configured].filter((host) => !isLocalHost(host)) : []
-    const hosts = [...new Set([...wished, ...known])].filter((host) => endpoints[host]?.includes(mirror.url) !== true)
-    const notes = rewritten
-      .filter((host) => hosts.includes(host))
-      .map(
-        (host) =>
-          `${this.config} rewrites the names of ${host}, also for our mirror, which then finds nothing: such images come from your own mirrors`,
-      )
+    const registries = readRegistries(this.config, text)
+    const { endpoints, configured, rewritten } = registries
+    // The entry `*` does not cover a registry that has its own entry or a login. A key of `configs` may also be the URL of an endpoint.
+    const named = wished.includes(ALL) ? [...Object.keys(endpoints), ...configured] : []
+    const known = named.filter((host) => !isLocalHost(host) && !host.includes('/'))
+    // A new entry would take a registry away from the user's settings for `*`.
+    const hasDefaults = configured.includes(ALL) || (endpoints[ALL] ?? []).some((url) => url !== mirror.url)
+    const isUnderDefaults = (host: string): boolean => hasDefaults && host !== ALL && !hasOwnFile(registries, host)
+    const lacking = [...new Set([...wished, ...known])].filter((host) => endpoints[host]?.includes(mirror.url) !== true)
+    const hosts = lacking.filter((host) => !isUnderDefaults(host))
+    const notes = [
+      ...(wished.includes(ALL) ? [] : lacking.filter(isUnderDefaults)).map(
+        (host) => `${host} is not set up, for ${this.config} has settings for "*" that cover it: "*" gets the entry without --registry`,
+      ),
+      ...rewritten
+        .filter((host) => hosts.includes(host))
+        .map(
+          (host) =>
+            `${this.config} rewrites the names of ${host}, also for our mirror, which then finds nothing: such images come from your own mirrors`,
+        ),
+      ...(await this.#sideEffects()),
+    ]
     const wanted = hosts.filter((host) => !rewritten.includes(host))
     if (wanted.length === 0) {
       await draft.share(this.config)
@@ -81,11 +104,9 @@ class K3s implements Engine {
   }
 
   async way(draft: Draft, { host }: Image): Promise<Way> {
-    const { endpoints, configured, rewritten } = readRegistries(this.config, (await draft.text(this.config)) ?? '')
-    if (rewritten.includes(host)) return { mirrors: [], file: this.config, reason: `the names of ${host} are rewritten there` }
-    const own = endpoints[host]
-    const isAlone = own === undefined && configured.includes(host)
-    const mirrors = own ?? (isAlone ? [] : (endpoints['*'] ?? []))
+    const registries = readRegistries(this.config, (await draft.text(this.config)) ?? '')
+    if (registries.rewritten.includes(host)) return { mirrors: [], file: this.config, reason: `the names of ${host} are rewritten there` }
+    const mirrors = registries.endpoints[hasOwnFile(registries, host) ? host : ALL] ?? []
     return { mirrors: mirrors.map((url) => url.replace(/\/$/, '')), file: this.config }
   }
 
@@ -101,10 +122,29 @@ class K3s implements Engine {
     return { program: '/var/lib/rancher/rke2/bin/crictl', args: ['--runtime-endpoint', SOCKET, 'pull', reference] }
   }
 
+  /** Looks for the options in the service's files, because the process hides its arguments. */
+  async #sideEffects(): Promise<string[]> {
+    const config = `/etc/rancher/${this.#distribution}/config.yaml`
+    const dropIns = (await this.#machine.list(`${config}.d`)).map((name) => `${config}.d/${name}`)
+    const units = ['', '-agent', '-server'].map((role) => `/etc/systemd/system/${this.#distribution}${role}.service`)
+    const notes: string[] = []
+    for (const file of [config, ...dropIns, ...units]) {
+      const text = this.#machine.isDirectory(file) ? '' : ((await this.#machine.read(file))?.toString('utf8') ?? '')
+      for (const [option, note] of Object.entries(SIDE_EFFECTS)) {
+        if (new RegExp(`^[^#\\n]*${option}(?!["']?\\s*[:=]\\s*["']?false)`, 'm').test(text)) notes.push(`${file} sets ${option}: ${note}`)
+      }
+    }
+    return notes
+  }
+
   async #restart(reason: string): Promise<Action> {
     const unit = `/etc/systemd/system/${this.#distribution}-agent.service`
     const isAgent = this.#running === undefined ? (await this.#machine.read(unit)) !== undefined : this.#running.args[1] === 'agent'
     const service = this.#distribution === 'rke2' ? `rke2-${isAgent ? 'agent' : 'server'}` : isAgent ? 'k3s-agent' : 'k3s'
     return { command: await serviceCommand(this.#machine, 'restart', service), reason }
   }
+}
+
+function hasOwnFile({ endpoints, configured }: Registries, host: string): boolean {
+  return (endpoints[host] ?? []).length > 0 || configured.includes(host)
 }

@@ -145,7 +145,7 @@ class LibraryEngine implements Engine {
 
   async afterChange(files: readonly string[]): Promise<Action | undefined> {
     if (this.name === 'podman' || files.length === 0) return undefined
-    return await this.#reload('CRI-O keeps its registries in memory until it is told to read them anew; containers go on running')
+    return await this.#restart('CRI-O keeps its registries in memory; containers go on running')
   }
 
   async way(draft: Draft, { host, repository }: Image): Promise<Way> {
@@ -178,7 +178,7 @@ class LibraryEngine implements Engine {
     if (this.name === 'podman') return undefined
     const files = await configFiles(draft, this.#places)
     return staleSince(draft, files, this.#running?.startedAt, () =>
-      this.#reload('files with registries were changed after CRI-O was started'),
+      this.#restart('files with registries were changed after CRI-O was started'),
     )
   }
 
@@ -202,8 +202,9 @@ class LibraryEngine implements Engine {
     await draft.change(path, [new Toml(path, text).append(`${MARK}\n${tables.join('\n')}`)])
   }
 
-  async #reload(reason: string): Promise<Action> {
-    return { command: await serviceCommand(this.#machine, 'reload', 'crio', this.#running?.pid), reason }
+  /** SIGHUP would do too, but CRI-O does not tell whether it got one: `stale` would go on asking for it. */
+  async #restart(reason: string): Promise<Action> {
+    return { command: await serviceCommand(this.#machine, 'restart', 'crio'), reason }
   }
 }
 
