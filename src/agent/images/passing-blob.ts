@@ -17,6 +17,11 @@ export async function openPassingBlob(
   const either = AbortSignal.any([signal, left.signal])
   const first = await source.open({ signal: either })
   const totalBytes = first.totalBytes ?? size
+  // An empty answer has no last piece to hold back, so the digest alone would not catch it.
+  if (size !== undefined && totalBytes !== size) {
+    left.abort()
+    throw fail('source-failed', { url: ordered.url, reason: `it has ${totalBytes} bytes there instead of ${size}` })
+  }
   let isFirstRead = false
   return {
     from: 'registry',
