@@ -8,7 +8,9 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { rendezvousOrder } from '#src/agent/base/rendezvous.js'
+import { MockRegistry } from '#src/agent/images/testing/mock-registry.js'
 import { Cluster, hashOf, KIB, MIB, sampleBytes, sha256, until, type Agent } from './cluster.ts'
+import { pullBuilds, pullFromBrokenRegistry } from './mirror-crowd.ts'
 import { Registry, type Mood, type RegistryBlob } from './registry.ts'
 import { NO_DISK, smallDisk } from './small-disk.ts'
 
@@ -106,6 +108,12 @@ test('sixteen agents and a registry', async (t) => {
         assert.ok(!(await readFile(path.join(agent.dataDirectory, file), 'latin1')).includes('secret-of'), `a credential in ${file}`)
     }
   })
+
+  const images = await MockRegistry.start(t)
+  await part('by their mirrors: the first build leaves the registry once, and later ones come as differences', () =>
+    pullBuilds(images, agents),
+  )
+  await part('by their mirrors: a broken registry gives clear errors', () => pullFromBrokenRegistry(images, agents.slice(0, 3)))
 
   for (const share of [0.1, 0.5, 0.9])
     await part(`the reader is killed at ${100 * share} %: the others go on from there, and one of them reads the rest`, async () => {

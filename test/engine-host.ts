@@ -22,6 +22,8 @@ import { sha256, until, type CliResult } from './cluster.ts'
 const MAIN = path.join(import.meta.dirname, '../cli/main.js')
 const COMMAND_MS = 60_000
 const PUBLIC = ['registry-1.docker.io', 'ghcr.io']
+/** The setting that gives a registry the certificate of these names. */
+export const TLS = 'tls: {certificate: /root/certificate.pem, key: /root/key.pem}'
 const ENVIRONMENT = { PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', HOME: '/root', LANG: 'C.UTF-8' }
 
 /** Makes the machine, with `$1` as the place for its changes. It ends when its input is closed. */
@@ -29,7 +31,7 @@ const MACHINE = `set -e
 mount -t tmpfs tmpfs "$1"
 mkdir "$1/etc" "$1/work"
 mount -t overlay overlay -o "lowerdir=/etc,upperdir=$1/etc,workdir=$1/work" /etc
-for folder in /run /var/lib /root; do mount -t tmpfs tmpfs $folder; done
+for folder in /run /var/lib /root; do mount -t tmpfs -o size=4g tmpfs $folder; done
 ip link set lo up
 echo "127.0.0.1 localhost ${PUBLIC.join(' ')}" > /etc/hosts
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=registries \\
@@ -40,6 +42,12 @@ exec cat`
 
 /** Programs that go on, by the names that tests give them, with the lines that they have written. */
 type Daemons = Map<string, { readonly lines: string[]; readonly ended: Promise<unknown> }>
+
+/** A user of a registry. */
+export interface Login {
+  readonly user: string
+  readonly password: string
+}
 
 export class EngineHost {
   /** The first process of the machine, as this one numbers it. */
@@ -79,7 +87,7 @@ export class EngineHost {
     })
     if (!isReady) return skip(`there can be no machine in namespaces here: ${said.join('').trim()}`)
     const host = new EngineHost((await readFile(`/proc/${first.pid}/task/${first.pid}/children`, 'utf8')).trim(), daemons)
-    await host.startRegistry('registry', '127.0.0.1:443', 'tls: {certificate: /root/certificate.pem, key: /root/key.pem}')
+    await host.startRegistry('registry', '127.0.0.1:443', TLS)
     return host
   }
 
@@ -176,16 +184,16 @@ export class EngineHost {
   }
 
   /** Makes containerd pull an image by its CRI plugin, as kubelet does. Returns the message of a failure. */
-  async pullByCri(reference: string): Promise<string | undefined> {
+  async pullByCri(reference: string, login?: Login): Promise<string | undefined> {
     let answer: string | undefined
     await until('the CRI plugin is ready', async () => {
-      answer = await this.#askCri(reference)
+      answer = await this.#askCri(reference, login)
       return answer !== 'server is not initialized yet'
     })
     return answer
   }
 
-  async #askCri(reference: string): Promise<string | undefined> {
+  async #askCri(reference: string, login: Login | undefined): Promise<string | undefined> {
     const client = connectHttp2('http://localhost', { createConnection: () => connect(this.at('/run/containerd/containerd.sock')) })
     try {
       return await new Promise((resolve, reject) => {
@@ -196,9 +204,10 @@ export class EngineHost {
           'content-type': 'application/grpc',
           te: 'trailers',
         })
-        // PullImageRequest { image: ImageSpec { image: reference } }, behind a byte for compression and the length.
-        const field = (bytes: Buffer): Buffer => Buffer.concat([Buffer.of(0x0a, bytes.length), bytes])
-        const message = field(field(Buffer.from(reference)))
+        // PullImageRequest { 1: { 1: reference }, 2: { 1: user, 2: password } }, behind a byte for compression and the length.
+        const fields = (...values: (string | Buffer)[]): Buffer =>
+          Buffer.concat(values.flatMap((value, at) => [Buffer.of(((at + 1) << 3) | 2, value.length), Buffer.from(value)]))
+        const message = fields(fields(reference), ...(login === undefined ? [] : [fields(login.user, login.password)]))
         const head = Buffer.alloc(5)
         head.writeUInt32BE(message.length, 1)
         let status: string | undefined = 'no answer'

@@ -1,371 +1,270 @@
 /** Debian's container engines pull through an agent. All get the registry's images, and the registry sends each blob once. */
 import assert from 'node:assert/strict'
-import { createHash, randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { appendFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
-import path from 'node:path'
-import { test, type TestContext } from 'node:test'
+import { test } from 'node:test'
+import { gzipSync } from 'node:zlib'
 import type { ImageList } from '#src/agent/images/image-info.js'
-import { until } from './cluster.ts'
-import { EngineHost } from './engine-host.ts'
+import { MIB, sampleBytes, sha256, until } from './cluster.ts'
+import type { Login } from './engine-host.ts'
+import { ARCHITECTURE, ImageLayout, OCI, type Descriptor } from './image-layout.ts'
+import { pullLayerKinds } from './layer-kinds.ts'
+import { API, MIRROR, MirroredHost, REGISTRY } from './mirrored-host.ts'
 
-const MAIN = path.join(import.meta.dirname, '../cli/main.js')
-const REGISTRY = '127.0.0.1:5000'
-const MIRROR = '127.0.0.1:5001'
-const OCI = 'application/vnd.oci.image'
+const APP = `${REGISTRY}/team/app`
+const CTR = 'ctr -n k8s.io'
+const PODMAN_RUN = 'podman --runtime runc --cgroup-manager cgroupfs run --ulimit nofile=4096:4096 --ulimit nproc=4096:4096'
 
-const PREHEAT = '127.0.0.1:5003'
-const NOTIFICATIONS = `notifications: {endpoints: [{name: polycast, url: "http://${PREHEAT}/registry/notifications", timeout: 5s, threshold: 3, backoff: 1s}]}\n`
-const PASSWORD = 'correct-horse-battery'
-/** The hash of the password, as htpasswd -B writes it. */
+const ALICE: Login = { user: 'alice', password: 'correct-horse-battery' }
+/** The hash of her password, as htpasswd -B writes it. */
 const BCRYPT = '$2y$05$abcdefghijklmnopqrstuuSnF5tLPqPFqc0z9CY0HcSLFbSRlL67u'
-const HALF_REGISTRY = '127.0.0.1:5002'
-/** A server before the registry that breaks off in the first answer with a long blob. */
-const HALF = `
-let isFirst = true
-require('node:http').createServer((request, response) => {
-  if (request.headers.range) console.log('range', request.headers.range)
-  const { url: path, method, headers } = request
-  require('node:http').request({ host: '127.0.0.1', port: 5000, path, method, headers }, (answer) => {
+
+const SLOW_REGISTRY = '127.0.0.1:5002'
+/** A server in front of the registry. Its first answer with the layer of the repository `team/atN` only trickles after N percent. */
+const SLOW = `
+const seen = new Set()
+require('node:http').createServer(({ url, method, headers }, response) => {
+  require('node:http').request({ host: '127.0.0.1', port: 5000, path: url, method, headers }, async (answer) => {
     response.writeHead(answer.statusCode, answer.headers)
-    const isCut = isFirst && method === 'GET' && Number(answer.headers['content-length']) > 1e6
-    if (!isCut) return answer.pipe(response)
-    isFirst = false
-    let left = Number(answer.headers['content-length']) / 2
-    answer.on('data', (piece) => {
-      if (left > 0) response.write(piece)
-      left -= piece.length
-    })
+    const [blob, percent] = [url.split('?')[0], url.split('/')[3]?.slice(2)]
+    if (seen.has(blob)) console.log('again at' + percent, headers.range)
+    if (seen.has(blob) || method !== 'GET' || Number(answer.headers['content-length']) < 1e6) return answer.pipe(response)
+    seen.add(blob)
+    const bytes = Buffer.concat(await answer.toArray())
+    let at = Math.floor((bytes.length * percent) / 100)
+    response.write(bytes.subarray(0, at))
+    const trickle = setInterval(() => response.write(bytes.subarray(at, ++at)), 100)
+    response.on('close', () => clearInterval(trickle))
   }).end()
 }).listen(5002, '127.0.0.1', () => console.log('listens'))`
 
-/** How each engine is told of the mirror. */
-const CONFIGURATION: Readonly<Record<string, string>> = {
-  '/etc/containerd/config.toml': 'version = 2\n[plugins."io.containerd.grpc.v1.cri".registry]\nconfig_path = "/etc/containerd/certs.d"\n',
-  [`/etc/containerd/certs.d/${REGISTRY}/hosts.toml`]: `server = "http://${REGISTRY}"\n[host."http://${MIRROR}"]\ncapabilities = ["pull", "resolve"]\n`,
-  // By default docker tries a layer again for 75 s before it leaves a mirror.
-  '/etc/docker/daemon.json': JSON.stringify({
-    'registry-mirrors': [`http://${MIRROR}`],
-    'storage-driver': 'vfs',
-    'max-download-attempts': 1,
-  }),
-  '/etc/containers/registries.conf.d/mirror.conf': `[[registry]]\nlocation = "${REGISTRY}"\ninsecure = true\n[[registry.mirror]]\nlocation = "${MIRROR}"\ninsecure = true\n`,
+/** Pushes an image with a file, and a program that needs nothing but itself. Returns its digest, its id and the sums of its two files. */
+async function pushProgram(machine: MirroredHost, layout: ImageLayout, name: string, file: Buffer): Promise<string[]> {
+  await writeFile(machine.host.at('/root/file'), file)
+  await machine.run('sh', '-ec', 'cd /root; cp -L /sbin/ldconfig program; tar -cf layer.tar file program')
+  const tar = await readFile(machine.host.at('/root/layer.tar'))
+  const { digest, id } = await layout.pushImage(name, tar, { format: 'gzip', bytes: gzipSync(tar, { level: 0 }) })
+  return [...hashesIn(`${digest} ${id}`), sha256(file), sha256(await readFile(machine.host.at('/root/program')))]
 }
 
-interface HostOptions {
-  /** The only user that the registry serves, as a line of an htpasswd file. */
-  readonly user?: string
-  /** The registry notifies the agent of pushes. */
-  readonly isTold?: boolean
-  /** Where the agent asks for images that name no registry. */
-  readonly registry?: string
-  readonly flags?: readonly string[]
+function hashesIn(text: string): string[] {
+  return text.match(/[0-9a-f]{64}/g) ?? []
 }
 
-/** A machine with an agent, a registry at one of its own loopback addresses, and engines that ask the agent first. */
-class MirroredHost {
-  readonly host: EngineHost
-
-  private constructor(host: EngineHost) {
-    this.host = host
+/** Has each engine pull `:TAG` or `@DIGEST`. Each must then have the expected digest, id and files, and run the program. */
+async function pullEverywhere(machine: MirroredHost, version: string, expected: readonly string[]): Promise<void> {
+  const [image, atHub] = [`${APP}${version}`, `team/app${version}`]
+  assert.equal(await machine.host.pullByCri(image), undefined)
+  const scripts = {
+    containerd: `${CTR} images ls name==${image} | grep -o ' sha256:[0-9a-f]*'
+      ${CTR} images ls -q target.digest==sha256:${expected[0]} | grep ^sha256:
+      mkdir /root/mounted; ${CTR} images mount ${image} /root/mounted > /dev/null; (cd /root/mounted; sha256sum file program)
+      ${CTR} images unmount --rm /root/mounted > /dev/null; rmdir /root/mounted
+      ${CTR} run --rm --net-host ${image} c1 /program --version`,
+    docker: `docker pull -q ${atHub} > /dev/null; docker image inspect -f '{{index .RepoDigests 0}} {{.Id}}' ${atHub}
+      said=$(docker run --name c1 --network none ${atHub} /program --version)
+      for name in file program; do docker cp c1:/$name - | tar -xO | sha256sum; done; docker rm c1; echo "$said"`,
+    podman: `podman pull -q ${image} > /dev/null; podman image inspect -f '{{.Digest}} {{.Id}}' ${image}
+      (cd $(podman image mount ${image}); sha256sum file program); podman image unmount ${image} > /dev/null
+      ${PODMAN_RUN} --rm --network none ${image} /program --version`,
   }
-
-  /** Undefined where there can be none; the test is skipped then. */
-  static async open(
-    t: TestContext,
-    programs: readonly string[],
-    { user, isTold = false, registry = REGISTRY, flags = [] }: HostOptions = {},
-  ): Promise<MirroredHost | undefined> {
-    const host = await EngineHost.open(t, ...programs)
-    if (host === undefined) return undefined
-    const auth = user === undefined ? '' : 'auth: {htpasswd: {realm: test, path: /root/htpasswd}}\n'
-    const files = { ...CONFIGURATION, '/root/htpasswd': user ?? '' }
-    for (const [file, text] of Object.entries(files)) {
-      await mkdir(path.dirname(host.at(file)), { recursive: true })
-      await writeFile(host.at(file), text)
-    }
-    const mirrored = new MirroredHost(host)
-    await host.startRegistry('upstream', REGISTRY, '', `${auth}${isTold ? NOTIFICATIONS : ''}`)
-    const all = ['--name', 'n1', '--data', '/var/lib/polycast', '--mirror-registry', registry, '--preheat-bind', PREHEAT, ...flags]
-    await host.start('agent', 'ready name=', process.execPath, MAIN, 'agent', ...all)
-    if (programs.includes('containerd')) await host.startContainerd()
-    if (programs.includes('dockerd')) {
-      await host.start('docker', 'API listen on', 'dockerd', '--iptables=false', '--ip6tables=false', '--bridge=none')
-    }
-    return mirrored
-  }
-
-  /** Runs a program that has to succeed, and returns its output. */
-  async run(program: string, ...args: readonly string[]): Promise<string> {
-    const { code, stdout, stderr } = await this.host.run(program, ...args)
-    assert.equal(code, 0, `${program} ${args.join(' ')}: ${stderr}`)
-    return stdout.trim()
-  }
-
-  /** Requests for blobs that the registry has answered. */
-  blobs(): string[] {
-    return this.host.requests('upstream').filter((request) => request.includes('/blobs/'))
-  }
-
-  /** Kills the agent once it has handed on a megabyte from the registry. */
-  async killAgentInLayer(): Promise<void> {
-    await until('the mirror hands the layer on', async () =>
-      /^polycast_mirror_bytes_total\{from="registry"\} \d{7}/m.test((await this.ask('http://127.0.0.1:7948/metrics')).text),
-    )
-    await this.run('sh', '-c', 'kill -9 $(cat /run/agent.test-pid)')
-  }
-
-  /** Asks an address of the machine; gives the status and the text. */
-  async ask(url: string): Promise<{ status: number; text: string }> {
-    const script = 'const a = await fetch(process.argv[1]); console.log(JSON.stringify({ status: a.status, text: await a.text() }))'
-    return JSON.parse(await this.run(process.execPath, '--input-type=module', '-e', script, url)) as { status: number; text: string }
-  }
+  const checks = Object.entries(scripts).map(async ([engine, script]) => {
+    const said = await machine.run('sh', '-ec', script)
+    assert.deepEqual(hashesIn(said), expected, `${engine}: ${said}`)
+    assert.match(said, /^ldconfig/m, engine)
+  })
+  await Promise.all(checks)
 }
 
-/** Images of any kind as a folder of the machine, from which skopeo copies them. */
-class Layout {
-  readonly #folder: string
-  readonly #machine: MirroredHost
-  readonly #named: Map<string, object> = new Map()
-
-  private constructor(machine: MirroredHost) {
-    this.#machine = machine
-    this.#folder = machine.host.at('/root/layout')
-  }
-
-  static async create(machine: MirroredHost): Promise<Layout> {
-    const layout = new Layout(machine)
-    await mkdir(`${layout.#folder}/blobs/sha256`, { recursive: true })
-    await writeFile(`${layout.#folder}/oci-layout`, '{"imageLayoutVersion":"1.0.0"}')
-    return layout
-  }
-
-  async put(bytes: Buffer | string): Promise<{ digest: string; size: number }> {
-    const hash = createHash('sha256').update(bytes).digest('hex')
-    await writeFile(`${this.#folder}/blobs/sha256/${hash}`, bytes)
-    return { digest: `sha256:${hash}`, size: Buffer.byteLength(bytes) }
-  }
-
-  async manifest(configType: string, config: object, layer: Buffer | string, more: object = {}): Promise<Descriptor> {
-    const content = {
-      schemaVersion: 2,
-      mediaType: `${OCI}.manifest.v1+json`,
-      config: { mediaType: configType, ...(await this.put(JSON.stringify(config))) },
-      layers: [{ mediaType: `${OCI}.layer.v1.tar`, ...(await this.put(layer)) }],
-      ...more,
-    }
-    return { mediaType: content.mediaType, ...(await this.put(JSON.stringify(content))) }
-  }
-
-  /** Puts an image into the registry that has one program, which needs nothing but itself, and a file of so many bytes. */
-  async pushProgram(tag: string, bytes: number): Promise<void> {
-    await writeFile(this.#machine.host.at('/root/file'), randomBytes(bytes))
-    await this.#machine.run('cp', '-L', '/sbin/ldconfig', '/root/program')
-    await this.#machine.run('tar', '-C', '/root', '-cf', '/root/layer.tar', 'file', 'program')
-    const layer = await readFile(this.#machine.host.at('/root/layer.tar'))
-    const { digest } = await this.put(layer)
-    const architecture = process.arch === 'x64' ? 'amd64' : process.arch
-    const config = { os: 'linux', architecture, config: {}, rootfs: { type: 'layers', diff_ids: [digest] } }
-    await this.push(tag, await this.manifest(`${OCI}.config.v1+json`, config, layer))
-  }
-
-  /** Puts it into the registry. */
-  async push(tag: string, image: Descriptor): Promise<void> {
-    this.#named.set(tag, { ...image, annotations: { 'org.opencontainers.image.ref.name': tag } })
-    await writeFile(`${this.#folder}/index.json`, JSON.stringify({ schemaVersion: 2, manifests: [...this.#named.values()] }))
-    const to = `docker://${REGISTRY}/team/app:${tag}`
-    await this.#machine.run('skopeo', 'copy', '--all', '--dest-tls-verify=false', `oci:/root/layout:${tag}`, to)
-  }
+/** Removes all images from the engines, so that the next pull fetches every blob. */
+async function removeImages(machine: MirroredHost): Promise<void> {
+  const scripts = [`${CTR} images ls -q | xargs -r ${CTR} images rm --sync`, 'docker image prune -af', 'podman rmi -af']
+  await Promise.all(scripts.map((script) => machine.run('sh', '-ec', script)))
 }
 
-interface Descriptor {
-  readonly mediaType: string
-  readonly digest: string
-  readonly size: number
-}
-
-test('containerd, docker and podman pull through the agent, by tag and by digest', async (t) => {
+test('containerd, docker and podman with an agent', async (t) => {
   const machine = await MirroredHost.open(t, ['containerd', 'dockerd', 'docker', 'podman', 'runc', 'skopeo'])
   if (machine === undefined) return
   const { host } = machine
-  const name = `${REGISTRY}/team/app`
-  /** Has each engine pull a tag; gives the digest that all of them found. */
-  const pull = async (tag: string): Promise<string> => {
-    assert.equal(await host.pullByCri(`${name}:${tag}`), undefined)
-    await machine.run('docker', 'pull', `team/app:${tag}`)
-    await machine.run('podman', 'pull', `${name}:${tag}`)
-    const digests = [
-      await machine.run('ctr', '-n', 'k8s.io', 'images', 'ls', `name==${name}:${tag}`),
-      await machine.run('docker', 'image', 'inspect', '-f', '{{index .RepoDigests 0}}', `team/app:${tag}`),
-      await machine.run('podman', 'image', 'inspect', '-f', '{{.Digest}}', `${name}:${tag}`),
-    ].map((text) => /sha256:[0-9a-f]{64}/.exec(text)?.[0] ?? text)
-    assert.equal(new Set(digests).size, 1, digests.join(' '))
-    return digests[0]!
-  }
-  await host.addImage('one', 'team/app')
-  const one = await pull('one')
-  const asked = machine.blobs()
-  assert.deepEqual([asked.length, new Set(asked).size], [2, 2], 'config and layer left the registry once each')
-  const { images } = JSON.parse((await host.image('ls', '--json')).stdout) as ImageList
-  assert.deepEqual(
-    images.map(({ name: pulled, digest, platforms, from }) => [pulled, digest, platforms, from.registry > 0, from.disk > 0]),
-    [[`${name}:one`, one, [`linux/${process.arch === 'x64' ? 'amd64' : process.arch}`], true, true]],
-  )
+  const layout = await ImageLayout.create(machine)
+  const push = (tag: string, seed: string): Promise<string[]> => pushProgram(machine, layout, `team/app:${tag}`, sampleBytes(seed, 100_000))
+  const direct = (): number => host.requests('registry').length
+  let latest = await push('latest', 'one')
 
-  await host.addImage('two', 'team/app')
-  const digest = /sha256:[0-9a-f]{64}/.exec(
-    await readFile(host.at('/var/lib/images/docker/registry/v2/repositories/team/app/_manifests/tags/two/current/link'), 'utf8'),
-  )![0]
-  assert.equal(await host.pullByCri(`${name}@${digest}`), undefined)
-  await machine.run('docker', 'pull', `team/app@${digest}`)
-  await machine.run('podman', 'pull', `${name}@${digest}`)
-  assert.equal(machine.blobs().length, 4)
+  await t.test('by tag and by digest each gets the image that was pushed, and runs it', async () => {
+    await pullEverywhere(machine, ':latest', latest)
+    assert.equal(machine.blobs().length, 2, 'config and layer left the registry once each')
+    const { images } = JSON.parse((await host.image('ls', '--json')).stdout) as ImageList
+    assert.deepEqual(
+      images.map(({ name, digest, platforms, from }) => [name, digest, platforms, from.registry > 0, from.disk > 0]),
+      [[`${APP}:latest`, `sha256:${latest[0]}`, [`linux/${ARCHITECTURE}`], true, true]],
+    )
+    const other = await push('other', 'two')
+    await pullEverywhere(machine, `@sha256:${other[0]}`, other)
+    assert.deepEqual([machine.blobs().length, direct()], [4, 0])
+  })
 
-  const layout = await Layout.create(machine)
-  await layout.pushProgram('run', 100_000)
-  const before = await pull('run')
-  const run = ['run', '--rm', '--network', 'none']
-  assert.match(await machine.run('docker', ...run, 'team/app:run', '/program', '--version'), /^ldconfig/)
-  assert.match(
-    await machine.run(
-      'podman',
-      '--runtime',
-      'runc',
-      '--cgroup-manager',
-      'cgroupfs',
-      ...run,
-      '--ulimit',
-      'nofile=4096:4096',
-      '--ulimit',
-      'nproc=4096:4096',
-      `${name}:run`,
-      '/program',
-      '--version',
-    ),
-    /^ldconfig/,
-  )
+  await t.test('the very next pull after a push has the new image', async () => {
+    latest = await push('latest', 'three')
+    await pullEverywhere(machine, ':latest', latest)
+  })
 
-  // The very next pull after a push gets the pushed image.
-  await layout.pushProgram('run', 100_000)
-  assert.notEqual(await pull('run'), before)
+  await t.test('layers by docker, podman, gzip, --rsyncable, zstd, plain tar, eStargz, and an empty one', async (part) => {
+    if (!['ctr-remote', 'zstd'].every((name) => existsSync(`/usr/bin/${name}`)))
+      return part.skip('NOT TESTED: ctr-remote or zstd missing; npm test installs them on Debian as root')
+    await pullLayerKinds(machine, layout)
+  })
 
-  // The registry is gone, so the tag's last known digest counts.
-  await host.stop('upstream')
-  await machine.run('podman', 'rmi', '--all', '--force')
-  await machine.run('docker', 'rmi', 'team/app:one')
-  await machine.run('ctr', '-n', 'k8s.io', 'images', 'rm', '--sync', `${name}:one`)
-  assert.equal(await pull('one'), one)
-  assert.match(host.said('agent'), /its last answer is given/)
+  await t.test('with the registry stopped, each gets the last image of the tag, and the agent warns', async () => {
+    await host.stop('upstream')
+    await removeImages(machine)
+    await pullEverywhere(machine, ':latest', latest)
+    assert.match(host.said('agent'), /its last answer is given/)
+    assert.equal(direct(), 0)
+  })
+
+  await t.test('with the agent stopped, each gets the same image straight from the registry', async () => {
+    await Promise.all([host.stop('agent'), host.startRegistry('upstream', REGISTRY), removeImages(machine)])
+    await pullEverywhere(machine, ':latest', latest)
+  })
 })
 
-test('an index with attestations, a chart and signatures have their own bytes behind the mirror', async (t) => {
+test('an index with attestations, a chart, a model and a signature have their own bytes behind the mirror', async (t) => {
   const machine = await MirroredHost.open(t, ['skopeo'], { isTold: true })
   if (machine === undefined) return
   const { host } = machine
-  const layout = await Layout.create(machine)
+  const layout = await ImageLayout.create(machine)
+  const artifact = async (config: [string, object], layers: Record<string, Buffer>, more?: object): Promise<Descriptor> =>
+    layout.manifest(
+      await layout.put(...config),
+      await Promise.all(Object.entries(layers).map(([mediaType, bytes]) => layout.put(mediaType, bytes))),
+      more,
+    )
   const platforms = ['amd64', 'arm64', 'unknown'].map(async (architecture) => {
-    const platform = { os: architecture === 'unknown' ? architecture : 'linux', architecture }
-    return { ...(await layout.manifest(`${OCI}.config.v1+json`, platform, `layer of ${architecture}`)), platform }
+    const isAttestation = architecture === 'unknown'
+    const platform = { os: isAttestation ? architecture : 'linux', architecture }
+    const layer = { [isAttestation ? 'application/vnd.in-toto+json' : `${OCI}.layer.v1.tar`]: Buffer.from(`layer of ${architecture}`) }
+    return { ...(await artifact([`${OCI}.config.v1+json`, platform], layer)), platform }
   })
-  const index = { schemaVersion: 2, mediaType: `${OCI}.index.v1+json`, manifests: await Promise.all(platforms) }
-  const image = { mediaType: index.mediaType, ...(await layout.put(JSON.stringify(index))) }
+  const mediaType = `${OCI}.index.v1+json`
+  const image = await layout.put(mediaType, { schemaVersion: 2, mediaType, manifests: await Promise.all(platforms) })
+  const [helm, model] = ['application/vnd.cncf.helm', 'application/vnd.cncf.model']
   const kept = {
     image,
-    chart: await layout.manifest('application/vnd.cncf.helm.config.v1+json', { name: 'app' }, 'a chart'),
-    signature: await layout.manifest(`${OCI}.config.v1+json`, {}, 'a signature', { annotations: { subject: image.digest } }),
+    chart: await artifact([`${helm}.config.v1+json`, { name: 'app' }], { [`${helm}.chart.content.v1.tar+gzip`]: gzipSync('a chart') }),
+    model: await artifact(
+      [`${model}.config.v1+json`, { descriptor: { name: 'app' }, config: { format: 'safetensors' } }],
+      { [`${model}.weight.v1.raw`]: sampleBytes('weights', 3 * MIB), [`${model}.weight.config.v1.raw`]: Buffer.from('{"layers":2}') },
+      { artifactType: `${model}.manifest.v1+json` },
+    ),
+    // cosign finds the signature of an image by this tag.
+    [`${image.digest.replace(':', '-')}.sig`]: await artifact([`${OCI}.config.v1+json`, {}], {
+      'application/vnd.dev.cosign.simplesigning.v1+json': Buffer.from(JSON.stringify({ critical: { image: image.digest } })),
+    }),
   }
-  for (const [tag, one] of Object.entries(kept)) {
-    await layout.push(tag, one)
+  for (const [tag, top] of Object.entries(kept)) {
+    await layout.push(`team/app:${tag}`, top)
     const places = { direct: REGISTRY, mirrored: `${MIRROR}/${REGISTRY.replace(':', '_')}` }
     const copies = await Promise.all(
       Object.entries(places).map(async ([place, from]) => {
         const folder = `/root/${tag}-${place}`
         await machine.run('skopeo', 'copy', '--all', '--src-tls-verify=false', `docker://${from}/team/app:${tag}`, `dir:${folder}`)
         const names = (await readdir(host.at(folder))).toSorted()
-        return Promise.all(names.map(async (name) => [name, await readFile(host.at(`${folder}/${name}`), 'utf8')]))
+        return new Map(await Promise.all(names.map(async (name) => [name, sha256(await readFile(host.at(`${folder}/${name}`)))] as const)))
       }),
     )
     assert.deepEqual(copies[1], copies[0], tag)
-    assert.ok(copies[0]!.length > 3, tag)
+    assert.ok(copies[1]!.size > 3, tag)
+    assert.equal(`sha256:${copies[1]!.get('manifest.json')}`, top.digest, tag)
   }
   // An index has no platform for some machines; a chart is for all.
   await until('what was pushed is brought here', () => /chart".*an image is here, as was ordered/.test(host.said('agent')))
 })
 
-test('a private image is for those who have its secret, which is written nowhere', async (t) => {
-  const machine = await MirroredHost.open(t, ['containerd', 'ctr'], { user: `alice:${BCRYPT}` })
+test('a private image on the node is only for engines that have its secret, which is written nowhere', async (t) => {
+  const machine = await MirroredHost.open(t, ['containerd', 'dockerd', 'docker', 'podman'], { user: `${ALICE.user}:${BCRYPT}` })
   if (machine === undefined) return
   const { host } = machine
   await host.addImage('one', 'private/app')
   const name = `${REGISTRY}/private/app:one`
-  const pull = async (...user: string[]): Promise<number | null> =>
-    (await host.run('ctr', 'images', 'pull', '--hosts-dir', '/etc/containerd/certs.d', '--plain-http', ...user, name)).code
-  assert.notEqual(await pull(), 0)
-  assert.equal(machine.blobs().length, 0)
-  assert.equal(await pull('--user', `alice:${PASSWORD}`), 0)
+  const encoded = ({ user, password }: Login): string => Buffer.from(`${user}:${password}`).toString('base64')
+  /** Whether containerd, docker and podman get the image with a login. */
+  const pull = async (login?: Login): Promise<boolean[]> => {
+    const auth = login === undefined ? {} : { auth: encoded(login) }
+    await mkdir(host.at('/root/.docker'), { recursive: true })
+    await writeFile(
+      host.at('/root/.docker/config.json'),
+      JSON.stringify({ auths: { 'https://index.docker.io/v1/': auth, [REGISTRY]: auth } }),
+    )
+    const others = [host.run('docker', 'pull', 'private/app:one'), host.run('podman', 'pull', name)]
+    return [(await host.pullByCri(name, login)) === undefined, ...(await Promise.all(others)).map(({ code }) => code === 0)]
+  }
+  assert.equal(await host.pullByCri(name, ALICE), undefined)
   const asked = machine.blobs()
   assert.deepEqual([asked.length, new Set(asked).size], [2, 2])
-  await machine.run('ctr', 'images', 'rm', '--sync', name)
-  // All of it is on this disk now.
-  assert.notEqual(await pull('--user', 'alice:wrong'), 0)
+  await removeImages(machine)
+
+  // The whole image is in the agent's store now.
+  assert.deepEqual(await pull(), [false, false, false])
+  assert.deepEqual(await pull({ ...ALICE, password: 'wrong' }), [false, false, false])
   for (const request of asked) assert.equal((await machine.ask(`http://${MIRROR}${request.slice(4)}`)).status, 401)
-  assert.equal(await pull('--user', `alice:${PASSWORD}`), 0)
+  assert.equal(await host.pullByCri(name, ALICE), undefined)
   assert.equal(machine.blobs().length, 2, 'it came from this disk')
-  const { text: metrics } = await machine.ask('http://127.0.0.1:7948/metrics')
-  assert.match(metrics, /^polycast_mirror_bytes_total\{from="disk"\} [1-9]/m)
-  const secrets = [PASSWORD, Buffer.from(`alice:${PASSWORD}`).toString('base64')]
-  const written = await machine
-    .run('grep', '-rlaF', ...secrets.flatMap((secret) => ['-e', secret]), '/var/lib/polycast', '/root/upstream.yml')
-    .catch(() => '')
-  assert.equal(written, '')
-  for (const secret of secrets) assert.ok(!host.said('agent').includes(secret) && !metrics.includes(secret))
+  assert.ok((await machine.metric(/^polycast_mirror_bytes_total.*"disk"/)) > 0)
+  assert.deepEqual(await pull(ALICE), [true, true, true])
+
+  const secrets = [ALICE.password, encoded(ALICE)]
+  const found = await host.run('grep', '-rlaF', ...secrets.flatMap((secret) => ['-e', secret]), '/var/lib/polycast')
+  assert.deepEqual([found.code, found.stdout], [1, ''])
+  const said = `${host.said('agent')}${(await machine.ask(`http://${API}/metrics`)).text}`
+  for (const secret of secrets) assert.ok(!said.includes(secret))
 })
 
-test('an agent that is killed in the middle of a layer: containerd finishes at the registry', async (t) => {
-  const machine = await MirroredHost.open(t, ['containerd', 'ctr', 'runc', 'skopeo'])
+test('an agent is killed at 10, 50 and 90 % of three layers: containerd fetches only the rest, and docker finishes too', async (t) => {
+  const machine = await MirroredHost.open(t, ['containerd', 'dockerd', 'docker', 'runc', 'skopeo'], { registry: SLOW_REGISTRY })
   if (machine === undefined) return
   const { host } = machine
-  await (await Layout.create(machine)).pushProgram('big', 24 * 1024 * 1024)
-  // A server in front of the registry gives the first request half of the layer, and then nothing.
-  await host.start('half', 'listens', process.execPath, '-e', HALF)
-  const folder = `/etc/containerd/certs.d/${HALF_REGISTRY}`
+  const layout = await ImageLayout.create(machine)
+  await host.start('slow', 'listens', process.execPath, '-e', SLOW)
+  const folder = `/etc/containerd/certs.d/${SLOW_REGISTRY}`
   await mkdir(host.at(folder))
   await writeFile(
     host.at(`${folder}/hosts.toml`),
-    `server = "http://${HALF_REGISTRY}"\n[host."http://${MIRROR}"]\ncapabilities = ["pull", "resolve"]\n`,
+    `server = "http://${SLOW_REGISTRY}"\n[host."http://${MIRROR}"]\ncapabilities = ["pull", "resolve"]\n`,
   )
-  const name = `${HALF_REGISTRY}/team/app:big`
-  const pulled = host.run(
-    'ctr',
-    'images',
-    'pull',
-    '--hosts-dir',
-    '/etc/containerd/certs.d',
-    '--plain-http',
-    '--snapshotter',
-    'native',
-    name,
-  )
-  await machine.killAgentInLayer()
-  const { code, stderr } = await pulled
-  assert.equal(code, 0, stderr)
-  assert.match(host.said('half'), /range bytes=[1-9]/, 'it goes on from where it was')
-  assert.match(
-    await machine.run('ctr', 'run', '--rm', '--net-host', '--snapshotter', 'native', name, 'c1', '/program', '--version'),
-    /^ldconfig/,
-  )
-})
+  const layerBytes = 12 * MIB
+  const images = []
+  for (const percent of [10, 50, 90]) {
+    const name = `team/at${percent}:v1`
+    const [digest = ''] = await pushProgram(machine, layout, name, sampleBytes(name, layerBytes))
+    // The agent hands a layer on in whole MiB.
+    images.push({ percent, name, digest, gotBytes: Math.floor((layerBytes * percent) / 100 / MIB) * MIB })
+  }
+  const pulls = images.map(({ name }) => Promise.all([host.pullByCri(`${SLOW_REGISTRY}/${name}`), host.run('docker', 'pull', name)]))
+  const wanted = images.map(({ gotBytes }) => gotBytes).toReversed()
+  for (const downloads of ['/var/lib/containerd/io.containerd.content.v1.content/ingest', '/var/lib/docker/tmp']) {
+    await until(`${downloads} has nearly all that the registry has sent`, async () => {
+      const { stdout } = await host.run('find', downloads, '-type', 'f', '-printf', '%s ')
+      const sizes = stdout
+        .split(' ')
+        .map(Number)
+        .toSorted((a, b) => b - a)
+      return wanted.every((bytes, at) => (sizes[at] ?? 0) >= bytes)
+    })
+  }
+  await machine.run('sh', '-c', 'kill -9 $(cat /run/agent.test-pid)')
 
-test('an agent that is killed in the middle of a layer: docker finishes at the registry', async (t) => {
-  const machine = await MirroredHost.open(t, ['dockerd', 'docker', 'skopeo'], { registry: HALF_REGISTRY })
-  if (machine === undefined) return
-  const { host } = machine
-  await (await Layout.create(machine)).pushProgram('big', 8 * 1024 * 1024)
-  await host.start('half', 'listens', process.execPath, '-e', HALF)
-  const pulled = host.run('docker', 'pull', 'team/app:big')
-  await machine.killAgentInLayer()
-  const { code, stderr } = await pulled
-  assert.equal(code, 0, stderr)
-  await until('the registry has given the layer', () => host.requests('registry').some((request) => request.includes('/blobs/')))
+  for (const [at, { percent, name, digest, gotBytes }] of images.entries()) {
+    const [byContainerd, byDocker] = await pulls[at]!
+    assert.equal(byContainerd, undefined, name)
+    assert.ok(byDocker.code === 0 && byDocker.stdout.includes(digest), `${byDocker.stdout}${byDocker.stderr}`)
+    const again = [...host.said('slow').matchAll(new RegExp(`^again at${percent} (?:bytes=(\\d+))?`, 'gm'))].map(([, from]) => Number(from))
+    assert.ok(again.length === 1 && again[0]! >= gotBytes, `containerd had ${gotBytes} bytes of ${name}, and went on from ${again.join()}`)
+    assert.match(
+      await machine.run('sh', '-c', `${CTR} run --rm --net-host ${SLOW_REGISTRY}/${name} c${at} /program --version`),
+      /^ldconfig/,
+    )
+  }
 })
 
 test('docker that takes the mirror for its HTTP proxy gets images of registries without TLS', async (t) => {

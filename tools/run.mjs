@@ -33,7 +33,7 @@ const PEER_COMMANDS = {
 /** Sources and players of streams. They bring services, too. */
 const PLAYERS = { ffmpeg: 'ffmpeg', mpv: 'mpv', cvlc: 'vlc-bin vlc-plugin-base', chromium: 'chromium', curl: 'curl' }
 /** Compressors of layers that tests try. */
-const COMPRESSORS = { pigz: 'pigz', 'libdeflate-gzip': 'libdeflate-tools' }
+const COMPRESSORS = { pigz: 'pigz', 'libdeflate-gzip': 'libdeflate-tools', zstd: 'zstd', 'ctr-remote': 'stargz-snapshotter' }
 /** Commands of the testbed. */
 const TESTBED_COMMANDS = { ip: 'iproute2', tc: 'iproute2', nft: 'nftables', nsenter: 'util-linux', ping: 'iputils-ping' }
 

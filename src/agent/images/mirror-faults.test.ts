@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import test from 'node:test'
 import { pass, until } from '../base/testing/test-time.ts'
 import { ImageBed } from './testing/image-bed.ts'
-import { digestOf, refuse, type Fault } from './testing/mock-registry.ts'
+import { digestOf, refuse, sendEndlessHeaders, type Fault } from './testing/mock-registry.ts'
 
 const LAYER = randomBytes(3000)
 const QUICK = { 'source-idle-timeout': '200ms', 'source-connect-timeout': '1s' }
@@ -19,12 +19,7 @@ const SILENT: Record<string, Fault> = {
   'hangs up': (_request, response) => void response.destroy(),
   'does not answer': () => undefined,
   'redirects in a circle': (request, response) => void response.writeHead(307, { location: request.url }).end(),
-  'has endless headers': (_request, response) => {
-    response.on('error', () => undefined)
-    response.socket?.write('HTTP/1.1 200 OK\r\n')
-    const more = (): void => void (response.socket?.destroyed === false && response.socket.write(`x-more: ${'y'.repeat(60_000)}\r\n`, more))
-    more()
-  },
+  'has endless headers': sendEndlessHeaders,
 }
 
 for (const [what, fault] of Object.entries(SILENT)) {

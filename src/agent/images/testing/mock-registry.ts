@@ -175,6 +175,14 @@ export function refuse(response: ServerResponse, status: number, code: string): 
   response.end(JSON.stringify({ errors: [{ code, message: `${code} of the mock`, detail: null }] }))
 }
 
+/** Sends header lines until the client hangs up. */
+export function sendEndlessHeaders({ socket }: IncomingMessage): void {
+  const more = (error?: Error | null): void => {
+    if (!error && !socket.destroyed) socket.write(`x-more: ${'y'.repeat(60_000)}\r\n`, more)
+  }
+  socket.write('HTTP/1.1 200 OK\r\n', more)
+}
+
 /** Sends bytes as a registry sends a blob, with one range at most. */
 export function sendBytes(request: IncomingMessage, response: ServerResponse, bytes: Buffer): void {
   const [, from, to] = /^bytes=(\d+)-(\d*)$/.exec(request.headers.range ?? '') ?? []
