@@ -1,4 +1,4 @@
-/** Puts a newer layer together from an older one and their difference, while both come (docs/specs/13-layers.md §5). */
+/** Rebuilds a newer layer from an older one and their difference, while both still arrive (docs/specs/13-layers.md §5). */
 import { brotliDecompressSync } from 'node:zlib'
 import { decodeGroupHeader, GROUP_HEADER_BYTES, MAGIC } from '../../core/layers/difference-format.ts'
 import { DifferenceReader } from '../../core/layers/difference-reader.ts'
@@ -8,17 +8,17 @@ import { fail, type PolycastError } from '../base/errors.ts'
 import { ByteReader } from './byte-reader.ts'
 import { OlderLayer, type Scratch } from './older-layer.ts'
 
-/** Bytes of the newer layer's blob. They are right where both layers and the difference are: compare them with what is known. */
+/** Bytes of the newer layer's blob. They are right only if the older layer and the difference are, so the caller must verify them. */
 export interface LayerPiece {
   readonly offset: number
   readonly bytes: Uint8Array
 }
 
 /**
- * Gives the pieces of the newer layer in order; a piece is left out where the older layer's bytes did not fit, and the next one has its
- * place. Throws `difference-damaged` for what cannot be the difference between these layers.
+ * Yields the pieces of the newer layer in order. A piece is left out if the older layer's bytes do not fit; the next one still has its
+ * right offset. Throws `difference-damaged` if the input cannot be the difference between these layers.
  *
- * @param blobBytes how long the newer layer's blob is
+ *  @param blobBytes the length of the newer layer's blob
  */
 export async function* applyDifference(
   older: AsyncIterable<Uint8Array>,

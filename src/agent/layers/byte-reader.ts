@@ -1,4 +1,4 @@
-/** Takes so many bytes at a time from bytes that come in pieces of any length. */
+/** Reads exact numbers of bytes from an input that comes in pieces of any length. */
 export class ByteReader {
   readonly #pieces: AsyncIterator<Uint8Array>
   #rest: Uint8Array = new Uint8Array(0)
@@ -7,7 +7,7 @@ export class ByteReader {
     this.#pieces = pieces[Symbol.asyncIterator]()
   }
 
-  /** The next `count` bytes; undefined where there are not so many. */
+  /** The next `count` bytes; undefined if the input ends before. */
   async take(count: number): Promise<Uint8Array | undefined> {
     const taken = new Uint8Array(count)
     for (let at = 0; at < count;) {
@@ -24,7 +24,7 @@ export class ByteReader {
     return taken
   }
 
-  /** Tells where the bytes come from that no more are needed. */
+  /** Tells the input that no more bytes are needed. */
   async close(): Promise<void> {
     await this.#pieces.return?.()
   }

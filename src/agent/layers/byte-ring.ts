@@ -1,13 +1,15 @@
 /**
- * Bytes on their way to another thread, in memory that both share: nothing is allocated for them, and no more of them wait than there is room for.
- * Both ends count in that memory what they have put in and used up. Only who waits for the other one is sent a message: each costs more than
- * copying many kilobytes.
+ * A ring buffer in shared memory that carries bytes to another thread. It allocates nothing, and its size bounds the bytes that wait. Both
+ * ends keep their counts in the shared memory. An end gets a message only if it is waiting, because a message costs more than copying many
+ * kilobytes.
  */
 
-/** A power of two: so the counts may run over. */
+/** A power of two, so that the counts may wrap around. */
 const RING_BYTES = 0x100000
 
-/** Numbers before the bytes: how many were put in and used up since the beginning, modulo 2^32, and whether an end waits for a message. */
+/**
+ * The numbers before the bytes: the counts of bytes written and consumed (modulo 2^32), and a flag for each end that waits for a message.
+ */
 const PUT = 0
 const USED = 1
 const READER_WAITS = 2
@@ -18,7 +20,7 @@ export function newRing(): SharedArrayBuffer {
   return new SharedArrayBuffer(NUMBERS_BYTES + RING_BYTES)
 }
 
-/** The end that bytes are put in at. */
+/** The writing end. */
 export class RingWriter {
   readonly #numbers: Int32Array
   readonly #bytes: Uint8Array
@@ -31,14 +33,14 @@ export class RingWriter {
     this.#wakeReader = wakeReader
   }
 
-  /** Whether something can be put in. If not, a message will come when much can. */
+  /** Whether there is room for a byte. If not, a message comes once the ring is half empty. */
   hasRoom(): boolean {
     if (waiting(this.#numbers) < RING_BYTES) return true
     Atomics.store(this.#numbers, WRITER_WAITS, 1)
     return waiting(this.#numbers) < RING_BYTES
   }
 
-  /** Copies as many of the first `bytes` as there is room for, and gives their number. */
+  /** Copies as much of `bytes` as there is room for, and returns the number of bytes copied. */
   put(bytes: Uint8Array): number {
     const at = Atomics.load(this.#numbers, PUT) & (RING_BYTES - 1)
     const count = Math.min(bytes.length, RING_BYTES - waiting(this.#numbers), RING_BYTES - at)
@@ -49,7 +51,7 @@ export class RingWriter {
   }
 }
 
-/** The end that bytes come out at: views, each good until the next one is asked for. */
+/** The reading end. It yields views, each valid until the next one is asked for. */
 export class RingReader implements AsyncIterable<Uint8Array> {
   readonly #numbers: Int32Array
   readonly #bytes: Uint8Array
@@ -65,18 +67,18 @@ export class RingReader implements AsyncIterable<Uint8Array> {
     this.#wakeWriter = wakeWriter
   }
 
-  /** The other end has put something in. */
+  /** Called when the other end has written bytes. */
   woken(): void {
     this.#wake?.()
   }
 
-  /** No more will come. */
+  /** Marks the end of the input. */
   end(): void {
     this.#isOver = true
     this.#wake?.()
   }
 
-  /** Whoever waits for bytes gets this error. */
+  /** Makes the iteration throw this error. */
   fail(error: Error): void {
     this.#failure = error
     this.#wake?.()
@@ -103,7 +105,7 @@ export class RingReader implements AsyncIterable<Uint8Array> {
   }
 }
 
-/** How many bytes are in the ring. */
+/** The number of bytes in the ring. */
 function waiting(numbers: Int32Array): number {
   return (Atomics.load(numbers, PUT) - Atomics.load(numbers, USED)) >>> 0
 }

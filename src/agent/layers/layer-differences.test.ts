@@ -30,7 +30,7 @@ async function* piecesOf(bytes: Uint8Array, step: number = 50_000): AsyncGenerat
   for (let at = 0; at < bytes.length; at += step) yield bytes.subarray(at, at + step)
 }
 
-/** Bytes that stop coming, until the signal says that nobody needs them. */
+/** An input that stalls after its bytes, until the signal aborts. */
 async function* stalled(bytes: Uint8Array, signal: AbortSignal): AsyncGenerator<Uint8Array, void, undefined> {
   yield bytes
   await new Promise((resolve) => signal.addEventListener('abort', resolve))

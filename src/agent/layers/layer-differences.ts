@@ -1,9 +1,9 @@
 /**
- * Differences between two builds of an image's layer: what the mirror of images works with. A rebuilt layer travels as some percent of itself to
- * nodes that have the last build, and is put together there, bit for bit, whatever program compressed it (docs/specs/13-layers.md).
+ * Makes and applies differences between two builds of an image's layer, for the mirror. A node that has the last build receives only a few
+ * percent of the new layer. It rebuilds the layer bit for bit, whatever program compressed it (docs/specs/13-layers.md).
  *
- * Blobs come in and go out in order, and are never in memory as a whole. An input is told by its iterator's `return` that no more of it is
- * needed. The older blob is taken apart in a folder on the disk, where it needs up to one and a half times its own room while the job runs.
+ * Blobs are streamed in order, and are never in memory as a whole. An input learns from its iterator's `return` that no more of it is
+ * needed. The older blob is taken apart in a folder on the disk, where it needs up to one and a half times its own size while the job runs.
  */
 import { fail } from '../base/errors.ts'
 import type { LayerPiece } from './apply-difference.ts'
@@ -12,7 +12,7 @@ import type { Scratch } from './older-layer.ts'
 
 export type { LayerPiece } from './apply-difference.ts'
 
-/** Layers that are put together at a time: each takes about 20 MB of memory. */
+/** Layers that are rebuilt at a time. Each takes about 20 MB of memory. */
 const MAX_APPLIED = 3
 
 export class LayerDifferences {
@@ -25,8 +25,9 @@ export class LayerDifferences {
   }
 
   /**
-   * The difference from one blob to another, in pieces that can be sent on as they come. One is made at a time, others wait. Throws
-   * `difference-impossible` where a blob is no gzip, or the difference would be longer than `maxBytes`: then the newer one travels whole.
+   * Yields the difference from one blob to another, in pieces that can be sent on as they come. One difference is made at a time; others
+   * wait. Throws `difference-impossible` if a blob is no gzip, or the difference would exceed `maxBytes`. The newer blob then travels
+   * whole.
    */
   async *make(
     older: AsyncIterable<Uint8Array>,
@@ -37,12 +38,11 @@ export class LayerDifferences {
   }
 
   /**
-   * The newer blob, of `blobBytes`, from the older one and the difference, while both still come.
+   * Yields the newer blob, of `blobBytes`, from the older one and the difference, while both still arrive.
    *
-   * Compare each piece with the blob's chunks before it is handed on, and take what is wrong or left out from elsewhere: damage to the older blob, or
-   * another blob than the difference was made for, costs the pieces that it touches, and the next ones have their place all the same. Throws
-   * `difference-damaged` where nothing more can come, and `overloaded` where too many layers are being put together: then the rest, or all, is to be
-   * fetched.
+   * The caller must verify each piece against the blob's chunks, and fetch wrong or missing pieces elsewhere. A damaged or wrong older blob
+   * spoils only the pieces that depend on it; later pieces keep their right offsets. Throws `difference-damaged` if the rebuild cannot go
+   * on, and `overloaded` if too many layers are being rebuilt. The caller then fetches the rest.
    */
   async *apply(
     older: AsyncIterable<Uint8Array>,

@@ -1,10 +1,10 @@
-/** Takes a layer apart while its bytes come. */
+/** Takes a layer apart while its bytes arrive. */
 import { LayerSplitter } from '../../core/layers/layer-splitter.ts'
 import type { LayerKernel } from '../../core/layers/layer-kernel.ts'
 import { isUnfit, type Section, type UnfitReason } from '../../core/layers/section.ts'
 import { fail } from '../base/errors.ts'
 
-/** For people, with the older or the newer layer before it. */
+/** The ends of error messages. "The older one" or "the newer one" goes before them. */
 const REASONS: Readonly<Record<UnfitReason, string>> = {
   'not-gzip': 'is no gzip',
   damaged: 'has damaged gzip, or is cut off',
@@ -12,10 +12,10 @@ const REASONS: Readonly<Record<UnfitReason, string>> = {
 }
 
 /**
- * The sections of a blob, each good until the next one is asked for. Throws `difference-impossible` where it cannot be taken apart, as soon as that
- * shows.
+ * Yields the sections of a blob, each valid until the next one is asked for. Throws `difference-impossible` as soon as it is clear that the
+ * blob cannot be taken apart.
  *
- * @param isCompared see `LayerSplitter`: true for a layer that is to be put together from these sections
+ *  @param isCompared see `LayerSplitter`: true for a layer that will be rebuilt from these sections
  */
 export async function* layerSections(
   blob: AsyncIterable<Uint8Array>,

@@ -1,6 +1,6 @@
 /**
- * The agent's end of a thread of `LayerJobs`: started with its first job, ended when there was none for a while. A job takes bytes from what it is
- * given only as fast as it uses them, and works ahead by some pieces only.
+ * The agent's end of a thread of `LayerJobs`. The thread starts with its first job, and ends after being idle for a while. A job reads its
+ * inputs only as fast as it uses them, and works only a few pieces ahead.
  */
 import { Worker } from 'node:worker_threads'
 import { onAbort } from '../base/waiting.ts'
@@ -10,13 +10,13 @@ import { newRing, RingWriter } from './byte-ring.ts'
 import type { Scratch } from './older-layer.ts'
 import type { LayerJob, LayerJobs } from './layer-jobs.ts'
 
-/** The thread ends when there was no job for so long, ms. */
+/** The thread ends after this time without a job, ms. */
 const IDLE_MS = 60_000
 
 /** A job as this end sees it. */
 interface Running {
   readonly pieces: LayerPiece[]
-  /** How it ended: with nothing, or with what went wrong. */
+  /** Set when the job has ended, with its error if it failed. */
   end: { readonly error?: unknown } | undefined
   /** Called at each change. */
   readonly wakes: Set<() => void>
@@ -32,12 +32,12 @@ export class LayerThread {
     this.#thread = new OnDemandThread({ name: 'layers', settings: scratch, spawn, idleMs: IDLE_MS })
   }
 
-  /** Jobs that run now. */
+  /** The number of running jobs. */
   get jobs(): number {
     return this.#jobs
   }
 
-  /** Pieces in their order. Throws what went wrong, in the thread or in an input, and the signal's reason. */
+  /** Yields the job's pieces in order. Throws the error of the thread or of an input, or the signal's reason. */
   async *run(
     job: LayerJob,
     inputs: readonly [AsyncIterable<Uint8Array>, AsyncIterable<Uint8Array>],
@@ -91,7 +91,7 @@ export class LayerThread {
     return this.#thread.close()
   }
 
-  /** Hands an input on as far as there is room for it, until it or the job is over. */
+  /** Copies an input into its ring as room becomes free, until the input or the job ends. */
   async #feed(running: Running, bytes: AsyncIterable<Uint8Array>, ring: RingWriter, over: () => void): Promise<void> {
     try {
       for await (const part of bytes) {

@@ -8,16 +8,18 @@ import { fail } from '../base/errors.ts'
 import { layerSections } from './layer-sections.ts'
 import { OlderLayer, type Scratch } from './older-layer.ts'
 
-/** A group is over when it has so many bytes, or tells of so many sections: whoever applies it waits for all of it. */
+/** A group ends at this many bytes or sections. Groups are small because the receiver has to wait for a whole one. */
 const GROUP_BYTES = 0x40000
 const GROUP_SECTIONS = 4
 
-/** 6 packs 0.1 % better than 5 in the same time, 9 no better in 20 times as much (68 MB of a Node application). */
+/**
+ * Brotli's quality. 6 packs 0.1 % better than 5 in the same time; 9 is no better and takes 20 times as long (68 MB of a Node application).
+ */
 const QUALITY = 6
 
 /**
- * Reads the beginning of the newer layer, then all of the older one, then the newer one as it comes. Throws `difference-impossible` where one of them cannot be taken apart, or
- * where the difference gets longer than `maxBytes`.
+ * Reads the beginning of the newer layer, then all of the older one, then the rest of the newer one as it arrives. Throws
+ * `difference-impossible` if one of them cannot be taken apart, or if the difference exceeds `maxBytes`.
  */
 export async function* makeDifference(
   older: AsyncIterable<Uint8Array>,
@@ -28,7 +30,7 @@ export async function* makeDifference(
   const old = new OlderLayer(older, scratch, kernel)
   const sections = layerSections(newer, 'newer', new LayerKernel(), true)
   try {
-    // First the beginning of the newer one: if it is no gzip, the older one is not read for nothing.
+    // Begin with the newer layer: if it is no gzip, the older one need not be read.
     let next = await sections.next()
     await old.takeAll()
     const maker = new DifferenceMaker(old, kernel)

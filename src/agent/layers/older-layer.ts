@@ -1,6 +1,6 @@
 /**
- * An older layer, taken apart on the disk as far as somebody needs it. It takes about the room of its blob, up to one and a half times that for text
- * and programs, and leaves nothing behind whatever ends the process: its files have no names.
+ * An older layer, taken apart into files on the disk as far as it is needed. The files take about the size of the blob, and up to one and a
+ * half times that for text and programs. They have no names, so nothing is left behind however the process ends.
  */
 import { closeSync, mkdirSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
 import { randomBytes } from 'node:crypto'
@@ -14,14 +14,14 @@ import { nativePath } from '../../outputs/native-path.ts'
 import { freeBytes } from '../store/free-space.ts'
 import { layerSections } from './layer-sections.ts'
 
-/** Where older layers are taken apart. */
+/** The place where older layers are taken apart. */
 export interface Scratch {
   readonly directory: string
-  /** So many bytes of that disk stay free. */
+  /** The bytes of that disk that must stay free. */
   readonly keepFreeBytes: number
 }
 
-/** The disk's room is looked at each time so many bytes were written. */
+/** The free space is checked again after this many written bytes. */
 const ROOM_STEP_BYTES = 64 * 2 ** 20
 
 export class OlderLayer implements SplitLayer {
@@ -30,7 +30,7 @@ export class OlderLayer implements SplitLayer {
   readonly #scratch: Scratch
   readonly #sections: AsyncGenerator<Section, void, undefined>
   readonly #files: readonly number[]
-  /** Bytes that can be written before the disk's room is looked at again. */
+  /** The bytes that can be written before the next check of the free space. */
   #room = 0
 
   constructor(blob: AsyncIterable<Uint8Array>, scratch: Scratch, kernel: LayerKernel) {
@@ -39,7 +39,7 @@ export class OlderLayer implements SplitLayer {
     this.#files = this.#onDisk(() => openNameless(scratch.directory, this.lengths.length))
   }
 
-  /** Takes it apart until each stream has at least so many bytes, or it is over. */
+  /** Takes the layer apart until each stream has at least the given length, or the layer ends. */
   async reach(lengths: readonly number[]): Promise<void> {
     const isShort = (): boolean => lengths.some((length, stream) => length > (this.lengths[stream] as number))
     while (isShort() && (await this.#takeSection()));
@@ -49,7 +49,7 @@ export class OlderLayer implements SplitLayer {
     while (await this.#takeSection());
   }
 
-  /** Behind the layer's end there are zeros: then it is another layer than the difference was made for. */
+  /** Reads zeros past the end of a stream. That happens only if the difference was made for another layer. */
   read(stream: number, at: number, target: Uint8Array): void {
     const file = this.#files[stream] as number
     this.#onDisk(() => {
@@ -100,7 +100,7 @@ export class OlderLayer implements SplitLayer {
   }
 }
 
-/** Opens new files and takes their names away. */
+/** Creates files and unlinks them at once. */
 function openNameless(directory: string, count: number): number[] {
   const files: number[] = []
   try {

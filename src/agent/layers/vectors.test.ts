@@ -1,4 +1,4 @@
-/** Holds code and spec together both ways: the vectors of docs/specs/13-layers.md are what the code makes, and takes. */
+/** Keeps code and spec in step: the code makes exactly the vectors of docs/specs/13-layers.md, and accepts them. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
