@@ -1,4 +1,4 @@
-/** Addresses as text: of which kind they are, and how host and port are written together. */
+/** Classifies, formats and parses addresses that are given as text. */
 
 import { BlockList, isIP } from 'node:net'
 
@@ -29,7 +29,7 @@ export function parseAddress(text: string, defaultPort: number): { host: string;
   return address?.port === 0 ? undefined : address
 }
 
-/** The same for an address to listen at, which names its port: 0 is any free one. */
+/** Parses an address to listen at. The port is required, and 0 means any free port. */
 export function parseListenAddress(text: string): { host: string; port: number } | undefined {
   const address = splitAddress(text, -1)
   return address?.port === -1 ? undefined : address

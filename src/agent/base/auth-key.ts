@@ -1,4 +1,4 @@
-/** Files with keys that clients of a port have to know: files, because arguments are for everybody to see. */
+/** Reads the key that clients of a port must know. It comes from a file, because every user can see a process's arguments. */
 import { readFile } from 'node:fs/promises'
 import { fail } from './errors.ts'
 import { explainError } from './errno.ts'
@@ -6,7 +6,7 @@ import { textOf } from './text-file.ts'
 
 const MAX_KEY_BYTES = 4096
 
-/** The key of the file that an option names: its text without white space around it. Errors: config-invalid, which does not say what the file holds. */
+/** Returns the file's text without surrounding white space. Errors: config-invalid, which never reveals the file's content. */
 export async function readAuthKey(path: string, option: string): Promise<string> {
   const refuse = (reason: string): Error => fail('config-invalid', { key: option, value: path, where: 'the file itself', reason })
   let text: string

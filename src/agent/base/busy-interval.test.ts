@@ -32,7 +32,7 @@ test('it runs from when it is woken until there is nothing left, and again', () 
   }
 })
 
-/** So many intervals pass. */
+/** Advances the timers by this many intervals. */
 function passes(intervals: number): void {
   for (let i = 0; i < intervals; i++) mock.timers.tick(200)
 }

@@ -1,8 +1,8 @@
-/** An interval that runs only while there is something to look after: a process that does nothing is not woken for it. */
+/** An interval timer that runs only while there is work, so that it does not wake an idle process. */
 
 export interface BusyIntervalOptions {
   readonly everyMs: number
-  /** Whether there is still something to look after, asked after each call. */
+  /** Asked after each callback. The timer stops when it returns false. */
   readonly isBusy: () => boolean
 }
 
@@ -17,7 +17,7 @@ export class BusyInterval {
     this.#options = options
   }
 
-  /** There is something to look after; the first call comes an interval later, where it does not run already. */
+  /** Starts the timer unless it runs already. The first callback comes one interval later. */
   wake(): void {
     if (this.#timer !== undefined) return
     this.#timer = setTimeout(() => {

@@ -1,10 +1,10 @@
-/** Time as the agent's services see it, so that their tests neither wait nor sleep. */
+/** The clock of the agent's services. Tests replace it, so that they never have to sleep. */
 
 /** A clock that can be replaced by one that a test moves by hand. */
 export interface Clock {
   /** Milliseconds since 1970. */
   now(): number
-  /** Calls back once after `delayMs`; the function returned prevents it. Never keeps the process alive. */
+  /** Calls back once after `delayMs`. The returned function cancels. The timer never keeps the process alive. */
   schedule(delayMs: number, callback: () => void): () => void
 }
 
@@ -12,8 +12,8 @@ export interface Clock {
 const MAX_DELAY_MS = 2 ** 31 - 1
 
 /**
- * A delay for `setTimeout` that ends no sooner than `untilMs`, ms; 0 for what is due. Node's timers take whole milliseconds and count them
- * from the start of one: with less they come too early, for nothing.
+ * Returns a delay for `setTimeout` that lasts at least `untilMs`, or 0 if that time has passed. Node's timers count whole milliseconds from
+ * the start of the current one, so a shorter delay would wake the caller too early.
  */
 export function timerDelayMs(untilMs: number): number {
   return untilMs <= 0 ? 0 : Math.min(MAX_DELAY_MS, Math.ceil(untilMs) + 1)

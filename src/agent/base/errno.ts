@@ -12,7 +12,7 @@ export type ErrnoContext =
   | { readonly doing: 'call-api'; readonly url: string }
   | { readonly doing: 'fetch-source'; readonly url: string }
 
-/** Names a failure of the operating system: a PolycastError passes unchanged, anything without an errno becomes `internal`. */
+/** Converts an error of the operating system. A PolycastError passes unchanged, and an error without an errno becomes `internal`. */
 export function fromErrno(error: unknown, context: ErrnoContext): PolycastError {
   if (error instanceof PolycastError) return error
   const errno = errnoOf(error)
@@ -58,7 +58,7 @@ export function fromErrno(error: unknown, context: ErrnoContext): PolycastError 
   }
 }
 
-/** The errno name of an error of Node (`ENOSPC`), looked for in its causes and aggregated errors too. */
+/** The errno name of an error of Node (`ENOSPC`). Causes and aggregated errors are searched too. */
 export function errnoOf(error: unknown): string | undefined {
   let current = error
   for (let depth = 0; depth < 8 && isRecord(current); depth++) {

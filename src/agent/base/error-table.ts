@@ -5,11 +5,11 @@
  * A message is a template: `{name}` is filled from the params, whose names the compiler checks. `{?name}` may be left out.
  */
 
-/** One row of the table: what the error says and what those who receive it do with it. */
+/** One row of the table: the error's text, and how the API and the command line report it. */
 export interface ErrorRow {
   /** Sentence for a person in the middle of an incident: what failed and why, with `{param}` placeholders. */
   readonly message: string
-  /** What the person can do about it; may hold placeholders too. */
+  /** Tells the person how to mend the failure. It may hold placeholders too. */
   readonly advice: string
   /** HTTP status of the agent's API. */
   readonly status: number
@@ -502,7 +502,7 @@ export const ERRORS = {
     isRetryable: false,
   },
 
-  // A secured cluster: who is believed to be whom.
+  // Secured clusters: certificates, tokens and joining.
   'certificate-missing': {
     message: 'This cluster is secured, and the other end of the connection showed no certificate.',
     advice: 'Bring that machine into the cluster: polycast token create, on a seed, prints the line to run there.',

@@ -58,18 +58,18 @@ export function asPolycastError(error: unknown): PolycastError {
   return fail('internal', { reason: error instanceof Error ? error.message : String(error) }, error)
 }
 
-/** An error as it travels in the HTTP API and between nodes; all but `code` and `params` is for those who don't have the table. */
+/** An error as it travels in the HTTP API and between nodes. A receiver that has the table needs only `code` and `params`. */
 export interface ErrorBody {
   code: string
   message: string
   advice: string
-  /** The CLI's; receipts leave it out. */
+  /** The command line's exit code. Receipts leave it out. */
   exitCode?: number
   isRetryable: boolean
   params: Record<string, string | number>
 }
 
-/** What is sent of an error: never its stack nor its cause, which stay in the log of the node where it happened. */
+/** Prepares an error for sending. Its stack and its cause stay in the log of the node where it happened. */
 export function serialiseError(error: unknown): ErrorBody {
   const { code, message, advice, exitCode, isRetryable, params } = asPolycastError(error)
   return { code, message, advice, exitCode, isRetryable, params: { ...params } }
@@ -79,8 +79,8 @@ export function serialiseError(error: unknown): ErrorBody {
 const MAX_REMOTE_TEXT = 4096
 
 /**
- * The error that the other side raised, rebuilt from this node's own table. Never throws: a code that this version doesn't
- * know, or one without its params, becomes `internal` with the other side's words; text is cut and freed of control characters.
+ * Rebuilds another node's error from this node's own table. Never throws: an unknown code, or a code with missing params, becomes
+ * `internal` with the other node's message. Texts are truncated and freed of control characters.
  */
 export function deserialiseError(body: unknown): PolycastError {
   const record = isRecord(body) ? body : {}
@@ -103,7 +103,7 @@ export function deserialiseError(body: unknown): PolycastError {
   })
 }
 
-/** The names of the placeholders of a message template, each once, in order: those that must be filled, or with `?` those that may be left out. */
+/** The names of a template's placeholders, each once and in order: the required ones, or the optional ones if `mark` is `?`. */
 export function placeholders(template: string, mark: '' | '?' = ''): string[] {
   const found = [...template.matchAll(/\{(\??)(\w+)\}/g)].filter((match) => match[1] === mark)
   return [...new Set(found.map((match) => match[2] ?? ''))]

@@ -1,14 +1,14 @@
 /**
- * A schema of zod that is made when the first value is checked. To load zod takes 80 ms and 13 MB in each thread, and most nodes never check what these
- * schemas are for.
+ * A zod schema that is built when the first value is checked. Loading zod takes 80 ms and 13 MB in each thread, and most nodes never need
+ * these schemas.
  */
 import { createRequire } from 'node:module'
 import type { z as Zod } from 'zod'
 
 export interface LazySchema<T> {
-  /** The value as the schema understands it; undefined where it is none. */
+  /** Returns the parsed value, or undefined if it does not match the schema. */
   accept(value: unknown): T | undefined
-  /** The same for JSON in UTF-8; undefined also for what is no JSON. */
+  /** Like `accept`, for JSON in UTF-8. Returns undefined also for malformed JSON. */
   acceptJson(bytes: Uint8Array): T | undefined
 }
 
@@ -25,7 +25,7 @@ export function lazySchema<T>(make: (z: typeof Zod) => Zod.ZodType<T>): LazySche
       try {
         value = JSON.parse(Buffer.from(bytes).toString('utf8'))
       } catch {
-        // Who sent it speaks of something else.
+        // The bytes are not JSON, so they are not a message of this kind.
         return undefined
       }
       return accept(value)

@@ -1,4 +1,4 @@
-/** Who wants to be called back about one kind of thing. */
+/** The listeners for one kind of event. */
 export class Listeners<T> {
   readonly #listeners: Set<(value: T) => void> = new Set()
 
@@ -6,7 +6,7 @@ export class Listeners<T> {
     return this.#listeners.size
   }
 
-  /** The function returned takes the listener out again. */
+  /** Adds a listener. The returned function removes it. */
   add(listener: (value: T) => void): () => void {
     this.#listeners.add(listener)
     return () => {
@@ -14,7 +14,7 @@ export class Listeners<T> {
     }
   }
 
-  /** Calls all that are in now: one that goes meanwhile is called all the same. */
+  /** Calls all current listeners, including those that are removed during this call. */
   call(value: T): void {
     for (const listener of [...this.#listeners]) listener(value)
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MachineDriver, type DrivenMachine } from './machine-driver.ts'
 
-/** Puts out what it is given, and counts how deep it was called. */
+/** A machine that outputs its inputs and records the times of its calls. */
 class Echo implements DrivenMachine<string, string> {
   readonly times: number[] = []
   depth = 0

@@ -1,10 +1,10 @@
-/** Work that takes turns: one piece at a time for each key, in the order in which it came. */
+/** Runs tasks one at a time for each key, in the order of their arrival. */
 
 export class Queues {
-  /** By key: settles when the last piece has ended. */
+  /** For each key, a promise that settles when its last task has ended. */
   readonly #last = new Map<string, Promise<unknown>>()
 
-  /** Does `work` once the earlier work of this key has ended, well or not. */
+  /** Runs `work` once the earlier tasks of this key have succeeded or failed. */
   run<T>(key: string, work: () => Promise<T> | T): Promise<T> {
     const result = (this.#last.get(key) ?? Promise.resolve()).then(work)
     const last = result.catch(() => undefined) // The caller gets the error.
@@ -13,7 +13,7 @@ export class Queues {
     return result
   }
 
-  /** Resolves when the work that has come so far has ended. */
+  /** Resolves when all tasks queued so far have ended. */
   async ended(): Promise<void> {
     await Promise.all(this.#last.values())
   }

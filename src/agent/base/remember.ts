@@ -1,6 +1,6 @@
-/** Maps that keep what was used last. */
+/** Maps with a size limit that keep the most recently used entries. */
 
-/** Puts an entry at the end; the first ones go where there are more than `limit`. */
+/** Puts an entry at the end of the map, and evicts the oldest entries beyond `limit`. */
 export function remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Value, limit: number): void {
   map.delete(key)
   map.set(key, value)

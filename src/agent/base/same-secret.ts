@@ -1,4 +1,4 @@
-/** Compares a secret with what was shown for it, in the same time whatever that is. */
+/** Compares a presented value with a secret in constant time. */
 import { createHash, timingSafeEqual } from 'node:crypto'
 
 export function isSameSecret(shown: string, secret: string): boolean {

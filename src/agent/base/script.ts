@@ -21,15 +21,15 @@ const LAST_OUTPUT_MS = 100
 
 /** A command to run. */
 export interface ScriptRun {
-  /** For `/bin/sh -c`. */
+  /** The argument of `/bin/sh -c`. */
   readonly script: string
   /** The whole environment. */
   readonly environment: Readonly<Record<string, string | undefined>>
-  /** For its standard input. */
+  /** The command's standard input. */
   readonly input: Uint8Array
   /** 0 is no limit. */
   readonly timeoutMs: number
-  /** Ends it early. */
+  /** Stops the command early. */
   readonly signal: AbortSignal
   /** Processes that outlive the shell are left alone, and are not waited for. */
   readonly mayStartDaemons?: boolean

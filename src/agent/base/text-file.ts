@@ -1,6 +1,6 @@
-/** Text that people have saved, as editors and Windows save it: with a byte-order mark, in UTF-16, with any kind of line ends. */
+/** Decodes text files as editors and Windows save them: with a byte-order mark, in UTF-16, with any kind of line ends. */
 
-/** The text with `\n` at the end of each line. Throws an error that names the line where it is no text that can be read. */
+/** Returns the text with `\n` as its line end. If the bytes cannot be decoded, the error names the line. */
 export function textOf(bytes: Uint8Array): string {
   return decode(bytes).replace(/\r\n?/g, '\n')
 }
@@ -18,7 +18,7 @@ function decode(bytes: Uint8Array): string {
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
-/** The first line that is no UTF-8, counted from 1: no character of UTF-8 has the byte of a line end in it. */
+/** The number of the first line that is not UTF-8, counted from 1. Splitting is safe: no multi-byte character contains 0x0a. */
 function lineOfFault(bytes: Uint8Array): number {
   let line = 1
   let start = 0

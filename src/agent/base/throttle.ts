@@ -29,7 +29,7 @@ export class Throttle {
     this.#emit()
   }
 
-  /** Forgets what is due: the end of the matter says more. */
+  /** Drops a pending call, because the owner's final report replaces it. */
   close(): void {
     this.#cancel?.()
     this.#cancel = undefined

@@ -39,7 +39,7 @@ export class ManualClock implements Clock {
     this.#now = end
   }
 
-  /** Lets time pass as in a process that was stopped: timers that came due are called late, each once. */
+  /** Lets time pass as in a suspended process: timers that came due are called late, each once. */
   stall(ms: number): void {
     this.#now += ms
     this.advance(0)

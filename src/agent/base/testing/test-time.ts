@@ -1,16 +1,16 @@
 /** Time for tests that need both a clock that is moved by hand and turns of the event loop in which files are written. */
 import type { ManualClock } from './manual-clock.ts'
 
-/** Turns of the event loop that are looked at one by one before the looking gets rarer. */
+/** `until` checks its condition in each of this many turns of the event loop, and less often afterwards. */
 const EAGER_TURNS = 200
 
-/** After so much of the machine's time, in milliseconds, what a test waits for is said not to come. */
+/** `until` fails after this much real time. */
 const REAL_LIMIT_MS = 60_000
 
-/** After so much of the moved clock's time, in milliseconds, likewise: the longest time of grace of a delivery is minutes. */
+/** `passUntil` fails after this much time on the manual clock. The longest grace period of a delivery is only minutes. */
 const CLOCK_LIMIT_MS = 3_600_000
 
-/** Something that waits until it is let go: what to wait for, and what lets it go. */
+/** Returns a promise to wait for, and the function that resolves it. */
 export function gate(): [opened: Promise<void>, open: () => void] {
   let open = (): void => undefined
   const opened = new Promise<void>((resolve) => {
@@ -19,7 +19,7 @@ export function gate(): [opened: Promise<void>, open: () => void] {
   return [opened, open]
 }
 
-/** Resolves when the condition holds; fails when it does not in a minute. What takes long, such as a process, is looked at every few ms. */
+/** Resolves when the condition holds, and fails after a minute. Slow conditions, such as a process's exit, are polled every few ms. */
 export async function until(condition: () => boolean): Promise<void> {
   const end = performance.now() + REAL_LIMIT_MS
   for (let turn = 0; !condition(); turn++) {
@@ -31,16 +31,16 @@ export async function until(condition: () => boolean): Promise<void> {
   }
 }
 
-/** Steps of the clock that are taken at once, before each waits for the machine as well. */
+/** `passUntil` takes this many steps at full speed. Each later step also waits in real time. */
 const EAGER_STEPS = 100
 
-/** Lets time pass in small steps, with turns of the event loop between them, until the condition holds; fails when it does not in an hour. */
+/** Advances the clock in small steps, with turns of the event loop between them, until the condition holds. Fails after an hour. */
 export async function passUntil(clock: ManualClock, condition: () => boolean): Promise<void> {
   const end = clock.now() + CLOCK_LIMIT_MS
   for (let step = 0; !condition(); step++) {
     if (clock.now() > end) throw new Error(`what the test waits for did not come in an hour of its clock: ${String(condition)}`)
     await pass(clock, 100)
-    // A busy disk takes seconds to write what the test waits for, in which the clock must not run for hours.
+    // A busy disk can take seconds for a write. The manual clock must not advance by hours meanwhile.
     if (step > EAGER_STEPS) await new Promise((resolve) => setTimeout(resolve, 1))
   }
 }
@@ -52,7 +52,7 @@ export async function pass(clock: ManualClock, ms: number): Promise<void> {
   await turns()
 }
 
-/** Turns of the event loop, enough for what follows from an event to have happened. */
+/** Waits for enough turns of the event loop that the consequences of an event have happened. */
 export async function turns(): Promise<void> {
   for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve))
 }
