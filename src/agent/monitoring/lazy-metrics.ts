@@ -1,10 +1,10 @@
 /**
- * The metrics of one agent, whose registry is made when somebody asks for it: with its library it takes 70 ms and some megabytes, and many agents are
- * never asked. What is counted until then is kept, and counted then.
+ * The metrics of one agent, with a registry that is created at the first request. The registry and its library take 70 ms and some
+ * megabytes, and many agents are never scraped. Earlier updates are queued and applied then.
  */
 import type { Metrics } from './metrics.ts'
 
-/** Of more than this, the registry is made though nobody has asked. */
+/** With more queued updates than this, the registry is created without a request. */
 const MAX_KEPT = 1000
 
 type Count = (metrics: Metrics) => void
@@ -19,14 +19,14 @@ export class LazyMetrics {
     this.#version = build.version
   }
 
-  /** Counts, now or later. */
+  /** Applies an update, or queues it until the registry exists. */
   count(count: Count): void {
     if (this.#made !== undefined) return count(this.#made)
     this.#kept.push(count)
     if (this.#kept.length > MAX_KEPT) void this.made()
   }
 
-  /** With all that was counted until now. */
+  /** Returns the metrics with all updates so far. The first call creates the registry. */
   made(): Promise<Metrics> {
     this.#making ??= this.#make()
     return this.#making

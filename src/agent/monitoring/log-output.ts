@@ -1,16 +1,16 @@
 /**
- * Where the agent's log goes: standard error, each line written at once, so that none is lost when the process dies.
+ * Writes the agent's log to standard error. Each line is written at once, so none is lost when the process dies.
  *
- * Where standard error is a file, it can be renamed and opened again under its name, as rotation of logs does it. The descriptor 2 stays what it is:
- * Node has no dup2(2), and a file that another thread opens at that moment could else become standard error.
+ * If standard error is a file, log rotation can rename it and have it reopened under its name. The new file gets a new descriptor, and
+ * descriptor 2 stays open. Node has no dup2(2), and after a close another thread's file could become standard error.
  *
- * Nothing that becomes of the log ends the agent: not a full disk, nor a terminal or a reader that is gone. Lines are lost then, and counted.
+ * A failure of the log never ends the agent. On a full disk, or when the terminal or the reader is gone, lines are dropped and counted.
  */
 import { closeSync, fstatSync, openSync, readlinkSync, statSync, writeSync } from 'node:fs'
 import { errnoOf } from '../base/errno.ts'
 
 const STANDARD_ERROR = 2
-/** A reader that takes nothing for so long loses lines, ms. */
+/** Lines are dropped if the reader takes nothing for this long. */
 const PATIENCE_MS = 1000
 const PAUSE_MS = 10
 
@@ -21,7 +21,7 @@ export class LogOutput {
   #descriptor = STANDARD_ERROR
   #lostLines = 0
 
-  /** `onRecovered` is called after the first line that is written again after others were lost. */
+  /** `onRecovered` is called after the first successful write that follows dropped lines. */
   constructor(onRecovered: (lostLines: number) => void) {
     this.#onRecovered = onRecovered
   }
@@ -34,7 +34,7 @@ export class LogOutput {
       try {
         written += writeSync(this.#descriptor, bytes, written)
       } catch (error) {
-        // A pipe that is shared with a process which does not wait for it.
+        // The pipe is full. It is non-blocking because another process that shares it has made it so.
         const isFull = errnoOf(error) === 'EAGAIN'
         if (!isFull || (written === 0 && this.#lostLines > 0) || waitedMs >= PATIENCE_MS) {
           this.#lostLines++
@@ -49,7 +49,7 @@ export class LogOutput {
     if (lostLines > 0) this.#onRecovered(lostLines)
   }
 
-  /** Opens the file anew if its name stands for another one by now, or for none. Throws where that fails; then the log goes on where it was. */
+  /** Reopens the file if it was renamed or removed. Throws if that fails, and the log then continues in the old file. */
   reopen(): void {
     if (this.#path === undefined) return
     const old = fstatSync(this.#descriptor)
@@ -61,7 +61,7 @@ export class LogOutput {
   }
 }
 
-/** The name of the file that a descriptor was opened by; undefined for what is none, and where the system doesn't tell. */
+/** The path of a descriptor's file. Undefined if it is not a regular file, or if the system does not report the path. */
 function pathOf(descriptor: number): string | undefined {
   try {
     if (!fstatSync(descriptor).isFile()) return undefined

@@ -1,9 +1,9 @@
 /**
- * Takes secrets out of what is about to be logged: values of fields and headers that hold credentials, user information and
- * signatures in URLs, authorization schemes in running text.
+ * Removes secrets from log entries: fields and headers that hold credentials, user information and signatures in URLs, and authorization
+ * values in running text. It also limits the size of an entry.
  *
- * It is a net below those who log, who should not hand over secrets in the first place; what it can't know, such as a password
- * in the middle of a sentence, passes. It also bounds what one line can hold.
+ * This is only a safety net, and callers should not log secrets in the first place. A secret without a recognisable form, such as a
+ * password in the middle of a sentence, gets through.
  */
 
 const HIDDEN = '[secret]'
@@ -27,14 +27,14 @@ const TEXT_RULES: readonly (readonly [RegExp, string])[] = [
   [/\b(Bearer|Basic|Negotiate)\s+[A-Za-z0-9._~+/-]{6,}=*/gi, `$1 ${HIDDEN}`],
 ]
 
-/** The text without what looks like a secret, cut to 8 Ki characters. */
+/** Hides everything that looks like a secret, and truncates the text to 8 Ki characters. */
 export function scrubText(text: string): string {
   let result = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}… (${text.length} characters)` : text
   for (const [pattern, replacement] of TEXT_RULES) result = result.replace(pattern, replacement)
   return result
 }
 
-/** A copy of what is to be logged without secrets; errors become plain objects, bytes their length, deep or long things are cut. */
+/** Copies a value without its secrets. Errors become plain objects, bytes become their length, and deep or long values are cut. */
 export function scrub(value: unknown): unknown {
   return scrubValue(value, MAX_DEPTH)
 }
@@ -72,7 +72,7 @@ function scrubError(error: Error, depth: number): Record<string, unknown> {
 
 function scrubList(list: readonly unknown[], depth: number): unknown[] {
   const shown = list.slice(0, MAX_ITEMS)
-  // Node's rawHeaders: names and values take turns.
+  // In Node's rawHeaders, names and values alternate.
   const result = shown.map((item, index) => {
     const before = shown[index - 1]
     return typeof item === 'string' && typeof before === 'string' && SECRET_KEY.test(before) ? HIDDEN : scrubValue(item, depth - 1)

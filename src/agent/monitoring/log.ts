@@ -1,8 +1,8 @@
 /**
  * The agent's log: one root logger per process, a child per room (`room: 'swarm'`).
  *
- * Whatever is logged goes through `scrub` first. Levels: error for what an operator must act on, warn for what may need it, info
- * for a few lines per delivery and per change of the cluster, debug for decisions, trace for single frames.
+ * Every entry goes through `scrub` first. The levels are: error if an operator must act, warn if one may have to, info for a few lines per
+ * delivery and per change of the cluster, debug for decisions, and trace for single frames.
  */
 
 import { pino } from 'pino'
@@ -63,7 +63,7 @@ export function createLogger(options: LogOptions): Logger {
       hooks: {
         logMethod(given, method) {
           const [first, ...rest] = given as unknown[]
-          // An error on its own: pino would take its message as it is.
+          // For a bare error, pino would log the message without scrubbing it.
           if (first instanceof Error)
             Reflect.apply(method, this, [{ err: first }, scrubText(typeof rest[0] === 'string' ? rest[0] : first.message)])
           else
@@ -77,7 +77,7 @@ export function createLogger(options: LogOptions): Logger {
     },
     destination,
   )
-  // Bindings of children go past the formatters above. Children inherit this from the root.
+  // The bindings of children bypass the formatters above, so `child` scrubs them. Children inherit this method from the root.
   const makeChild = Reflect.get<object, string>(root, 'child') as (bindings: unknown, options?: object) => Logger
   Object.defineProperty(root, 'child', {
     value: function scrubbedChild(this: Logger, bindings: object, childOptions?: object): Logger {
@@ -91,15 +91,15 @@ export function createLogger(options: LogOptions): Logger {
   return root
 }
 
-/** By root. Each has taken its level from the root when it was made. */
+/** The children of each root logger. A child copies the level when it is created, so a change must be applied to each. */
 const CHILDREN: WeakMap<Logger, Logger[]> = new WeakMap()
 
-/** Has a root logger and all that were made of it log from another level on. */
+/** Changes the level of a root logger and of all its descendants. */
 export function setLogLevel(root: Logger, level: LogOptions['level']): void {
   for (const logger of [root, ...(CHILDREN.get(root) ?? [])]) logger.level = level
 }
 
-/** The child of a room. */
+/** Creates the child logger of a room. */
 export function roomLogger(root: Logger, room: LogRoom): Logger {
   return root.child({ room })
 }
@@ -125,7 +125,7 @@ function quoteIfNeeded(text: string): string {
   return /^[^\s"=\p{Cc}]+$/u.test(text) ? text : JSON.stringify(text)
 }
 
-/** No control characters from the network on somebody's terminal. */
+/** Escapes control characters, so that text from the network cannot control a terminal. */
 function printable(text: string): string {
   return text.replace(/\p{Cc}/gu, (character) => JSON.stringify(character).slice(1, -1))
 }

@@ -1,8 +1,8 @@
 /**
- * What the agent counts, for Prometheus: one table of metrics, and the registry made from it.
+ * The agent's metrics for Prometheus: one table, and the registry made from it.
  *
- * Names, types, labels and help of every metric are in `METRICS`; docs/reference/metrics.md is generated from it. Label values
- * come from small fixed sets: never a member's name, a URL or a content id, which would make series without end.
+ * `METRICS` has the name, type, labels and help of every metric, and docs/reference/metrics.md is generated from it. Label values come from
+ * small fixed sets. A member's name, a URL or a content id would create an unbounded number of series.
  */
 
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
@@ -15,7 +15,10 @@ export interface MetricRow {
   readonly type: 'counter' | 'gauge' | 'histogram'
   readonly help: string
   readonly labels: readonly string[]
-  /** Which of `VALUES` a counter's one label has: each is served as 0 from the start, since a series that begins with an event has no rate for it. */
+  /**
+   * The entry of `VALUES` for a counter's only label. Each value is served as 0 from the start, because `rate` misses an event that creates
+   * its series.
+   */
   readonly values?: keyof typeof VALUES
   /** Which of `BUCKETS` a histogram has. */
   readonly buckets?: keyof typeof BUCKETS
@@ -23,13 +26,13 @@ export interface MetricRow {
   readonly stat?: string
 }
 
-/** Upper bounds of histogram buckets, in seconds: for requests, and for what may take hours. */
+/** Upper bounds of histogram buckets in seconds: `short` for requests, `long` for operations that may take hours. */
 export const BUCKETS = {
   short: [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10],
   long: [0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3600, 14_400],
 } as const
 
-/** All values of labels. */
+/** The known values of labels. */
 export const VALUES: Readonly<
   Record<'codes' | 'statuses' | 'calls' | 'deliveries' | 'receipts' | 'origins' | 'rebuilds' | 'answers', readonly string[]>
 > = {
@@ -38,7 +41,7 @@ export const VALUES: Readonly<
   calls: ['done', 'failed', 'timed-out', 'stopped', 'dropped', 'late'],
   deliveries: ['done', 'partial', 'failed', 'cancelled'],
   receipts: ['done', ...Object.keys(ERRORS)],
-  // Those that registries have given; others get a series when they come.
+  // The usual statuses of registries. Any other status gets its series when it first occurs.
   answers: ['200', '206', '401', '403', '404', '429', '500', '502', '503', 'none'],
   origins: ['registry', 'peers', 'difference', 'disk'],
   rebuilds: ['done', 'slower', 'no-difference', 'overtaken', 'stalled', 'damaged', 'busy', 'failed'],
@@ -648,13 +651,13 @@ export const METRICS = {
 /** A metric's property in `Metrics`. */
 export type MetricName = keyof typeof METRICS
 
-/** What the data plane counts: the keys that some row takes its value from. */
+/** The data plane's counters, by the keys that the rows name in `stat`. */
 export type DataPlaneStats = Record<
   Exclude<StatKey, `serf.${string}` | `traffic.${string}` | `rpc.${string}` | `tree.${string}` | `reach.${string}` | keyof LiveStats>,
   number
 >
 
-/** The same of topics and streams. */
+/** The counters of topics and streams. */
 export type LiveStats = Record<Extract<StatKey, `live.${string}`>, number>
 
 type StatKey = Extract<(typeof METRICS)[MetricName], { readonly stat: string }>['stat']
@@ -672,7 +675,7 @@ export type Metrics = { readonly [Name in MetricName]: MetricOf<(typeof METRICS)
   render(): Promise<string>
   /** Its Content-Type. */
   readonly contentType: string
-  /** Takes over what the data plane counted: counters are set, never added to; keys that no metric has are left out. */
+  /** Copies values from a part's statistics. Counters are set, never added to. Keys without a metric are ignored. */
   applyStats(stats: Readonly<Record<string, number>>): void
 }
 
