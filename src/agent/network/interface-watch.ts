@@ -1,6 +1,4 @@
-/**
- * One look at this machine's interfaces for all in a thread who follow them: each look asks the system, and wakes the thread.
- */
+/** Shares one poll of the interfaces among all listeners of a thread, because each poll asks the system and wakes the thread. */
 import { watchInterfaces, type InterfaceChange } from './interfaces.ts'
 
 /** How soon a new interface, or one that is gone, is noticed. */
@@ -9,7 +7,7 @@ const POLL_MS = 2000
 const followers: Set<(change: InterfaceChange) => void> = new Set()
 let stop: (() => void) | undefined
 
-/** Calls back with each change; the function returned ends it. Never keeps the process alive. */
+/** Calls back with each change. The returned function unsubscribes. Never keeps the process alive. */
 export function followInterfaces(onChange: (change: InterfaceChange) => void): () => void {
   followers.add(onChange)
   stop ??= watchInterfaces({ pollMs: POLL_MS }, (change) => {

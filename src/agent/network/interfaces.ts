@@ -1,10 +1,9 @@
 /**
- * The network interfaces of this machine, as multicast needs them: one entry per interface and address, since a group is joined, and a
- * datagram sent, on an interface that is named. Never on the system's default: that is right on machines with one interface and a
- * default route alone.
+ * Lists this machine's network interfaces, with one entry per interface and address. Multicast always names the interface on which it joins
+ * a group or sends. The system's default is right only on a machine with one interface and a default route.
  *
- * Node tells no changes, so that they are looked for: whether an address is another at each look, which one question to the system answers;
- * the sizes of packets, for which files are read, more rarely. What is down, or has no carrier, is not listed.
+ * Node does not report changes, so they are polled. Addresses take one request to the system and are checked at each poll. MTUs are read
+ * from files, and less often. Interfaces that are down or have no carrier are not listed.
  */
 import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
@@ -20,18 +19,18 @@ export interface NetworkInterface {
   readonly netmask: string
   /** Length of the subnet's prefix, bits. */
   readonly prefixBits: number
-  /** Where a datagram for the whole subnet goes; undefined for IPv6 and for subnets of two addresses or one. */
+  /** The subnet's broadcast address; undefined for IPv6 and for subnets of one or two addresses. */
   readonly broadcast: string | undefined
   /** The largest packet, IP header included; undefined where the system does not tell. */
   readonly mtu: number | undefined
   readonly isLoopback: boolean
-  /** An address that leads nowhere, or to another machine, from elsewhere: fe80::/10, 169.254.0.0/16, and what each guest behind NAT has. */
+  /** True if the address is not valid beyond its link: fe80::/10, 169.254.0.0/16, and `GUEST_BEHIND_NAT`. */
   readonly isLinkLocal: boolean
   /** Index of the interface, for IPv6; 0 otherwise. */
   readonly scopeId: number
 }
 
-/** What became of the interfaces between two looks. An address that changed has gone and come. */
+/** The difference between two polls. A changed address appears as both removed and added. */
 export interface InterfaceChange {
   readonly added: readonly NetworkInterface[]
   readonly removed: readonly NetworkInterface[]
@@ -39,17 +38,17 @@ export interface InterfaceChange {
 }
 
 export interface WatchOptions {
-  /** Time between two looks, ms. */
+  /** Time between two polls. */
   readonly pollMs: number
-  /** Instead of the machine's own, for tests: the interfaces, and a text that is another whenever their addresses are. */
+  /** Replacements for tests. `list` returns the interfaces, and `glance` returns a text that changes whenever their addresses do. */
   readonly list?: () => NetworkInterface[]
   readonly glance?: () => string
 }
 
-/** VirtualBox and QEMU give it to the only guest of a network of its own, so that many machines have it. */
+/** VirtualBox and QEMU give this address to the only guest of a NAT network, so many machines have it. */
 export const GUEST_BEHIND_NAT = '10.0.2.15'
 
-/** An address without what has to be read from files. */
+/** An interface's address without the MTU, which has to be read from a file. */
 export type InterfaceAddress = Omit<NetworkInterface, 'mtu'>
 
 /** All addresses of all interfaces that are up, by name, IPv4 first. */
@@ -62,7 +61,7 @@ export function listInterfaces(): NetworkInterface[] {
   })
 }
 
-/** The same without the largest packets, for which files are read. */
+/** Like `listInterfaces`, but without the MTUs, so it reads no files. */
 export function listAddresses(): InterfaceAddress[] {
   const found: InterfaceAddress[] = []
   for (const [name, addresses] of Object.entries(networkInterfaces())) {
@@ -85,10 +84,10 @@ export function listAddresses(): InterfaceAddress[] {
   return found.toSorted((a, b) => a.name.localeCompare(b.name) || a.family - b.family)
 }
 
-/** Looks at which the largest packets are read anew, though no address has changed. */
+/** The MTUs are read again at every fifth poll, even if no address has changed. */
 const LOOKS_PER_MTU = 5
 
-/** Calls back with each change; the function returned ends it. Never keeps the process alive. */
+/** Calls back with each change. The returned function stops the polling. Never keeps the process alive. */
 export function watchInterfaces(options: WatchOptions, onChange: (change: InterfaceChange) => void): () => void {
   const { pollMs, list = listInterfaces, glance = () => JSON.stringify(networkInterfaces()) } = options
   let glimpsed = glance()
@@ -109,23 +108,26 @@ export function watchInterfaces(options: WatchOptions, onChange: (change: Interf
   return () => clearInterval(timer)
 }
 
-/** The same key, the same interface with the same address, netmask and MTU. */
+/** A key that changes when the interface's name, address, netmask or MTU changes. */
 export function keyOf({ name, family, address, prefixBits, mtu, scopeId }: NetworkInterface): string {
   return `${name} ${family} ${address}/${prefixBits} ${mtu ?? ''} ${scopeId}`
 }
 
-/** The interface as the socket calls of its family take it. IPv6 by its name: a zone by number, or a global address, would silently be the default one. */
+/**
+ * The interface as an argument for socket calls. IPv6 needs the name: a numeric zone or a global address would silently select the default
+ * interface.
+ */
 export function interfaceArgument({ family, address, name, scopeId }: NetworkInterface): string {
   if (family === 4) return address
   return process.platform === 'win32' ? `::%${scopeId}` : `::%${name}`
 }
 
-/** An address of this interface with the zone that an address of one link needs. */
+/** Appends the interface's zone, which a link-local address needs. */
 export function zoned(address: string, { name, scopeId }: NetworkInterface): string {
   return `${address}%${process.platform === 'win32' ? String(scopeId) : name}`
 }
 
-/** Whether an address is one of the interface's own subnet; one with a zone is where its zone says. */
+/** Whether an address is in the interface's subnet. For an address with a zone, the zone alone decides. */
 export function isInSubnet(address: string, { name, address: own, prefixBits, scopeId }: InterfaceAddress): boolean {
   const [bare = '', zone] = address.split('%')
   if (zone !== undefined) return zone === name || zone === String(scopeId)
@@ -151,15 +153,15 @@ function prefixOf(netmask: string): number {
 }
 
 /**
- * What Linux tells of an interface in /sys/class/net, trimmed; undefined on other systems, and where /sys is not of this network: in a namespace of the
- * network alone it still shows the interfaces of another one, perhaps with the same names.
+ * Reads and trims an attribute of an interface from Linux's /sys/class/net. Returns undefined on other systems, and if /sys belongs to
+ * another network namespace. In that case it shows other interfaces, perhaps with the same names.
  */
 export function linkAttribute(name: string, what: string): string | undefined {
   const mac = networkInterfaces()[name]?.[0]?.mac
   return mac !== undefined && read(`/sys/class/net/${name}/address`) === mac ? read(`/sys/class/net/${name}/${what}`) : undefined
 }
 
-/** Other systems than Linux do not tell it: there, the beacons find out what gets through. */
+/** Only Linux reports the MTU. On other systems the beacons find out which size gets through. */
 function mtuOf(name: string): number | undefined {
   const mtu = Number(linkAttribute(name, 'mtu') ?? read(`/proc/sys/net/ipv6/conf/${name}/mtu`))
   return mtu > 0 ? mtu : undefined
@@ -169,7 +171,7 @@ function read(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8').trim()
   } catch {
-    // Not told for every interface, and nowhere but on Linux.
+    // The file exists only on Linux, and not for every interface.
     return undefined
   }
 }

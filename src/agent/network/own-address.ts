@@ -1,6 +1,6 @@
 /**
- * The address that the other members are told, where the agent listens on every address and none is given: one of this machine's, as address-choice.ts
- * chooses it, and another one when it is gone.
+ * Tracks the address that this node advertises if the agent listens on all addresses and none is configured. address-choice.ts chooses one
+ * of the machine's addresses, and another one when the first is gone.
  */
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -13,21 +13,21 @@ import { listAddresses, type InterfaceAddress } from './interfaces.ts'
 
 export interface OwnAddressOptions {
   readonly bind: string
-  /** What the configuration says; undefined where it is to be found out. */
+  /** The configured address; undefined if the agent has to find one. */
   readonly given: string | undefined
   readonly members: () => readonly string[]
-  /** Of those that are known at the start. */
+  /** This machine's source addresses towards the members that are known at the start. */
   readonly sources?: readonly string[]
-  /** Another address counts from now on. */
+  /** Called when the advertised address changes. */
   readonly onChange: (address: string) => void
   readonly log: (level: 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
-  /** Instead of the machine's own, for tests. */
+  /** Replacements for the machine's own functions, for tests. */
   readonly list?: () => readonly InterfaceAddress[]
   readonly defaultInterface?: () => string | undefined
   readonly follow?: (onChange: () => void) => () => void
 }
 
-/** The address that this machine's packets to another one come from, as its routes say; undefined without a route. Sends nothing. */
+/** The source address that the routes choose for packets to `address`; undefined without a route. Sends nothing. */
 export async function sourceTowards(address: string): Promise<string | undefined> {
   const socket = createSocket(isIP(address) === 6 ? 'udp6' : 'udp4')
   try {
@@ -44,20 +44,20 @@ export async function sourceTowards(address: string): Promise<string | undefined
 
 const DISCARD_PORT = 9
 
-/** The interface of the default route with the least metric, of IPv4, as Linux tells it. */
+/** The interface of the IPv4 default route with the lowest metric. Works only on Linux. */
 export function readDefaultInterface(): string | undefined {
   let text: string
   try {
     text = readFileSync('/proc/net/route', 'utf8')
   } catch {
-    return undefined // another system
+    return undefined // not Linux
   }
   const routes = text.split('\n').map((line) => line.split('\t'))
   const defaults = routes.filter((fields) => fields[1] === '00000000' && fields[7] === '00000000')
   return defaults.toSorted((a, b) => Number(a[6]) - Number(b[6]))[0]?.[0]
 }
 
-/** Between two looks while no address changes, ms: the default route and the members may be others. */
+/** The choice is checked this often even if no address changes, because the default route and the members may change. */
 const LOOK_MS = 5000
 
 /** Follows the addresses of this machine. */
@@ -90,12 +90,12 @@ export class OwnAddress {
     }
   }
 
-  /** The address that members are told; undefined as long as there is none. */
+  /** The advertised address; undefined while there is none. */
   get address(): string | undefined {
     return this.#choice?.address
   }
 
-  /** Looks from now on. */
+  /** Starts watching for changes. */
   start(): void {
     if (this.#options.given !== undefined) return
     this.#unfollow = this.#follow(() => this.look())
@@ -115,14 +115,14 @@ export class OwnAddress {
     const current = this.#choice
     const wish = { bind, current, members: members(), sources: this.#sources, defaultInterface: this.#defaultInterface() }
     const choice = chooseAddress(this.#list(), wish)
-    // Without any, the last one stays: it may come back, and nobody can be told anything now.
+    // Without any address, the last one stays. It may come back, and no member can be reached now anyway.
     if (choice === undefined) return
-    // Where members have reached this machine, they will again.
+    // Members have reached the lost address before, so it is preferred when it returns.
     if (current?.isGuess === false && choice.isGuess) this.#sources = [current.address]
     this.#take(choice)
   }
 
-  /** Another member is there, and packets to it come from `source`: it is reached there, and what was a guess is none any more, or wrong. */
+  /** Notes that packets to a member leave from `source`. Members can reach that address, so it confirms or replaces a guess. */
   met(source: string): void {
     if (!this.#isFollowing || this.#choice?.isGuess === false) return
     const choice = chooseAddress(this.#list(), { bind: this.#options.bind, current: undefined, members: [], sources: [source] })
@@ -148,7 +148,7 @@ export class OwnAddress {
     return this.#options.given === undefined && isUnspecified(this.#options.bind)
   }
 
-  /** Sockets stay where they were bound: that can only be said. */
+  /** Warns when the bound address disappears. Sockets cannot move, so nothing more can be done. */
   #lookForBound(): void {
     const { bind, log } = this.#options
     const isMissing = !bind.startsWith('127.') && !this.#here().includes(bind)

@@ -9,7 +9,7 @@ export function on(name: string, address: string, prefixBits: number = 24): Inte
   return { name, family, address, netmask: '', prefixBits, broadcast: undefined, isLoopback, isLinkLocal, scopeId: 0 }
 }
 
-/** Those that every machine has. */
+/** The loopback addresses, which every machine has. */
 export const LO: InterfaceAddress[] = [on('lo', '127.0.0.1', 8), on('lo', '::1', 128)]
-/** Of a bridge to containers. */
+/** The address of Docker's bridge. */
 export const DOCKER: InterfaceAddress = on('docker0', '172.17.0.1', 16)
