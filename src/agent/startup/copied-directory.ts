@@ -1,9 +1,9 @@
 /**
- * Whose data directory it is. A machine's image, a snapshot or a backup brings it to other machines: the contents in it are as good there, but what the
- * first machine was told to send, to fetch and to be is its matter alone.
+ * Finds out whether the data directory is a copy of another node's. Machine images, snapshots and backups bring a directory to other
+ * machines. Its contents are valid there, but its deliveries, gets and tags belong to the original node alone.
  *
- * A node that finds another's name there has either been renamed, or has a copy. A copy made file by file is another directory of its file system; one that
- * came with an image is on a machine with another id. Where neither can be told, it counts as renamed.
+ * A node that finds another name in the directory was either renamed or has a copy. A copy made file by file has another inode, and a copy
+ * in a machine image is on a machine with another id. If neither differs, the node counts as renamed.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import { mkdir, readFile, stat } from 'node:fs/promises'
@@ -16,40 +16,43 @@ import { replaceFile } from '../store/files.ts'
 /** The node that used the directory last. */
 export interface Owner {
   readonly node: string
-  /** '' where the system has no id. */
+  /** A hash of the machine's id; '' if the system has none. */
   readonly machine: string
-  /** Number of the directory in its file system; '' before it exists. */
+  /** The directory's inode number; '' before it exists. */
   readonly inode: string
 }
 
 const ownerFile = (directory: string): string => join(directory, 'gossip', 'owner')
 
-/** The node of this process as the owner of a directory. */
+/** Describes this process's node as the owner of a directory. */
 export async function describeOwner(directory: string, node: string): Promise<Owner> {
   const inode = await stat(directory, { bigint: true }).then(
     ({ ino }) => String(ino),
     () => '',
   ) // the first start
   const id = (await readFile('/etc/machine-id', 'utf8').catch(() => '')).trim()
-  // Hashed: the id itself is nobody else's matter.
+  // The machine's id is confidential, so only a hash of it is stored.
   const machine = /^[0-9a-f]{32}$/.test(id) ? createHash('sha256').update(`polycast ${id}`).digest('hex').slice(0, 32) : ''
   return { node, machine, inode }
 }
 
-/** The node of whose directory this one is a copy; undefined where it is `self`'s own. Writes nothing: the directory may be another agent's at the moment. */
+/**
+ * Returns the original node's name if the directory is a copy, else undefined. Writes nothing, because another agent may be using the
+ * directory.
+ */
 export async function findOriginal(directory: string, self: Owner): Promise<string | undefined> {
   let owner: Partial<Owner> | null
   try {
     owner = JSON.parse(await readFile(ownerFile(directory), 'utf8')) as Partial<Owner> | null
   } catch {
-    return undefined // the first start, or the first one of a version that notes it
+    return undefined // the first start, or the first with a version that records the owner
   }
   if (typeof owner?.node !== 'string' || owner.node === self.node) return undefined
   const differs = (key: 'machine' | 'inode'): boolean => (owner[key] ?? '') !== '' && self[key] !== '' && owner[key] !== self[key]
   return differs('machine') || differs('inode') ? owner.node : undefined
 }
 
-/** Notes that the directory, which is locked, is this node's. Errors: data-dir-unusable, no-space. */
+/** Records this node as the owner. The directory must be locked. Errors: data-dir-unusable, no-space. */
 export async function claimDirectory(directory: string, node: string): Promise<void> {
   const file = ownerFile(directory)
   const text = `${JSON.stringify(await describeOwner(directory, node))}\n`
@@ -63,8 +66,8 @@ export async function claimDirectory(directory: string, node: string): Promise<v
 }
 
 /**
- * Ends what the catalog of a copied directory has under way. Files that were being put into place are still finished: the copy may have half of them.
- * Errors: data-dir-unusable, no-space.
+ * Cancels the running work in the catalog of a copied directory. Outputs that were being put into place are still finished, because the
+ * copy may hold only half of them. Errors: data-dir-unusable, no-space.
  */
 export async function endCopiedOrders(catalogPath: string, original: string): Promise<void> {
   const catalog = await Catalog.open(catalogPath)

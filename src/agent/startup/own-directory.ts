@@ -1,6 +1,6 @@
 /**
- * The part of a data directory that is about the node itself: whose the directory is, and which tags commands have set. It is looked at before the directory
- * is locked, for the data plane, which locks it, is told of it; and written only afterwards.
+ * The part of a data directory that describes the node itself: its owner, and the tags that commands have set. It is read before the
+ * directory is locked, because the data plane takes the lock and needs the tags. It is written only afterwards.
  */
 import { join } from 'node:path'
 import type { AgentConfig } from '../config/options.ts'
@@ -13,7 +13,7 @@ export class OwnDirectory {
   readonly tags: OwnTags
   readonly #config: AgentConfig
   readonly #log: Logger
-  /** The node of whose directory this one is a copy. */
+  /** The original node, if this directory is a copy. */
   readonly #original: string | undefined
 
   private constructor(config: AgentConfig, log: Logger, original: string | undefined, tags: OwnTags) {
@@ -36,7 +36,7 @@ export class OwnDirectory {
     return new OwnDirectory(config, log, original, tags)
   }
 
-  /** The directory is locked by now, and this node's from now on. Errors, on a copy alone: data-dir-unusable, no-space. */
+  /** Makes the directory this node's own. It must be locked by now. Errors, only for a copy: data-dir-unusable, no-space. */
   async take(): Promise<void> {
     const { dataDirectory, name } = this.#config
     if (this.#original !== undefined) {
@@ -47,7 +47,8 @@ export class OwnDirectory {
     try {
       await claimDirectory(dataDirectory, name)
     } catch (error) {
-      // An agent is to start on a full disk, so that somebody can free it. On a copy the next start would end this one's orders for those of the first node.
+      // An agent must start on a full disk, so that somebody can free space. A copy is the exception: without the new owner on disk, the
+      // next start would cancel this node's orders as those of the original node.
       if (this.#original !== undefined) throw error
       this.#log.warn(
         { reason: asPolycastError(error).message },

@@ -5,7 +5,7 @@ import path from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { OwnTags } from './own-tags.ts'
 
-/** Starts as one node does, again and again, on one file; what was logged is beside it. */
+/** Lets a test start one node several times on the same file, and collects its log. */
 async function starts(
   t: TestContext,
 ): Promise<{ start: (configured: Record<string, string>, original?: string) => Promise<OwnTags>; logged: string[]; file: string }> {

@@ -1,8 +1,8 @@
 /**
- * The tags of this node: those of its configuration, and what commands have changed of them, which a restart does not undo.
+ * This node's tags: the configured ones, and the changes that commands have made. The changes survive a restart.
  *
- * Of a command and the configuration the later change of a tag counts. So each change is noted with what the configuration said of the tag at that
- * time: once it says something else, the change is over.
+ * If both a command and the configuration change a tag, the later change wins. Each command's change is therefore stored with the value
+ * that was configured at the time. It is dropped once the configured value differs from that.
  */
 import { mkdir, readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -12,7 +12,7 @@ import { errnoName, replaceFile } from '../store/files.ts'
 
 type Tags = Readonly<Record<string, string>>
 
-/** Null stands for no such tag. */
+/** A command's change of one tag. Null means that the tag is absent. */
 interface Change {
   readonly value: string | null
   readonly configured: string | null
@@ -20,9 +20,9 @@ interface Change {
 
 export interface OwnTagsOptions {
   readonly file: string
-  /** The node of whose data directory this one is a copy: it was that one's tags that commands changed. */
+  /** The original node, if the data directory is a copy. The stored changes then belong to that node and are ignored. */
   readonly original: string | undefined
-  /** As the configuration says. */
+  /** The configured tags. */
   readonly configured: Tags
   readonly log: (level: 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
 }
@@ -39,7 +39,7 @@ export class OwnTags {
     this.#configured = options.configured
   }
 
-  /** Reads what commands have changed at earlier starts. Writes nothing: the directory may still be another agent's. Never rejects. */
+  /** Reads the changes of earlier runs. Writes nothing, because another agent may still be using the directory. Never rejects. */
   static async read(options: OwnTagsOptions): Promise<OwnTags> {
     const tags = new OwnTags(options)
     const { file, original, log } = options
@@ -64,7 +64,7 @@ export class OwnTags {
     return merge(this.#configured, this.#changes)
   }
 
-  /** Notes all tags as a command has made them. Rejects where that cannot be written; then nothing has changed. */
+  /** Stores the complete set of tags after a command. If the write fails, it rejects and nothing changes. */
   async change(tags: Tags): Promise<void> {
     const before = this.#changes
     const changes = new Map<string, Change>()
@@ -81,13 +81,13 @@ export class OwnTags {
     }
   }
 
-  /** The configuration says something else from now on. */
+  /** Takes the tags of a reloaded configuration. */
   configure(configured: Tags): void {
     this.#configured = configured
     this.#settle()
   }
 
-  /** Writes what has become of the changes: one that is over is not to come back. Never rejects. */
+  /** Writes the remaining changes, so that a dropped one does not return at the next start. Never rejects. */
   async keep(): Promise<void> {
     try {
       await this.#write()

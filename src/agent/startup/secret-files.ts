@@ -13,7 +13,7 @@ export async function tellOpenSecrets(config: AgentConfig, log: { warn(fields: o
     config.catalogKeyFile,
     config.catalogUserFile,
   ]) {
-    // Where it is missing, the one who reads it says so.
+    // A missing file is reported by the code that reads it.
     const found = path === '' ? undefined : await stat(path).catch(() => undefined)
     if (found !== undefined && (found.mode & READ_BY_OTHERS) !== 0)
       log.warn(

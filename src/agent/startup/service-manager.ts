@@ -1,9 +1,9 @@
 /**
- * Tells the service manager that has started the agent that it is ready, that it reads its configuration anew, that it stops, and that
- * it is still alive (sd_notify(3)). systemd asks for it by `NOTIFY_SOCKET`, as do Podman and others.
+ * Tells the service manager that the agent is ready, reloading, stopping or still alive (sd_notify(3)). systemd, Podman and others ask for
+ * this by setting `NOTIFY_SOCKET`.
  *
- * It is a datagram to a socket of the file system, which Node cannot send. koffi does, an optional dependency; where it is missing, the
- * program `systemd-notify`, whose messages count with `NotifyAccess=all` alone.
+ * Each message is a datagram to a Unix socket, which Node cannot send. The optional dependency koffi sends it. Without koffi the program
+ * `systemd-notify` is used, and systemd accepts its messages only with `NotifyAccess=all`.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,7 +13,7 @@ import { endianness } from 'node:os'
 import type * as Koffi from 'koffi'
 
 export interface ServiceManagerOptions {
-  /** Of this process; what is for it alone is taken out, so that programs that it starts don't speak in its place. */
+  /** This process's environment. The manager's variables are removed from it, so that child processes cannot report for the agent. */
   readonly environment: Record<string, string | undefined>
   readonly onFailure: (reason: string) => void
 }
@@ -24,7 +24,7 @@ export class ServiceManager {
   readonly #onFailure: (reason: string) => void
   #hasFailed = false
   #told: Promise<void> = Promise.resolve()
-  /** What the socket had no room for. */
+  /** Messages that wait for room in the socket. */
   readonly #waiting: string[] = []
 
   constructor({ environment, onFailure }: ServiceManagerOptions) {
@@ -36,12 +36,12 @@ export class ServiceManager {
     this.#onFailure = onFailure
   }
 
-  /** Orders are taken from now on. */
+  /** Reports that the agent takes orders. */
   ready(): void {
     this.#tell('READY=1')
   }
 
-  /** The configuration is being read anew; `ready` ends it. */
+  /** Reports that the configuration is being reloaded. `ready` reports the end. */
   reloading(): void {
     this.#tell('RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1000n}`)
   }
@@ -50,7 +50,7 @@ export class ServiceManager {
     this.#tell('STOPPING=1')
   }
 
-  /** Says from now on that this thread runs, where that is wanted, twice as often as is asked for. */
+  /** If the manager has a watchdog, reports from now on that this thread runs, twice per watchdog period. */
   keepAlive(): void {
     if (this.#watchdogMs === 0) return
     this.#tell(ALIVE)
@@ -62,13 +62,13 @@ export class ServiceManager {
     const send = sender()
     if (send === undefined) return this.#tellByProgram(this.#socket, lines)
     const text = lines.join('\n')
-    // Of these the next one is as good.
+    // A watchdog message can be skipped, because the next one says the same.
     if (text === ALIVE && this.#waiting.length > 0) return
     this.#waiting.push(text)
     if (this.#waiting.length === 1) this.#send(this.#socket, send)
   }
 
-  /** Sends what waits. A service manager that does not read is tried again: the agent never stands still for it. */
+  /** Sends the waiting messages. If the socket is full it retries later, so the manager never blocks the agent. */
   #send(socket: string, send: Sender): void {
     while (this.#waiting.length > 0) {
       const text = this.#waiting[0]!
@@ -79,7 +79,7 @@ export class ServiceManager {
     }
   }
 
-  /** One after the other: what is said last counts. */
+  /** Runs `systemd-notify` for one message at a time, so that the messages arrive in order. */
   #tellByProgram(socket: string, lines: readonly string[]): void {
     this.#told = this.#told.then(async () => {
       const child = spawn('systemd-notify', lines, { env: { ...process.env, NOTIFY_SOCKET: socket }, stdio: 'ignore' })
@@ -99,7 +99,7 @@ export class ServiceManager {
   }
 }
 
-/** Sends a text to a socket; gives what kept it from that, which is `full` where nobody reads there at the moment. */
+/** Sends a text to a socket. Returns undefined on success, `full` if the socket has no room, or another reason for failure. */
 type Sender = (socket: string, text: string) => string | undefined
 
 const ALIVE = 'WATCHDOG=1'
@@ -116,7 +116,7 @@ function sender(): Sender | undefined {
 const AF_UNIX = 1
 const SOCK_DGRAM = 2
 const SOCK_CLOEXEC = 0o2000000
-/** MSG_NOSIGNAL, and MSG_DONTWAIT: ten messages that nobody reads fill such a socket, and the eleventh would hold up the process. */
+/** MSG_NOSIGNAL and MSG_DONTWAIT. Ten unread messages fill such a socket, and the eleventh would block the process. */
 const FLAGS = 0x4000 | 0x40
 const EAGAIN = 11
 
@@ -139,11 +139,11 @@ function load(): Sender | undefined {
       return sent < 0 ? `${socket} does not take it (errno ${errno})` : undefined
     }
   } catch {
-    return undefined // it is optional
+    return undefined // koffi is optional
   }
 }
 
-/** `struct sockaddr_un`: the family, then the path; one that begins with @ is no file, and begins with a NUL. */
+/** Builds a `struct sockaddr_un`: the family, then the path. A leading @ marks an abstract socket and becomes a NUL. */
 function addressOf(socket: string): Buffer {
   const family = endianness() === 'LE' ? [AF_UNIX, 0] : [0, AF_UNIX]
   const path = socket.startsWith('@') ? `\0${socket.slice(1)}` : `${socket}\0`
