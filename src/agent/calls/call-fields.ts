@@ -20,7 +20,7 @@ export const errorBody: z.ZodType<ErrorBody> = z.object({
   params: z.record(z.string().max(64), z.union([z.string().max(8192), z.number()])),
 })
 
-/** No ticket keeps a receiver waiting for longer, ms. */
+/** The longest time that a ticket may make a receiver wait for multicast. */
 const MAX_MULTICAST_WAIT_MS = 1_000
 
 export const ticket: z.ZodType<Ticket> = z.object({

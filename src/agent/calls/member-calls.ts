@@ -59,7 +59,7 @@ export class Calls {
     })
   }
 
-  /** How long a member has been gone, ms: Infinity for one that this node has not seen alive. */
+  /** How long a member has been gone, ms; Infinity if this node has never seen it alive. */
   goneForMs(name: string): number {
     return this.#now() - (this.#diedAt.get(name) ?? -Infinity)
   }
