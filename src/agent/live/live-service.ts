@@ -1,4 +1,4 @@
-/** Puts chains, topics and streams together. They are loaded when a client or another node first needs them, so an idle agent does without. */
+/** Puts chains, topics and streams together. They are loaded when a client or another node first needs them, not by an idle agent. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Chains, ChainsOptions } from '../chains/chains.ts'
@@ -28,13 +28,13 @@ export class LiveService {
     dataPlane.onCall('chain.figures', async () => (await this.open()).chains.figures())
   }
 
-  /** Gossip runs by now. A node that has published before tells of its chains at once. Errors: data-dir-unusable. */
+  /** Call this once gossip runs. A node that has published before announces its chains at once. Errors: data-dir-unusable. */
   async start(): Promise<void> {
     this.#start()
     if (existsSync(join(this.#options.dataDirectory, 'chains', 'own'))) await this.open()
   }
 
-  /** Errors: data-dir-unusable, shutting-down. */
+  /** Loads the parts at the first call. Errors: data-dir-unusable, shutting-down. */
   open(): Promise<Live> {
     if (this.#isClosed) return Promise.reject(fail('shutting-down', {}))
     this.#opening ??= this.#open().catch((error: unknown) => {
@@ -44,7 +44,7 @@ export class LiveService {
     return this.#opening
   }
 
-  /** Undefined as long as nothing is loaded. */
+  /** The counters, or undefined if nothing is loaded. */
   async stats(): Promise<LiveStats | undefined> {
     const live = await this.#loaded()
     if (live === undefined) return undefined
@@ -75,7 +75,7 @@ export class LiveService {
   }
 
   async #loaded(): Promise<Live | undefined> {
-    return this.#opening?.catch(() => undefined) // Whoever has asked for it was told why not.
+    return this.#opening?.catch(() => undefined) // The caller of `open` gets the error.
   }
 
   async #open(): Promise<Live> {
