@@ -9,7 +9,7 @@ import type { ThreadOpener } from './serve-thread.ts'
 import { ThreadPort, type Remote, type ResultOf } from './thread-port.ts'
 
 export interface WorkerThreadOptions {
-  /** For the message about a crash: `data`, `gossip`. */
+  /** The thread's name in the message about a crash, such as `data` or `gossip`. */
   readonly name: string
   /** The worker makes its served object from these. */
   readonly settings: unknown

@@ -46,7 +46,7 @@ export class SampleService {
     return this.#notes.splice(0).reduce((sum, { length }) => sum + length, 0)
   }
 
-  /** Reports its beginning and its end, which only the signal brings. */
+  /** Reports its beginning, waits until the signal aborts, and reports its end. */
   async wait(onStep: (step: string) => void, signal?: AbortSignal): Promise<void> {
     onStep('began')
     await unlessAborted(new Promise(() => undefined), signal).finally(() => onStep('ended'))
