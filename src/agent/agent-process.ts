@@ -15,20 +15,20 @@ import type { Logger } from './monitoring/log.ts'
 import { LogRing } from './serf-rpc/log-tap.ts'
 import { ServiceManager } from './startup/service-manager.ts'
 
-/** What the command line gives. */
+/** The inputs from the command line. */
 export interface RunOptions {
   /** By flag name, as `readOptionFlags` gives them. */
   readonly flags: Readonly<Record<string, RawValue>>
   readonly configFile?: string
   /** Print the configuration and end. */
   readonly isPrintConfig: boolean
-  /** The package's. */
+  /** The package's version. */
   readonly version: string
 }
 
 /**
- * Runs a node until SIGTERM, Ctrl-C or a failure; gives the exit code. Prints one line `ready` with its addresses once it takes orders. SIGHUP has it
- * open its log and read its configuration anew. Errors: those of the configuration and of `startAgent`.
+ * Runs a node until SIGTERM, Ctrl-C or a failure, and returns the exit code. Prints one line `ready` with its addresses once it takes
+ * orders. SIGHUP reopens the log and reloads the configuration. Errors: those of the configuration and of `startAgent`.
  */
 export async function runAgent(options: RunOptions): Promise<number> {
   const load = (): Promise<ResolvedConfig> =>
@@ -55,7 +55,7 @@ export async function runAgent(options: RunOptions): Promise<number> {
     format: config.logFormat,
     node: config.name,
     destination: output,
-    // Lines are kept for those who would listen to them alone.
+    // Only Serf's monitor reads the ring, so lines are kept only if Serf's RPC is on.
     ...(config.serfRpc === '' ? {} : { onLine: (json: string) => logRing.onJson(json) }),
   })
   const manager = new ServiceManager({
@@ -107,7 +107,7 @@ function reopen(output: LogOutput, log: Logger): void {
   }
 }
 
-/** Reads the configuration anew and gives what counts from now on; where something is wrong with it, all stays as it was. */
+/** Reloads the configuration and returns the one that is now in effect. A faulty configuration changes nothing. */
 async function reload(running: ResolvedConfig, load: () => Promise<ResolvedConfig>, agent: Agent, log: Logger): Promise<ResolvedConfig> {
   try {
     const { next, changed, atRestart } = changesOf(running, await load())
@@ -126,7 +126,7 @@ async function reload(running: ResolvedConfig, load: () => Promise<ResolvedConfi
   }
 }
 
-/** What ends the process. */
+/** The reason for the end of the process, and the functions that set it. */
 interface End {
   readonly promise: Promise<NodeJS.Signals | 'leave' | PolycastError>
   readonly fail: (error: PolycastError) => void
@@ -134,7 +134,7 @@ interface End {
   readonly signal: (signal: NodeJS.Signals) => void
 }
 
-/** The signal, the order to leave or the failure that ends the process; the second signal ends it at once. */
+/** Waits for the signal, the order to leave or the failure that ends the process. A second signal ends it at once. */
 function endOfProcess(): End {
   let end: (why: NodeJS.Signals | 'leave' | PolycastError) => void = () => undefined
   const promise = new Promise<NodeJS.Signals | 'leave' | PolycastError>((resolve) => {
@@ -154,7 +154,7 @@ function endOfProcess(): End {
   return { promise, fail: end, leave, signal: end }
 }
 
-/** As a program without a handler ends when its terminal is closed. Node aborts where it sets back a terminal that is gone. */
+/** Dies of SIGHUP, like a program without a handler. At a normal exit Node would abort when it resets the closed terminal. */
 function endByHangup(): void {
   process.removeAllListeners('SIGHUP')
   process.kill(process.pid, 'SIGHUP')
@@ -162,7 +162,10 @@ function endByHangup(): void {
 
 const STANDARD_ERROR = 2
 
-/** SIGHUP never ends this process unheard: it asks for what is followed, one after the other; or the terminal was closed that the agent runs in, which then leaves. */
+/**
+ * Handles SIGHUP. If the agent's terminal was closed, it calls `onClosed`. Otherwise it runs the callback given to `follow`, one run at a
+ * time.
+ */
 function watchHangups(onClosed: () => void): { follow: (react: () => Promise<void>) => void } {
   const isInTerminal = isatty(STANDARD_ERROR)
   let react: (() => Promise<void>) | undefined
@@ -185,7 +188,8 @@ function watchHangups(onClosed: () => void): { follow: (react: () => Promise<voi
     if (isInTerminal && !isatty(STANDARD_ERROR)) onClosed()
     else ask()
   })
-  // By these, other programs open their logs anew. Unheard, the first one has Node open its debugger to all on this machine, and the second one ends it.
+  // Other programs reopen their logs on these signals. Without handlers, SIGUSR1 would open Node's debugger to every user of the machine,
+  // and SIGUSR2 would end the process.
   process.on('SIGUSR1', ask)
   process.on('SIGUSR2', ask)
   return {

@@ -1,9 +1,9 @@
 /**
- * One node, put together: log, metrics, data plane, membership, deliveries, HTTP API. Nothing is decided here but the order in
- * which they start and stop.
+ * Puts one node together: log, metrics, data plane, membership, deliveries and HTTP API. This file decides only the order in which they
+ * start and stop.
  *
- * Start: the data plane first, for it locks the data directory; the membership last, so that nobody hears of a node that
- * doesn't answer yet. Stop: in the reverse order; what runs is not ended but goes on at the next start.
+ * The data plane starts first, because it locks the data directory. The membership starts last, so that no member hears of a node that does
+ * not answer yet. At a stop, running deliveries are not cancelled: they resume at the next start.
  */
 import { X509Certificate } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
@@ -62,38 +62,44 @@ import type { TrustKeeper } from './trust/trust-keeper.ts'
 import type { TrustOffice } from './trust/trust-office.ts'
 import { dataPlaneSettings, gossipSettings, s3Settings } from './config/worker-settings.ts'
 
-/** What a node is started with. */
+/** The inputs of `startAgent`. */
 export interface AgentOptions {
   readonly config: AgentConfig
-  /** Whether the configuration says what others are told as this node's address; else the agent finds it out, and follows it. */
+  /** Whether the advertised address is configured. If not, the agent chooses one and follows its changes. */
   readonly isAddressGiven: boolean
-  /** As `startGossipThread` gives it, so that it loads its modules while this one does. */
+  /** The worker from `startGossipThread`. It is started early, so that both threads load their modules at the same time. */
   readonly gossipThread: Worker
-  /** The package's. */
+  /** The package's version. */
   readonly version: string
   readonly log: Logger
   /** The last lines of the log, for Serf's monitor. */
   readonly logRing: LogRing
-  /** Called when the node can't go on; it is to be stopped then. */
+  /** Called when the node cannot go on. The owner must then stop it. */
   readonly onFatal: (error: PolycastError) => void
-  /** Called when the API is told that the node leaves; it is to be stopped then. */
+  /** Called when a client tells the node to leave. The owner must then stop it. */
   readonly onLeave: () => void
 }
 
 /** A running node. */
 export interface Agent {
   readonly info: AgentInfo
-  /** Goes on with another configuration, of which only what the table of options calls live may differ. Errors: dest-not-writable; then nothing has changed. */
+  /**
+   * Applies a new configuration, which may differ only in the options marked as live. Errors: dest-not-writable, and then nothing has
+   * changed.
+   */
   reload(config: AgentConfig): Promise<void>
-  /** Leaves the cluster and closes everything, within the option shutdown-timeout. Unless it is for good, the next start goes back to the cluster by itself. */
+  /**
+   * Leaves the cluster and closes everything, within the option shutdown-timeout. Without `isForGood`, the next start rejoins the cluster
+   * by itself.
+   */
   stop(options?: { readonly isForGood?: boolean }): Promise<void>
 }
 
 /** Limits that commands change. */
 const LIMITS = ['uploadRateBytesPerSec', 'downloadRateBytesPerSec'] as const
-/** How long the start waits for the agents to join, so that a node that is ready knows the members; it goes on joining afterwards. */
+/** How long the start waits for the join, so that a ready node usually knows the members. Joining continues afterwards. */
 const JOIN_WAIT_MS = 200
-/** How long orders wait after a start for the first member that answers: without members they would reach nobody. */
+/** How long orders wait after a start for the first member that answers. Without members they would reach nobody. */
 const MEETING_MS = 3_000
 /** The first pause after a failed attempt to join, ms. */
 const JOIN_RETRY_MS = 500
@@ -112,11 +118,11 @@ export async function startAgent(options: AgentOptions): Promise<Agent> {
 
 class RunningAgent implements Agent {
   readonly #options: Omit<AgentOptions, 'config'>
-  /** The effective one, with limits that commands have set. */
+  /** The effective configuration, including limits that commands have set. */
   #config: AgentConfig
-  /** As the configuration said it last. */
+  /** The configuration as it was last loaded. */
   #configured: AgentConfig
-  /** One list for all who look at it: its content changes with the configuration. */
+  /** All parts share this array, so a reload changes it in place. */
   readonly #destRoots: string[]
   readonly #metrics: LazyMetrics
   readonly #startedAt: number = Date.now()
@@ -128,10 +134,10 @@ class RunningAgent implements Agent {
   }))
   readonly #decisions: Decisions | undefined
   #lacksSeedRole = false
-  /** Of a node in a secured cluster. */
+  /** Set only in a secured cluster. */
   #access: AgentAccess | undefined
   #dataPlane: AgentDataPlane | undefined
-  /** Of a node in a secured cluster. */
+  /** Set only in a secured cluster. */
   #trust: TrustKeeper | undefined
   #tokens: Promise<Tokens> | undefined
   #gossip: GossipClient | undefined
@@ -196,7 +202,7 @@ class RunningAgent implements Agent {
     const seeds = await prepareTrust(config.dataDirectory)
     const trust = await readMaterial(config.dataDirectory)
     const starting = this.#startDataPlane(directory.tags.all, trust)
-    // What takes long to load is loaded while the thread of the data plane starts.
+    // This module is slow to load, so it loads while the data plane's thread starts.
     void import('./deliveries/deliveries.ts')
     const dataPlane = await starting
     await directory.take()
@@ -218,11 +224,11 @@ class RunningAgent implements Agent {
     this.#http = await this.#startHttp(dataPlane, gossip, deliveries, { host: config.httpBind, port: config.httpPort })
     await this.#startMonitoring(dataPlane, gossip, deliveries)
     await this.#startPlay(dataPlane, gossip, deliveries)
-    // Before there is anything to hear, so that nothing is missed.
+    // The handlers start before gossip, so that they miss no event.
     this.#startHandlers(gossip)
     gossip.carryPayloads(deliveries.payloads, config.eventPayloadLimitBytes)
     gossip.onMoved((address) => {
-      // Where the worker has ended, that is said by `onFatal`.
+      // If the worker has ended, `onFatal` reports that.
       dataPlane.setAddress(address).catch(() => undefined)
     })
     const starts = gossip.start()
@@ -269,7 +275,7 @@ class RunningAgent implements Agent {
     return new TrustOffice(this.#trust, await this.#tokens, gossip, swarmPort)
   }
 
-  /** A node with a certificate asks its callers for tokens, and looks at who has signed the orders that come to it. */
+  /** Sets up a node with a certificate: it asks API clients for tokens, and checks the signatures of incoming orders. */
   async #secure(material: TrustMaterial): Promise<void> {
     const { dataDirectory } = this.#config
     if (!(await keepMemoryFromCoreFiles()))
@@ -343,7 +349,7 @@ class RunningAgent implements Agent {
       ['trust', () => Promise.resolve(this.#trust?.close())],
       ['gossip', () => this.#gossip?.leave({ isForGood })],
       ['data plane', () => this.#dataPlane?.close()],
-      // Where the start did not come as far as gossip.
+      // This is needed if the start failed before it reached gossip.
       ['thread of gossip', () => this.#options.gossipThread.terminate()],
     ]
     for (const [what, step] of steps) {
@@ -359,7 +365,7 @@ class RunningAgent implements Agent {
     clearTimeout(timer)
   }
 
-  /** What others are told whatever the machine's addresses are; undefined where it listens on all of them and none is named. */
+  /** The fixed address to advertise; undefined if the agent listens on all addresses and none is configured. */
   get #givenAddress(): string | undefined {
     const { isAddressGiven } = this.#options
     const config = this.#config
@@ -381,7 +387,7 @@ class RunningAgent implements Agent {
     return this.#dataPlane
   }
 
-  /** What gossip knows of multicast goes to those who use it. */
+  /** Passes gossip's knowledge of multicast reach on to the data plane and the deliveries. */
   #createReachRelay(dataPlane: AgentDataPlane, gossip: GossipClient): ReachRelay {
     const config = this.#config
     const log = this.#log('data-plane')
@@ -405,7 +411,7 @@ class RunningAgent implements Agent {
       worker: gossipSettings(config, { advertise: this.#givenAddress, tags: ownTags.all, swarmPort: dataPlane.swarmPort, isSecured }),
       keepTags: async (tags) => {
         await ownTags.change(tags)
-        // One of them is the zone, by which the swarm knows who is near.
+        // The tags include the zone, which the swarm uses to find near peers.
         await this.#setLimits(this.#config)
       },
       retryMinMs: JOIN_RETRY_MS,
@@ -468,18 +474,18 @@ class RunningAgent implements Agent {
     return this.#deliveries
   }
 
-  /** For handlers and hooks: a command that calls `polycast` speaks with this very node. */
+  /** The environment of handlers and hooks. It makes `polycast` in their commands talk to this node. */
   get #commandEnvironment(): Record<string, string | undefined> {
     return { ...process.env, POLYCAST_API: `http://${this.info.addresses.http}` }
   }
 
   #startHandlers(gossip: GossipClient): void {
     const config = this.#config
-    // The table of options has checked them: what is no handler did not come this far.
+    // The table of options has validated the handlers, so the filter only narrows the type.
     const handlers = config.eventHandlers.map(parseHandler).filter((handler) => typeof handler !== 'string')
     const settings = { handlers, timeoutMs: config.handlerTimeoutMs }
     if (this.#handlers !== undefined) return this.#handlers.configure(settings)
-    // Also without any: who asks is told that there is none.
+    // This is needed even without handlers, to tell a sender that this node has none.
     this.#handlers = new EventHandlers({
       ...settings,
       gossip,
@@ -493,7 +499,7 @@ class RunningAgent implements Agent {
     })
   }
 
-  /** Metrics and checks for other machines, where they are asked for. */
+  /** Serves metrics and health checks to other machines, if an address is configured for that. */
   async #startMonitoring(dataPlane: DataPlane, gossip: GossipClient, deliveries: Deliveries): Promise<void> {
     const address = parseListenAddress(this.#config.metricsBind)
     if (address === undefined) return
@@ -570,7 +576,7 @@ class RunningAgent implements Agent {
   #startImages(dataPlane: DataPlane, membership: GossipClient, deliveries: Deliveries): Promise<ImageService> {
     const metrics = this.#metrics
     const config = this.#config
-    // Registries order by that port, as others do by the API.
+    // Registries can order deliveries through the preheat port, so by default it needs the same token as the API.
     const preheatKeyFile =
       config.preheatKeyFile === '' && this.#access !== undefined ? apiTokenFile(config.dataDirectory) : config.preheatKeyFile
     return startImages({
@@ -606,10 +612,10 @@ class RunningAgent implements Agent {
     const config = this.#config
     const address = parseListenAddress(config.serfRpc)
     if (address === undefined) return
-    // Few nodes are asked to: the others need not load it.
+    // Few nodes serve Serf's RPC, so the modules are loaded only here.
     const [{ readAuthKey }, { startSerfRpc }] = await Promise.all([import('./base/auth-key.ts'), import('./serf-rpc/rpc-server.ts')])
     const log = this.#log('serf-rpc')
-    // It can do as much as the API, and asks for as much.
+    // Serf's RPC is as powerful as the API, so by default it needs the same token.
     const keyFile =
       config.serfRpcAuthKeyFile === '' && this.#access !== undefined ? apiTokenFile(config.dataDirectory) : config.serfRpcAuthKeyFile
     this.#serfRpc = await startSerfRpc({
@@ -639,7 +645,7 @@ class RunningAgent implements Agent {
     return { text: await metrics.render(), contentType: metrics.contentType }
   }
 
-  /** Joins; what doesn't answer at once goes on being tried. Only a name that is taken keeps the node from running. */
+  /** Joins the cluster. Addresses that do not answer are retried in the background. Only a name conflict is fatal. */
   async #join(gossip: GossipClient, addresses: readonly string[]): Promise<void> {
     if (addresses.length === 0) return
     const { onFatal } = this.#options
@@ -674,7 +680,7 @@ class RunningAgent implements Agent {
   }
 }
 
-/** Tells the data plane where members are, as gossip hears of it. */
+/** Passes the members' swarm addresses from gossip to the data plane. */
 function tellPlaces(dataPlane: AgentDataPlane, gossip: GossipClient): void {
   const placeOf = ({ name, address, swarmPort }: Member): MemberPlace => ({ name, address: formatAddress(address, swarmPort) })
   const told = new Map<string, string>()
