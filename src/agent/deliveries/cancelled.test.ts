@@ -1,4 +1,4 @@
-/** What was cancelled, has failed or is over is not carried out by machines that were away, and the receipts say what became of it. */
+/** Machines that were away do not carry out a delivery that was cancelled, has failed or is over. The receipts show the outcome. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { pass, passUntil, until } from '../base/testing/test-time.ts'
 
 const MINUTE = 60_000
 
-/** A delivery of n1 that n2 has a part of, and that nothing more comes of until `bed.cluster.pieceGate` is taken away. */
+/** Starts a delivery from n1 of which n2 has a part. No more data flows until `bed.cluster.pieceGate` is removed. */
 async function begun(
   t: { after: (clean: () => Promise<void>) => void },
   order: object = {},
@@ -24,7 +24,7 @@ async function begun(
   return { bed, delivery, bytes }
 }
 
-/** Sender and receiver die, and somebody else has the content: only the sender's word is missing. */
+/** Sender and receiver die, and another node has the content. Only the sender's confirmation is missing. */
 async function leaveToOthers(bed: Bed): Promise<void> {
   const [content] = bed.node('n1').disk.contents.values()
   assert.ok(content)
@@ -146,7 +146,7 @@ for (const isSlow of [false, true]) {
     const delivery = await bed.of('n1').send({ source: await bed.file('f', bytes), selector: 'name=n2', dest: 'f' })
     await until(() => release !== undefined)
     delivery.cancel('too late')
-    // The sender waits a while for what its members say, and believes it also when it comes later.
+    // The sender waits a while for its members' answers, and also accepts those that come later.
     if (isSlow) {
       let hasEnded = false
       void delivery.ended.then(() => (hasEnded = true))

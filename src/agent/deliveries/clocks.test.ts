@@ -20,7 +20,7 @@ for (const jump of [60 * MINUTE, -60 * MINUTE, YEARS, -YEARS]) {
     bed.clockError.set('n1', jump)
     bed.clockError.set('n2', jump)
     await pass(bed.clock, 2 * MINUTE)
-    // One that is started again now has what is left of the five minutes.
+    // A node that restarts now gets the rest of the five minutes.
     bed.crash('n3')
     bed.cluster.setStatus('n3', 'dead')
     bed.clockError.set('n3', jump)

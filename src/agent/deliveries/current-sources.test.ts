@@ -1,4 +1,4 @@
-/** Whether orders get what their sources have now, and how often the sources are asked for that. */
+/** Orders get the current content of their sources, with as few requests to the sources as possible. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -78,7 +78,7 @@ test('orders that come together share an answer that was asked for after they we
   for (const get of gets) assert.equal((await get.done).contentId, idOf(source.bytes))
   assert.deepEqual([source.fetches, source.unchanged], [1, 2], 'one for the first, one for all that came while it was asked')
 
-  // Commands that were started before the last question take its answer, however late their order comes.
+  // Commands that started before the last request to the source use its answer, however late their order arrives.
   bed.clock.advance(300)
   source.bytes = randomBytes(KIB)
   await bed.of('n2').get({ source: URL_A }, 301).done

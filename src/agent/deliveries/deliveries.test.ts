@@ -61,7 +61,7 @@ test('the events of a delivery: started, progress, a receipt each, done', async 
   assert.equal(events.at(-1)?.event, 'done')
   assert.equal(events.filter((event) => event.event === 'receipt').length, 2)
   const had = events.flatMap((event) => (event.event === 'progress' ? event.members : [])).filter((member) => member.haveBytes === 3 * KIB)
-  // One of them may be in two lines: with its bytes, and again when its state changed.
+  // A member may appear in two lines: with its bytes, and again when its state changed.
   assert.deepEqual([...new Set(had.map((member) => member.name))].toSorted(), ['n2', 'n3'])
 })
 

@@ -1,8 +1,9 @@
 /**
- * The delivery service of a node: its front door for the HTTP API, and what joins its parts.
+ * The delivery service of a node. It is the entry point for the HTTP API, and connects the parts of this room.
  *
- * It knows members and contents only through `Membership` and `DataPlane`. What runs is in memory, what must outlive the
- * process in the catalog (catalog.ts); ordering is orders.ts, sending outbounds.ts, receiving inbound.ts, bringing contents here gets.ts.
+ * It knows members and contents only through `Membership` and `DataPlane`. Running work is in memory, and state that must outlive the
+ * process is in the catalog (ledger/catalog.ts). orders.ts takes orders, outbounds.ts sends, inbound.ts receives, and gets.ts brings
+ * contents to this node.
  */
 import { setMaxListeners } from 'node:events'
 import { join } from 'node:path'
@@ -63,7 +64,7 @@ interface Opened {
   readonly time: SteadyTime
 }
 
-/** What the service needs. */
+/** The service's dependencies and settings. */
 export interface DeliveriesOptions {
   /** The agent's data directory: the catalog is in it, and the default root of destinations. */
   dataDirectory: string
@@ -76,27 +77,27 @@ export interface DeliveriesOptions {
   destRoots?: readonly string[]
   /** The commands that releases may ask for; by default there are none. */
   hooks?: Hooks
-  /** Where this node's HTTP API listens: a command whose agent dies goes on at another one. */
+  /** The address of this node's HTTP API. A command whose own agent dies can continue here. */
   apiPlace?: () => ApiPlace
-  /** For orders that name none; 0, the default, is no limit. */
+  /** The timeout of orders that have none. The default is 0, no limit. */
   timeoutMs?: number
   /** How long another member may take to answer a call. Default: 10 s. */
   callTimeoutMs?: number
-  /** How long a member may be dead, or not there, before its receipt says unreachable, where an order has no time of its own. Default: 30 s. */
+  /** For orders without a timeout: how long a member may be dead or unknown before its receipt says unreachable. Default: 30 s. */
   graceMs?: number
   /** Told of receipts and ends, for the metrics. */
   observer?: DeliveryObserver
   /** Deliveries received at the same time. Default: 256. */
   maxInbound?: number
-  /** Whom multicast reaches; by default nobody. */
+  /** The members that multicast reaches; by default none. */
   multicast?: MulticastReach
-  /** Resolves when the other members are known, or are not worth waiting for any longer. By default they are. */
+  /** Resolves when the other members are known, or the wait for them has timed out. Default: resolved. */
   acquainted?: Promise<void>
-  /** Who may order what, in a secured cluster. */
+  /** Signs and checks orders in a secured cluster. */
   guard?: OrderGuard | undefined
-  /** Those of etcd, where the option catalog names one. */
+  /** The client of etcd, if the option catalog names one. */
   decisions?: Decisions | undefined
-  /** The agent's own store of S3, and how stores are reached. */
+  /** The agent's default S3 store and its connection settings. */
   s3?: S3Settings
 }
 
@@ -106,9 +107,9 @@ const NO_OBSERVER: DeliveryObserver = { receipt: () => undefined, ended: () => u
 const NO_MULTICAST: MulticastReach = { minReceivers: Infinity, isReached: () => false, wanted: () => undefined }
 const NO_HOOKS: Hooks = new ShellHooks(() => ({ hooks: [], timeoutMs: 0, environment: {} }))
 const DEFAULT_MAX_INBOUND = 256
-/** Older layers of images are taken apart on the disk only as long as so much of it stays free, bytes. */
+/** Older layers of images are taken apart on the disk only while this much space stays free. */
 const SCRATCH_FREE_BYTES = 1024 ** 3
-/** How often the steady time is noted: after a reboot it goes on from there. */
+/** How often the steady time is recorded. After a reboot it continues from the last mark. */
 const TIME_MARK_MS = 10 * 60_000
 
 /** The delivery service; made by `Deliveries.open`. */
@@ -118,7 +119,7 @@ export class Deliveries {
   readonly #blobs: Blobs
   readonly holdings: Holdings
   readonly #layers: LayerDifferences
-  /** What is too long for a message of gossip. */
+  /** Carries payloads that are too long for a gossip message. */
   readonly payloads: Payloads
   readonly #catalog: Catalog
   /** The records that have copies on other nodes. */
@@ -146,7 +147,7 @@ export class Deliveries {
   private constructor(options: DeliveriesOptions, { catalog, register, records, calls, time }: Opened) {
     const { dataPlane, log, clock = systemClock } = options
     const closing = new AbortController()
-    // Each call under way listens to it.
+    // Every running call listens to this signal.
     setMaxListeners(0, closing.signal)
     const transfers = new Transfers(dataPlane)
     this.#transfers = transfers
@@ -225,7 +226,7 @@ export class Deliveries {
     this.orders = new Orders({ ...common, outbounds, dataDirectory, timeoutMs })
   }
 
-  /** Opens the catalog and declares the calls; `start` goes on with what was interrupted and answers them. Errors: data-dir-unusable, no-space. */
+  /** Opens the catalog and registers the calls, which are answered only after `start`. Errors: data-dir-unusable, no-space. */
   static async open(options: DeliveriesOptions): Promise<Deliveries> {
     const { dataDirectory, dataPlane, membership, log, clock = systemClock, uptime = systemUptime } = options
     const catalog = await Catalog.open(join(dataDirectory, 'catalog'))
@@ -239,7 +240,7 @@ export class Deliveries {
     return deliveries
   }
 
-  /** Goes on with the deliveries and gets that the last end of this process interrupted, and answers calls from now on. Errors: dest-not-writable. */
+  /** Resumes the deliveries and gets that the last process left unfinished, and begins to answer calls. Errors: dest-not-writable. */
   async start(): Promise<void> {
     await this.#inbounds.resume()
     this.#outbounds.start()
@@ -264,7 +265,7 @@ export class Deliveries {
     return this.#outbounds.list()
   }
 
-  /** All that goes to or from other nodes at the moment, whoever ordered it. */
+  /** All current transfers to or from other nodes, including those ordered elsewhere. */
   async transfers(): Promise<TransferInfo[]> {
     return transfersOf(await this.#dataPlane.underWay(), {
       orders: this.#outbounds.running(),
@@ -278,7 +279,7 @@ export class Deliveries {
     return (this.#catalog.inbounds.get(id) ?? this.#catalog.orders.get(id))?.ticket.swarmId
   }
 
-  /** Contents that deliveries under way still need here, whether anybody is being given them at the moment or not. */
+  /** The contents that running deliveries still need here, even if no transfer is active at the moment. */
   neededContents(): string[] {
     const orders = this.#outbounds.running()
     const inbounds = [...this.#catalog.inbounds.values()].filter(({ receipt }) => receipt === undefined)
@@ -308,7 +309,7 @@ export class Deliveries {
     return { outbound: this.#outbounds.size, inbound: this.#inbounds.size, ended: this.#outbounds.ended, gets: this.#gets.stats() }
   }
 
-  /** Stops everything without ending it; what runs goes on at the next start. */
+  /** Stops all work without cancelling it. It resumes at the next start. */
   async close(): Promise<void> {
     this.#closing.abort()
     const outbounds = this.#outbounds.close()
@@ -327,7 +328,7 @@ export class Deliveries {
     await this.#catalog.close()
   }
 
-  /** Notes the steady time, now and from time to time. */
+  /** Records the steady time now, and then periodically. */
   #markTime(): void {
     this.#catalog.record({ t: 'time', mark: this.time.mark() }).catch((error: unknown) => {
       this.#log.error(

@@ -1,4 +1,7 @@
-/** What the HTTP API, the CLI and the catalog say of deliveries and gets. Plain data: no behaviour, safe to show (no credential is in it). */
+/**
+ * Deliveries and gets as the HTTP API, the CLI and the catalog describe them. This is plain data without credentials, so it is safe to
+ * show.
+ */
 import type { PlacedFiles } from '../data-plane/output-request.ts'
 import type { ErrorBody } from '../base/errors.ts'
 import type { HookResult } from '../releases/hooks.ts'
@@ -18,17 +21,17 @@ export interface Receipt {
   totalBytes: number
   /** Bytes that came to it over the network. */
   receivedBytes: number
-  /** Of these, bytes that came by multicast; not told by a member that does not know of it. */
+  /** The part of `receivedBytes` that came by multicast. Versions without multicast leave it out. */
   multicastBytes?: number
   /** Bytes that it had already, in other contents. */
   reusedBytes: number
-  /** What became of the files of its destination; not told by members of earlier versions. */
+  /** Counts of the written, unchanged and removed files at the destination. Earlier versions leave it out. */
   files?: PlacedFiles
-  /** Of a release: the folder that was in use before. */
+  /** For a release: the folder that was in use before. */
   previousPath?: string
   /** The command that ran once the content was in place. */
   hook?: HookResult
-  /** The same command again, after it had failed and the member had switched back. */
+  /** The hook's second run, after the first had failed and the member had switched back. */
   rollbackHook?: HookResult
   /** From the order's arrival at the member to its receipt. */
   durationMs: number
@@ -37,15 +40,15 @@ export interface Receipt {
 }
 
 /**
- * `waiting`: not reached yet; `receiving`: it took the order; `ended`: there is a receipt. In a rolling delivery also `ready`: it has the
- * content, and waits for its turn; `switching`: it is its turn.
+ * `waiting`: not reached yet. `receiving`: it took the order. `ended`: it has a receipt. A rolling delivery also has `ready` (it has the
+ * content and waits for its turn) and `switching` (it is its turn).
  */
 export const MEMBER_STATES = ['waiting', 'receiving', 'ready', 'switching', 'ended'] as const
 
 /** How far a rolling delivery has come. */
 export type RolloutInfo = Pick<Rollout, 'batches' | 'maxFailed' | 'begun' | 'pausedBy'>
 
-/** What is known of one member of a delivery. */
+/** The state of one member of a delivery. */
 export interface DeliveryMember {
   name: string
   state: (typeof MEMBER_STATES)[number]
@@ -61,9 +64,9 @@ export interface DeliveryInfo {
    * further batch. `standing`: all members have a receipt, and it goes on for those that come later.
    */
   state: 'running' | 'paused' | 'standing' | 'done' | 'partial' | 'failed' | 'cancelled'
-  /** The node that it was ordered at; not told of deliveries without copies. */
+  /** The node where it was ordered. Left out for deliveries without copies. */
   origin?: string
-  /** The node that drives it, where that is another one. */
+  /** The node that drives it, if that is not the origin. */
   driver?: string
   /** A sentence for a person: why it does not go on, or that it has no copy. */
   notice?: string
@@ -87,11 +90,11 @@ export interface DeliveryInfo {
   endedAt?: number
   /** 0 is no limit. */
   timeoutMs: number
-  /** The most that any machine sends for it, bytes per second, where there is a limit. */
+  /** The limit on each machine's sending rate for this delivery, if there is one. */
   rateBytesPerSec?: number
-  /** What of the source was left out, and why: a sentence each. The rest was delivered all the same. */
+  /** One sentence for each part of the source that was left out, with the reason. The rest was delivered. */
   warnings?: readonly string[]
-  /** The node that the order was given to, where the selector means it and it is no receiver all the same. */
+  /** The ordering node's name, if it matches the selector but is not a receiver. */
   leftOut?: string
   /** Why it isn't done, where that is so. */
   error?: ErrorBody
@@ -100,25 +103,28 @@ export interface DeliveryInfo {
 
 /** A content that goes to or from other nodes at the moment. */
 export interface TransferInfo {
-  /** `send`: for a delivery ordered here; `receive`: for one ordered elsewhere; `get`: somebody here wants it; `relay`: others get it from here, for orders of theirs. */
+  /**
+   * `send`: for a delivery ordered here. `receive`: for one ordered elsewhere. `get`: a client of this node wants it. `relay`: other nodes
+   * fetch it from here for their own orders.
+   */
   kind: 'send' | 'receive' | 'get' | 'relay'
-  /** Of the delivery. */
+  /** The delivery's id. */
   id?: string
-  /** Who ordered it, where that was elsewhere. */
+  /** The ordering node, if that is not this one. */
   from?: string
   name: string
   contentId: string
-  /** Of it, here. */
+  /** The bytes of the content that this node has. */
   haveBytes: number
   totalBytes?: number
-  /** Over the last seconds. */
+  /** Both rates are averages over the last seconds. */
   sentBytesPerSec: number
   receivedBytesPerSec: number
-  /** Until this node has it, or until the slowest one that gets it from here does. */
+  /** The estimated time until this node has the content, or until the slowest of its receivers has it. */
   leftMs?: number
 }
 
-/** What happens to a delivery, in order; `done` or `error` is the last. */
+/** The events of a delivery. The last one is `done` or `error`. */
 export type DeliveryEvent =
   | { event: 'started'; delivery: DeliveryInfo }
   | {
@@ -134,7 +140,7 @@ export type DeliveryEvent =
   | { event: 'done'; delivery: DeliveryInfo }
   | { event: 'error'; error: ErrorBody; delivery: DeliveryInfo }
 
-/** What a get brought. */
+/** The result of a get. */
 export interface GetResult {
   contentId: string
   name: string
@@ -144,7 +150,7 @@ export interface GetResult {
   reusedBytes: number
   /** `store`: it was here; `source`: this node read the source; `cluster`: other nodes gave it. */
   from: 'store' | 'source' | 'cluster'
-  /** Names what of the source was left out, or says that this is the last known content of a source that could not be fetched. */
+  /** Names the parts of the source that were left out, or says that the source failed and this is its last known content. */
   warnings?: readonly string[]
   /** Where it was written to, if that was asked for. */
   path?: string
@@ -168,7 +174,7 @@ export interface GetInfo {
   error?: ErrorBody
 }
 
-/** What happens to a get, in order; `done` or `error` is the last. */
+/** The events of a get. The last one is `done` or `error`. */
 export type GetEvent =
   | { event: 'started'; get: GetInfo }
   | { event: 'progress'; id: string; haveBytes: number; totalBytes?: number; receivedBytes: number; reusedBytes: number; peers: number }

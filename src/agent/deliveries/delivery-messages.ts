@@ -1,6 +1,6 @@
 /**
- * The calls between nodes about deliveries: their names, what they take and what they give (docs/specs/03-deliveries.md §2). They are
- * checked as those about contents are (contents/messages.ts).
+ * The calls between nodes about deliveries, with their params and results (docs/specs/03-deliveries.md §2). They are validated like the
+ * calls about contents.
  */
 import { z } from 'zod'
 import type { OrderSignature } from '../access/signed-order.ts'
@@ -48,7 +48,7 @@ const hookResult: z.ZodType<HookResult> = z.object({
 
 const placedFiles: z.ZodType<PlacedFiles> = z.object({ written: bytes, unchanged: bytes, removed: bytes, changedHere: bytes })
 
-/** In a secured cluster: who has given the order, and what he has signed of it. */
+/** In a secured cluster: the signer of an order, and the signed terms. */
 export const orderSignature: z.ZodType<OrderSignature> = z.object({
   selector: z.string().max(64 * 1024),
   here: z.exactOptional(z.boolean()),
@@ -77,9 +77,12 @@ export const receipt: z.ZodType<Receipt> = z.object({
   at: time,
 })
 
-/** `content.limit`: holds what the called node sends of a content to the rate of a delivery, 0 for none, for so long; earlier versions do not know the call. */
+/**
+ * `content.limit`: limits the rate at which the called node sends a content, for `forMs`. A rate of 0 is no limit. Earlier versions do not
+ * know the call.
+ */
 export interface LimitParams {
-  /** Drawn by the caller: the same again replaces what was held before. */
+  /** Chosen by the caller. A call with the same id replaces the earlier limit. */
   id: string
   swarmId: string
   bytesPerSec: number
@@ -93,8 +96,8 @@ export const limitParams: z.ZodType<LimitParams> = z.object({
 })
 
 /**
- * `delivery.offer`: orders the called node to receive a delivery; the same offer again changes nothing and tells how far it is.
- * `delivery.place` is the same for an order with `placing`, which the agents of version 0.1 would leave out: they don't know the call.
+ * `delivery.offer`: orders the called node to receive a delivery. A repeated offer changes nothing and returns the state.
+ * `delivery.place` is the same for an order with `placing`. Version 0.1 would ignore that field, but refuses this call.
  * `delivery.roll` is the same for an order with `steps`.
  */
 export interface OfferParams {
@@ -102,25 +105,25 @@ export interface OfferParams {
   lead?: ToldLead
   steps?: Steps
   ticket: Ticket
-  /** A higher one than before replaces the ticket and starts a failed receiver again. */
+  /** A higher attempt than before replaces the ticket and restarts a failed receiver. */
   attempt: number
-  /** Attempts below this one may have had another content: whoever has that in place begins again. */
+  /** Attempts below this one may have had another content. A receiver that has written such a content starts again. */
   anewFrom?: number
   name: string
   dest: string
   createDirectories: boolean
-  /** Whether the content is a directory tree, where the origin knows: only a tree may take the place of a directory. */
+  /** Whether the content is a directory tree, if the origin knows. Only a tree may take the place of a directory. */
   isTree?: boolean
-  /** Of a content that is one file, where the origin knows its source. */
+  /** The attributes of a single file, if the origin knows its source. */
   attributes?: FileAttributes
   placing?: Placing
-  /** Orders of one sender are told apart and ordered by series and number; with those of others by how long ago they were given, ms. */
+  /** Orders of one sender are compared by series and number. Orders of different senders are compared by their age. */
   order?: { series: string; number: number; ageMs: number }
-  /** Time left for it, in ms; none is no limit. */
+  /** The time left for the delivery; absent for no limit. */
   remainingMs?: number
-  /** The most that the called node may pass on of it, bytes per second; none is no limit. Version 0.1 does not know it. */
+  /** The limit on the rate at which the called node relays the content; absent for no limit. Version 0.1 ignores it. */
   rateBytesPerSec?: number
-  /** Tell the origin the progress this often; 0: never, the tracker does. */
+  /** How often to report progress to the origin. 0 means never, because the tracker sees the progress. */
   progressMs: number
   /** In a secured cluster. */
   signed?: OrderSignature
@@ -145,7 +148,7 @@ export const offerParams: z.ZodType<OfferParams> = z.object({
   signed: z.exactOptional(orderSignature),
 })
 
-/** How a receiver stands with a delivery, as `delivery.offer` and `delivery.ask` tell. */
+/** A receiver's state in a delivery: the result of `delivery.offer` and `delivery.ask`. */
 export type StandingResult = { state: 'running' } | { state: 'unknown' } | { state: 'ended'; receipt: Receipt }
 export const standingResult: z.ZodType<StandingResult> = z.discriminatedUnion('state', [
   z.object({ state: z.literal('running') }),
@@ -153,7 +156,7 @@ export const standingResult: z.ZodType<StandingResult> = z.discriminatedUnion('s
   z.object({ state: z.literal('ended'), receipt }),
 ])
 
-/** `delivery.ask`: how the called node stands with a delivery; `delivery.confirm` takes the same. */
+/** `delivery.ask`: asks for the called node's state in a delivery. `delivery.confirm` takes the same params. */
 export interface AskParams {
   id: string
   lead?: ToldLead
@@ -200,7 +203,7 @@ export interface CancelParams {
 }
 export const cancelParams: z.ZodType<CancelParams> = z.object({ id: deliveryId, error: errorBody, lead: z.exactOptional(toldLead) })
 export interface CancelResult {
-  /** How it ended there: it may have been too late. Earlier versions do not say. */
+  /** The receiver's outcome, since the cancel may have come too late. Earlier versions leave it out. */
   receipt?: Receipt
 }
 export const cancelResult: z.ZodType<CancelResult> = z.object({ receipt: z.exactOptional(receipt) })

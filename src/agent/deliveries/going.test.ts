@@ -16,7 +16,7 @@ function inbound(id: string, swarmId: string, isEnded: boolean): InboundRecord {
 
 test('all that is transferred has a line that says what for', () => {
   const transfers = transfersOf(['aa', 'a2', 'bb', 'cc', 'dd', 'ee'].map(swarm), {
-    // While its source is read, a content goes by another id than afterwards.
+    // While its source is being read, a content has a growing id that differs from its final one.
     orders: [{ id: 'send_1', source: { kind: 'path' }, name: 'app', ticket: { swarmId: 'aa' }, contentId: 'a2' } as unknown as OrderRecord],
     inbounds: [inbound('send_0', 'bb', true), inbound('send_2', 'bb', false), inbound('send_3', 'cc', true)],
     isWanted: (swarmId) => swarmId === 'dd',

@@ -1,25 +1,25 @@
-/** What is being transferred on this node, and what for: joins what the data plane sees with the orders that are known here. */
+/** Lists this node's transfers with their purposes, by matching the data plane's swarms with the orders that are known here. */
 import type { SwarmUnderWay } from '../data-plane/data-plane.ts'
 import type { InboundRecord, OrderRecord } from './ledger/catalog.ts'
 import type { TransferInfo } from './delivery-info.ts'
 
-/** The orders of this node that run, those that came to it, and whether somebody here wants a content of that swarm id. */
+/** This node's running orders, the orders that it has received, and a test of whether a local client wants a swarm's content. */
 export interface RunningOrders {
   readonly orders: readonly OrderRecord[]
   readonly inbounds: readonly InboundRecord[]
   readonly isWanted: (swarmId: string) => boolean
 }
 
-/** Each content once: what this node was ordered comes before what it does for others. */
+/** Lists each content once. This node's own order takes precedence over work for others. */
 export function transfersOf(swarms: readonly SwarmUnderWay[], { orders, inbounds, isWanted }: RunningOrders): TransferInfo[] {
   return swarms.map(({ swarmId, ...swarm }): TransferInfo => {
     const order = orders.find(({ ticket, contentId }) => ticket.swarmId === swarmId || contentId === swarmId)
     if (order !== undefined) {
-      // What is read from this machine's disk is received from nobody.
+      // Bytes read from this machine's disk do not count as received.
       const read = order.source.kind === 'path' ? { receivedBytesPerSec: 0 } : {}
       return { kind: 'send', id: order.id, contentId: swarmId, ...swarm, ...read, name: order.name }
     }
-    // Of several, the one that still runs; one that has ended is passed on for the others.
+    // A running delivery is preferred. If all have ended here, this node only relays the content.
     const received = inbounds.filter(({ ticket }) => ticket.swarmId === swarmId)
     const inbound = received.find(({ receipt }) => receipt === undefined) ?? received.at(-1)
     if (inbound !== undefined) {

@@ -1,4 +1,4 @@
-/** Ids of deliveries, gets and orders of images: sortable by time, short enough to be typed, unique among the nodes by chance of 48 bits. */
+/** Ids of deliveries, gets and orders of images. They sort by time, are short enough to type, and are unique through 48 random bits. */
 import { randomBytes } from 'node:crypto'
 
 /** `send-20260131T235959-1a2b3c4d5e6f`. */

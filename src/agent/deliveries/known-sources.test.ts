@@ -1,4 +1,4 @@
-/** A source is not read again while members hold its content, whoever owns its URL by then. */
+/** A source is not read again while members hold its content, even if its URL has a new owner. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'

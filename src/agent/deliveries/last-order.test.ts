@@ -1,4 +1,4 @@
-/** The last order for a destination wins, whatever takes longer and whoever was away. */
+/** The last order for a destination wins, regardless of slow transfers and absent nodes. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
@@ -31,7 +31,7 @@ function cut(bed: Bed, a: string, b: string): void {
   bed.cluster.cuts.add(`${bed.node(a).address} ${bed.node(b).address}`)
 }
 
-/** n2 takes long, so that an order to it and another member is still there when the sender reaches that one again. Gives what ends that. */
+/** Delays n2, so that an order to n2 and another member still runs when the sender reaches that member again. Returns the release. */
 function keepOpen(bed: Bed): () => void {
   const [held, release] = gate()
   bed.cluster.pieceGate = (node) => (node === 'n2' ? held : Promise.resolve())
@@ -62,7 +62,7 @@ test('what is superseded is not fetched to its end', async (t) => {
 test('an order that arrives later, from a sender that was cut off, does not write over one that was given later', async (t) => {
   for (const isRestarted of [false, true]) {
     const bed = await Bed.open(t, ['n1', 'n2', 'r'])
-    // Clocks tell nothing: the first sender lives in another time.
+    // Clocks are no help: the first sender's clock is wrong by years.
     bed.clockError.set('n1', YEARS)
     cut(bed, 'n1', 'r')
     const release = keepOpen(bed)

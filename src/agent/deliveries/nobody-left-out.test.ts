@@ -1,4 +1,4 @@
-/** Whoever a selector means is named in the delivery, be it down or the node that the order is given to. */
+/** A delivery names every member that its selector matches, including dead members and the ordering node. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'

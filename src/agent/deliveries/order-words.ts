@@ -1,8 +1,8 @@
-/** What of a delivery is signed, from any of the forms that it has here. */
+/** Extracts the signed fields of a delivery from its order, offer or inbound record. */
 import type { OrderTerms, OrderWords } from '../access/signed-order.ts'
 import type { OrderRecord } from './ledger/catalog.ts'
 
-/** The same at the origin and at each receiver. */
+/** The origin and each receiver get the same result. */
 export function wordsOf(
   {
     id,
@@ -17,7 +17,7 @@ export function wordsOf(
   return { kind: 'delivery', id, origin, name, dest, createDirectories, placing, steps }
 }
 
-/** At the origin. */
+/** The terms that the origin adds to the signature. */
 export function termsOf({ selector, here, namedContent }: OrderRecord): OrderTerms {
   return { selector, ...(here === true ? { here } : {}), ...(namedContent === undefined ? {} : { content: namedContent }) }
 }

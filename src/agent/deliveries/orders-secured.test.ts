@@ -1,4 +1,4 @@
-/** Who may order what in a secured cluster, as each receiver finds out by itself. */
+/** In a secured cluster, each receiver checks by itself that the signer may give the order. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises'

@@ -1,4 +1,4 @@
-/** Bytes that go from node to node as contents: from who shared them, from others once that one is gone, and what is left behind. */
+/** Payloads travel as contents: from the node that shared them, or from others once it is gone. The tests also look for leftovers. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { mkdir, readdir, writeFile } from 'node:fs/promises'
@@ -64,7 +64,7 @@ test('who shared it is told, again where the first word got lost', async (t) => 
   await passUntil(bed.clock, () => receipts.length === 1)
   await told
   assert.deepEqual(receipts, [['n2', { report: '1', isHere: true }]])
-  // To who is gone nothing is told, and nobody waits.
+  // A dead node gets no receipt, and nobody waits for it.
   bed.crash('n1')
   bed.cluster.setStatus('n1', 'dead')
   await bed.of('n2').payloads.acknowledge('n1', { report: '2', isHere: true })

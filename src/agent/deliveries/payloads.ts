@@ -1,8 +1,8 @@
 /**
- * Bytes in memory that go to other nodes as contents: what an event carries that is too long for it (gossip/large-events.ts). They are
- * shared from here, fetched by those that were told of them, and their receipts go back by a call.
+ * Sends bytes from memory to other nodes as contents. Events use this for payloads that are too long for gossip (large-events.ts). The
+ * sender shares a payload, the event's receivers fetch it, and each returns a receipt by a call.
  *
- * Nothing is pinned: the store lets go of them as of any content.
+ * Payloads are not pinned, so the store evicts them like any other content.
  */
 import { randomBytes } from 'node:crypto'
 import { mkdir, rm, writeFile } from 'node:fs/promises'
@@ -36,10 +36,10 @@ interface PayloadReceipt {
 /** `payload.receipt`: tells the node that shared a payload whether the caller has it now, or never will. */
 const receiptParams: z.ZodType<PayloadReceipt> = z.object({ report: z.string().max(64), isHere: z.boolean() })
 
-/** Attempts to tell of a payload, and the first pause between them; each further one is twice as long. */
+/** Attempts to send a receipt. The pause between them starts at `RECEIPT_PAUSE_MS` and doubles. */
 const MAX_RECEIPT_TRIES = 4
 const RECEIPT_PAUSE_MS = 500
-/** What such a content is called for people. */
+/** The name under which such a content is listed. */
 const NAME = 'event payload'
 
 interface Parts {
@@ -53,13 +53,13 @@ interface Parts {
   readonly closing: AbortSignal
 }
 
-/** The payloads of a node, both ways. */
+/** Shares and fetches the payloads of a node. */
 export class Payloads {
   readonly #parts: Parts
   readonly #directory: string
   #listener: (from: string, receipt: PayloadReceipt) => void = () => undefined
 
-  /** `directory` is its own: what a crash left there is removed. */
+  /** `directory` must hold nothing else, because `open` removes it. */
   constructor(parts: Parts, directory: string) {
     this.#parts = parts
     this.#directory = directory
@@ -69,7 +69,7 @@ export class Payloads {
     })
   }
 
-  /** Removes what a crash left behind. Errors: data-dir-unusable. */
+  /** Removes the leftovers of a crash. Errors: data-dir-unusable. */
   async open(): Promise<void> {
     await this.#write((directory) => rm(directory, { recursive: true, force: true }))
   }
@@ -92,7 +92,10 @@ export class Payloads {
     }
   }
 
-  /** The bytes, from the node that shared them or from any that has them. Errors: transfer-stalled, content-not-found, content-damaged, no-space, quota-exceeded, cancelled. */
+  /**
+   * Fetches a payload from the node that shared it, or from any node that has it.
+   * Errors: transfer-stalled, content-not-found, content-damaged, no-space, quota-exceeded, cancelled.
+   */
   async fetch(reference: Reference, signal: AbortSignal): Promise<Uint8Array> {
     const { contentId, bytes } = reference
     const tooLong = new AbortController()
@@ -110,7 +113,7 @@ export class Payloads {
     return await this.#parts.dataPlane.read(id, 0, bytes)
   }
 
-  /** Tells the node that shared a payload; gives up where that one is gone. Never rejects. */
+  /** Sends a receipt to the node that shared a payload, unless that node is gone. Never rejects. */
   async acknowledge(node: string, receipt: PayloadReceipt): Promise<void> {
     const { calls, clock, closing, log, callTimeoutMs: timeoutMs } = this.#parts
     for (let tries = 1; !closing.aborted; tries++) {
@@ -131,12 +134,12 @@ export class Payloads {
     }
   }
 
-  /** Calls back with the receipts for what this node shared. */
+  /** Calls back with the receipts for this node's payloads. */
   onReceipt(listener: (from: string, receipt: PayloadReceipt) => void): void {
     this.#listener = listener
   }
 
-  /** From the node that shared it as long as that one lives. */
+  /** Fetches from the sharing node while it lives, and otherwise by the content's id. */
   async #acquire({ contentId, bytes, node, trackers, pass }: Reference, options: Parameters<Acquisitions['opened']>[1]): Promise<Acquired> {
     const { acquisitions, calls } = this.#parts
     const byId = (): Promise<Acquired> => acquisitions.acquire({ kind: 'id', id: contentId }, options)
@@ -162,7 +165,7 @@ export class Payloads {
     }
   }
 
-  /** Does something in the directory. */
+  /** Runs an operation on the directory, and converts its errors. */
   async #write(act: (directory: string) => Promise<void>): Promise<void> {
     try {
       await act(this.#directory)

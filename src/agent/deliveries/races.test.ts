@@ -1,4 +1,4 @@
-/** What depends on the order in which calls come: one side of each call is played by the test. */
+/** Behaviour that depends on the order of calls. The test plays one side of each call. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'

@@ -1,4 +1,4 @@
-/** The receivers of one delivery as its origin sees them, and what they come to: plain bookkeeping, without calls or timers. */
+/** The receivers of one delivery as its origin sees them, and the delivery's state that follows. It has no calls or timers. */
 import { fail, serialiseError } from '../base/errors.ts'
 import type { PolycastError } from '../base/errors.ts'
 import type { OrderRecord, ShownOrder } from './ledger/catalog.ts'
@@ -6,7 +6,7 @@ import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo 
 import { allowedFailures } from './rolling/batches.ts'
 import type { SteadyTime } from '../base/steady-time.ts'
 
-/** What the receipts of an order to several members come from, whatever it brings them. */
+/** The fields of an order that its receipts and its state depend on. */
 export type ReceivedOrder = Pick<OrderRecord, 'members' | 'ended' | 'createdAt' | 'givenAt' | 'totalBytes'>
 
 /** One member of a running delivery. */
@@ -19,11 +19,11 @@ export interface Receiver {
   wake: AbortController
   /** An offer to it is under way or waits to be repeated. */
   isOffering: boolean
-  /** It may be carrying the order out, or may begin to: an offer was on its way to it, and it has not said how that ended. */
+  /** It may be carrying the order out: an offer was sent to it, and it has not reported the end. */
   mayRun: boolean
   /** It changed since the last progress event. */
   isChanged: boolean
-  /** Ends its time of grace; there while it is dead or not there at all. */
+  /** Cancels its grace period. Set only while the member is dead or unknown. */
   endGrace: (() => void) | undefined
 }
 
@@ -41,7 +41,7 @@ export function newReceiver(name: string, receipt?: Receipt): Receiver {
   }
 }
 
-/** The steady time at which an order was given. One of an earlier version has the clock's, with which the steady time began. */
+/** The steady time at which an order was given. Orders of earlier versions have only the clock's time, where the steady time began. */
 export function givenAtOf({ givenAt: given, createdAt }: Pick<OrderRecord, 'givenAt' | 'createdAt'>): number {
   return given ?? createdAt
 }
@@ -78,9 +78,9 @@ export function wasTooLate({ status, hook }: Receipt): boolean {
 }
 
 /**
- * Why a receiver failed that another ticket may help. `path-changed`: the source here is read again. `content-not-found`: this node was killed before
- * what it had read lay on the disk, and its receivers were back at it before it had read the source again. `source-forbidden` and
- * `source-not-found`: the source was read by the signed URL of another order, which has expired.
+ * The failures of a receiver that a new ticket may mend. `path-changed`: the source here is read again. `content-not-found`: this node was
+ * killed before the content was on its disk, and the receivers returned before it had read the source again. `source-forbidden` and
+ * `source-not-found`: the source was read by another order's signed URL, which has expired.
  */
 const HELPED_BY_TICKET: ReadonlySet<string | undefined> = new Set([
   'transfer-stalled',
@@ -101,7 +101,7 @@ export function stateOf(order: ReceivedOrder): Exclude<DeliveryInfo['state'], 'p
   if (order.ended.isCancelled) return 'cancelled'
   const receipts = Object.values(order.members)
   const done = receipts.filter((receipt) => receipt?.status === 'done').length
-  // One without a receipt counts as failed: the delivery ended before it was reached.
+  // A member without a receipt counts as failed, because the delivery ended before it was reached.
   return receipts.length > 0 && done === receipts.length ? 'done' : done > 0 ? 'partial' : 'failed'
 }
 
@@ -129,13 +129,13 @@ function shorten(names: readonly string[]): string {
   return more > 0 ? `${names.slice(0, MAX_NAMED).join(', ')} and ${more} more` : names.join(', ')
 }
 
-/** How long its content is, as far as can be told by now. */
+/** The size of the content, as far as it is known. */
 export function shownTotal({ totalBytes, expectedBytes, ended }: ShownOrder): { totalBytes?: number } {
   const bytes = totalBytes ?? (ended === undefined ? expectedBytes : undefined)
   return bytes === undefined ? {} : { totalBytes: bytes }
 }
 
-/** What is shown of a delivery; `live` and `sentBytes` while it runs. */
+/** A delivery as the API shows it. `live` and `sentBytes` are given while it runs. */
 export function infoOf(order: ShownOrder, live?: ReadonlyMap<string, Receiver>, sentBytes = 0): DeliveryInfo {
   const { state, error } = outcomeOf(order)
   const { source, lead, steps = {} } = order
@@ -210,13 +210,13 @@ export function progressOf(
   }
 }
 
-/** Tells a new follower what was: `started`, and a `receipt` for each that came before it followed. */
+/** Brings a new follower up to date with `started` and a `receipt` event for each receipt so far. */
 export function tellSoFar(delivery: DeliveryInfo, listener: (event: DeliveryEvent) => void): void {
   listener({ event: 'started', delivery })
   for (const { receipt } of delivery.members) if (receipt !== undefined) listener({ event: 'receipt', id: delivery.id, receipt })
 }
 
-/** What is shown of one member. */
+/** One member as the API shows it. */
 export function memberOf(name: string, live: Receiver | undefined, receipt: Receipt | undefined): DeliveryMember {
   if (receipt !== undefined)
     return {

@@ -8,9 +8,9 @@ const MINUTE = 60_000
 test('deliveries that have ended listen to nothing any more, and wait for nothing', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2'])
   const source = await bed.file('f', randomBytes(KIB))
-  /** What keeps a delivery in memory: listeners, and timers that wait. */
+  /** Counts the listeners and pending timers, which keep a delivery in memory. */
   const kept = (): number[] => [bed.cluster.listeners.size, bed.node('n1').membership.ownListeners.size, bed.clock.pending]
-  /** Orders deliveries to members that are there and to such that are gone, and waits for their end. */
+  /** Orders deliveries to live and to dead members, and waits for their end. */
   const order = async (count: number): Promise<void> => {
     for (let k = 0; k < count; k++) {
       const delivery = await bed.of('n1').send({ source, selector: 'name=n2,name=gone1,name=gone2', dest: `f${k}`, timeoutMs: 300 })
@@ -21,6 +21,6 @@ test('deliveries that have ended listen to nothing any more, and wait for nothin
   await pass(bed.clock, MINUTE)
   const afterOne = kept()
   await order(20)
-  // The last timers are set when the disk has written, which takes as long as it takes.
+  // The last timers are set after a write to the disk, whose duration is unknown.
   await passUntil(bed.clock, () => kept().every((count, k) => count <= afterOne[k]!))
 })

@@ -66,7 +66,7 @@ test('a receipt that the origin could not take is told when it is back; the deli
   await until(() => delivery.info().contentId !== undefined)
   bed.crash('n1')
   bed.cluster.setStatus('n1', 'dead')
-  // n2 has all but what n1 took with it; n3 the same: both stall, nobody can be told.
+  // n2 and n3 lack the pieces that only n1 had. Both stall, and cannot report it.
   release()
   await pass(bed.clock, 1_000)
   bed.cluster.pieceGate = undefined

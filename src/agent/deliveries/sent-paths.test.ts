@@ -6,7 +6,7 @@ import type { FakeNode } from '../contents/testing/fake-node.ts'
 import { Bed, failsWith, receiptOf } from './testing/test-bed.ts'
 import { passUntil } from '../base/testing/test-time.ts'
 
-/** Puts something between a node's service and its data plane; returns what was published. */
+/** Intercepts a node's calls of `publish`, and returns the published contents. */
 function onPublish(
   node: FakeNode,
   change: (published: Promise<PublishedContent>, reading: number) => Promise<PublishedContent>,
@@ -17,7 +17,7 @@ function onPublish(
   return inputs
 }
 
-/** The same as if its source had failed after others heard of it. */
+/** Makes a publication fail as if its source had failed after other nodes heard of it. */
 async function failed(node: FakeNode, published: PublishedContent, error: Error): Promise<PublishedContent> {
   await published.sealed
   node.disk.contents.clear()

@@ -1,4 +1,4 @@
-/** One get under way: the content comes into the store, and is written to where it was asked for. */
+/** One running get. It brings the content into the store, and writes it to the requested path. */
 import { constants } from 'node:fs'
 import { access, lstat, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -79,7 +79,7 @@ export class RunningGet implements Get {
 
   follow(listener: (event: GetEvent) => void): () => void {
     listener({ event: 'started', get: this.info() })
-    // One that ended meanwhile has nothing more to tell than that.
+    // A get that has ended meanwhile reports only its end.
     if (this.#last !== undefined) listener(this.#last)
     else this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
@@ -144,7 +144,7 @@ export class RunningGet implements Get {
     const { info } = acquired
     const overwrite = output !== undefined && (await this.#mayOverwrite(output))
     if (this.#abort.signal.aborted) throw fail('cancelled', { reason: 'before it was written' })
-    // From here on it is not given up any more: whoever cancels it now is told that it is there.
+    // From here on the get cannot be cancelled. A client that cancels now is told that the output is there.
     const written = output === undefined ? undefined : await dataPlane.output(info.id, output, { overwrite })
     return {
       contentId: info.id,
@@ -160,7 +160,7 @@ export class RunningGet implements Get {
     }
   }
 
-  /** A wrong digest of a content that was known for the URL may mean that the source has a new one: it is asked once. */
+  /** Acquires the content and checks its digest. If a cached content of a URL does not match, the source is asked once for a new one. */
   async #acquireChecked(): Promise<Acquired> {
     const digest = this.#digest
     if (digest === undefined) return this.#acquire(this.#record.isFresh)
@@ -215,7 +215,7 @@ export class RunningGet implements Get {
   }
 }
 
-/** What can be known to fail before the transfer is not found out after it. */
+/** Checks the output's directory, so that a predictable failure comes before the transfer. */
 async function checkOutput(output: string): Promise<void> {
   const directory = dirname(output)
   try {
@@ -226,12 +226,12 @@ async function checkOutput(output: string): Promise<void> {
   }
 }
 
-/** What was asked for. */
+/** The URL, path or content id of a source. */
 export function sourceText({ source }: Pick<GetRecord, 'source'>): string {
   return source.kind === 'url' ? source.url : source.kind === 'path' ? source.path : source.id
 }
 
-/** What is shown of a get. */
+/** A get as the API shows it. */
 export function infoOf(record: GetRecord): GetInfo {
   const { ended } = record
   const bytes = ended?.result?.totalBytes

@@ -1,9 +1,9 @@
 /**
- * Gets: bringing a URL or a content id to this node and, if asked for, to a path outside of the store.
+ * Gets bring a URL or a content id to this node, and optionally to a path outside of the store.
  *
- * A get is recorded when it begins and when it ends, so that one that a crash interrupted goes on after the restart; its
- * chunks are in the store. Two kinds don't go on: one that needs headers, which are never written down, and one whose client waited
- * for it: that client has seen it fail, and may have put something else where it was to be written.
+ * A get is recorded when it begins and when it ends, so it resumes after a crash with the chunks that the store has. Two kinds do not
+ * resume. One needs headers, which are never written to disk. The other had a waiting client, which has seen it fail and may have put
+ * something else at the output path.
  */
 import { isAbsolute, resolve } from 'node:path'
 import { asPolycastError, deserialiseError, fail, serialiseError } from '../../base/errors.ts'
@@ -29,13 +29,13 @@ export interface GetOrder {
   overwrite?: boolean
   /** `sha256:…` or `blake3:…` of the bytes. */
   digest?: string
-  /** For the source; they go to the seed that fetches, and nowhere else. */
+  /** Headers for the source. They go only to the seed that fetches. */
   headers?: Record<string, string>
   /** Read a URL whole, even where its source says that nothing has changed. */
   fresh?: boolean
   /** Where the source of a URL can't be reached, take the last content that it gave. */
   staleIfError?: boolean
-  /** What a URL stands for: all URLs of the same key are one source. By default the URL without what signs it. */
+  /** All URLs with the same key count as one source. The default is the URL without its signature. */
   sourceKey?: string
   /** The store of an `s3://` URL, and keys for it; these stay on this node. */
   s3?: S3Access
@@ -47,13 +47,13 @@ export interface GetOrder {
 export interface Get {
   readonly id: string
   info(): GetInfo
-  /** Calls back with what happens from now on, after `started`; for one that has ended, with its end. The function returned ends it. */
+  /** Calls back with `started` and then with each later event. An ended get reports its end. The returned function unsubscribes. */
   follow(listener: (event: GetEvent) => void): () => void
-  /** How many follow it. */
+  /** The number of listeners. */
   readonly followers: number
   /** Rejects with a PolycastError. */
   readonly done: Promise<GetResult>
-  /** Gives it up; what arrived is kept. */
+  /** Cancels the get. Received chunks are kept. */
   cancel(reason: string): void
 }
 
@@ -72,8 +72,9 @@ export class Gets {
   }
 
   /**
-   * Begins a get that was ordered `ageMs` ago; `isAttended`: its client waits for it, and without the client it is not wanted. The same id again joins the get, or begins
-   * anew what a restart had ended. Errors at once: usage, source-unsupported, bad-request, shutting-down; everything later comes through `done`.
+   * Begins a get that was ordered `ageMs` ago. `isAttended` means that its client waits, and that the get is not wanted without that
+   * client. The same id again joins the get, or restarts one that a restart of the agent has ended.
+   * Throws usage, source-unsupported, bad-request and shutting-down at once. All later errors come through `done`.
    */
   get(order: GetOrder, ageMs: number = 0, isAttended: boolean = false): Get {
     if (this.#isClosed) throw fail('shutting-down', {})
@@ -109,7 +110,7 @@ export class Gets {
     return record?.ended === undefined ? undefined : endedGet(record)
   }
 
-  /** Those under way and the last ones that ended, oldest first. */
+  /** The running gets and the last ended ones, oldest first. */
   list(): GetInfo[] {
     return [...this.#parts.catalog.gets.values()].map((record) => this.#running.get(record.id)?.info() ?? infoOf(record))
   }
@@ -164,7 +165,7 @@ export class Gets {
     return get
   }
 
-  /** One who does not wait has joined: from now on it goes on without anybody. */
+  /** A client that does not wait has joined, so the get now continues without any client. */
   #leaveAlone(id: string): void {
     const record = this.#parts.catalog.gets.get(id)
     if (record?.isAttended !== true || record.ended !== undefined) return
@@ -179,7 +180,7 @@ export class Gets {
 }
 
 function whyNotResumed({ source, output, isAttended }: GetRecord): PolycastError | undefined {
-  // Earlier versions did not write down who waits: then nothing is written where somebody may have given up.
+  // Earlier versions did not record whether a client waits. Their gets with an output are not resumed, since the client may have given up.
   if (isAttended ?? output !== undefined) return fail('shutting-down', {})
   if (source.kind !== 'url' || !source.hasHeaders) return undefined
   return fail('cancelled', { reason: 'the agent was restarted, and the headers for the source are never written to its disk' })

@@ -80,12 +80,12 @@ export class ClusterDeliveries {
     return info
   }
 
-  /** Follows a delivery on from how it has stood, wherever it is driven. */
+  /** Follows a delivery from the state `info` on, at whichever node drives it. */
   watch(info: DeliveryInfo): WatchedDelivery {
     return new WatchedDelivery({ ...this.#parts, here: (id) => this.#here(id), show: (id) => this.find(id) }, info)
   }
 
-  /** Gives the delivery as it stands afterwards. Errors: as `Commands.give`. */
+  /** Gives a command, and returns the delivery's state afterwards. Errors: as `Commands.give`. */
   async command(id: string, command: Command, giver?: OrderGiver): Promise<DeliveryInfo> {
     await this.#commands.give(id, command, giver)
     return this.show(id)
@@ -93,7 +93,7 @@ export class ClusterDeliveries {
 
   /** Whether another node drives a delivery, or will. Never rejects. */
   async runsElsewhere(id: string): Promise<boolean> {
-    // Where no keeper answers, nobody can say that it is over.
+    // If no keeper answers, the delivery must be assumed to be running.
     return this.#lookup.find(id).then(
       (found) => found?.isRunning === true,
       () => true,
@@ -121,7 +121,8 @@ export class ClusterDeliveries {
     const { calls, records, callTimeoutMs: timeoutMs, closing: signal } = this.#parts
     const others = records.keepers.of(subjectOf(id)).filter(({ name }) => name !== calls.selfName)
     const urls = others.map(async (member) => {
-      const place = await calls.call(member, 'node.api', {}, apiResult, { timeoutMs, signal }).catch(() => undefined) // Then it is no help.
+      // A keeper that does not answer is left out.
+      const place = await calls.call(member, 'node.api', {}, apiResult, { timeoutMs, signal }).catch(() => undefined)
       const isNear = place !== undefined && isLoopback(place.host) && isLoopback(member.address)
       if (place === undefined || (place.host !== 'member' && !isNear)) return []
       return [`${place.isTls ? 'https' : 'http'}://${formatAddress(isNear ? place.host : member.address, place.port)}`]

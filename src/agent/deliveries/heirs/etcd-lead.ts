@@ -28,7 +28,7 @@ export class EtcdLead {
 
   /** Writes the first step of a new order. */
   async begin(order: LedOrder): Promise<void> {
-    // An order of the same id may have ended while etcd was away.
+    // An order with the same id may have ended while etcd was down, and left its key.
     const { revision } = await this.#read(order.id)
     if (!(await this.#write(order.id, revision, entryOf(order)))) throw fail('delivery-moved', { id: order.id, driver: 'another node' })
   }
@@ -62,7 +62,7 @@ export class EtcdLead {
     try {
       return { revision: found.revision, known: entry.parse(JSON.parse(found.value)) }
     } catch {
-      return { revision: found.revision } // Somebody has edited it: it names no driver.
+      return { revision: found.revision } // The entry was edited by hand, and names no driver.
     }
   }
 

@@ -21,7 +21,7 @@ export function originOf(from: Caller, lead: ToldLead | undefined, isSecured: bo
   return lead?.origin ?? from.name
 }
 
-/** The caller as the new driver; undefined where it is the present one. Errors: delivery-moved, where it is an earlier one. */
+/** Returns the caller as the new driver, or undefined if it is the current one. Errors: delivery-moved, for an earlier driver. */
 export function newDriver(record: InboundRecord, { name, address }: Caller, lead: ToldLead | undefined): Driver | undefined {
   const present = driverOf(record)
   const term = lead?.term ?? 1

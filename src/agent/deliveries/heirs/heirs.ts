@@ -27,26 +27,26 @@ export interface HeirsParts {
   readonly clock: Clock
   readonly time: SteadyTime
   readonly log: ServiceLog
-  /** A member that this node has not heard of for so long after its start is gone. */
+  /** A member that is still unknown this long after this node's start counts as gone. */
   readonly graceMs: number
   readonly callTimeoutMs: number
   /** Starts to drive an order of the catalog. */
   readonly drive: (order: OrderRecord) => void
-  /** Stops to drive it, if this node does. */
+  /** Stops driving an order, if this node drives it. */
   readonly stepDown: (id: string) => void
 }
 
 interface Watch {
   /** The driver as the copy here names it. */
   driver: string
-  /** Since when it is known to be gone, or not to know the order. */
+  /** The time when the driver was found to be gone, or not to know the order. */
   goneAt?: number | undefined
   /** Why nobody drives it. */
   hindrance?: string | undefined
   cancel: () => void
 }
 
-/** Each heir waits so much longer than the one before it. */
+/** Each heir waits this much longer than the one before it. */
 const STAGGER_MS = 1_000
 /** A driver that has left in order may be restarting. */
 const RESTART_MS = 5_000
@@ -60,7 +60,7 @@ export class Heirs {
   readonly #parts: HeirsParts
   readonly #watches = new Map<string, Watch>()
   readonly #work = new Queues()
-  /** Subjects that are looked at next, and not yet. */
+  /** The orders whose check is queued and has not begun. */
   readonly #queued = new Set<string>()
   readonly #unwatch: (() => void)[] = []
   readonly #closing = new AbortController()
@@ -95,12 +95,15 @@ export class Heirs {
     return this.#watches.get(id)?.hindrance
   }
 
-  /** After a start: finds out whether this node still drives an order of its catalog. It is `forgotten` where an heir may have ended it so long ago that the keepers have dropped it. Never rejects. */
+  /**
+   * Finds out after a start whether this node still drives an order of its catalog. Returns `forgotten` if an heir may have ended it so
+   * long ago that the keepers have dropped it. Never rejects.
+   */
   async fateOf(order: LedOrder): Promise<'driven' | 'moved' | 'forgotten'> {
     const { id, lead } = order
     const { records, copies } = this.#parts
     const isEnough = (names: readonly string[]): boolean => names.length >= 2 && hasHalf(lead.voters, names)
-    // A reading changes only the subjects that lie here.
+    // A read updates only the subjects that this node holds.
     if (records.held(subjectOf(id)) === undefined) await copies.copyAll(order)
     const { mayBeOutdated } = await records.read(subjectOf(id), { also: lead.voters, isEnough })
     const isDriver = this.#isDriver(id)
@@ -117,20 +120,20 @@ export class Heirs {
   /** A receiver says that another node drives an order. */
   doubt(id: string): void {
     const { catalog, records } = this.#parts
-    // A higher term in the answer changes the records here, and that is looked at.
+    // A higher term in the answer changes the records here, which triggers a check.
     this.#inTurn(id, async () => void (await records.read(subjectOf(id), { also: catalog.orders.get(id)?.lead?.voters ?? [] }))).catch(
       () => undefined,
     ) // A reading never fails.
   }
 
-  /** Takes an order over on a person's word. Errors: as `OrderCopies.claim`. */
+  /** Takes an order over at an operator's command. Errors: as `OrderCopies.claim`. */
   takeOver(id: string, warrant: Warrant): Promise<void> {
     return this.#inTurn(id, async () => {
       if (warrant === 'force' || !this.#isDriver(id)) await this.#claim(id, warrant)
     })
   }
 
-  /** Looks soon at who drives an order. */
+  /** Queues a check of an order's driver. */
   look(id: string): void {
     if (this.#queued.has(id) || this.#startedAt === Infinity) return
     this.#queued.add(id)
@@ -150,7 +153,7 @@ export class Heirs {
     await this.#work.ended()
   }
 
-  /** Most changes are receipts, and need no look. */
+  /** Most changes are receipts, and need no check. */
   #recordsChanged(subject: string): void {
     const { records, catalog, calls } = this.#parts
     const id = idOf(subject)
@@ -161,7 +164,7 @@ export class Heirs {
     if (this.#isDriver(id)) return
     const driver = driverIn(records.held(subject))
     if (watch?.driver === driver) return
-    // It has just written, so it is not asked whether it knows the order.
+    // The driver has just written, so there is no need to ask whether it knows the order.
     if (calls.isLive(driver)) this.#watch(id, PROBE_EVERY_MS)
     else this.look(id)
   }
@@ -189,7 +192,7 @@ export class Heirs {
     else await this.#claim(id, 'own')
   }
 
-  /** An order of the catalog has had another driver. Gives whether this node has taken it back. */
+  /** Handles an order of the catalog that has had another driver. Returns whether this node has taken it back. */
   async #settleOwn(own: LedOrder): Promise<boolean> {
     const { records, catalog, calls } = this.#parts
     const { id } = own
@@ -236,7 +239,7 @@ export class Heirs {
     return watch.goneAt + waitMs - time.now()
   }
 
-  /** Why no heir takes an order over by itself, if so. */
+  /** The reason why an heir must not take the order over without an operator, if there is one. */
   #personNeeded({ id, standing }: Omit<LedOrder, 'members'>, driver: string): string | undefined {
     const { records, calls, time } = this.#parts
     const held = records.held(subjectOf(id))
@@ -248,7 +251,7 @@ export class Heirs {
     return old && `${driver} is gone, and the agent of ${old[0]} is too old to tell another node its receipt. ${advice}`
   }
 
-  /** A driver that does not answer counts as driving: gossip decides who is dead. */
+  /** A driver that does not answer counts as driving, because only gossip declares nodes dead. */
   async #drives(name: string, id: string): Promise<boolean> {
     const { records, calls, callTimeoutMs: timeoutMs } = this.#parts
     const params = { id, isBelowFloor: records.isBelowFloor(subjectOf(id)) }
@@ -282,7 +285,7 @@ export class Heirs {
     return compareBallots({ term: lead.term, by: lead.driver }, ballotOf(records.held(subjectOf(id)))) >= 0
   }
 
-  /** Looks at an order again after a time. Undefined once this node stops. */
+  /** Schedules the next check of an order. Returns undefined once this node stops. */
   #watch(id: string, delayMs: number): Watch | undefined {
     const { records, clock } = this.#parts
     if (this.#closing.signal.aborted) return undefined
@@ -300,7 +303,7 @@ export class Heirs {
     this.#watches.delete(id)
   }
 
-  /** One thing at a time for each order. */
+  /** Runs one task at a time for each order. */
   #inTurn(id: string, work: () => Promise<void>): Promise<void> {
     return this.#work.run(id, () => (this.#closing.signal.aborted ? undefined : work()))
   }

@@ -1,4 +1,4 @@
-/** An order as its new driver goes on with it: the copy, and what that node knows better. Plain bookkeeping. docs/specs/17-records.md §8. */
+/** Merges the copy of an order with its new driver's own knowledge. It has no calls or timers. docs/specs/17-records.md §8. */
 import type { Calls } from '../../calls/member-calls.ts'
 import type { OrderRecord } from '../ledger/catalog.ts'
 import type { Receipt } from '../delivery-info.ts'

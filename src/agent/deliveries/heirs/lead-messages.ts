@@ -21,7 +21,7 @@ export interface Listed {
   readonly term: number
   /** The node that drives it. */
   readonly by: string
-  /** Of the order's own record, and the highest of all its records. */
+  /** `orderStamp` is the stamp of the order's own record. `stamp` is the highest among all records of the subject. */
   readonly orderStamp: number
   readonly stamp: number
   readonly isRunning: boolean
@@ -33,7 +33,7 @@ export const indexResult: z.ZodType<readonly Listed[]> = z.array(
   z.object({ id: deliveryId, term: bytes, by: z.string().max(255), orderStamp: bytes, stamp: bytes, isRunning: z.boolean() }),
 )
 
-/** `deliveries.show`: as many of these as fit into an answer. Of the first one, the members up to the name `after` are left out. */
+/** `deliveries.show`: returns as many of these deliveries as fit into an answer. The first one's members up to `after` are left out. */
 export interface ShowParams {
   readonly ids: readonly string[]
   readonly after?: string
@@ -43,7 +43,7 @@ export const showParams: z.ZodType<ShowParams> = z.object({ ids: z.array(deliver
 /** A delivery as one node knows it. */
 export interface Shown {
   readonly order: Omit<ShownOrder, 'members'>
-  /** By name. */
+  /** Sorted by name. */
   readonly members: DeliveryMember[]
   readonly sentBytes: number
   readonly notice?: string
@@ -69,7 +69,7 @@ export const showResult: z.ZodType<ShowResult> = z.object({
 
 export type Command = 'cancel' | 'pause' | 'resume' | 'force'
 
-/** `delivery.command`: a person's word to the driver. With `mayTakeOver` a keeper makes itself the driver for it. */
+/** `delivery.command`: an operator's command to the driver. With `mayTakeOver` a keeper first makes itself the driver. */
 export interface CommandParams {
   readonly id: string
   readonly command: Command
@@ -88,7 +88,7 @@ export const commandParams: z.ZodType<CommandParams> = z.object({
 export interface ApiPlace {
   readonly port: number
   readonly isTls: boolean
-  /** `member`: at the member's address. Else at this loopback address, which only its own machine reaches. */
+  /** `member` for the member's own address, or a loopback address that only its machine can reach. */
   readonly host: string
 }
 export const apiResult: z.ZodType<ApiPlace> = z.object({ port: z.int().min(1).max(65_535), isTls: z.boolean(), host: z.string().max(64) })

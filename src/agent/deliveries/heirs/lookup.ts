@@ -90,7 +90,7 @@ export class Lookup {
     })
   }
 
-  /** Reads each from the first of its nodes that gives it. */
+  /** Reads each delivery from the first of its nodes that returns it. */
   async #read(all: readonly Found[]): Promise<DeliveryInfo[]> {
     const { calls } = this.#parts
     const open = new Map(
@@ -107,7 +107,7 @@ export class Lookup {
       const readAt = async (name: string, ids: string[]): Promise<void> => {
         for await (const shown of this.#shownAt(name, ids)) if (open.delete(shown.order.id)) infos.push(infoOfShown(shown))
       }
-      // The next of its nodes is asked for what one does not give.
+      // Deliveries that a node does not return are requested from their next node.
       await Promise.allSettled([...byNode].map(([name, ids]) => readAt(name, ids)))
     }
     return infos.toSorted((a, b) => a.createdAt - b.createdAt || (a.id < b.id ? -1 : 1))
@@ -123,7 +123,7 @@ export class Lookup {
         name === calls.selfName ? showing.show(params) : await this.#call(name, 'deliveries.show', params, showResult)
       const [first, ...others] = shown
       if (first === undefined || (after !== undefined && (first?.members.at(-1)?.name ?? '') <= after)) return
-      // The order as the first page has it: an end that came later would lack the receipts that came with it.
+      // Keep the order as the first page has it. An end from a later page would lack the receipts that arrived with it.
       const whole = [begun === undefined || first === null ? first : { ...begun, members: [...begun.members, ...first.members] }, ...others]
       begun = isCut ? (whole.pop() ?? undefined) : undefined
       if (isCut && (begun?.members.length ?? 0) === 0) return

@@ -32,7 +32,7 @@ interface Parts {
   readonly decisions?: Decisions | undefined
 }
 
-/** On whose word a node claims an order: its own, a person's, or that of a person who knows that the voters are gone. */
+/** The authority for a claim: the node's own decision, an operator's command, or an operator who knows that the voters are gone. */
 export type Warrant = 'own' | 'person' | 'force'
 
 /** The changes of one order that are not written yet. */
@@ -47,7 +47,7 @@ interface Due {
 const GATHER_MS = 100
 const RETRY_FIRST_MS = 1_000
 const MAX_RETRY_MS = 60_000
-/** About a day. The keepers get it all the same, by their own rounds. */
+/** Retries end after about a day. The keepers still get the order through their own rounds of mending. */
 const MAX_MISSES = 1_500
 
 export class OrderCopies {
@@ -82,13 +82,13 @@ export class OrderCopies {
     return this.flush(id)
   }
 
-  /** Writes an order and its changes now. It is written also where nothing is due, so that the answer says who has it. Never rejects. */
+  /** Writes an order and its changes now, even if nothing is due, so that the result names the nodes that have it. Never rejects. */
   flush(id: string): Promise<Written> {
     if (this.#driven(id) !== undefined) this.#dueOf(id).hasOrder = true
     return this.#writeDue(id)
   }
 
-  /** Makes the present step of a rolling delivery count. Errors: delivery-undecided, delivery-moved, those of etcd and of the disk. */
+  /** Commits the current step of a rolling delivery. Errors: delivery-undecided, delivery-moved, those of etcd and of the disk. */
   async decide({ id, lead }: OrderRecord): Promise<void> {
     // An order whose id is taken has no copies, and so no heir.
     if (lead === undefined) return
@@ -114,7 +114,7 @@ export class OrderCopies {
     const isEnough = warrant === 'force' || isInEtcd === true ? () => true : quorumOf(head, warrant)
     const reach = { also: voters, isEnough: (names: readonly string[]) => hasMajority(voters, names) && names.length >= 2 }
     const before = ballotOf(records.held(subject))
-    // First without a trace: a term that a minority has raised would only unseat a driver that works.
+    // Read first, and write nothing. A term raised at a minority would only unseat a working driver.
     const { from, mayBeOutdated } = await records.read(subject, reach)
     if (!isEnough(from)) throw undecided(head, from)
     if (mayBeOutdated && warrant === 'own') throw fail('delivery-forgotten', { id })
@@ -126,7 +126,7 @@ export class OrderCopies {
     const term = decided?.term ?? highest.term + 1
     const { by, overruledBy } = await records.write(subject, [{ key: CLAIM_KEY, value: warrant, isPinned: true }], { ...reach, term })
     if (overruledBy !== undefined) throw fail('delivery-moved', { id, driver: overruledBy.by })
-    // These nodes take nothing from the last driver any more, so this reading has every step that counts.
+    // These nodes now refuse the last driver, so this read sees every committed step.
     const last = await records.read(subject, { also: voters, isEnough: (names) => by.every((name) => names.includes(name)) })
     const order = orderOf(last.records)
     const agreed = by.filter((name) => last.from.includes(name))
@@ -139,7 +139,7 @@ export class OrderCopies {
     return { ...order, lead: next, ...(decided === undefined ? {} : { rollout: decided.rollout }) }
   }
 
-  /** Writes what is due. A keeper that does not answer at once gets it after the next start. */
+  /** Writes the pending changes. A keeper that does not answer at once gets them after the next start. */
   close(): void {
     for (const id of [...this.#due.keys()]) void this.#writeDue(id)
     this.#isClosed = true
@@ -194,7 +194,7 @@ export class OrderCopies {
     const changes = [
       ownerChange(lead),
       ...[...due.members].map((name) => memberChange(order, name)),
-      // Last: a keeper that has the end has all receipts before it.
+      // The order comes last, so a keeper that has the end also has all receipts.
       ...(due.hasOrder ? orderChanges(signed === undefined ? order : { ...order, signed }, time.now()) : []),
       ...(due.hasOrder && isClaimPinned ? [{ key: CLAIM_KEY, value: undefined }] : []),
     ]
@@ -203,7 +203,7 @@ export class OrderCopies {
     if (written.overruledBy !== undefined) await records.read(subject, { also: lead.voters })
     else if (!hasMajority(lead.voters, written.by) && isDone === undefined) this.#again(id, due)
     if (written.overruledBy === undefined && due.hasOrder && order.ended !== undefined && lead.isInEtcd === true)
-      this.#etcd?.end(order).catch(() => undefined) // A key that stays names a driver that has ended; the copies say so.
+      this.#etcd?.end(order).catch(() => undefined) // A leftover key is harmless: the copies show that the order has ended.
     return written
   }
 

@@ -99,7 +99,7 @@ const copiedOrder: z.ZodType<Omit<LedOrder, 'members' | 'givenAt'> & { ageMs: nu
   replaces: optional(z.array(deliveryId)),
 })
 
-/** Warnings that a copy has: a directory may have thousands. */
+/** The most warnings that a copy holds. A directory may have thousands. */
 export const MAX_WARNINGS = 100
 
 /** The records of the order itself. `now` is this node's steady time. */
@@ -126,7 +126,7 @@ export function headOf(subject: Subject | undefined): Omit<LedOrder, 'members'> 
   return { ...order, givenAt: record.at - ageMs }
 }
 
-/** The same with its members. */
+/** The order in a subject, with its members. */
 export function orderOf(subject: Subject | undefined): LedOrder | undefined {
   const head = headOf(subject)
   if (head === undefined) return undefined

@@ -1,4 +1,4 @@
-/** Tells other nodes, and this one, what lies here of the cluster's deliveries. Tickets and signatures are left out. */
+/** Shows this node's copies of the cluster's deliveries, to itself and to other nodes. Tickets and signatures are left out. */
 import type { Calls } from '../../calls/member-calls.ts'
 import { loggable } from '../../contents/source-name.ts'
 import { PAGE_BYTES } from '../../records/record-messages.ts'
@@ -29,7 +29,7 @@ const MAX_RUNNING = 2_000
 
 export class Showing {
   readonly #parts: Parts
-  /** The last delivery that did not fit into a page. Its further pages come from this, for it takes long to put together. */
+  /** The last delivery that did not fit into a page. It is cached for its further pages, because it is slow to build. */
   #cut: Shown | undefined
 
   constructor(parts: Parts) {
@@ -88,7 +88,7 @@ export class Showing {
   }
 }
 
-/** The deliveries that a list has. Every node chooses the same of the same. */
+/** Chooses the deliveries for a list. All nodes choose the same ones from the same input. */
 export function latest<T extends Pick<Listed, 'id' | 'orderStamp' | 'isRunning'>>(all: readonly T[]): T[] {
   const newestFirst = all.toSorted((a, b) => b.orderStamp - a.orderStamp || (a.id < b.id ? -1 : 1))
   const [running, ended] = [newestFirst.filter(({ isRunning }) => isRunning), newestFirst.filter(({ isRunning }) => !isRunning)]

@@ -1,4 +1,4 @@
-/** Follows a delivery that another node drives: it asks how that stands, again and again, and makes events of what has changed. */
+/** Follows a delivery that another node drives. It polls the delivery's state, and turns the changes into events. */
 import { pause } from '../../base/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
 import { fail, serialiseError } from '../../base/errors.ts'
@@ -13,7 +13,7 @@ interface Parts {
   readonly show: (id: string) => Promise<DeliveryInfo | undefined>
 }
 
-/** The pause between two questions; it grows with the answer, by a millisecond for each member. */
+/** The pause between two polls. It grows by a millisecond for each member, because the answer grows. */
 const ASK_EVERY_MS = 200
 /** A delivery of which no node tells anything for so long is lost. */
 const MAX_UNKNOWN_MS = 60_000
@@ -40,7 +40,7 @@ export class WatchedDelivery {
     return () => undefined
   }
 
-  /** The same for a listener that knows how it has stood so far. */
+  /** Like `follow`, for a listener that already knows the state so far. */
   followOn(listener: (event: DeliveryEvent) => void): () => void {
     const stopped = new AbortController()
     void this.#watch(listener, stopped.signal)
@@ -55,7 +55,7 @@ export class WatchedDelivery {
     for (let unknownMs = 0; ;) {
       const delayMs = ASK_EVERY_MS + told.members.length
       await pause(clock, delayMs, signal)
-      const info = signal.aborted ? undefined : await show(id).catch(() => undefined) // It is asked again.
+      const info = signal.aborted ? undefined : await show(id).catch(() => undefined) // The next poll tries again.
       if (stopped.aborted) return
       unknownMs = info === undefined ? unknownMs + delayMs : 0
       if (closing.aborted || unknownMs > MAX_UNKNOWN_MS) {

@@ -1,27 +1,27 @@
-/**
- * What the records of the catalog come to, and how much of the past is kept. Plain data: where the records lie is the catalog's matter
- * (catalog.ts).
- */
+/** The state that the catalog's records produce, with the limits on its history. It is plain data: catalog.ts stores the records. */
 import type { CatalogLimits, CatalogRecord, GetRecord, InboundRecord, OrderRecord } from './catalog.ts'
 import type { KnownName } from '../../contents/known-contents.ts'
 import type { TimeMark } from '../../base/steady-time.ts'
 import { WrittenPlaces } from './written-places.ts'
 
 const DEFAULT_WRITTEN = 10_000
-/** Ended deliveries that some members were not told of are kept for longer, up to so many times the limit; a member that asks of one that is gone is told to give up. */
+/**
+ * Ended deliveries with uninformed members are kept up to this multiple of the limit. A member that asks about a forgotten delivery is told
+ * to give up.
+ */
 export const UNTOLD_FACTOR = 2
 
 const DEFAULT_RECEIPTS = 100_000
 /** An order with more members is written as several records. */
 const MAX_MEMBERS_A_RECORD = 5000
-/** The same where receipts hold the output of hooks. */
+/** The lower limit for orders whose receipts hold the output of hooks. */
 const MAX_OUTPUTS_A_RECORD = 200
 
 export class CatalogState {
   readonly names: Map<string, KnownName> = new Map()
   readonly digests: Map<string, string> = new Map()
   readonly paths: Map<string, { stamp: string; contentId: string }> = new Map()
-  /** By content: the selectors of those who were given it. */
+  /** For each content, the selectors of the members that were given it. */
   readonly given: Map<string, Set<string>> = new Map()
   readonly orders: Map<string, OrderRecord> = new Map()
   readonly inbounds: Map<string, InboundRecord> = new Map()
@@ -30,18 +30,18 @@ export class CatalogState {
   time: TimeMark | undefined
   series: string = ''
   readonly #limits: CatalogLimits
-  /** Members of all orders, counted for each. */
+  /** The sum of the numbers of members of all orders. */
   #receipts = 0
 
   constructor(limits: CatalogLimits) {
     this.#limits = limits
   }
 
-  /** Makes the change that a record says. */
+  /** Applies a record to the state. */
   apply(record: CatalogRecord): void {
     switch (record.t) {
       case 'name':
-        // Taken out first, so that the map's order is that of the last use and the oldest one goes.
+        // Deleting first keeps the map in the order of last use, so the oldest entry is evicted.
         this.names.delete(record.url)
         this.names.set(record.url, {
           contentId: record.contentId,
@@ -76,7 +76,7 @@ export class CatalogState {
         return
       case 'order-ticket':
         change(this.orders, record.id, (order) => {
-          // Another ticket for what was read already has nothing to tell of the source.
+          // A new ticket for a content that was already read has no warnings of its own, so the old ones stay.
           const isRead = order.ticket.swarmId === record.ticket.swarmId && record.warnings?.length === 0
           if (record.warnings !== undefined && !isRead) order.warnings = record.warnings
           order.ticket = record.ticket
@@ -198,7 +198,7 @@ export class CatalogState {
         return
       }
       default:
-        // A record of a later version: what this version can't understand it doesn't act on.
+        // A record of a later version is ignored.
         record satisfies never
     }
   }
@@ -222,7 +222,7 @@ export class CatalogState {
     this.orders.delete(id)
   }
 
-  /** Lets the oldest deliveries go that have ended: beyond their number, and beyond that of all their receipts. */
+  /** Forgets the oldest ended deliveries when there are too many of them, or too many receipts in all. */
   #trimOrders(): void {
     const { ended: most, receipts = DEFAULT_RECEIPTS } = this.#limits
     const ended = [...this.orders.values()].filter((order) => order.ended !== undefined)
@@ -239,7 +239,7 @@ export class CatalogState {
   }
 }
 
-/** An order as it is now. */
+/** The records that describe an order's current state. */
 export function* recordsOf(order: OrderRecord): Generator<CatalogRecord> {
   const names = Object.keys(order.members)
   if (names.length <= (order.steps?.hook === undefined ? MAX_MEMBERS_A_RECORD : MAX_OUTPUTS_A_RECORD)) return yield { t: 'order', order }

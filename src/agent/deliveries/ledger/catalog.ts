@@ -1,10 +1,9 @@
 /**
- * The durable catalog of a node: which content a URL, a path or a digest stands for, the deliveries ordered here with their
- * receipts, the deliveries that other nodes ordered and this one receives, and the gets under way.
+ * The durable catalog of a node. It holds the content that each URL, path or digest stands for, the deliveries ordered here with their
+ * receipts, the deliveries that this node receives, and the running gets.
  *
- * It is a log of records (record-log.ts) and the state that replaying them gives (catalog-state.ts), from which the log is rewritten when it
- * has grown much beyond it. What it isn't: the store, which knows the contents themselves. Headers of a source
- * are never in it.
+ * It consists of a log of records (record-log.ts) and the state that their replay gives (catalog-state.ts). The log is rewritten from the
+ * state when it has grown much larger. The contents themselves are in the store. The headers of a source are never recorded.
  */
 import { randomBytes } from 'node:crypto'
 import { stat } from 'node:fs/promises'
@@ -34,14 +33,14 @@ export interface OrderRecord {
   createDirectories: boolean
   /** Whether the content is a directory tree, where that is known before its manifest. */
   isTree?: boolean
-  /** Of a file of this machine. */
+  /** The attributes of the source, if it is on this machine. */
   attributes?: FileAttributes
   placing?: Placing
   /** 0 is no limit. */
   timeoutMs: number
-  /** The most that any machine sends for it; undefined where there is no limit. */
+  /** The limit on each machine's sending rate; undefined for no limit. */
   rateBytesPerSec?: number
-  /** As the clock showed it. */
+  /** The time of the order, by the wall clock. */
   createdAt: number
   /** The steady time (steady-time.ts) at which it was given; earlier versions left it out. */
   givenAt?: number
@@ -50,29 +49,29 @@ export interface OrderRecord {
   isTracker: boolean
   /** Raised with each new ticket, so that members can tell a new one from a repeated one. */
   attempt: number
-  /** The attempt from which on the source was read again: those before it may have had another content. */
+  /** The first attempt after the source was read again. Earlier attempts may have had another content. */
   anewFrom?: number
-  /** What of the source was left out, and why. */
+  /** The parts of the source that were left out, with the reasons. */
   warnings?: readonly string[]
   /** This node is a receiver, too. */
   here?: boolean
-  /** This node's name where the selector means it, and it is no receiver since the order was given here. */
+  /** This node's name, if it matches the selector but is not a receiver because the order was given here. */
   leftOut?: string
   /** The content that the order names by its id, where this node had it. */
   namedContent?: string
-  /** Whoever gave it with a token of his own has signed it; else this node does, anew for each receiver. */
+  /** The signature of a client that gave the order with its own token. Otherwise this node signs anew for each receiver. */
   signed?: OrderSignature
   contentId?: string
   totalBytes?: number
-  /** How long a file was when it was ordered: shown until it has been read. */
+  /** The file's size at the time of the order. It is shown until the file has been read. */
   expectedBytes?: number
-  /** Left out where the order has no copies: version 0.1 has taken it, or its id was another order's. */
+  /** Absent if the order has no copies: version 0.1 took it, or another order had its id. */
   lead?: Lead
-  /** The tracker of this attempt's ticket is an earlier driver, which is gone or has lost the content. */
+  /** The attempt whose ticket names an earlier driver as tracker. That driver is gone or has lost the content. */
   orphanedAttempt?: number
   steps?: Steps
   rollout?: Rollout
-  /** It goes on for members that come later. `through`: all that were there at first have a receipt. */
+  /** Set if the order also serves members that come later. `through` means that all initial members have a receipt. */
   standing?: 'beginning' | 'through'
   /** Older standing orders. They serve latecomers until this one is through, and end then. */
   replaces?: string[]
@@ -80,7 +79,7 @@ export interface OrderRecord {
   members: Record<string, Receipt | null>
   /** `sentBytes`: what this node itself had sent by then. */
   ended?: { at: number; isCancelled: boolean; sentBytes: number; error?: ErrorBody }
-  /** Members that may still carry it out though it has ended, for they were not told. */
+  /** Members that were not told of the end, and so may still carry the order out. */
   untold?: string[]
 }
 
@@ -103,22 +102,22 @@ export interface InboundRecord {
   placing?: Placing
   /** The sender's number of the order; earlier versions have none. */
   order?: { series: string; number: number }
-  /** Steady times of this node: when it was given, where its sender said how long ago, and when it arrived; so is `deadline`. */
+  /** When the order was given (if the sender told its age) and when it arrived. Both are steady times of this node, like `deadline`. */
   givenAt?: number
   receivedAt: number
   /** Undefined where there is no limit. */
   deadline?: number
-  /** The most that this node passes on of it; undefined where there is no limit. */
+  /** The limit on the rate at which this node relays the content; undefined for no limit. */
   rateBytesPerSec?: number
   progressMs: number
   /** In a secured cluster. */
   signed?: OrderSignature
-  /** Below which destinations whoever signed it may write; undefined for all that this node allows. */
+  /** The signer may write only below these paths. Undefined allows all of this node's roots. */
   within?: readonly string[]
   /** Its files are being put into place: a restart finishes that. */
   isPlacing?: true
   receipt?: Receipt
-  /** When there was a receipt, steady time; earlier versions left it out. */
+  /** The steady time of the receipt. Earlier versions left it out. */
   endedAt?: number
   /** The origin knows the receipt. */
   isAcknowledged: boolean
@@ -166,15 +165,15 @@ export type CatalogRecord =
   | { t: 'series'; id: string }
   | { t: 'written'; written: WrittenRecord }
 
-/** How much of the past is kept; what is under way is always kept. */
+/** Limits on the history. Running work is always kept. */
 export interface CatalogLimits {
-  /** Names, digests and paths each; the oldest go first. A lost name costs one fetch from the source. */
+  /** The limit for each of names, digests and paths. The oldest go first, and a lost name costs one fetch from the source. */
   names: number
-  /** Ended deliveries, ended inbound deliveries, ended gets, each. */
+  /** The limit for each of ended orders, ended inbound deliveries and ended gets. */
   ended: number
-  /** Destinations with the last order that wrote there. Of a lost one, an older order that comes yet would be written. */
+  /** Destinations whose last order is remembered. At a forgotten destination, an older order that arrives late would be written. */
   written?: number
-  /** Receipts of all ended deliveries together: those to thousands of machines are kept for less long. */
+  /** The limit for the receipts of all ended deliveries together. Deliveries to thousands of machines are therefore forgotten sooner. */
   receipts?: number
 }
 
@@ -182,7 +181,7 @@ const NOBODY: ReadonlySet<string> = new Set()
 const DEFAULT_LIMITS: CatalogLimits = { names: 100_000, ended: 500 }
 /** The log is rewritten at start when it is longer than this. */
 const COMPACT_BYTES = 1024 * 1024
-/** A log of this length is looked through before it is read. */
+/** A log of this length is scanned by `findForgotten` before it is replayed. */
 const LONG_BYTES = 256 * 1024 * 1024
 const ORDER_ENDED = '{"t":"order-ended"'
 /** An id has 128 characters at the most. */
@@ -229,12 +228,12 @@ export class Catalog implements KnownContents {
     return this.#state.time
   }
 
-  /** Names the row of numbers of the orders given here: another catalog counts anew. */
+  /** Identifies the sequence of this node's order numbers. A new catalog begins a new series. */
   get series(): string {
     return this.#state.series
   }
 
-  /** By path and sender: the last order of the sender that wrote there. The last ones to write come last. */
+  /** For each path and sender, the sender's last order that wrote there. The latest writes come last. */
   get written(): ReadonlyMap<string, WrittenRecord> & Pick<WrittenPlaces, 'around' | 'inside'> {
     return this.#state.written
   }
@@ -256,7 +255,7 @@ export class Catalog implements KnownContents {
     return this.#state.paths.get(path)
   }
 
-  /** The selectors of all who were given a content; none where nobody has said whom it is for. */
+  /** The selectors of the members that were given a content; empty if no delivery has named any. */
   givenTo(contentId: string): ReadonlySet<string> {
     return this.#state.given.get(contentId) ?? NOBODY
   }
@@ -291,13 +290,13 @@ export class Catalog implements KnownContents {
 }
 
 /**
- * Deliveries of a long log that are forgotten by its end: to read millions of their receipts would take minutes. Version 0.1 shortened its log
- * at a start alone.
+ * Finds the deliveries that a long log has forgotten by its end, because replaying millions of their receipts would take minutes. Such logs
+ * come from version 0.1, which shortened its log only at a start.
  */
 async function findForgotten(path: string, { ended }: CatalogLimits): Promise<Set<string>> {
   const bytes = await stat(path).then(
     ({ size }) => size,
-    () => 0, // it is made when it is opened, which says what is wrong
+    () => 0, // opening the log creates it, or reports the error
   )
   if (bytes < LONG_BYTES) return new Set()
   const ids: string[] = []

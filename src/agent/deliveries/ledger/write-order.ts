@@ -1,12 +1,12 @@
 /**
- * Who may write where on this node: orders for one destination write one after the other, and the last one that was given wins,
- * whatever takes longer and whenever it arrives. Destinations that contain each other count as one: a newer order for a directory
- * wins over an older one for something inside; an older order for the directory is written, but for what newer ones put inside.
+ * Orders the writes of deliveries on this node. Orders for one destination write one after the other, and the one that was given last wins,
+ * however long each takes and whenever it arrives. Nested destinations count as one. A newer order for a directory wins over an older one
+ * for a path inside it. An older order for the directory is written, but spares the paths that newer orders wrote inside.
  *
- * Two orders of one sender are compared by its own numbers, which survive its restarts. Between senders there is no common clock: each
- * order comes with its age, as a duration, and so has a time on this node's steady axis, which neither side's clock can move. An order
- * without number and age, of an earlier version, counts as given when it arrived. So does everything that comes after a boot of which
- * nobody knows how long the machine was off. docs/specs/03-deliveries.md §4.
+ * Two orders of one sender are compared by its own numbers, which survive its restarts. Different senders have no common clock. Each order
+ * therefore carries its age, which gives it a steady time on this node that neither side's clock can move. An order of an earlier version
+ * has no number and no age, and counts as given when it arrived. After a shutdown of unknown length, every new arrival counts as newer than
+ * the earlier writes of other senders. docs/specs/03-deliveries.md §4.
  */
 import { sep } from 'node:path'
 import { fail } from '../../base/errors.ts'
@@ -34,7 +34,7 @@ export interface WrittenRecord extends GivenOrder {
   readonly contentId: string
 }
 
-/** An offer may take so long to arrive: the time that it tells is not more exact than that, ms. */
+/** An offer may take this long to arrive, so the time of an order is uncertain by this much. */
 const CONTESTED_MS = 60_000
 
 interface Turn {
@@ -42,7 +42,7 @@ interface Turn {
   readonly ended: Promise<void>
 }
 
-/** The writing of deliveries, and of what gets bring, to places outside of the store. */
+/** Decides the order of writes to paths outside of the store. */
 export class WriteOrder {
   readonly #catalog: Catalog
   readonly #time: SteadyTime
@@ -54,7 +54,10 @@ export class WriteOrder {
     this.#time = time
   }
 
-  /** Waits until nobody who came before writes to the path, into it or around it; the function returned lets the next ones go on. Errors: cancelled. */
+  /**
+   * Waits for all earlier writers of the path, of paths inside it and of its parents. The returned function ends the turn. Errors:
+   * cancelled.
+   */
   async take(path: string, signal: AbortSignal): Promise<() => void> {
     const before = [...this.#turns].filter((turn) => isWithin(turn.path, path) || isWithin(path, turn.path)).map((turn) => turn.ended)
     let end = (): void => undefined
@@ -78,7 +81,7 @@ export class WriteOrder {
     }
   }
 
-  /** What a newer order has written to the path, or to a directory around it. */
+  /** Finds a newer order's write to the path or to one of its parents. */
   newerAt(path: string, order: GivenOrder): WrittenRecord | undefined {
     for (const written of this.#catalog.written.around(path)) if (this.#isNewer(written, order)) return written
     return undefined
@@ -92,7 +95,7 @@ export class WriteOrder {
     return [...inside]
   }
 
-  /** Whether another sender's order was written there that was given at about the same time: then it is to be known which came first. */
+  /** Whether another sender's order of about the same time has written there. The caller then needs a more exact time for its order. */
   isContested(path: string, order: GivenOrder): boolean {
     const isRival = ({ from, givenAt }: WrittenRecord): boolean => from !== order.from && Math.abs(givenAt - order.givenAt) < CONTESTED_MS
     const { written } = this.#catalog
@@ -104,13 +107,13 @@ export class WriteOrder {
     return this.#writes
   }
 
-  /** Remembers what an order has written. */
+  /** Records an order's write. */
   wrote(path: string, contentId: string, order: GivenOrder): Promise<void> {
     this.#writes++
     return this.#catalog.record({ t: 'written', written: { ...order, path, contentId } })
   }
 
-  /** Why an order is not written. */
+  /** The error for an order that a newer one has superseded. */
   superseded({ id, from, givenAt, path }: WrittenRecord): PolycastError {
     return fail('delivery-superseded', { path, newer: id, from, time: new Date(this.#time.clockAt(givenAt)).toISOString() })
   }

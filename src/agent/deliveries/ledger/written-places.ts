@@ -1,9 +1,9 @@
-/** What orders have written on this node, by sender and path, the last one at the end; found by place, however many there are. */
+/** The writes of orders on this node, by sender and path, with the latest at the end. Two indexes make searches by path fast. */
 import { dirname } from 'node:path'
 import type { WrittenRecord } from './write-order.ts'
 
 export class WrittenPlaces extends Map<string, WrittenRecord> {
-  /** By path: what was written there, and what was written anywhere below. */
+  /** For each path, the writes at it and the writes anywhere below it. */
   readonly #at: Map<string, Set<WrittenRecord>> = new Map()
   readonly #below: Map<string, Set<WrittenRecord>> = new Map()
 
@@ -22,13 +22,13 @@ export class WrittenPlaces extends Map<string, WrittenRecord> {
     return super.delete(key)
   }
 
-  /** What was written to a path, or to a directory that it is in. */
+  /** The writes to a path or to one of its parents. */
   *around(path: string): Generator<WrittenRecord> {
     yield* this.#at.get(path) ?? []
     for (const directory of directoriesOf(path)) yield* this.#at.get(directory) ?? []
   }
 
-  /** What was written below a path. */
+  /** The writes below a path. */
   inside(path: string): Iterable<WrittenRecord> {
     return this.#below.get(path) ?? []
   }

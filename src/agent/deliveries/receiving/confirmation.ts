@@ -1,11 +1,11 @@
 /**
- * Whether an order that this node received still stands: its origin is asked before anything is written, and first of all after a
- * restart, for it may have been cancelled or have failed meanwhile.
+ * Checks that a received order still stands, since it may have been cancelled or have failed. The origin is asked before anything is
+ * written, and first of all after a restart. An heir answers in the origin's place.
  *
- * Where the origin cannot be reached for a while, this node goes by what it knows. An order with a deadline stands until then. One without
- * a deadline stands where this process has had it from the origin itself: then only the origin is gone. Where it was taken up again after a
- * restart, nobody knows, and a file that comes weeks later does more harm than one that lacks: it waits for its origin, and is given up in the end.
- * An heir answers in the origin's place. A rolling delivery is never written without its driver's word. docs/specs/03-deliveries.md §5.
+ * If the origin stays unreachable, this node decides alone. An order with a deadline stands until then. An order without one stands if this
+ * process has heard it from the origin itself. If it was resumed after a restart, it waits for its origin and is given up in the end: a
+ * file that comes weeks late does more harm than a missing one. A rolling delivery is never written without its driver's consent.
+ * docs/specs/03-deliveries.md §5.
  */
 import { pause } from '../../base/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -30,18 +30,18 @@ interface Parts {
   readonly woken: () => AbortSignal
 }
 
-/** The origin's word counts for so long: who is given an order and has it at once need not ask. */
+/** A confirmation is valid this long, so a receiver that has the content at once need not ask. */
 const FRESH_MS = 1_000
-/** After so long without an answer the origin cannot be reached. */
+/** After this long without an answer, the origin counts as unreachable. */
 const UNANSWERED_MS = 10_000
 const RETRY_FIRST_MS = 250
 const RETRY_MOST_MS = 30_000
-/** A receiver that waits for its turn is called. It asks this often all the same, for its driver may have forgotten it. */
+/** The driver calls a receiver when its turn comes. The receiver still asks this often, in case the driver has forgotten it. */
 const ASK_FOR_TURN_MS = 120_000
 /** An order that nobody confirms for so long is given up. */
 const GIVE_UP_MS = 7 * 24 * 3_600_000
 
-/** What the origin says of one order. */
+/** The confirmations of one order. */
 export class Confirmation {
   readonly #parts: Parts
   readonly #record: InboundRecord
@@ -58,7 +58,7 @@ export class Confirmation {
     if (!isResumed) this.heard()
   }
 
-  /** When the order was given, by this node's steady time. An offer that took long to get here makes that too late; each answer tells it better. */
+  /** When the order was given, by this node's steady time. A slow offer makes the estimate too late, and each answer improves it. */
   get givenAt(): number {
     return this.#givenAt
   }
@@ -75,7 +75,9 @@ export class Confirmation {
     this.#called = new AbortController()
   }
 
-  /** Tells the driver that the content is here, and waits until it is this node's turn; gives why the order does not stand. Errors: cancelled. */
+  /**
+   * Tells the driver that the content is here, and waits for this node's turn. Returns an error if the order is over. Errors: cancelled.
+   */
   async awaitTurn(signal: AbortSignal): Promise<PolycastError | undefined> {
     const { calls, clock, time, callTimeoutMs: timeoutMs } = this.#parts
     const { id, attempt } = this.#record
@@ -84,7 +86,7 @@ export class Confirmation {
       const [called, driver] = [this.#called.signal, this.driver]
       const answer = await calls.call(driver, 'delivery.ready', { id, attempt }, readyResult, { timeoutMs, signal }).catch(asPolycastError)
       if (isPolycastError(answer, 'delivery-not-found')) return forgotten(driver, answer)
-      // An earlier driver's word does not count, even where it comes late.
+      // A late answer from an earlier driver does not count.
       const word = answer instanceof Error || driver.term !== this.driver.term ? undefined : answer
       if (word?.state === 'over') return deserialiseError(word.error)
       if (word?.state === 'standing') return void (this.#heardAt = time.now())
@@ -96,12 +98,15 @@ export class Confirmation {
     throw fail('cancelled', { reason: 'while it waited for its turn' })
   }
 
-  /** Asks once after a restart, so that nothing is fetched that is not wanted any more; gives why the order does not stand. */
+  /** Asks once after a restart, so that nothing unwanted is fetched. Returns an error if the order is over. */
   async askFirst(signal: AbortSignal): Promise<PolycastError | undefined> {
     return this.#heardAt === undefined ? this.#ask(signal).catch(() => undefined) : undefined
   }
 
-  /** Waits until it is known whether the order stands; gives why it does not. `isFresh`: what the origin said a moment ago will do. Errors: cancelled. */
+  /**
+   * Waits until it is known whether the order stands, and returns an error if it does not. With `isFresh` a recent confirmation is enough.
+   * Errors: cancelled.
+   */
   async ask(signal: AbortSignal, isFresh: boolean): Promise<PolycastError | undefined> {
     const { clock, time, log, woken } = this.#parts
     const { id, origin, deadline } = this.#record
@@ -140,7 +145,7 @@ export class Confirmation {
     } catch (error) {
       if (isPolycastError(error, 'delivery-not-found')) return forgotten(driver, error)
       if (!isPolycastError(error, 'bad-request')) throw error
-      // An earlier version knows the other call, one that has only just started neither.
+      // An earlier version knows only `delivery.ask`. An agent that has just started knows neither call.
       await calls.call(driver, 'delivery.ask', { id }, standingResult, options)
     }
     if (answer?.state === 'over') return deserialiseError(answer.error)

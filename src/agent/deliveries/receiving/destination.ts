@@ -1,9 +1,9 @@
 /**
- * Where a delivery may be written on this node: below one of the roots that the configuration allows, and nowhere else.
+ * Resolves the destination of a delivery on this node. It must lie below one of the configured roots.
  *
- * The path comes from another node and isn't trusted: no `..`, no NUL, no control characters in an order's own words, and no
- * symbolic link that leads out of the roots, neither on the way nor at its end. What is given on has no link in it: the output opens
- * its directory, looks where that really is, and follows nothing (src/outputs).
+ * The path comes from another node and is not trusted. It must have no `..`, no NUL and no control characters, and no symbolic link in it
+ * may lead out of the roots. The resolved path contains no links. The output opens its directory, checks where that really is, and follows
+ * no links either (src/outputs).
  */
 import { mkdir, stat } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
@@ -22,9 +22,11 @@ const MAX_PATH_BYTES = 4096
 
 type WantedPlace = Pick<DestinationRequest, 'dest' | 'name'>
 
-/** What a delivery asks for. */
+/** The destination that a delivery asks for. */
 export interface DestinationRequest {
-  /** Relative to the first root, or absolute and below one of the roots; empty for the content's own name; with a `/` at its end, the directory that the content goes into under its own name. */
+  /**
+   * Relative to the first root, or absolute and below one of the roots. If it is empty or ends with `/`, the content's name is appended.
+   */
   readonly dest: string
   /** The content's name. */
   readonly name: string
@@ -56,8 +58,8 @@ export async function resolveDestination(roots: readonly string[], request: Dest
 }
 
 /**
- * The same for an order whose signer may write to some places alone, and below them; undefined for all. Gives the roots that hold for it, too:
- * links that lead from its places elsewhere below the node's roots lead out of these. Errors: as above.
+ * Like `resolveDestination`, for a signer that may write only at or below `places` (undefined for no restriction). It also returns narrowed
+ * roots, so that a link cannot lead from these places to another part of the node's roots.
  */
 export async function resolveWithin(
   roots: readonly string[],
@@ -65,7 +67,7 @@ export async function resolveWithin(
   places: readonly string[] | undefined,
 ): Promise<{ path: string; roots: readonly string[] }> {
   const words = wantedPath(request)
-  // What leads upwards is refused there.
+  // `resolveDestination` refuses paths with `..`.
   if (places === undefined || words.split('/').includes('..')) return { path: await resolveDestination(roots, request), roots }
   const [first = ''] = roots
   const wanted = resolve(first, words)
@@ -77,7 +79,7 @@ export async function resolveWithin(
   return { path: await resolveDestination(narrowed, below), roots: narrowed }
 }
 
-/** A place below the roots as the only root. As long as it is not there, no link in it can lead out. */
+/** Makes a place the only root. A place that does not exist yet has no links, so the node's roots stay. */
 async function rootAt(roots: readonly string[], place: string, request: DestinationRequest): Promise<readonly string[]> {
   const real = await resolveDestination(roots, { ...request, dest: place })
   return stat(nativePath(real)).then(
@@ -86,13 +88,13 @@ async function rootAt(roots: readonly string[], place: string, request: Destinat
   )
 }
 
-/** Whether one destination is in another one that is a directory, by their words alone. */
+/** Whether a destination lies inside a directory. It compares the paths as text, and does not look at the disk. */
 export function isInside(roots: readonly string[], request: WantedPlace, directory: WantedPlace): boolean {
   const [root = ''] = roots
   return isBelow(resolve(root, wantedPath(directory)), resolve(root, wantedPath(request)))
 }
 
-/** The destination in the order's own words, with the content's name where that is left to it. */
+/** The destination as the order gives it, with the content's name appended where needed. */
 export function wantedPath({ dest, name }: WantedPlace): string {
   return dest === '' || dest.endsWith('/') ? `${dest}${plainName(name)}` : dest
 }
@@ -120,7 +122,10 @@ export async function checkCanBeWritten(path: string, isTree: boolean | undefine
   })
 }
 
-/** The directory's real path; what is missing is created only below the real root, one name at a time, so that no link leads the creation out. */
+/**
+ * Returns the directory's real path. Missing directories are created one at a time and only below the real root, so that no link leads the
+ * creation outside.
+ */
 async function realDirectory(path: string, realRoot: string, create: boolean): Promise<string> {
   try {
     const real = await realPath(path)

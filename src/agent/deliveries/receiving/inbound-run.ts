@@ -1,4 +1,4 @@
-/** One delivery being received: its content comes into the store, then to its destination. Whom it answers is inbound.ts's matter. */
+/** Receives one delivery: first into the store, then to its destination. inbound.ts does the calls about offers and receipts. */
 import type { OrderGuard } from '../../access/order-guard.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { DataPlane, TransferProgress } from '../../data-plane/data-plane.ts'
@@ -39,9 +39,9 @@ export interface InboundRunParts {
   readonly woken: () => AbortSignal
 }
 
-/** What is superseded goes on for so long: it may be the same content, which is then said to be there. */
+/** A superseded delivery continues this long. It may turn out to have the same content, and then counts as done. */
 const SUPERSEDED_PATIENCE_MS = 5_000
-/** How often a content is fetched that is gone each time before it could be written. */
+/** The most fetches of a content that keeps disappearing before it can be written. */
 const MAX_FETCHES = 5
 
 /** One delivery being received. */
@@ -56,9 +56,9 @@ export class InboundRun {
   #why: PolycastError | undefined
   #isCalledOff = false
   #isPlacing: boolean
-  /** The destination as it was when this began; it is looked at again before anything is written. */
+  /** The destination as resolved at the start. It is resolved again before anything is written. */
   #path: string | undefined
-  /** Of a release that has its folder, and is not switched to yet. */
+  /** The place of a release that is staged and not yet switched to. */
   #staged: ReleasePlace | undefined
   #progress: TransferProgress = { haveBytes: 0, totalBytes: undefined, receivedBytes: 0, multicastBytes: 0, reusedBytes: 0, peers: 0 }
 
@@ -66,13 +66,13 @@ export class InboundRun {
   constructor(parts: InboundRunParts, record: InboundRecord, isResumed: boolean) {
     this.#parts = parts
     this.#record = record
-    // What was being put into place when the process ended is half there: it is finished, whatever the origin says now.
+    // An interrupted placing has left half of the files, so it is finished even if the origin has cancelled.
     this.#isPlacing = record.isPlacing === true
     this.#confirmation = new Confirmation(parts, record, isResumed)
     this.ended = this.#run()
   }
 
-  /** Whether its files are being put into place: then it ends with them there, whatever happens. */
+  /** Whether its files are being put into place. From then on it cannot be cancelled. */
   get isPlacing(): boolean {
     return this.#isPlacing
   }
@@ -103,7 +103,7 @@ export class InboundRun {
     this.#cancel(why)
   }
 
-  /** Another order was written: ends this one if that makes it needless. */
+  /** Called after another order was written. Ends this delivery if that order supersedes it. */
   written(): void {
     if (this.#path === undefined || this.#isPlacing) return
     const newer = this.#parts.writeOrder.newerAt(this.#path, this.#order)
@@ -126,7 +126,7 @@ export class InboundRun {
     const { dataPlane, log } = this.#parts
     const { id, origin, ticket, rateBytesPerSec = 0 } = this.#record
     this.#scheduleDeadline()
-    // First of all: what a restart has interrupted may be most of a content, which the store would give up for others.
+    // This comes first. After a restart most of the content may be here already, and the store must not evict it.
     const endDelivery = dataPlane.beginDelivery(ticket.swarmId, rateBytesPerSec)
     try {
       const receipt = await (this.#record.steps?.undoes === undefined ? this.#receive() : this.#undo())
@@ -193,7 +193,7 @@ export class InboundRun {
     }
   }
 
-  /** Gives why the order does not stand. `isFresh`: what the driver said a moment ago will do. */
+  /** Returns an error if the order is over. With `isFresh` a recent confirmation is enough. */
   async #askToWrite(isFresh: boolean): Promise<PolycastError | undefined> {
     const { signal } = this.#abort
     const why = this.#record.steps?.isBatched === true ? await this.#confirmation.awaitTurn(signal) : undefined
@@ -229,7 +229,7 @@ export class InboundRun {
     }
   }
 
-  /** Undefined where the content is gone again once it is this order's turn; with `isLast` that is an error. */
+  /** Returns undefined if the content has disappeared by the time of this order's turn. With `isLast` that is an error. */
   async #fetchAndPlace(hold: TransferHold, isLast: boolean): Promise<Receipt | undefined> {
     const { dataPlane, destRoots, writeOrder } = this.#parts
     const { signal } = this.#abort
@@ -267,11 +267,11 @@ export class InboundRun {
     throw why
   }
 
-  /** Whoever gave the order may have lost the right to it since, and has named a content where he did not leave it to the origin. */
+  /** Checks that the signer still has the right to the order, and that the content is the signed one if the order names one. */
   #mustBeAllowed(contentId?: string): void {
     const { calls, guard } = this.#parts
     const { origin, signed } = this.#record
-    // What was taken before the cluster was secured has no signature, and goes on.
+    // An order from before the cluster was secured has no signature, and continues.
     if (guard === undefined || signed === undefined) return
     guard.check(wordsOf(this.#record, origin.name), signed, calls.self)
     if (contentId === undefined || signed.content === undefined || signed.content === contentId) return
@@ -279,7 +279,7 @@ export class InboundRun {
     throw fail('order-refused', { member: calls.selfName, reason, hint: `Find out what runs on ${origin.name}.` })
   }
 
-  /** Others get the content from here if they are named as well. */
+  /** Records the members that the order names, so that they may fetch the content from here. */
   async #noteReceivers(contentId: string): Promise<void> {
     const { catalog, guard } = this.#parts
     const { origin, signed } = this.#record
@@ -287,7 +287,7 @@ export class InboundRun {
     for (const to of [signed.selector, `name=${origin.name}`]) await catalog.record({ t: 'given', contentId, to })
   }
 
-  /** Writes the content to its destination, unless a newer order has been there. From its beginning on it is not given up any more. */
+  /** Writes the content to its destination, unless a newer order has written there. Once begun, this cannot be cancelled. */
   async #place(contentId: string, place: ReleasePlace): Promise<Outcome> {
     const { writeOrder, steps } = this.#parts
     const { path } = place
@@ -327,7 +327,7 @@ export class InboundRun {
       ...(placing === undefined ? {} : { placing }),
     }
     const { files } = await this.#parts.dataPlane.output(contentId, path, request).catch((error: unknown) => {
-      // Also where the process is about to end: only what its end itself breaks off is taken up again.
+      // This also holds during a shutdown. Only a write that the shutdown itself interrupts is resumed.
       if (!isPolycastError(error, 'shutting-down')) this.#why = asPolycastError(error)
       throw error
     })

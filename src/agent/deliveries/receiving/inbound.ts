@@ -1,9 +1,9 @@
 /**
- * The receiving side of deliveries: takes offers, has each carried out (inbound-run.ts), and tells the origin with a receipt until the
- * origin has acknowledged it.
+ * The receiving side of deliveries. It takes offers, runs each one (inbound-run.ts), and repeats the receipt until the origin acknowledges
+ * it.
  *
- * An offer is recorded before it is accepted and the receipt before it is told, so that a node that dies at any point goes
- * on after its restart. The same offer again changes nothing; one of a later attempt replaces the ticket.
+ * An offer is recorded before it is accepted, and a receipt before it is sent, so a node that dies at any point resumes after its restart.
+ * A repeated offer changes nothing. An offer with a later attempt replaces the ticket.
  */
 import { mkdir } from 'node:fs/promises'
 import { pause } from '../../base/waiting.ts'
@@ -32,9 +32,9 @@ interface Parts extends Omit<InboundRunParts, 'woken'> {
 const DEADLINE_GRACE_MS = 5_000
 const RECEIPT_RETRY_FIRST_MS = 250
 const RECEIPT_RETRY_MOST_MS = 30_000
-/** A receipt that nobody takes for so long is kept here, but not told any more. */
+/** A receipt that is not acknowledged for this long is kept, but no longer sent. */
 const RECEIPT_GIVE_UP_MS = 7 * 24 * 3_600_000
-/** Ends that came before their offer, and are remembered for it. */
+/** The most cancels that are remembered because they arrived before their offer. */
 const MAX_EARLY_ENDS = 1_000
 
 /** The deliveries that this node receives. */
@@ -64,7 +64,7 @@ export class Inbounds {
     })
   }
 
-  /** Creates the default roots, then goes on with what the last end of this process interrupted. Errors: dest-not-writable. */
+  /** Creates the default root, and resumes the deliveries that the last process left unfinished. Errors: dest-not-writable. */
   async resume(): Promise<void> {
     for (const root of this.#parts.destRoots.slice(0, 1)) {
       await mkdir(root, { recursive: true }).catch((error: unknown) => {
@@ -97,7 +97,7 @@ export class Inbounds {
     await Promise.allSettled([...running.map((run) => run.ended), ...this.#reporting.values()])
   }
 
-  /** Gives the origin that a caller speaks for, and from now on tells it what it would tell that. Errors: delivery-moved, not-a-seed. */
+  /** Returns the origin that a caller speaks for, and records the caller if it is a new driver. Errors: delivery-moved, not-a-seed. */
   #follow(id: string, from: Caller, lead: ToldLead | undefined): string {
     const { catalog, guard, log } = this.#parts
     const origin = originOf(from, lead, guard !== undefined)
@@ -125,10 +125,10 @@ export class Inbounds {
     if (known === undefined && this.#running.size >= this.#parts.maxInbound)
       throw fail('overloaded', { reason: `it receives ${this.#running.size} deliveries already` })
     const within = guard?.check(wordsOf(params, origin), params.signed, calls.self)
-    // A destination that can't be is refused before anything is fetched.
+    // An impossible destination is refused before anything is fetched.
     const place = await resolveWithin(this.#parts.destRoots, params, within).catch((error: unknown) => {
       if (!isPolycastError(error, 'dest-missing-directory') || !this.#isBeingDelivered(params)) throw error
-      // It is offered again until the directory is there, or will not come.
+      // The driver repeats the offer until the directory is there, or its delivery has failed.
       throw fail('overloaded', { reason: 'the directory that it goes into is still being delivered' }, error)
     })
     if (params.steps?.isRelease !== true) await checkCanBeWritten(place.path, params.isTree, params.placing)
@@ -190,7 +190,7 @@ export class Inbounds {
     if (undone?.dest === dest && undone.name === name) this.#running.get(undone.id)?.callOff(fail('cancelled', { reason: 'it was undone' }))
   }
 
-  /** Whether a directory is on its way that a destination is in. */
+  /** Whether the destination lies in a directory that is still being delivered. */
   #isBeingDelivered(request: OfferParams): boolean {
     const { catalog, destRoots } = this.#parts
     return [...this.#running.keys()].some((id) => {
@@ -205,7 +205,7 @@ export class Inbounds {
     return record.receipt === undefined ? { state: 'running' } : { state: 'ended', receipt: record.receipt }
   }
 
-  /** The answer says how it ended here: what was being put into place is there. */
+  /** Answers with the receipt, because a delivery that was already being put into place is completed. */
   async #serveCancel({ id, error, lead }: CancelParams, caller: Caller): Promise<CancelResult> {
     const { catalog } = this.#parts
     const from = this.#follow(id, caller, lead)
@@ -219,7 +219,7 @@ export class Inbounds {
     run?.callOff(deserialiseError(error))
     await run?.ended
     const receipt = catalog.inbounds.get(id)?.receipt
-    // That it is there is told as any receipt is: an origin of an earlier version does not look at this answer.
+    // A completed delivery is also reported by a normal receipt, because origins of earlier versions ignore this answer.
     if (receipt !== undefined && !wasTooLate(receipt)) await this.#acknowledged(id)
     return receipt === undefined ? {} : { receipt }
   }
@@ -240,7 +240,7 @@ export class Inbounds {
         else this.#report(record.id)
       })
       .catch((error: unknown) => {
-        // The receipt isn't durable, so it is told all the same while this process lives.
+        // The receipt is not on the disk, but this process still sends it.
         this.#parts.log.error(
           { delivery: record.id, reason: asPolycastError(error).message },
           'the catalog cannot be written; a restart would repeat a delivery',
@@ -303,7 +303,7 @@ function keyOf(id: string, origin: string): string {
   return JSON.stringify([id, origin])
 }
 
-/** An order as it is recorded: when it was given is counted back from now, at its first offer. */
+/** The order's fields for the record. Its time is computed from its age at the first offer. */
 function orderOf(
   { series, number, ageMs }: NonNullable<OfferParams['order']>,
   givenAt: number | undefined,

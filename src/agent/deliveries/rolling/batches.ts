@@ -1,4 +1,6 @@
-/** The arithmetic of a rolling delivery: who is next, and when it pauses. It has no calls and no timers. docs/specs/18-releases.md §2. */
+/**
+ * The arithmetic of a rolling delivery: its next batch, and when it pauses. It has no calls and no timers. docs/specs/18-releases.md §2.
+ */
 import { fail } from '../../base/errors.ts'
 
 /** The batches of an order, and how far it has come. */
@@ -9,7 +11,7 @@ export interface Rollout {
   readonly maxFailed: string
   /** Batches that were begun. */
   readonly begun: number
-  /** The members of the last one. */
+  /** The members of the last batch. */
   readonly turn: readonly string[]
   /** Failures that a person has accepted by resuming. */
   readonly accepted: number
@@ -63,7 +65,7 @@ export function allowedFailures({ maxFailed, accepted }: Rollout, members: numbe
 
 /** Shares are rounded down. */
 export function amountOf(text: string, members: number): number {
-  // In whole numbers: 29 % of 100 is 29, and 0.29 × 100 is not.
+  // Integer arithmetic, because 0.29 × 100 is less than 29 in floating point.
   return text.endsWith('%') ? Math.floor((Math.round(parseFloat(text) * 1000) * members) / 100_000) : Number(text)
 }
 

@@ -77,7 +77,7 @@ export class ReceiverSteps {
     }
   }
 
-  /** Most nodes never get a release. */
+  /** Loads the module at its first use, because most nodes never get a release. */
   #open(): Promise<Releases> {
     this.#releases ??= import('../../releases/releases.ts').then(({ Releases }) => new Releases(this.#parts))
     return this.#releases

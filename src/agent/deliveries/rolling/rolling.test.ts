@@ -9,7 +9,7 @@ import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'
 import { failsWith, receiptOf } from '../testing/test-bed.ts'
 import { ReleaseBed } from '../testing/release-bed.ts'
 
-/** The delivery as a command that waits is told it in the end. */
+/** The delivery's final state, as a waiting command sees it. */
 function told(delivery: Delivery): Promise<DeliveryInfo> {
   return new Promise((resolve) => {
     delivery.follow((event: DeliveryEvent) => (event.event === 'done' || event.event === 'error') && resolve(event.delivery))

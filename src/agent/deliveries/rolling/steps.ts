@@ -17,7 +17,7 @@ export interface Steps {
   readonly undoes?: string
 }
 
-/** The same as an order asks for it. */
+/** The steps as a client requests them. */
 export interface StepWishes {
   /** Each content gets a folder below `dest`/releases, and `dest`/current is switched to it. */
   release?: boolean

@@ -1,8 +1,9 @@
 /**
- * Gives the members of one rolling delivery their turns. batches.ts says who is next; this makes each step durable before anybody acts on it.
+ * Gives the members of one rolling delivery their turns. batches.ts chooses the next batch; this makes each step durable before anybody
+ * acts on it.
  *
- * A step counts once half of the order's voters have it, or etcd has. An heir needs more than half, so it always learns of the last step, and a
- * driver that was cut off can make no further one. docs/specs/17-records.md §8.
+ * A step counts once half of the order's voters have it, or etcd has. An heir needs more than half, so it always learns of the last step,
+ * and a driver that was cut off can make no further one. docs/specs/17-records.md §8.
  */
 import { pause } from '../../base/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -29,7 +30,7 @@ export interface RollingDelivery {
   readonly signal: AbortSignal
   /** It is this receiver's turn. */
   call(receiver: Receiver): void
-  /** A step counts now, or is held up: then `hindrance` says by what. */
+  /** Called when a step is committed, or with the reason why it is held up. */
   changed(hindrance?: string): void
 }
 
@@ -71,12 +72,12 @@ export class Turns {
     this.#woken.abort()
     if (this.#isWorking) return
     this.#isWorking = true
-    // A look costs as much as there are members, and each member changes twice.
+    // A check costs time for every member, and each member changes twice.
     if (this.#delivery.receivers.size <= MAX_EAGER_MEMBERS) queueMicrotask(() => void this.#work())
     else this.#parts.clock.schedule(GATHER_MS, () => void this.#work())
   }
 
-  /** Makes the present step count once more: only a driver that still may drive can end a delivery without its silent members. */
+  /** Commits the current step again. Only a node that is still the driver may end a delivery without its silent members. */
   confirm(): void {
     this.#decided = undefined
     this.step()

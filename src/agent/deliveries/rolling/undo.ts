@@ -57,7 +57,7 @@ export function undoOf(
   }
 }
 
-/** A member that has told why it failed runs the old release. Of one that was called off or lost, only the member itself knows. */
+/** A member that reported its own failure runs the old release. If it was cancelled or lost, only the member itself knows. */
 function mayHaveSwitched({ receipt }: DeliveryMember): boolean {
   return receipt?.status !== 'failed' || receipt.error?.code === 'cancelled' || receipt.error?.code === 'delivery-timeout'
 }

@@ -1,4 +1,4 @@
-/** The receivers of one delivery that are not there: how long each is waited for, and the receipt that it gets then. */
+/** Handles the absent receivers of one delivery: how long each is waited for, and the receipt that it gets afterwards. */
 import type { Clock } from '../../base/clock.ts'
 import { isLive } from '../../calls/member-calls.ts'
 import type { Calls } from '../../calls/member-calls.ts'
@@ -33,7 +33,7 @@ export class Absences {
     this.#giveUp = giveUp
   }
 
-  /** A receiver is not there when the delivery begins. A member that was down long before a new order, and that it does not name, is not waited for. */
+  /** Handles a receiver that is absent at the start. A new order does not wait for a member that is long dead, unless it names it. */
   isMissing(receiver: Receiver, isNewOrder: boolean): void {
     const { calls, graceMs } = this.#parts
     const { name } = receiver
@@ -42,7 +42,9 @@ export class Absences {
     else this.#startGrace(receiver)
   }
 
-  /** A receiver without a receipt has died or left. Where the order has a time, a machine that reboots is waited for like one that vanished. */
+  /**
+   * Handles a receiver that died or left without a receipt. An order with a timeout also waits for one that left, as it may be rebooting.
+   */
   hasGone(receiver: Receiver, { status }: Member): void {
     if (status === 'left' && !this.#isWaitedFor) this.#giveUp(receiver, this.receiptOf(receiver))
     else this.#startGrace(receiver)
@@ -58,7 +60,7 @@ export class Absences {
     return receiptFor(receiver, 'unreachable', fail('member-unreachable', { address, reason }), this.#order, time)
   }
 
-  /** The receipt of a member that is there, and whose port for deliveries does not answer; undefined where the membership has lost it, too. */
+  /** The receipt of a live member whose swarm port does not answer; undefined if the member is not live any more. */
   unreachedReceiptOf(receiver: Receiver, error: PolycastError): Receipt | undefined {
     const { calls, time } = this.#parts
     const member = calls.member(receiver.name)

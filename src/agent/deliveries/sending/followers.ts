@@ -1,14 +1,14 @@
-/** Those who follow one running delivery. They go on following when another node takes it over. */
+/** The listeners of one running delivery. They stay subscribed when another node takes it over. */
 import type { DeliveryEvent } from '../delivery-info.ts'
 
 type Listener = (event: DeliveryEvent) => void
 
 export class Followers {
-  /** With the function that ends its following elsewhere. */
+  /** Each listener, with the function that unsubscribes it after a handover. */
   readonly #listeners = new Map<Listener, (() => void) | undefined>()
   #isHandedOver = false
 
-  /** The function returned ends it. */
+  /** The returned function unsubscribes. */
   add(listener: Listener): () => void {
     this.#listeners.set(listener, undefined)
     return () => {

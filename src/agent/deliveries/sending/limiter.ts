@@ -1,15 +1,16 @@
 /**
- * Runs tasks, in the order in which they came, as many at the same time as go well: one more for each that was quick, one less for each
- * that was not, whether it succeeded or failed. Hundreds of calls at once over a slow link are all late, are all given up and made again, and none gets through.
+ * Runs tasks in order, with an adaptive limit on concurrency. Each quick task raises the limit by one and each slow task lowers it, whether
+ * it succeeded or failed. Without a limit, hundreds of calls over a slow link would all time out and be retried, and none would get
+ * through.
  */
 import type { Clock } from '../../base/clock.ts'
 
 export interface LimiterOptions {
-  /** How many run at once in the beginning, at the least and at the most. */
+  /** The initial, lowest and highest limit. */
   readonly first: number
   readonly least: number
   readonly most: number
-  /** A task that takes longer was not quick, ms. */
+  /** A task that takes longer counts as slow. */
   readonly quickMs: number
 }
 
@@ -27,7 +28,7 @@ export class Limiter {
   }
 
   async run<T>(task: () => Promise<T>): Promise<T> {
-    // Whoever ends its wait has counted it.
+    // For a task that waits, `#adapt` increments the counter.
     if (this.#running >= this.#limit) await new Promise<void>((resolve) => this.#waiting.push(resolve))
     else this.#running++
     const startedAt = this.#time.now()

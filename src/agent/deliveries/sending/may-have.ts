@@ -1,6 +1,6 @@
 /**
- * Whom this node gives a content that is asked for by its id, in a secured cluster: the members that a delivery of it names, and the one that ordered it.
- * What nobody has delivered, and everybody can read at its source, is for all. docs/specs/14-access.md §4.
+ * Decides which members of a secured cluster may fetch a content by its id: those that a delivery of it names, and the ordering node. A
+ * content that was never delivered, and that everybody can read at its source, is open to all. docs/specs/14-access.md §4.
  */
 import type { Calls } from '../../calls/member-calls.ts'
 import type { MayHave } from '../../contents/openings.ts'
@@ -14,13 +14,13 @@ export function mayHaveBy(catalog: Catalog, calls: Calls): MayHave {
     const member = calls.member(name)
     if (member === undefined) return 'no'
     const selectors = [...catalog.givenTo(contentId ?? swarmId), ...underWay(catalog, calls.selfName, swarmId)]
-    // While a content grows, its id is known to those alone who were told it, and nobody finds it by a part of that.
+    // Only members that were told the id of a growing content know it. A prefix of that id must not find the content.
     if (selectors.length === 0) return contentId !== undefined || asked.length === ID_DIGITS ? 'open' : 'no'
     return selectors.some((text) => text !== '' && matches(parseSelector(text), member)) ? 'private' : 'no'
   }
 }
 
-/** For whom the deliveries are that this node gives or gets. */
+/** The selectors of the deliveries of this swarm that this node sends or receives. */
 function* underWay(catalog: Catalog, self: string, swarmId: string): Generator<string> {
   for (const { ticket, selector } of catalog.orders.values()) if (ticket.swarmId === swarmId) yield* [selector, `name=${self}`]
   for (const { ticket, signed, origin } of catalog.inbounds.values())

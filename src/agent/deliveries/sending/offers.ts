@@ -1,4 +1,4 @@
-/** Offering one delivery to its receivers: each is called until it has taken the offer or refused it. What follows from the answers is outbound.ts. */
+/** Offers one delivery to its receivers, and calls each until it accepts or refuses. outbound.ts acts on the answers. */
 import type { OrderGuard } from '../../access/order-guard.ts'
 import { pause } from '../../base/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -20,15 +20,15 @@ import type { Supply } from './supply.ts'
 
 const RETRY_FIRST_MS = 200
 const RETRY_MOST_MS = 5_000
-/** Offers that one member may fail to understand before that is its answer. */
+/** After this many offers that a member does not understand, it counts as refusing. */
 const MAX_MISUNDERSTOOD = 5
-/** A member whose port does not answer for so long is named, ms; a machine that boots takes less from its first word to its port. */
+/** A member whose port does not answer for this long is reported as unreachable. A booting machine opens its port sooner. */
 const UNREACHED_MS = 15_000
-/** How often it is looked for afterwards, ms. */
+/** How often an unreachable member is tried again. */
 const LOOK_AGAIN_MS = 15_000
-/** Offers under way at the same time: those of thousands of members are a megabyte, and whoever was offered something dials its tracker. */
+/** Limits on concurrent offers. Offers to thousands of members add up to a megabyte, and each receiver then dials its tracker. */
 const LIMITS = { first: 32, least: 16, most: 256, quickMs: 1000 }
-/** How long a receiver waits for its invitation before it takes chunks from others, ms: the thread of sessions may have to start. */
+/** How long a receiver waits for its invitation before it takes chunks from peers. The multicast thread may have to start first. */
 const MULTICAST_WAIT_MS = 300
 /** How often receivers tell their progress where no tracker here does. */
 const RECEIVER_PROGRESS_MS = 1_000
@@ -44,14 +44,14 @@ interface Parts {
   readonly guard?: OrderGuard | undefined
 }
 
-/** What the offers need to know of their delivery, and tell it. */
+/** The delivery as the offers see it: its state and its callbacks. */
 export interface OfferingDelivery {
   readonly order: OrderRecord
   /** Aborts when the delivery ends. */
   readonly signal: AbortSignal
-  /** What to offer; an error where the content is lost: then the receivers are only asked; undefined while that isn't known yet. */
+  /** The supply to offer, or undefined while it is unknown. If the content is lost it is an error, and receivers are only asked. */
   supply(): Supply | PolycastError | undefined
-  /** Settles once that is written down. */
+  /** Settles once the supply is recorded. */
   supplyWritten(): Promise<void>
   /** Whether the receiver still has no receipt. */
   isWanting(receiver: Receiver): boolean
@@ -63,13 +63,13 @@ export interface OfferingDelivery {
   ended(attempt: number, receipt: Receipt): void
   /** The receiver refused the offer. */
   refused(receiver: Receiver, error: PolycastError): void
-  /** The receiver's port has not answered for long; true where it has got its receipt for that. */
+  /** The receiver's port has been silent for long. Returns true if the receiver got a receipt for that. */
   unreached(receiver: Receiver, error: PolycastError): boolean
   /** The receiver follows another driver. */
   moved(): void
   /** Whether the delivery still has this receiver: a standing one forgets those that go. */
   isListed(receiver: Receiver): boolean
-  /** One that was unreached answers again, or one that had the content has lost its disk. */
+  /** An unreachable receiver answers again, or a receiver that had the content has lost its disk. */
   offerAgain(receiver: Receiver): void
 }
 
@@ -85,7 +85,7 @@ export class Offers {
     this.#limiter = new Limiter(LIMITS, parts.time)
   }
 
-  /** Offers it now: to one that wasn't offered it yet, whose offer waits to be repeated, or whose last one is out of date. */
+  /** Sends an offer now, whether it is the first one, a retry, or a replacement for an outdated one. */
   offer(receiver: Receiver): void {
     receiver.wake.abort()
     receiver.wake = new AbortController()
@@ -116,7 +116,7 @@ export class Offers {
     }
   }
 
-  /** Rejects with why the receiver refuses. */
+  /** Rejects with the reason for the receiver's refusal. */
   async #untilTaken(receiver: Receiver): Promise<void> {
     const delivery = this.#delivery
     const { clock, log } = this.#parts
@@ -167,7 +167,7 @@ export class Offers {
         if (isMissed()) this.#delivery.offerAgain(receiver)
         return
       } catch {
-        // It has its receipt; nothing more is to be said.
+        // The receiver's receipt already says that it is unreachable.
       }
     }
   }
@@ -208,7 +208,7 @@ export class Offers {
       progressMs: supply.isTracker ? 0 : RECEIVER_PROGRESS_MS,
       ...(signed === undefined ? {} : { signed }),
     }
-    // To a name that nobody has, nothing is on its way.
+    // No offer is sent to an unknown name.
     if (calls.member(receiver.name) !== undefined) receiver.mayRun = true
     const standing = await calls.call(receiver, methodOf(order), params, standingResult, options)
     if (standing.state === 'unknown') throw fail('internal', { reason: 'a member does not know the offer that it was just made' })
@@ -216,7 +216,7 @@ export class Offers {
   }
 }
 
-/** An agent that would leave out a part of the order does not know its call. To replace whole directories is all that version 0.1 does. */
+/** Chooses a call that older agents refuse if they would ignore a part of the order. Version 0.1 always replaces whole directories. */
 function methodOf({ steps, placing = {} }: OrderRecord): string {
   if (steps !== undefined) return 'delivery.roll'
   return Object.keys(placing).some((option) => option !== 'replace') ? 'delivery.place' : 'delivery.offer'

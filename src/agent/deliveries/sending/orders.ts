@@ -44,19 +44,19 @@ export interface SendOrder extends StepWishes {
   rateBytesPerSec?: number
   /** The name of the content, for people; by default its base name. */
   name?: string
-  /** For the source; they go to the seed that fetches, and nowhere else. */
+  /** Headers for the source. They go only to the seed that fetches. */
   headers?: Record<string, string>
   /** Read a URL whole, even where its source says that nothing has changed. */
   fresh?: boolean
   /** Where the source of a URL can't be reached, deliver the last content that it gave. True by default, unless with `fresh`. */
   staleIfError?: boolean
-  /** A key for the URL: all URLs of the same key are one source. By default the URL without what signs it. */
+  /** All URLs with the same key count as one source. The default is the URL without its signature. */
   sourceKey?: string
   /** The store of an `s3://` URL, and keys for it; these stay on this node. */
   s3?: S3Access
   /** Rights, owner, times, and the fate of files that the source lacks. */
   placing?: Placing
-  /** This node is a receiver too where its tags match; else only where the selector says its name. */
+  /** Makes this node a receiver if its tags match. Otherwise it is one only if the selector names it. */
   here?: boolean
   /** It goes on after the last receipt: members that come later get it, too. */
   standing?: boolean
@@ -67,7 +67,7 @@ export interface SendOrder extends StepWishes {
 interface Parts extends Pick<OutboundParts, 'dataPlane' | 'catalog' | 'calls' | 'clock' | 'time' | 'guard' | 'supplies'> {
   readonly outbounds: Outbounds
   readonly dataDirectory: string
-  /** For orders that name none; 0 is no limit. */
+  /** The timeout of orders that have none; 0 is no limit. */
   readonly timeoutMs: number
   readonly closing: AbortSignal
 }
@@ -103,10 +103,13 @@ export class Orders {
   }
 
   /**
-   * Orders a delivery; resolves when its source was opened and the order is durable, long before it ends.
-   * `isKept`: its source may be deleted once it was read. `ageMs`: how long ago the order was given; what the source of a URL answered since then serves it.
-   * `giver`: gives it with a token of his own, and so under his own name.
-   * Errors: selector-invalid, selector-empty, usage, path-…, source-…, content-not-found, order-refused, bad-request (the id is another delivery's), overloaded.
+   * Orders a delivery. Resolves when its source is open and the order is durable, long before the delivery ends.
+   *
+   * With `isKept` the source may be deleted once it was read. `ageMs` is the order's age: any answer of a URL's source since then is fresh
+   * enough. `giver` is a client with its own token, in whose name the order is signed.
+   *
+   * Errors: selector-invalid, selector-empty, usage, path-…, source-…, content-not-found, order-refused, bad-request (the id is another
+   * delivery's), overloaded.
    */
   send(order: SendOrder, isKept = false, ageMs = 0, giver?: OrderGiver): Promise<Delivery> {
     const { id = newId('send', this.#parts.clock.now()) } = order
@@ -119,8 +122,8 @@ export class Orders {
   }
 
   /**
-   * The same order again at another node: the delivery that has its id there. Undefined where this node is to take the order.
-   * Ids that `newId` has made are new, and cost no question.
+   * Finds the same order if it was already given to another node. Returns undefined if this node is to take the order. Ids from `newId` are
+   * always new, so they need no lookup.
    */
   async findSame(order: SendOrder): Promise<DeliveryInfo | undefined> {
     const { id } = order
@@ -189,13 +192,13 @@ export class Orders {
     const live = [...this.#parts.calls.live(), self].filter(
       (member) => isLive(member) && isReceiver(selector, member, this.#parts.calls.selfName, order.here),
     )
-    // Known to be down: they get a receipt that says so, and the delivery if they come back before its end.
+    // Dead members get a receipt that says so. They still get the delivery if they return before its end.
     const down = this.#parts.calls
       .others()
       .filter((member) => member.status === 'dead' && isReceiver(selector, member, this.#parts.calls.selfName))
     const timeoutMs = order.timeoutMs ?? (isStanding ? 0 : this.#parts.timeoutMs)
     const awaited = this.#awaited(namesOf(selector), selector.terms.size)
-    // Where the order has a time, a machine that is named may still come.
+    // An order with a timeout can wait for a named machine that has not joined yet.
     if (live.length === 0 && !isStanding && (timeoutMs === 0 || awaited.length === 0))
       throw fail('selector-empty', { selector: order.selector })
     if (giver !== undefined) guard?.checkGiver(giver, live)
@@ -248,7 +251,7 @@ export class Orders {
     return { isTree: found.isDirectory(), attributes, ...(found.isFile() ? { expectedBytes: found.size } : {}) }
   }
 
-  /** Opens the source; the end of the service gives that up. The supply ends with `abort`. */
+  /** Opens the source. Closing the service cancels that, and the supply ends with `abort`. */
   async #open(source: SourceName, options: Parameters<Supplies['open']>[1], abort: AbortController): Promise<Supply> {
     const unlisten = onAbort(this.#parts.closing, () => abort.abort())
     try {
@@ -258,13 +261,13 @@ export class Orders {
     }
   }
 
-  /** The steady time, made unique: the orders of a node are told apart and ordered by it, over its restarts too. */
+  /** The steady time, made unique. It identifies and orders this node's orders, also across restarts. */
   #nextGivenAt(): number {
     this.#lastGivenAt = Math.max(this.#lastGivenAt + 1, Math.floor(this.#parts.time.now()))
     return this.#lastGivenAt
   }
 
-  /** Names that the selector asks for outright are awaited even where they aren't there; with further terms nobody knows whether they are meant. */
+  /** Names in the selector are awaited even if they are unknown. With further terms they are not, since an unknown node may not match. */
   #awaited(names: string[], termCount: number): string[] {
     return termCount === 1 ? names : []
   }
@@ -291,7 +294,7 @@ function isSameTarget(info: DeliveryInfo, order: SendOrder): boolean {
   return isDeepStrictEqual([...asked, rollout?.batches, rollout?.maxFailed], [...given, info.rollout?.batches, info.rollout?.maxFailed])
 }
 
-/** Refuses what cannot be meant. */
+/** Refuses contradictory options. */
 function checkPlacing({ delete: deletes = false, replace = false }: Placing = {}, isTree: boolean | undefined): void {
   if (deletes && replace)
     throw fail('usage', { reason: 'Either delete or replace: a directory that is replaced keeps nothing that could be deleted.' })

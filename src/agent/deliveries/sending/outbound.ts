@@ -1,12 +1,13 @@
 /**
- * The sending side of one delivery: offers it to every member that its selector means, from the order to the last receipt.
+ * The sending side of one delivery, from the order to the last receipt. It offers the delivery to every member that the selector matches.
  *
- * A receiver ends with a receipt: its own, or one written here when it refused the offer or had no receipt when the time was
- * over. One that is down, or not there yet, is waited for until then; where the order has no time, until it has left or its
- * time of grace is over. One that comes to life before the end is offered it (again). A receiver whose transfer stalled is
- * offered a renewed ticket. After a restart of this node the delivery goes on from the catalog;
- * where its content is lost, it asks the receivers how they stand and tells the truth. An heir goes on in the same way (heirs/).
- * A rolling delivery calls its receivers in batches (rolling/), and a standing one goes on after the last receipt.
+ * Each receiver ends with a receipt. That is its own, or one written here if it refused the offer or the time ran out. A receiver that is
+ * down or unknown is waited for until the timeout. Without a timeout, the wait ends when it leaves or its grace period is over. A member
+ * that comes to life before the end gets a new offer, and a receiver whose transfer stalled gets a renewed ticket.
+ *
+ * After a restart of this node the delivery resumes from the catalog. If its content is lost, it asks the receivers for their state and
+ * reports that. An heir resumes in the same way (heirs/). A rolling delivery calls its receivers in batches (rolling/), and a standing one
+ * continues after the last receipt.
  */
 import type { OrderGuard } from '../../access/order-guard.ts'
 import type { DataPlane } from '../../data-plane/data-plane.ts'
@@ -67,7 +68,7 @@ export interface OutboundParts {
   readonly doubt: (id: string) => void
   /** Ends the standing orders that this one replaces; gives a sentence about those that go on. */
   readonly endReplaced: (order: OrderRecord) => Promise<string | undefined>
-  /** How long a member may be dead, or not there at all, before its receipt says unreachable, where the order itself has no time. */
+  /** For orders without a timeout: how long a member may be dead or unknown before its receipt says unreachable. */
   readonly graceMs: number
   readonly callTimeoutMs: number
   readonly observer: DeliveryObserver
@@ -76,16 +77,16 @@ export interface OutboundParts {
   readonly guard?: OrderGuard | undefined
 }
 
-/** Whom multicast reaches from this node. */
+/** The members that multicast reaches from this node. */
 export interface MulticastReach {
-  /** A session is worth it from so many receivers on. */
+  /** A session pays off with at least this many receivers. */
   readonly minReceivers: number
   isReached(member: string): boolean
-  /** A delivery to several begins: who is reached is to be known as well as can be. */
+  /** Called when a delivery to several members begins, so that the knowledge of reach is brought up to date. */
   wanted(): void
 }
 
-/** Told of what counts in the metrics. */
+/** Receives the events that the metrics count. */
 export interface DeliveryObserver {
   receipt(receipt: Receipt): void
   ended(delivery: DeliveryInfo): void
@@ -105,7 +106,7 @@ export class Outbound {
   readonly #receivers = new Map<string, Receiver>()
   readonly #followers = new Followers()
   readonly #absences: Absences
-  /** Of a rolling delivery. */
+  /** Set only for a rolling delivery. */
   readonly #turns: Turns | undefined
   readonly #supply: SupplyLine
   readonly #offers: Offers
@@ -118,14 +119,14 @@ export class Outbound {
   #notice: string | undefined
   /** The nodes that have written down that it was stopped. */
   #toldOfEnd: readonly string[] | undefined
-  /** The delivery as it goes on after this has stepped down. */
+  /** Follows the delivery at its new driver, after this node has stepped down. */
   #watched: WatchedDelivery | undefined
-  /** The end of a rolling delivery has to be decided like a step; this is so once that was asked for. */
+  /** The end of a rolling delivery is committed like a step. This is true once that commit was requested. */
   #isEnding = false
   #resolveEnded: () => void = () => undefined
   #endReading: (error?: PolycastError) => void = () => undefined
 
-  /** `order` is the catalog's own record, which changes with what is recorded; `abort` ends with the delivery. */
+  /** `order` is the catalog's own object, so recorded changes show in it. `abort` ends with the delivery. */
   constructor(parts: OutboundParts, order: OrderRecord, source: SourceName | undefined, abort: AbortController) {
     this.#parts = parts
     this.#order = order
@@ -209,7 +210,7 @@ export class Outbound {
     })
     for (const [name, receipt] of Object.entries(order.members)) {
       const receiver = newReceiver(name, receipt ?? undefined)
-      // Whom the last process offered it to is not written down.
+      // The catalog does not record which members the last process had sent an offer.
       receiver.mayRun = source === undefined && (receipt === null || isAbsent(receipt))
       this.#receivers.set(name, receiver)
     }
@@ -242,18 +243,18 @@ export class Outbound {
     return this.#stop((receiver) => this.#receiptFor(receiver, 'failed', error), false, error)
   }
 
-  /** Says something to those who look at it. */
+  /** Sets the notice that is shown with the delivery. */
   notify(notice: string | undefined): void {
     this.#notice = notice
     this.#throttle.poke()
   }
 
-  /** Calls back with `started` and the receipts so far at once, and then with what happens; the function returned ends it. */
+  /** Calls back at once with `started` and the receipts so far, and then with each later event. The returned function unsubscribes. */
   follow(listener: (event: DeliveryEvent) => void): () => void {
     if (this.#watched !== undefined) return this.#watched.follow(listener)
     const delivery = this.info()
     tellSoFar(delivery, listener)
-    // One that ended meanwhile has nothing more to tell than that.
+    // A delivery that has ended meanwhile reports only its end.
     const last = this.#last ?? (this.#hasEnded ? undefined : lastEventOf(delivery))
     if (last === undefined) return this.#followers.add(listener)
     listener(last)
@@ -284,7 +285,7 @@ export class Outbound {
       else if (this.#order.standing !== undefined) this.#memberChanged(calls.member(receiver.name)!)
     }
     this.#hasBegun = true
-    // The last driver may have stopped before it came to that.
+    // The last driver may have stopped before it ended the replaced orders.
     if (this.#order.standing === 'through') void this.#endReplaced()
     if (supply !== undefined) this.#offerAll()
     else {
@@ -352,13 +353,13 @@ export class Outbound {
     this.#resolveEnded()
   }
 
-  /** A receiver's receipt. Of an earlier attempt it counts only if it is done, with what the delivery still brings. */
+  /** Takes a receiver's receipt. One of an earlier attempt counts only if it is `done` and has the current content. */
   receipt(attempt: number, receipt: Receipt): void {
     const receiver = this.#receivers.get(receipt.member)
     if (receiver === undefined || receiver.receipt?.status === 'done') return
     receiver.mayRun = false
     if (this.#hasEnded) {
-      // It crossed with the end. The catalog tells the truth from now on.
+      // The receipt crossed with the end of the delivery. Only the catalog is corrected.
       if (wasTooLate(receipt)) this.#note(this.#parts.catalog.record({ t: 'order-receipt', id: this.id, receipt }))
       return
     }
@@ -387,7 +388,7 @@ export class Outbound {
     const { catalog, calls } = this.#parts
     const { origin = calls.selfName } = this.#order.lead ?? {}
     const known = this.#receivers.get(member.name)
-    // An undo is for those who got the release.
+    // An undo goes only to the members that got the release.
     if (known !== undefined || this.#order.steps?.undoes !== undefined) return known
     if (!isReceiver(this.#selector, member, origin, this.#order.here)) return undefined
     const receiver = newReceiver(member.name)
@@ -436,7 +437,7 @@ export class Outbound {
     for (const receiver of this.#receivers.values()) if (receiver.receipt === undefined) this.#offerAgain(receiver)
   }
 
-  /** Offers it now: to one that wasn't offered it yet, whose offer waits, or whose last one is out of date. */
+  /** Clears the receiver's receipt, if it has one, and sends it an offer now. */
   #offerAgain(receiver: Receiver): void {
     if (this.#hasEnded) return
     if (receiver.receipt !== undefined) {
@@ -483,7 +484,7 @@ export class Outbound {
     }
   }
 
-  /** No other ticket helps a receiver that stalled: where the source has another version by now, that is why. */
+  /** Fails a stalled receiver that no other ticket can help. If the source has changed, the receipt gives that as the reason. */
   #settleStalled(receiver: Receiver, receipt: Receipt, why: unknown): void {
     const isChange = isPolycastError(why, 'path-changed') || isPolycastError(why, 'source-changed')
     this.#settle(receiver, isChange ? this.#receiptFor(receiver, 'failed', why) : receipt)
@@ -499,15 +500,15 @@ export class Outbound {
   }
 
   /**
-   * Ends it for all that have no receipt. That it has ended is written down first; then they are told to give up, and those that had it
-   * in place already say so.
+   * Ends the delivery for all receivers without a receipt. The end is recorded first. Then they are told to give up, and those that had
+   * already written the content say so.
    */
   async #stop(receiptFor: (receiver: Receiver) => Receipt, isCancelled: boolean, error?: PolycastError): Promise<void> {
     if (this.#hasEnded) return
     const open = [...this.#receivers.values()].filter((receiver) => receiver.receipt === undefined)
     for (const receiver of open) this.#write(receiver, receiptFor(receiver))
     await this.#recordEnd(isCancelled, error ?? partialError(this.#order), this.#untold())
-    // An heir must not go on with what was called off.
+    // An heir must not resume a cancelled delivery.
     const [, { by }] = await Promise.all([this.#parts.recalls.ended(this.#order), this.#parts.copies.flush(this.id)])
     this.#toldOfEnd = by
     for (const receiver of open) receiver.receipt = this.#order.members[receiver.name] ?? receiver.receipt
@@ -607,7 +608,7 @@ export class Outbound {
     const order = this.#order
     this.#hasEnded = true
     this.#endReading()
-    // By the clock of its beginning, so that the two tell how long it took.
+    // The end is computed from the start, so that their difference is the duration even if the clock was set.
     const at = order.createdAt + Math.max(0, time.now() - givenAtOf(order))
     const written = catalog.record({
       t: 'order-ended',

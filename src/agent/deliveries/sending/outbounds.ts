@@ -23,11 +23,17 @@ import type { Supply } from './supply.ts'
 export interface Delivery {
   readonly id: string
   info(): DeliveryInfo
-  /** Calls back with `started` and the receipts so far at once, then with what happens; the last event is `done` or `error`. The function returned ends it. */
+  /**
+   * Calls back at once with `started` and the receipts so far, and then with each later event up to `done` or `error`. The returned
+   * function unsubscribes.
+   */
   follow(listener: (event: DeliveryEvent) => void): () => void
   /** Resolves when it has ended, in whatever state. */
   readonly ended: Promise<void>
-  /** Resolves when this node needs its source no more: it was read to the end, is not of this machine, or the delivery has ended. Rejects with what was wrong with it. */
+  /**
+   * Resolves when this node no longer needs the source: it was read to the end, is not on this machine, or the delivery has ended. Rejects
+   * with the source's error.
+   */
   readonly sourceRead: Promise<void>
   /** Ends it: members that have it keep it, the others are told to give up. */
   cancel(reason: string): void
@@ -61,7 +67,7 @@ export class Outbounds {
   readonly #parts: Parts & OutboundParts
   readonly #copies: OrderCopies
   readonly #running = new Map<string, Outbound>()
-  /** Those of them that the last end of this process interrupted, until `start` goes on with them. */
+  /** The deliveries that the last process left unfinished, until `start` resumes them. */
   readonly #interrupted: Outbound[]
   /** Settles when this node knows whether it still drives an interrupted one. */
   readonly #unsure = new Map<string, Promise<void>>()
@@ -156,7 +162,7 @@ export class Outbounds {
     if (giver !== undefined && guard !== undefined)
       record.signed = guard.sign(wordsOf(record, this.#parts.calls.selfName), termsOf(record), giver)
     const written = this.#parts.catalog.record({ t: 'order', order: record })
-    // The catalog's own record is the one that changes with what is recorded.
+    // Pass the catalog's own object, because only that one shows the recorded changes.
     const parts: OutboundParts = { ...this.#parts, endReplaced: (order) => this.cluster.endReplaced(order, giver) }
     const outbound = new Outbound(parts, this.#parts.catalog.orders.get(id) ?? record, source, abort)
     this.#keep(outbound)
@@ -221,7 +227,7 @@ export class Outbounds {
     await this.#mustAnswerFor(id)
     const order = this.#parts.catalog.orders.get(id)
     if (order === undefined || !Object.hasOwn(order.members, member)) throw fail('delivery-not-found', { id })
-    // Whose receipt it is says the connection, not the message.
+    // The connection identifies the member. The name in the message is not trusted.
     const signed: Receipt = { ...receipt, member }
     const running = this.#running.get(id)
     if (running !== undefined) running.receipt(attempt, signed)

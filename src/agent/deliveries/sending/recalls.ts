@@ -28,7 +28,7 @@ interface Parts {
   readonly callTimeoutMs: number
 }
 
-/** How long the end of a delivery waits for what its members say to it. */
+/** How long the end of a delivery waits for its members' answers. */
 const PATIENCE_MS = 2_000
 const RETRY_FIRST_MS = 500
 const RETRY_MOST_MS = 60_000
@@ -47,7 +47,7 @@ export class Recalls {
     setMaxListeners(0, this.#closing.signal)
   }
 
-  /** Begins to tell those who are there, and the others when they come. */
+  /** Begins to tell the live members, and the others when they return. */
   start(): void {
     const { calls } = this.#parts
     this.#unwatch = calls.onChange(({ name, status }) => {
@@ -56,7 +56,10 @@ export class Recalls {
     for (const { name } of calls.live()) void this.#tell(name)
   }
 
-  /** A delivery has ended: resolves when those that are there were told, but for a while at the most. What they had in place by then is in its receipts. */
+  /**
+   * Tells the live members that a delivery has ended, and waits a limited time for their answers. Members that had already written the
+   * content get that noted in their receipts.
+   */
   async ended({ untold = [] }: OrderRecord): Promise<void> {
     if (untold.length === 0) return
     await within(this.#parts.clock, PATIENCE_MS, Promise.all(untold.map((name) => this.#tell(name))), this.#closing.signal)
@@ -99,7 +102,7 @@ export class Recalls {
     return telling
   }
 
-  /** Tells a member of one after the other, as long as it is there. Never rejects. */
+  /** Tells a member of its ended deliveries one by one, while it is live. Never rejects. */
   async #tellAll(member: string): Promise<void> {
     const { calls, clock, log, callTimeoutMs } = this.#parts
     const { signal } = this.#closing

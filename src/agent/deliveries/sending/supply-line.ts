@@ -1,4 +1,4 @@
-/** The supply of one running delivery: what is offered now, what its tracker tells, and how it is opened again or renewed. */
+/** The supply of one running delivery: the current ticket, its tracker's reports, and its reopening and renewal. */
 import { pause } from '../../base/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { DataPlane, SwarmPeerProgress } from '../../data-plane/data-plane.ts'
@@ -27,7 +27,7 @@ interface Parts {
 /** The delivery that is supplied. */
 export interface SuppliedDelivery {
   readonly order: OrderRecord
-  /** With its headers, as long as this process is the one that was given them. */
+  /** The source with its headers. Only the process that took the order has it. */
   readonly source: SourceName | undefined
   /** Aborts when the delivery ends. */
   readonly signal: AbortSignal
@@ -47,7 +47,7 @@ export interface SuppliedDelivery {
 const RENEW_FIRST_MS = 200
 /** Tickets that a delivery may have one after the other. */
 const MAX_ATTEMPTS = 6
-/** Readings of a source that changes each time. */
+/** The most readings of a source that keeps changing. */
 const MAX_READINGS = 3
 
 /** The supply of one delivery. */
@@ -67,7 +67,7 @@ export class SupplyLine {
   #firstAttempt: number
   #unwatch: (() => void) | undefined
   #endRate: (() => void) | undefined
-  /** What its tracker counts, and what others counted before it: of another swarm, or of this one before its session ended. */
+  /** The current tracker's count of sent bytes, and the sum of earlier counts from other swarms or ended sessions. */
   #countedSwarm = ''
   #countedBytes = 0
   #countedBefore = 0
@@ -79,12 +79,12 @@ export class SupplyLine {
     this.#firstAttempt = standing !== undefined || (lead?.term ?? 1) > 1 ? attempt : 0
   }
 
-  /** What to offer; an error where the content is lost here; undefined while that isn't known. */
+  /** The supply to offer; an error if the content is lost here; undefined while that is unknown. */
   get current(): Supply | PolycastError | undefined {
     return this.#current ?? this.#error
   }
 
-  /** Settles once the current ticket and its attempt are written down: what is offered before would be forgotten with this process. Never rejects. */
+  /** Settles once the current ticket and its attempt are recorded. A crash would forget an offer made before that. Never rejects. */
   get written(): Promise<void> {
     return this.#written
   }
@@ -128,7 +128,7 @@ export class SupplyLine {
   use(supply: Supply): void {
     const delivery = this.#delivery
     this.#current = supply
-    // Before the former one ends, so that there is no moment without a limit.
+    // The new limit begins before the old one ends, so that there is no moment without one.
     const endRate = this.#parts.rates.begin(delivery.order, supply)
     this.close()
     this.#endRate = endRate
@@ -153,7 +153,10 @@ export class SupplyLine {
     )
   }
 
-  /** After a restart of this node: the same ticket where that still works, else a new one, else the error that `current` gives then. Never rejects. */
+  /**
+   * Reopens the supply after a restart. It keeps the ticket if that still works, and else gets a new one. If that fails, `current` returns
+   * the error. Never rejects.
+   */
   async reopen(): Promise<void> {
     const { order, signal } = this.#delivery
     try {
@@ -184,7 +187,10 @@ export class SupplyLine {
     this.#endRate = undefined
   }
 
-  /** Reads the source again: a file that was written to meanwhile, as it is by then; a URL once, where the one by which it was read for several orders has ended. */
+  /**
+   * Reads the source again. A file that changed is read in its new state. A URL is retried once after a refusal, because the shared reading
+   * may have used another order's expired URL.
+   */
   async #sourceFailed(error: PolycastError): Promise<void> {
     const { order, signal } = this.#delivery
     let failed = error
@@ -201,14 +207,14 @@ export class SupplyLine {
     if (!signal.aborted) this.#delivery.failed(failed)
   }
 
-  /** A renewed supply may be of the swarm that was there before, whose session goes on counting or has begun anew. */
+  /** Counts the sent bytes. A renewed supply may have the same swarm as before, whose counter has either continued or restarted. */
   #count(swarmId: string, sentBytes: number): void {
     if (swarmId !== this.#countedSwarm || sentBytes < this.#countedBytes) this.#countedBefore += this.#countedBytes
     this.#countedSwarm = swarmId
     this.#countedBytes = sentBytes
   }
 
-  /** It is asked at each receipt, so the search among all members is made once. */
+  /** This runs at each receipt, so the result of the search among all members is cached. */
   #isTrackerThere({ ticket }: Supply): boolean {
     const { calls } = this.#parts
     const isAt = (member: Member | undefined): boolean =>
@@ -228,7 +234,7 @@ export class SupplyLine {
   async #renew(delayMs: number): Promise<void> {
     const { order, source, signal } = this.#delivery
     const before = this.#current
-    // Still being opened: what comes of that is offered to all.
+    // The supply is still being opened, and will then be offered to all.
     if (before === undefined) return
     if (delayMs > 0) await pause(this.#parts.clock, delayMs, signal)
     const supply = await this.#parts.supplies.renew(order, before, source, signal)
@@ -236,7 +242,7 @@ export class SupplyLine {
     await this.#replace(supply, true)
   }
 
-  /** Takes another supply. A new ticket counts as an attempt, and there is no moment in which a receiver could be offered one with the number of the other. */
+  /** Takes another supply. A new ticket counts as an attempt. Both change together, so no offer pairs a ticket with the wrong attempt. */
   async #replace(supply: Supply, isNew: boolean): Promise<void> {
     const written = isNew ? this.#record(supply) : Promise.resolve()
     this.#written = written.catch(() => undefined)

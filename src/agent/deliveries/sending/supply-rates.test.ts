@@ -1,4 +1,4 @@
-/** Who is held to the rate of a delivery, and for how long. */
+/** The nodes that a delivery's rate limit applies to, and for how long. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'

@@ -1,8 +1,9 @@
 /**
- * Holds whoever gives the content of a delivery to the delivery's rate: this node, or the member that plans the swarm for it. The receivers
- * are told with the order.
+ * Applies a delivery's rate limit to the node that supplies its content: this node, or the member that is the swarm's tracker. Receivers
+ * get the limit with the offer.
  *
- * Another member is told for a while, again and again: it may lose sight of this node, and goes on at full rate then.
+ * On another member the limit expires and is renewed periodically. A member that loses contact with this node thus returns to its full
+ * rate.
  */
 import { randomUUID } from 'node:crypto'
 import { pause } from '../../base/waiting.ts'
@@ -24,7 +25,7 @@ interface Parts {
   readonly callTimeoutMs: number
 }
 
-/** For so long another member holds a rate, and so often it is told again, ms. */
+/** How long another member keeps a limit, and how often the limit is renewed. */
 const HELD_MS = 90_000
 const TOLD_EVERY_MS = 30_000
 /** Rates of deliveries of others that are held here at the same time. */
@@ -32,7 +33,7 @@ const MAX_HELD = 10_000
 
 export class SupplyRates {
   readonly #parts: Parts
-  /** Rates held for deliveries of other members, by member and delivery: what ends each. */
+  /** The functions that lift the limits held for other members, by member and delivery. */
   readonly #held = new Map<string, () => void>()
 
   constructor(parts: Parts) {

@@ -1,6 +1,6 @@
 /**
- * What a delivery gives its receivers: the ticket of the content, from this node or from the owner of the source, and a new
- * one when that is gone. docs/specs/03-deliveries.md §8.
+ * The supply of a delivery is the ticket that its receivers get. It comes from this node or from the owner of the source, and is replaced
+ * when its tracker is gone. docs/specs/03-deliveries.md §8.
  */
 import type { Ticket } from '../../data-plane/data-plane.ts'
 import type { Placing } from '../../data-plane/output-request.ts'
@@ -24,16 +24,16 @@ export interface Supply {
   readonly isTracker: boolean
   /** The source was read again, and may have had another content by then than the one that was offered before. */
   readonly isAnew?: true
-  /** What of the source was left out, and why: a sentence each. */
+  /** One sentence for each part of the source that was left out, with the reason. */
   readonly warnings?: readonly string[] | undefined
-  /** Undefined result: nobody who answers knows; the receipts will tell. Rejects when the source failed. */
+  /** Resolves with undefined if no reachable node knows the content's id; the receipts will then tell it. Rejects if the source fails. */
   readonly sealed: Promise<Sealed | undefined>
   /** Resolves when the member that gives a URL's content is lost. */
   readonly lost?: Promise<void>
 }
 
 interface SupplyOptions {
-  /** What the content is called; its base name when left out. */
+  /** The content's name; by default its base name. */
   readonly name?: string | undefined
   /** How the receivers will place it: a directory may have to tell more for that. */
   readonly placing?: Placing | undefined
@@ -94,7 +94,9 @@ export class Supplies {
     }
   }
 
-  /** A supply for a delivery that goes on after a restart of this node: the same ticket where that still works. `source` as for `renew`, errors as for `open`. */
+  /**
+   * Reopens a supply after a restart of this node, with the same ticket if that still works. `source` as for `renew`, errors as for `open`.
+   */
   async reopen(order: OrderRecord, signal: AbortSignal, source?: SourceName): Promise<Supply> {
     const sealed = order.contentId === undefined ? undefined : { contentId: order.contentId, totalBytes: order.totalBytes ?? 0 }
     if (!order.isTracker) return { ticket: order.ticket, isTracker: false, sealed: Promise.resolve(sealed) }
@@ -105,7 +107,7 @@ export class Supplies {
     return { ticket: this.#parts.publications.ticket(order.ticket), isTracker: true, sealed: own.sealed }
   }
 
-  /** From the source again; where that is gone, from a receiver that has it already. */
+  /** Opens the source again. If that is gone, it uses a receiver that has the content. */
   async #openElsewhere(order: OrderRecord, signal: AbortSignal, source?: SourceName): Promise<Supply> {
     try {
       return await this.#openAgain(order, source ?? this.#sourceOf(order), { name: order.name, placing: order.placing, signal })
@@ -117,7 +119,10 @@ export class Supplies {
     }
   }
 
-  /** A supply for receivers whose transfer stalled: this node's own as long as it has the content, else that of the next owner. `source` is given as long as its headers are known. Errors as `open`. */
+  /**
+   * A supply for receivers whose transfer stalled: this node's own while it has the content, else that of the next owner. `source` is given
+   * if its headers are still known. Errors: as `open`.
+   */
   async renew(order: OrderRecord, current: Supply, source: SourceName | undefined, signal: AbortSignal): Promise<Supply> {
     const { calls, publications } = this.#parts
     if (current.isTracker) {
@@ -131,8 +136,8 @@ export class Supplies {
   }
 
   /**
-   * What some receivers have got is what the others are to get, and a source may give another content by now. So it is read again only where
-   * nobody has that one; and where some got it all the same, the source must still give it. Errors as `open`; path-changed, source-changed.
+   * All receivers must get the same content, but the source may have changed. So the source is read again only if no member has the
+   * content. If some receivers are done already, it must still give the same content. Errors: as `open`, path-changed, source-changed.
    */
   async #openAgain(order: OrderRecord, source: SourceName, options: SupplyOptions): Promise<Supply> {
     const { contentId } = order

@@ -29,11 +29,11 @@ export class Bed {
   readonly nodes: Map<string, FakeNode> = new Map()
   readonly logged: string[] = []
   readonly directory: string
-  /** Whom multicast reaches from every node. */
+  /** The members that multicast reaches from every node. */
   readonly reached: Set<string> = new Set()
   /** Called with a service that was opened, before it starts. */
   whileStarting: (service: Deliveries) => void = () => undefined
-  /** Of nodes in a secured cluster. */
+  /** The guards of nodes in a secured cluster. */
   readonly guards: Map<string, OrderGuard> = new Map()
   /** By how much the clock of a node is set wrong, ms. */
   readonly clockError: Map<string, number> = new Map()
@@ -100,7 +100,7 @@ export class Bed {
     await this.start(name, tags)
   }
 
-  /** kill -9; what it had written stays. */
+  /** Like kill -9. The node's files stay. */
   crash(name: string): void {
     this.cluster.crash(this.node(name))
     this.#crashed.push(this.of(name))
