@@ -18,7 +18,7 @@ interface Parts {
   readonly closing: AbortSignal
 }
 
-/** A keeper that takes longer is passed over, and gets what it has missed later. */
+/** A keeper that takes longer is skipped. Mending brings it up to date later. */
 const CALL_TIMEOUT_MS = 5_000
 /** Pages of one reading: twice the room of the largest kind. */
 const MAX_PAGES = 1024

@@ -13,9 +13,9 @@ import { bucketOf } from './record-store.ts'
 
 export const COPIES = 3
 
-/** For so long after its start a node may not have heard which versions the others run, and takes all for its own. */
+/** For this long after its start a node may not know the others' versions, and assumes that they run its own. */
 const LEARNING_MS = 30_000
-/** The pool is worked out again after so long: no event tells that a member's version has become known. */
+/** The pool is recomputed after this time, because no event announces that a member's version has become known. */
 const POOL_KEPT_MS = 1_000
 
 interface Pool {

@@ -2,9 +2,9 @@
  * Brings each subject back to three equal copies: after a write that a keeper has missed, and after keepers have come or gone.
  * docs/specs/17-records.md §5.
  *
- * A node sends each keeper the subjects that the keeper should have and has otherwise. Two keepers first compare one sum, so a round without
- * differences is one small call, however many records there are. A node that is no keeper of a subject drops it once its keepers have it.
- * A node without records does nothing, and has no timer.
+ * A node sends each keeper the subjects that the keeper should have, but lacks or has in another state. Two keepers first compare one sum,
+ * so a round without differences is one small call, however many records there are. A node that is no keeper of a subject drops it once its
+ * keepers have it. A node without records does nothing, and has no timer.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '../base/clock.ts'
@@ -38,22 +38,22 @@ interface Parts {
 /** A subject that lies here and that other nodes keep. */
 interface Foreign {
   readonly subject: string
-  /** At the beginning of the round. */
+  /** The subject's sum at the beginning of the round. */
   readonly sum: number
   /** The keepers that have all of it. */
   readonly holders: Set<string>
 }
 
-/** A round follows this soon on a new keeper, or on a write that a keeper has missed. */
+/** The delay of a round after a new keeper appears, or after a write that a keeper has missed. */
 const SOON_MS = 1_000
 /** Copies of a keeper that is gone are replaced after this time: a restart takes less, and should not move all records. */
 const SETTLED_MS = 15_000
-/** A round follows this long on a change: its writer may have died before all keepers had it. */
+/** The delay of a round after any change. The writer may have died before all keepers had it. */
 const AFTER_CHANGE_MS = 30_000
 /** Each known cause of a difference has an earlier round. This one is for all others. */
 const ROUND_EVERY_MS = 30 * 60_000
 const MAX_RETRY_MS = 60_000
-/** Subjects whose sums are asked for in one call: so many of the longest names fit. */
+/** The most subjects in one request for sums. This many of the longest names fit into a call. */
 const MAX_SUMS = 160
 
 export class Mending {
@@ -150,7 +150,7 @@ export class Mending {
     this.#running = undefined
   }
 
-  /** Gives whether every keeper has answered. */
+  /** Runs one round. Returns whether every keeper has answered. */
   async #round(): Promise<boolean> {
     const { calls, store, keepers, log } = this.#parts
     const pool = keepers.all()
@@ -180,7 +180,7 @@ export class Mending {
     return isWhole
   }
 
-  /** Sends another keeper what it lacks of the buckets that both keep. */
+  /** Sends another keeper the differing subjects of the buckets that both keep. */
   async #levelWith(name: string): Promise<void> {
     const { calls, store, keeperCalls } = this.#parts
     const params: CompareParams = { sum: this.#sumWith(name), floors: store.floors, isAsking: this.#isAsking }
@@ -195,7 +195,7 @@ export class Mending {
     )
   }
 
-  /** Sends a keeper the subjects that are its matter and not this node's, and notes which of them it has now. */
+  /** Sends a keeper those of its subjects that this node holds without being their keeper, and notes which of them it has now. */
   async #handOver(name: string, foreign: readonly Foreign[]): Promise<void> {
     const { store, keepers, keeperCalls, take } = this.#parts
     const its = foreign.filter(({ subject }) => keepers.isKeeper(name, subject))
@@ -209,7 +209,7 @@ export class Mending {
       await take(subject, (await keeperCalls.read(name, { subject })).found.get(subject) ?? [])
   }
 
-  /** Sends those of the subjects that the keeper has otherwise. */
+  /** Sends the subjects whose sums differ at the keeper. */
   async #send(name: string, subjects: readonly string[]): Promise<{ sent: string[]; refused: Set<string> }> {
     const { store, keeperCalls, time } = this.#parts
     const sent: string[] = []

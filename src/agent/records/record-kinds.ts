@@ -1,9 +1,11 @@
-/** The one table of the kinds of records: how much room each has, and who may read and write it in a secured cluster. */
+/** The table of the kinds of records: the room of each kind, and its access rights in a secured cluster. */
 
 const MIB = 1024 * 1024
 
 export interface Kind {
-  /** Beyond this the oldest subjects that are not pinned are dropped. Beyond twice this new subjects are refused, beyond three times all growth. */
+  /**
+   * Above this size the oldest unpinned subjects are dropped. Above twice the size new subjects are refused, above three times all growth.
+   */
   readonly maxBytes: number
   /** The subjects without a pin that are kept, however small they are. */
   readonly maxUnpinned?: number

@@ -1,4 +1,4 @@
-/** The calls between nodes about records: what they take and give (docs/specs/17-records.md §4). Both sides check every field. */
+/** The calls between nodes about records, with their params and results (docs/specs/17-records.md §4). Both sides check every field. */
 import { z } from 'zod'
 import { bytes, nodeName, time } from '../calls/call-fields.ts'
 import { BUCKETS } from './record-store.ts'
@@ -45,7 +45,7 @@ export const writeResult: z.ZodType<WriteResult> = z.union([
   z.object({ floor: bytes }),
 ])
 
-/** `records.copy`: records that the called keeper may lack, whoever wrote them. */
+/** `records.copy`: records of any writer that the called keeper may lack. */
 export interface CopyParams {
   readonly subjects: readonly SentSubject[]
 }
@@ -72,7 +72,7 @@ export const readResult: z.ZodType<ReadResult> = z.object({
   floor: z.exactOptional(bytes),
 })
 
-/** `records.compare`: the sum of the buckets that both keep. With `isAsking` the called keeper sends what it has more, too. */
+/** `records.compare`: the sum of the buckets that both keep. With `isAsking` the called keeper also sends its own extra records. */
 export interface CompareParams {
   readonly sum: number
   readonly floors: Readonly<Record<string, number>>

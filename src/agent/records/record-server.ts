@@ -1,4 +1,4 @@
-/** Answers the calls about records, and holds callers to what they may do (record-kinds.ts). docs/specs/17-records.md §4. */
+/** Answers the calls about records, and checks the callers' rights (record-kinds.ts). docs/specs/17-records.md §4. */
 import type { Calls } from '../calls/member-calls.ts'
 import type { SteadyTime } from '../base/steady-time.ts'
 import type { Caller } from '../data-plane/data-plane.ts'

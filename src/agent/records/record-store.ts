@@ -2,8 +2,8 @@
  * The records that lie on this node: in memory, and in a log on the disk. It knows nothing of other nodes.
  *
  * Subjects are spread over 256 buckets. Each subject and each bucket has a sum of its records' hashes, so two nodes find where they differ
- * without listing what they hold. A kind that outgrows its room gets a floor: subjects that were last written before it are dropped. Nodes tell
- * each other their floors, or each would keep sending what the other has dropped. docs/specs/17-records.md §2.
+ * without listing their records. A kind that outgrows its room gets a floor: subjects that were last written before it are dropped. Nodes
+ * tell each other their floors, or each would keep sending what the other has dropped. docs/specs/17-records.md §2.
  */
 import { hash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
@@ -108,7 +108,7 @@ export class RecordStore {
   }
 
   /**
-   * Takes the records that are newer than those here, at once. Resolves when they outlive the process, with whether there were any.
+   * Takes the records that are newer than those here, at once. Resolves when they are written, with whether there were any.
    * Errors: overloaded, no-space, data-dir-unusable.
    */
   async put(subject: string, records: readonly HeldRecord[]): Promise<boolean> {
@@ -136,7 +136,7 @@ export class RecordStore {
     if (this.#held(subject) !== undefined) await this.#write({ t: 'drop', subject })
   }
 
-  /** Resolves when all that is held outlives the machine. Writes again what a full disk has refused. Errors: no-space, data-dir-unusable. */
+  /** Resolves when all records are on the disk. Retries the writes that a full disk has refused. Errors: no-space, data-dir-unusable. */
   async sync(): Promise<void> {
     await this.#log.sync()
     if (this.#unwritten.size === 0) return

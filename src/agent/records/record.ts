@@ -72,7 +72,7 @@ export function valueOf(record: VersionedRecord | undefined): unknown {
   }
 }
 
-/** About what a record takes in memory and in a call, bytes. */
+/** The approximate size of a record in memory and in a call, in bytes. */
 export function sizeOf({ key, value, by }: VersionedRecord): number {
   return key.length + value.length + by.length + 128
 }

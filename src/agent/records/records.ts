@@ -39,7 +39,7 @@ export interface Change {
   readonly isPinned?: boolean
 }
 
-/** Which members a read or write goes to, and when it has heard enough of them. */
+/** The members that a read or write goes to, and the condition on which it has enough answers. */
 export interface Reach {
   /** Members that get it beside the keepers. */
   readonly also?: readonly string[]
@@ -87,7 +87,7 @@ export class Records {
   private constructor(parts: RecordsParts, store: RecordStore) {
     const { calls, clock, isSecured } = parts
     const closing = this.#closing.signal
-    // Each call under way listens to it.
+    // Every running call listens to this signal.
     setMaxListeners(0, closing)
     const keepers = new Keepers(calls, clock, !isSecured)
     const take = (subject: string, records: readonly HeldRecord[]): Promise<void> => this.#take(subject, records)
@@ -137,7 +137,7 @@ export class Records {
     return highestStamp(this.#store.get(subject)?.values() ?? []) < this.#store.floorOf(subject)
   }
 
-  /** Calls back when a subject changes here; the function returned ends it. */
+  /** Calls back when a subject changes here. The returned function unsubscribes. */
   onChange(listener: (subject: string) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
@@ -265,7 +265,7 @@ export class Records {
     await written
   }
 
-  /** After a write: a node that is no keeper need not hold what all keepers have. */
+  /** Follows up on a write. A node that is no keeper drops the subject once all keepers have it. */
   #written(subject: string, isWhole: boolean, holders: ReadonlySet<string>): void {
     if (this.#closing.signal.aborted) return
     if (!isWhole) this.#mending.soon()
