@@ -29,7 +29,9 @@ export async function listInEtcd(decisions: Decisions): Promise<Map<string, Vers
   return names
 }
 
-/** Replaces a name's record by the one that `next` makes of it; undefined leaves it. Gives the record before. Errors: those of `next`, overloaded. */
+/**
+ * Replaces a name's record by the result of `next`, unless that is undefined. Returns the old record. Errors: those of `next`, overloaded.
+ */
 export async function changeInEtcd(
   decisions: Decisions,
   name: string,

@@ -66,7 +66,7 @@ export function endLine(told: ExportEnd): string {
   return lineOf(told)
 }
 
-/** In words why an import would not take so much; undefined where it would. */
+/** The reason why a file of this size is too large for an import; undefined if it is not. */
 export function excessOf(characters: number, records: number): string | undefined {
   if (characters <= MAX_FILE_CHARACTERS && records <= MAX_FILE_RECORDS) return undefined
   return `an export has at most ${formatBytes(MAX_FILE_CHARACTERS)} and ${MAX_FILE_RECORDS} records`

@@ -12,7 +12,7 @@ import { contentOf, NAME_SUBJECTS, nameRecord } from './name-record.ts'
 
 /** Subjects that are written at the same time: they share one flush of the disk. */
 const MAX_AT_ONCE = 512
-/** The same for etcd. */
+/** Names that are swapped in etcd at the same time. */
 const MAX_SWAPS_AT_ONCE = 16
 /** After so much this node hands subjects to their keepers, or it would outgrow its own room. */
 const HAND_OVER_BYTES = 8 * 1024 * 1024

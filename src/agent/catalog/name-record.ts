@@ -5,7 +5,7 @@ import type { VersionedRecord } from '../records/record.ts'
 
 export const NAME_KEY = 'content'
 export const NAME_SUBJECTS = 'name/'
-/** An order takes a name as its source behind this. */
+/** The prefix that marks an order's source as a name. */
 export const NAME_SOURCE = 'name:'
 
 const NAME = /^[A-Za-z0-9][\w.:/@+-]{0,254}$/
