@@ -1,6 +1,6 @@
 /**
- * The history of one destination: the folders that the agent made, the deliveries that wait, and which delivery switched from what to
- * what (docs/specs/18-releases.md). It is plain data; layout.ts reads and writes its file.
+ * The history of one destination: the folders that the agent made, the deliveries that wait, and each switch of the link
+ * (docs/specs/18-releases.md). It is plain data; release-layout.ts reads and writes its file.
  */
 import type { PlacedFiles } from '../../outputs/placing.ts'
 import { lazySchema } from '../base/lazy-schema.ts'
@@ -28,7 +28,7 @@ export interface Staged {
 /** One change of `current`. */
 export interface Switch {
   readonly deliveryId: string
-  /** Of an undo: the delivery that it takes back. */
+  /** For an undo: the delivery that it takes back. */
   readonly undoes?: string | undefined
   /** The text of the link before; none where there was no link. */
   readonly from?: string | undefined
@@ -92,7 +92,7 @@ export function unstage(history: History, deliveryId: string): void {
   history.staged = history.staged.filter((one) => one.deliveryId !== deliveryId)
 }
 
-/** Adds a switch, and forgets what is beyond the limits. */
+/** Adds a switch, and forgets the switches beyond the limits. */
 export function addSwitch(history: History, next: Switch): void {
   history.switches.push(next)
   // Deliveries of the content in use do not count. Many of them would push out the release before it.

@@ -21,7 +21,7 @@ export const HOOK_VARIABLES = {
   contentId: 'POLYCAST_CONTENT_ID',
 } as const
 
-/** Reads a hook; a string says what is wrong with it. */
+/** Parses a hook. Returns a string with the reason if the text is invalid. */
 export function parseHook(text: string): HookSpec | string {
   const equals = text.indexOf('=')
   if (equals < 0) return 'a hook is NAME=COMMAND'

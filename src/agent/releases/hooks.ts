@@ -48,7 +48,7 @@ export interface HookSettings {
   readonly hooks: readonly string[]
   /** 0 is no limit. */
   readonly timeoutMs: number
-  /** The commands get it, with the variables of the call. */
+  /** The environment of the commands, before the call's variables are added. */
   readonly environment: Readonly<Record<string, string | undefined>>
 }
 

@@ -12,7 +12,7 @@ import type { Site } from './site.ts'
 export interface ReleaseOrder {
   deliveryId: string
   contentId: string
-  /** Of the content. */
+  /** The content's name. */
   name: string
   isTree: boolean
   placing?: Placing

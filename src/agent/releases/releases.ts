@@ -60,7 +60,7 @@ export class Releases {
     await this.#at(place, async (site) => site?.layout.check())
   }
 
-  /** Writes the content into its folder and leaves `current` alone. The folder in use is never written to. Errors: hook-unknown, those of `write`. */
+  /** Writes the content into its folder, and never touches `current` or the folder in use. Errors: hook-unknown, those of `write`. */
   stage(place: ReleasePlace, order: ReleaseOrder, write: WriteContent): Promise<StagedRelease> {
     return this.#turns.at(place.path, async () => {
       await worded(place, Layout.make(place.path, place.roots))
@@ -103,7 +103,7 @@ export class Releases {
   }
 
   /**
-   * Goes back to what was in use before the delivery `undoes`, and runs the hook. It changes nothing where that delivery never switched,
+   * Goes back to the release in use before the delivery `undoes`, and runs the hook. It changes nothing where that delivery never switched,
    * rolled back, or was undone already. Errors: hook-unknown, undo-impossible, shutting-down.
    */
   undo(

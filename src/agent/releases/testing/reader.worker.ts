@@ -1,4 +1,4 @@
-/** Reads a file without pause until the shared flag is set; then posts what it has seen. */
+/** Reads a file without pause until the shared flag is set, and then posts the contents that it has seen. */
 import { readFileSync } from 'node:fs'
 import { parentPort, workerData } from 'node:worker_threads'
 
