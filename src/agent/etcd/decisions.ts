@@ -1,4 +1,7 @@
-/** Decisions: small values that all nodes see in one order. Records cannot give that: there the newer write wins, and two writers may both succeed. */
+/**
+ * Decisions are small values whose changes all nodes see in one order. Records cannot provide that: there the newer write wins, and two
+ * writers may both succeed.
+ */
 
 export interface Decided {
   readonly value: string

@@ -19,7 +19,7 @@ export interface EtcdAddress {
   readonly prefix: string | undefined
 }
 
-/** The address, or in words what is wrong with the text. */
+/** Parses the address. Returns a string with the reason if the text is invalid. */
 export function parseEtcdAddress(text: string): EtcdAddress | string {
   if (text.includes('@')) return 'user and password belong into the file of the option catalog-user-file'
   const [, scheme, hosts = '', path = ''] = /^(etcds?):\/\/([^/]*)(.*)$/is.exec(text) ?? []

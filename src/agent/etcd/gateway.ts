@@ -23,7 +23,7 @@ export interface GatewayOptions {
   readonly isTls: boolean
   readonly files: EtcdFiles
   readonly closing: AbortSignal
-  /** The time of one endpoint for one answer. */
+  /** How long one endpoint may take to answer. */
   readonly answerTimeoutMs?: number
   /** No attempt begins after this time, once each endpoint was tried. It outlasts an election. */
   readonly patienceMs?: number
@@ -37,9 +37,12 @@ const MAX_ANSWER_BYTES = 64 * 1024 * 1024
 const MAX_CONNECTIONS = 16
 const MAX_REASON_CHARACTERS = 200
 
-/** Codes of gRPC for a request that every member would refuse: invalid argument, not found, denied, exhausted, precondition, range, unauthenticated. */
+/**
+ * The gRPC codes of a request that every member of etcd would refuse: invalid argument, not found, permission denied, resource exhausted,
+ * failed precondition, out of range, unauthenticated.
+ */
 const REFUSALS: ReadonlySet<number> = new Set([3, 5, 7, 8, 9, 11, 16])
-/** Versions of etcd give these different codes, so their words count. */
+/** Versions of etcd use different codes for these errors, so they are recognised by their messages. */
 const NEEDS_TOKEN = /invalid auth token|revision (of auth store|in header) is old|user name is empty/
 
 const failure = z.object({ code: z.number(), message: z.string() })

@@ -1,4 +1,4 @@
-/** Decisions in memory, for tests of those who use them. It passes the same suite as the client of etcd. */
+/** Decisions in memory, for tests of their users. It passes the same suite as the client of etcd. */
 import { fail } from '../../base/errors.ts'
 import type { Decided, Decisions } from '../decisions.ts'
 
