@@ -1,6 +1,6 @@
 /**
- * Those who read a content on this node while it still comes: each waits until the bytes that it needs next are here, verified and written. The swarm is
- * told what is read next, so that whoever begins in the middle does not wait for all that comes before.
+ * The readers of a content that is still arriving. Each waits until its next bytes are verified and written. The swarm is told which chunks
+ * they need, so a reader that starts in the middle does not wait for all earlier ones.
  */
 import type { Ranges } from '../../core/swarm/ranges.ts'
 import { unlessAborted } from '../base/waiting.ts'
@@ -13,7 +13,7 @@ interface Reader {
   readonly reject: (error: Error) => void
 }
 
-/** So much behind what a reader waits for is asked for with it, bytes: it comes back for that as soon as it has the first. */
+/** This many bytes after a reader's range are requested with it, because the reader will want them next. */
 const AHEAD_BYTES = 4 * 1024 * 1024
 
 export class Arrivals {
@@ -27,7 +27,7 @@ export class Arrivals {
     this.#want = want
   }
 
-  /** Resolves once the bytes are here, as far as the content has them; rejects with the signal's reason, or with that of `end`. */
+  /** Resolves once the range is here, up to the content's end. Rejects with the signal's reason, or with the error given to `end`. */
   wait(offset: number, length: number, signal: AbortSignal): Promise<void> {
     if (this.#isHere(offset, length)) return Promise.resolve()
     let reader: Reader
@@ -49,7 +49,7 @@ export class Arrivals {
     this.#tell()
   }
 
-  /** Nothing more comes. */
+  /** Rejects all readers, because no more chunks will come. */
   end(error: Error): void {
     for (const reader of this.#readers) reader.reject(error)
     this.#readers.clear()

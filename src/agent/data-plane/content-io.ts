@@ -1,8 +1,8 @@
 /**
- * The bytes of one session's content on their way between links and store: written when they came, kept for those they are passed
- * on to, read back for others, taken from this disk where another content has them.
+ * Moves the bytes of one session's content between the links and the store. It writes received chunks, caches them for relaying, reads
+ * chunks for peers, and reuses chunks of other contents on this disk.
  *
- * What is asked for and of whom is not decided here; errors of the store end the session.
+ * It does not decide which chunks are requested from which peer. An error of the store ends the session.
  */
 import type { StoredContent } from '../store/contract.ts'
 import type { Link } from './link.ts'
@@ -11,11 +11,11 @@ import { Payload, Slab } from './slabs.ts'
 
 const RELAY_CACHE_BYTES = 4 * 1024 * 1024
 const MAX_READS_PER_LINK = 4
-/** Bytes on their way to the disk above which the session takes no more, from the network or from what is made here. */
+/** With more unwritten bytes than this, the session takes no more from the network or from a local supply. */
 const MAX_UNWRITTEN_BYTES = 4 * 1024 * 1024
 
 export class ContentIo {
-  /** Bytes that other contents on this disk gave. */
+  /** Bytes taken from other contents on this disk. */
   reusedBytes = 0
   readonly #stored: StoredContent
   readonly #fail: (error: unknown) => void
@@ -29,7 +29,7 @@ export class ContentIo {
   #unwrittenBytes = 0
   /** Writes that the disk has not taken yet. */
   readonly #writes: Set<Promise<void>> = new Set()
-  /** Called when nothing waits to be written any more. */
+  /** Called when no more writes are pending. */
   #allWritten: (() => void) | undefined
   #isReusing = false
   #reuseUpTo = 0
@@ -85,7 +85,7 @@ export class ContentIo {
     )
   }
 
-  /** Mostly the disk takes chunks at once: no promise is made then. False where they are still to be written. */
+  /** Tries a synchronous write, which usually succeeds and needs no promise. Returns false if the chunks still have to be written. */
   #writeNow(firstChunk: number, count: number, payload: Payload): boolean {
     try {
       if (!this.#stored.writeNow(firstChunk, count, [payload.bytes])) return false
@@ -115,7 +115,10 @@ export class ContentIo {
     await this.#stored.finish()
   }
 
-  /** Searches this disk for the chunks from one on; one search at a time, and what comes meanwhile in the next one. `found` is told each part that was searched. */
+  /**
+   * Searches this disk for the chunks from `fromChunk` on. One search runs at a time, and later requests extend it. `found` is called with
+   * each range that was searched.
+   */
   async reuse(fromChunk: number, upTo: number, found: (from: number, to: number) => void): Promise<void> {
     this.#reuseUpTo = upTo
     if (this.#isReusing) return
@@ -135,12 +138,12 @@ export class ContentIo {
 
   // ---- out ----
 
-  /** Whether a link has as many reads under way as it may. */
+  /** Whether a link has reached its limit of running reads. */
   isBusy(link: Link): boolean {
     return (this.#reads.get(link) ?? 0) >= MAX_READS_PER_LINK
   }
 
-  /** Chunks that have just come, with one use more, if they are still here. */
+  /** Returns recently received chunks if they are still cached. The caller gets one use of the payload. */
   cached(firstChunk: number, count: number): Payload | undefined {
     return this.#cache.get(firstChunk, count)
   }
@@ -152,12 +155,12 @@ export class ContentIo {
     const slab = Slab.take(bytes)
     const view = slab.buffer.subarray(0, bytes)
     try {
-      // Neighbours hear of chunks before the disk has them, and ask for ranges that did not come in one piece.
+      // Neighbours hear of chunks before the disk has them, and may ask for a range that the cache does not hold in one piece.
       if (!this.#stored.have.hasRange(firstChunk, count)) await Promise.allSettled(this.#writes)
       await this.#stored.read(firstChunk, count, view)
       return new Payload(view, slab)
     } catch {
-      // What is wrong with the disk is found and said by who verifies: here it is missing.
+      // Here the chunks only count as missing. A verification finds and reports the disk's fault.
       slab.release()
       return undefined
     } finally {
@@ -172,7 +175,7 @@ export class ContentIo {
     this.#held.delete(link)
   }
 
-  /** Lets go of everything; what is being written still is. */
+  /** Releases everything. Running writes still complete. */
   end(): void {
     this.#isEnded = true
     this.#resume()

@@ -21,7 +21,7 @@ const INVITATION = encodeInvitation({
   app: new Uint8Array(0),
 })
 
-/** Invites a receiver that has some chunks, of which its own disk gave `foundBytes`; gives the time by its clock until it joins, ms. */
+/** Invites a receiver that has some chunks, `foundBytes` of them from its own disk. Returns the time until it joins, by its clock. */
 function joinsAfter(foundBytes: number): Promise<number> {
   return new Promise((resolve) => {
     let now = 0

@@ -1,7 +1,6 @@
 /**
- * Multicast of one content on this node: what it receives by it (`multicast-intake.ts`) and, where it plans the swarm, what it sends
- * (`multicast-origin.ts`), put together with the content's session.
- * docs/specs/11-multicast-transfer.md.
+ * Connects one content's session with multicast: with the receiving side (`multicast-intake.ts`) and, on the tracker, with the sending side
+ * (`multicast-origin.ts`). docs/specs/11-multicast-transfer.md.
  */
 import type { Bitfield } from '../../core/lib/bitfield.ts'
 import { encodeNeeds } from '../../core/multicast/payload/needs.ts'
@@ -17,15 +16,15 @@ import { MulticastOrigin, type Candidate } from './multicast-origin.ts'
 import type { OriginFigures } from './multicast-sending.ts'
 import type { MulticastSettings } from './data-plane-protocol.ts'
 
-/** What multicast has done on this node, contents taken together. */
+/** This node's multicast counters, for all contents together. */
 export interface MulticastFigures {
   readonly sent: OriginFigures
   readonly received: IntakeFigures
 }
 
-/** What all contents of a node have in common. */
+/** The multicast state that all contents of a node share. */
 export interface MulticastPart {
-  /** Others take the place of these while it runs. */
+  /** Replaced when the configuration is reloaded. */
   settings: MulticastSettings
   readonly sessions: MulticastSessions
   readonly figures: MulticastFigures
@@ -35,13 +34,13 @@ export interface MulticastPart {
   log(level: 'info' | 'warn', message: string, fields: Record<string, unknown>): void
 }
 
-/** What it needs of the session of its content. */
+/** The content's session, as multicast sees it. */
 export interface ContentHost {
   readonly name: string
   readonly stored: StoredContent
   readonly view: ManifestView
   handle(input: PeerInput): void
-  /** Consecutive chunks that a session brought, unverified; their bytes, which come in parts, are copied. */
+  /** Takes consecutive, unverified chunks from a multicast session. Their bytes come in parts, and are copied. */
   brought(firstChunk: number, count: number, parts: readonly Uint8Array[]): void
   have(): Bitfield
   /** Chunks below this are not wanted. */
@@ -51,17 +50,17 @@ export interface ContentHost {
   unwrittenBytes(): number
   /** This node's disk was searched for all chunks that are known. */
   isSearched(): boolean
-  /** Bytes of chunks that this disk has given so far, and no other node. */
+  /** Bytes of chunks that were found on this disk, and did not come from other nodes. */
   foundBytes(): number
   /** Other contents on this disk may have some of the chunks. */
   readonly canReuse: boolean
-  /** This node makes the content itself, of an older build. */
+  /** This node makes the content itself, from an older build. */
   isSupplied(): boolean
   candidates(): readonly Candidate[]
   invite(name: string, invitation: Uint8Array): boolean
-  /** Sends an `invite` to who plans the swarm, if there is a link. */
+  /** Sends an `invite` to the tracker, if there is a link. */
   tellOrigin(body: Uint8Array): void
-  /** These get the content by multicast at present. */
+  /** Reports the receivers that currently get the content by multicast. */
   covered(names: ReadonlySet<string>): void
   sent(bytes: number): void
   /** The most that may be sent of the content now; Infinity for no limit. */
@@ -70,22 +69,22 @@ export interface ContentHost {
 }
 
 /**
- * How a receiver that has other contents waits, before it joins, for what its own disk gives, ms. All that it does not know to have by then comes by
- * multicast. One that has found something has an older version, and nearly everything: it waits for longer.
+ * How long a receiver with other contents searches its own disk before it joins, ms. Chunks that it has not found by then come by
+ * multicast. A receiver that has found some probably has an older version with nearly all of them, so it waits longer.
  */
 const PATIENCE = {
-  /** For the first entries of the manifest. */
+  /** The wait for the first entries of the manifest. */
   begin: 3000,
-  /** For the next chunk that is found. */
+  /** The wait for the next chunk to be found. */
   nothingFound: 800,
   someFound: 5000,
-  /** Without new entries a manifest is as long as it is at present. */
+  /** After this long without new entries, the manifest counts as known. */
   quiet: 60,
   quietSomeFound: 2000,
-  /** For one that goes on growing, in all: a sender whom nobody has joined gives up after 3 s. */
+  /** The total wait for a manifest that keeps growing. A sender that nobody has joined gives up after 3 s. */
   growing: 2000,
 } as const
-/** How often it looks, ms. */
+/** How often the search's progress is checked. */
 const SEARCH_STEP_MS = 10
 /** Bytes on their way to the disk above which nothing is taken from a session. */
 const MAX_UNWRITTEN_BYTES = 64 * 1024 * 1024
@@ -136,7 +135,7 @@ export class ContentMulticast {
   readonly #abstaining: Set<string> = new Set()
   #knownAt = 0
   #receivedBytes = 0
-  /** It will be looked at what has grown. */
+  /** A microtask that handles the growth is queued. */
   #isGrowing = false
   #isEnded = false
 
@@ -160,12 +159,12 @@ export class ContentMulticast {
       needs: () => this.#needs(),
       hold: (fromChunk) => host.handle({ type: 'hold', fromChunk }),
       acceptManifest: (piece) => {
-        // What is wrong with it is no neighbour's fault: the swarm brings the right one.
+        // A faulty piece is ignored. No neighbour is to blame, and the swarm brings the right one.
         view.acceptManifest(piece)
         host.handle({ type: 'manifest-grew' })
       },
       bring: (firstChunk, count, parts) => {
-        // A disk that is far behind: what is let go of comes by the swarm, which waits for it.
+        // The disk is far behind, so the chunks are dropped. They come later by the swarm, which can wait for the disk.
         if (host.unwrittenBytes() > MAX_UNWRITTEN_BYTES) return
         for (const part of parts) this.#receivedBytes += part.length
         host.brought(firstChunk, count, parts)
@@ -229,14 +228,14 @@ export class ContentMulticast {
     if (isReceiving && !this.#host.isSupplied() && (total === undefined || total >= minBytes)) this.#intake.expect(waitMs)
   }
 
-  /** An `invite` has come. Only who plans the swarm may invite: whoever invites keeps a receiver from asking others. */
+  /** Handles an `invite`. Only the tracker may invite, because an invitation keeps a receiver from asking its peers. */
   heard(from: string, body: Uint8Array, isFromOrigin: boolean): void {
     if (body.length === 0) this.#origin?.declined(from)
     else if (body.length === 1) this.#noteAbstaining(from, body[0] === DO_NOT_INVITE)
     else if (isFromOrigin) this.#invited(body)
   }
 
-  /** There is a new link to who plans the swarm. */
+  /** Called for each new link to the tracker. */
   originUp(): void {
     if (this.#host.isSupplied()) this.#host.tellOrigin(Uint8Array.of(DO_NOT_INVITE))
   }
@@ -246,13 +245,13 @@ export class ContentMulticast {
     this.#abstaining.delete(name)
   }
 
-  /** This node makes the content itself from now on: what it lacks afterwards is little, and comes by the swarm. */
+  /** This node makes the content itself from now on. The few chunks that it lacks afterwards come by the swarm. */
   supplied(): void {
     this.#intake.leave()
     this.#host.tellOrigin(Uint8Array.of(DO_NOT_INVITE))
   }
 
-  /** This node makes no more of the content. The origin's count of what is here lags, so it is told only where much is missing. */
+  /** Called when the local supply ends. The origin's count of this node's bytes lags, so it is asked to invite only if much is missing. */
   supplyEnded(haveBytes: number): void {
     const missingBytes = (this.#totalBytes() ?? Infinity) - haveBytes
     if (!this.#isEnded && missingBytes >= this.#part.settings.minBytes) this.#host.tellOrigin(Uint8Array.of(INVITE_AGAIN))
@@ -262,17 +261,17 @@ export class ContentMulticast {
     this.#origin?.changed()
   }
 
-  /** What may be sent of the content has changed. */
+  /** Called when the content's upload limit has changed. */
   rateChanged(): void {
     this.#origin?.rateChanged()
   }
 
-  /** The manifest or what can be read of the content has grown. */
+  /** Called when the manifest or the readable part of the content has grown. */
   grew(): void {
     this.#knownAt = this.#host.now()
     if (this.#isGrowing) return
     this.#isGrowing = true
-    // The one who says so may be the peer machine in the middle of an input.
+    // The caller may be the peer machine in the middle of an input.
     queueMicrotask(() => {
       this.#isGrowing = false
       if (this.#isEnded) return
@@ -314,7 +313,10 @@ export class ContentMulticast {
     return manifest.root()?.totalBytes ?? manifest.header?.expectedBytes
   }
 
-  /** What this node has, once its disk was searched: for that it has to know the manifest, which the swarm brings meanwhile. */
+  /**
+   * Encodes the chunks that this node does not need, after a search of its disk. The search needs the manifest, which the swarm brings
+   * meanwhile.
+   */
   async #needs(): Promise<Uint8Array> {
     const { view, stored } = this.#host
     const startedAt = this.#host.now()
@@ -333,7 +335,7 @@ export class ContentMulticast {
       if (foundNow > found) foundAt = this.#host.now()
       found = foundNow
     }
-    // The peer machine hears of what was found at the end of the search.
+    // The peer machine learns of the found chunks only at the end of the search.
     const needless = (stored.have.count > this.#host.have().count ? stored.have : this.#host.have()).clone()
     needless.grow(Math.max(needless.length, this.#host.wantedFrom()))
     needless.setRange(0, this.#host.wantedFrom())

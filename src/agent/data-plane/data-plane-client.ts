@@ -37,11 +37,11 @@ export interface StartOptions {
   /** Half of the young generation of the worker's heap, bytes. */
   readonly semiSpaceBytes: number
   readonly log: (level: 'info' | 'warn' | 'error', message: string, fields: Record<string, unknown>) => void
-  /** The worker ended by itself: nothing works any more. */
+  /** Called if the worker ends by itself. The data plane is unusable afterwards. */
   readonly onCrash: (error: PolycastError) => void
 }
 
-/** For so long after the start a call waits for its method to be declared, ms. */
+/** For this long after the start, an incoming call waits for its method to be declared. */
 const START_MS = 5000
 
 type Handler = (params: unknown, from: Caller) => Promise<unknown>
@@ -49,23 +49,23 @@ type Handler = (params: unknown, from: Caller) => Promise<unknown>
 /** The data plane of a running agent. */
 export interface AgentDataPlane extends DataPlane {
   readonly live: LivePlane
-  /** Whom multicast reaches from here, and the keys of the group, the primary one first; none where gossip is not encrypted. */
+  /** Sets the nodes that multicast reaches, and the group's keys with the primary one first. Without encrypted gossip there are no keys. */
   setMulticast(reached: readonly ReachedNode[], keys: readonly Uint8Array[]): void
   /** Tries the port for deliveries of a member by a new connection. */
   tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer>
-  /** Of the last transfer to each member. */
+  /** The rate of the last transfer to each member. */
   linkRates(): Promise<LinkRate[]>
   /** The IP address that others reach this node at from now on. */
   setAddress(address: string): Promise<void>
-  /** Limits that count from now on. Contents beyond a smaller quota go as far as nobody needs them. */
+  /** Sets new limits. If the quota shrinks, contents that nobody needs are evicted. */
   setLimits(limits: WorkerLimits): Promise<void>
-  /** What a node of a secured cluster trusts from now on: links of those whom it trusts no more end at once. */
+  /** Replaces the trust material of a secured node. Links to nodes that are no longer trusted end at once. */
   setTrust(trust: TrustMaterial): Promise<void>
-  /** Members whose address is new: in a secured cluster no others are dialled. */
+  /** Notes new addresses of members. In a secured cluster no other addresses are dialled. */
   noteMembers(members: readonly MemberPlace[]): void
 }
 
-/** Starts the data plane; rejects with what keeps it from starting (`data-dir-locked`, `address-in-use`, …). */
+/** Starts the data plane. Errors: `data-dir-locked`, `address-in-use`, …. */
 export async function startDataPlane(options: StartOptions): Promise<AgentDataPlane> {
   return new WorkerDataPlane(options).start()
 }
@@ -243,7 +243,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof ContentOperations> {
     return handler(params, from)
   }
 
-  /** The handler of a method that is not declared yet: other nodes may call as soon as the port is open, before this one has started. */
+  /** Waits for a method to be declared. Other nodes may call as soon as the port is open, before this node has finished its start. */
   async #handlerSoon(method: string): Promise<Handler | undefined> {
     const waitMs = this.#startedAt + START_MS - performance.now()
     if (waitMs > 0) await once(this.#declared, method, { signal: AbortSignal.timeout(Math.ceil(waitMs)) }).catch(() => undefined)

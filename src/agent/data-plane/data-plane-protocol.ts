@@ -6,7 +6,7 @@ import type { StoreLimits } from '../store/room.ts'
 import type { TrustMaterial } from '../certificates/material.ts'
 import type { Caller } from './data-plane.ts'
 
-/** What the worker has to know from the start. */
+/** The settings that the worker starts with. */
 export interface WorkerOptions {
   readonly dataDirectory: string
   readonly name: string
@@ -26,7 +26,7 @@ export interface WorkerOptions {
   readonly downloadRateBytesPerSec: number
   readonly dialTimeoutMs: number
   readonly multicast: MulticastSettings
-  /** Of a node in a secured cluster: its links are encrypted, and it has none with others. */
+  /** Set in a secured cluster. All links are then encrypted, and go only to nodes of that cluster. */
   readonly trust: TrustMaterial | undefined
   readonly source: {
     readonly connectTimeoutMs: number
@@ -39,22 +39,22 @@ export interface WorkerOptions {
   }
 }
 
-/** What can change while the worker runs. */
+/** The settings that can change while the worker runs. */
 export type WorkerLimits = Pick<WorkerOptions, 'zone' | 'storeLimits' | 'uploadRateBytesPerSec' | 'downloadRateBytesPerSec' | 'multicast'>
 
 /** How contents are sent by multicast. */
 export interface MulticastSettings {
   readonly isOn: boolean
-  /** Whether invitations are followed: a session's rate is its sender's, which a limit of this node cannot hold. */
+  /** Whether invitations are accepted. The sender sets a session's rate, so this node's download limit cannot apply to it. */
   readonly isReceiving: boolean
-  /** A session begins with so many receivers that multicast reaches and that lack much. */
+  /** A session begins when multicast reaches this many receivers that lack much of the content. */
   readonly minReceivers: number
-  /** Contents of less go by the swarm alone. */
+  /** Smaller contents go by the swarm alone. */
   readonly minBytes: number
   readonly mode: RateMode
-  /** The rate of mode `fixed`, else the greatest one; 0 for none given. */
+  /** The rate in mode `fixed`, and the highest rate in other modes; 0 if none is given. */
   readonly rateBytesPerSec: number
-  /** Datagrams are no longer than this, whatever gets through; 0 for no such limit. */
+  /** The longest datagram, even if longer ones get through; 0 for no limit. */
   readonly datagramBytes: number
   /** The port of the groups. */
   readonly port: number

@@ -1,7 +1,6 @@
 /**
- * The data plane as the main thread sees it: publishing, fetching, storing and writing out contents, and calls from node
- * to node. It says nothing about who the receivers of a delivery are, nor about how bytes travel: the first is the
- * delivery service's matter, the second the swarm's, which runs behind this interface in a worker thread.
+ * The data plane as the main thread sees it: publishing, fetching, storing and writing out contents, and calls between nodes. The delivery
+ * service chooses the receivers of a delivery. The swarm moves the bytes, and runs behind this interface in a worker thread.
  */
 
 import type { OutputRequest, OutputResult } from './output-request.ts'
@@ -12,15 +11,15 @@ import type { ContentInfo } from '../store/content-info.ts'
 export interface Ticket {
   /** Hex. The growing id while the content was being published when the ticket was made, else the content id. */
   swarmId: string
-  /** Swarm addresses (`host:port`) of the nodes that give out neighbours, the first one first. */
+  /** Swarm addresses (`host:port`) of the trackers, in the order in which they are tried. */
   trackers: string[]
-  /** What the content is called for people: a file's or a directory's base name. */
+  /** The content's name for people: the base name of a file or directory. */
   name: string
   /** Base64 of the growing header, or of the root, so that a receiver can start at once. */
   header?: string
-  /** Bytes of disk that it takes, where that is known to be less than its length: it has holes. */
+  /** The disk space that a sparse content takes, if that is known to be less than its length. */
   diskBytes?: number
-  /** An invitation to a multicast session is on its way: wait so long for it before asking others for chunks, ms. */
+  /** How long to wait for an announced invitation to a multicast session before asking peers for chunks. */
   multicastWaitMs?: number
   /** Hex. In a secured cluster peers serve only the members that have it. */
   pass?: string
@@ -29,9 +28,9 @@ export interface Ticket {
 /** A content that others may fetch already, while its source may still be being read. */
 export interface PublishedContent {
   ticket: Ticket
-  /** What of the source was left out, and why: a sentence each. */
+  /** One sentence for each part of the source that was left out, with the reason. */
   warnings?: readonly string[]
-  /** The version that a URL's source has begun to give, as `publishIfChanged` takes it; none where the source names no version. */
+  /** The version that a URL's source had when the reading began, as `publishIfChanged` takes it. Absent if the source names none. */
   version?: string
   /** Settles once the whole source was read, with the version that it was by then; rejects with a PolycastError. */
   sealed: Promise<{ contentId: string; totalBytes: number; version?: string }>
@@ -44,7 +43,7 @@ export interface TransferProgress {
   totalBytes: number | undefined
   /** Bytes of chunks that came over the network in this transfer. */
   receivedBytes: number
-  /** Of these, bytes that came by multicast. */
+  /** The part of `receivedBytes` that came by multicast. */
   multicastBytes: number
   /** Bytes of chunks taken from other contents of this node's store. */
   reusedBytes: number
@@ -67,15 +66,18 @@ export interface CompletedTransfer {
 export interface Transfer {
   /** Settles once every chunk is in the store, verified and synced; rejects with a PolycastError. */
   readonly done: Promise<CompletedTransfer>
-  /** Calls back on every progress; the function returned ends it. */
+  /** Calls back on every progress. The returned function unsubscribes. */
   onProgress(listener: ProgressListener): () => void
-  /** Gives the transfer up: `done` rejects with `cancelled`; what was received stays in the store. */
+  /** Cancels the transfer, and `done` rejects with `cancelled`. Received chunks stay in the store. */
   cancel(): void
 }
 
 /** Bytes of a content that this node makes itself while it fetches it. */
 export interface ContentSupply {
-  /** The next bytes, verified like those of other nodes; any may be left out. Their buffer is taken over. Resolves when more can be taken, with false when nothing more is needed. */
+  /**
+   * Adds the next bytes and takes over their buffer. They are verified like those of peers, and gaps are allowed. Resolves when more can be
+   * taken, with false if no more are needed.
+   */
   add(offset: number, bytes: Uint8Array): Promise<boolean>
   /** The rest comes from other nodes. */
   end(): void
@@ -97,16 +99,16 @@ export type SwarmListener = (progress: { sentBytes: number; peers: SwarmPeerProg
 /** A node that hears this one by multicast. */
 export interface ReachedNode {
   readonly name: string
-  /** The interface of this node that it is reached by, and the family of the addresses there. */
+  /** The interface of this node that reaches it. `family` is that of the addresses there. */
   readonly interface: string
   readonly family: 4 | 6
-  /** The longest datagram that gets there, UDP payload, bytes. */
+  /** The longest UDP payload that reaches it. */
   readonly datagramBytes: number
 }
 
 /**
- * Where a content is to be published from. `isKept`: its bytes come into the store, for whoever ordered it may delete the source once it was read.
- * `hasTimes`: the tree of a directory tells when each entry was last changed.
+ * The source of a content. With `isKept` the bytes are copied into the store, because the client may delete the source once it was read.
+ * With `hasTimes` the tree of a directory records each entry's modification time.
  */
 export type PublishInput = { path: string; isKept?: boolean; hasTimes?: boolean } | UrlInput
 
@@ -114,11 +116,13 @@ export type PublishInput = { path: string; isKept?: boolean; hasTimes?: boolean 
 export interface UrlInput {
   readonly url: string
   readonly headers?: Readonly<Record<string, string>>
-  /** `sha256:…`, `sha512:…` or `blake3:…` that the whole must have; without it nobody gets the last bytes as a whole content. */
+  /** The `sha256:…`, `sha512:…` or `blake3:…` that the bytes must have. On a mismatch the content is never sealed. */
   readonly digest?: string
-  /** How long it is, where whoever knows the digest knows that too. */
+  /** The expected length, if it is known together with the digest. */
   readonly bytes?: number
-  /** With a digest: contents of this node, by id, that have some of its bytes at the same places; these are not read from the source again. */
+  /**
+   * Only with a digest: ids of local contents that hold some of the bytes at the same offsets. Those bytes are not read from the source.
+   */
   readonly parts?: readonly string[]
   /** The URL is a prefix of S3, and these are its objects. */
   readonly prefix?: ListedPrefix
@@ -126,7 +130,7 @@ export interface UrlInput {
 
 export interface PublishOptions {
   readonly name?: string
-  /** How many nodes are to have it, about. */
+  /** The approximate number of receivers. */
   readonly receivers?: number
   /** For container images, and no delivery: see `fetch`. */
   readonly isForImages?: boolean
@@ -142,12 +146,12 @@ export interface Caller {
 }
 
 /**
- * What came of a new connection to a node's port for deliveries. `refused`: the host answers, and nothing listens; `unreachable`: there is no
- * way to the host; `silent`: no connection came about in time; `closed`: one did, and whoever is there is not that node, or did not say so.
+ * The result of a new connection to a node's port for deliveries. `refused`: the host answers, but nothing listens. `unreachable`: there is
+ * no route to the host. `silent`: connecting timed out. `closed`: it connected, but the other end did not identify itself as that node.
  */
 export interface PortAnswer {
   readonly result: 'answered' | 'refused' | 'unreachable' | 'silent' | 'closed'
-  /** In words, where it is not answered. */
+  /** The reason in words, unless the result is `answered`. */
   readonly reason: string
 }
 
@@ -155,17 +159,17 @@ export interface PortAnswer {
 export interface SwarmUnderWay {
   readonly swarmId: string
   readonly name: string
-  /** Of it, here. */
+  /** The bytes of the content that this node has. */
   readonly haveBytes: number
   readonly totalBytes?: number
-  /** Over the last seconds. */
+  /** Both rates are averages over the last seconds. */
   readonly sentBytesPerSec: number
   readonly receivedBytesPerSec: number
-  /** Until all is here; where this node hands it out, until the slowest receiver has it. */
+  /** The estimated time until the content is here, or on the tracker until the slowest receiver has it. */
   readonly leftMs?: number
 }
 
-/** How fast a link of this node carried what it sent last to a member. */
+/** The rate of this node's last transfer to a member. */
 export interface LinkRate {
   readonly member: string
   readonly bytesPerSec: number
@@ -214,14 +218,17 @@ export interface ContentOperations {
   /** Writes a complete content to a path outside of the store: aside, then renamed. */
   output(contentId: string, dest: string, request: OutputRequest): Promise<OutputResult>
   /**
-   * Bytes of a content whose chunks are here, verified where they do not lie in the store. With `arriving`, which gives it up, those that are on their
-   * way here are waited for, and wanted next; at the end of the content there are fewer, once that is known to be its end. What lies in the store from
-   * before is verified then, too. Rejects with `content-incomplete`, or why no more comes. With `isEager` only the first byte is waited for, and as
-   * many are given as are here: none at the end.
+   * Reads bytes of a content. Chunks that lie outside the store are verified first.
+   *
+   * With `arriving` the call waits for chunks that are still on their way, and has them fetched next. That signal cancels the wait. Older
+   * chunks in the store are then verified too, and a read across the content's known end returns fewer bytes. With `isEager` it waits only
+   * for the first byte and returns as many as are here, which is none at the end.
+   *
+   * Rejects with `content-incomplete`, or with the reason why no more chunks come.
    */
   read(contentId: string, offset: number, length: number, arriving?: AbortSignal, isEager?: boolean): Promise<Uint8Array>
   contents(): Promise<ContentInfo[]>
-  /** What goes to or from other nodes at the moment. */
+  /** The current transfers to or from other nodes. */
   underWay(): Promise<SwarmUnderWay[]>
   /** This node's part in a swarm that runs, or in one of the last that have ended. */
   swarmDetail(swarmId: string): Promise<SwarmDetail | undefined>
@@ -245,26 +252,26 @@ export interface DataPlane extends ContentOperations {
    * one level up, in `UrlReadings`, which knows how fresh each order needs the content to be.
    */
   publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent>
-  /** The same for a URL or a directory, unless that still has the version that is held: then undefined. It is asked once either way. */
+  /** Like `publish` for a URL or a directory, but returns undefined if that still has the version `held`. The source is asked only once. */
   publishIfChanged(input: PublishInput, held: string, options?: PublishOptions): Promise<PublishedContent | undefined>
-  /** Publishes what this node makes, while it is being made; an error of the maker ends the content. */
+  /** Publishes bytes while this node produces them. An error of the producer ends the content. */
   publishMade(pieces: AsyncIterable<Uint8Array>, options: PublishOptions): Promise<PublishedContent>
   /** A ticket of this node as others need it: with a pass, in a secured cluster. Tickets of `publish` have theirs. */
   withPass(ticket: Ticket): Ticket
-  /** Relays a content through the swarm into the store. With `isForImages` it goes when the disk gets full, unless it was here before. */
+  /** Fetches a content through the swarm into the store. With `isForImages` a new content is evicted when the disk gets full. */
   fetch(ticket: Ticket, options?: { readonly isForImages?: boolean }): Transfer
-  /** Begins to give bytes of a content that is being fetched. Until that ends, other nodes are asked only for what was left out or is wrong. */
+  /** Begins to supply bytes of a content that is being fetched. Until that ends, peers are asked only for skipped or wrong chunks. */
   supply(swarmId: string): ContentSupply
-  /** Follows a swarm of which this node is the tracker; the function returned ends it. */
+  /** Follows a swarm of which this node is the tracker. The returned function unsubscribes. */
   watchSwarm(swarmId: string, listener: SwarmListener): () => void
   /**
-   * A delivery of a content is under way here until the function returned is called: the store keeps the content, and what this node sends of it
-   * is held to the delivery's rate, 0 for none. Of several deliveries the highest rate counts.
+   * Marks a delivery of a content as running until the returned function is called. The store keeps the content, and this node sends it at
+   * no more than the delivery's rate (0 for no limit). With several deliveries the highest rate counts.
    */
   beginDelivery(swarmId: string, bytesPerSec: number): () => void
   /** Calls a method of the node at a swarm address; rejects with `member-unreachable`, or with the PolycastError that the other side raised. */
   call(address: string, method: string, params: unknown, options: CallOptions): Promise<unknown>
-  /** Declares a method that other nodes may call; what the handler raises goes back to the caller. */
+  /** Declares a method that other nodes may call. An error of the handler goes back to the caller. */
   onCall(method: string, handler: (params: unknown, from: Caller) => Promise<unknown>): void
   /** Counters and gauges by name, for the metrics. */
   stats(): Promise<Record<string, number>>

@@ -1,21 +1,21 @@
 /**
- * How much this node sends of each content for the deliveries that it takes part in, each content with a limit of its own.
+ * The upload limit of each content, derived from the deliveries that this node takes part in.
  *
- * Deliveries of one content share its swarm, in which nobody can tell for which of them a chunk is sent. So the content goes at the highest
- * of their rates: each of them goes as fast as it was allowed to, and one without a rate is not slowed down by another.
+ * Deliveries of one content share its swarm, so a sent chunk cannot be assigned to one of them. The content therefore goes at the highest
+ * of their rates. Each delivery gets at least the rate that it was allowed, and one without a limit is not slowed down by another.
  */
 import { RateLimit } from './rate-limit.ts'
 
 interface Rated {
   readonly limit: RateLimit
-  /** The rates of deliveries under way, by the number of each; 0 is none. */
+  /** The rates of the running deliveries, by their numbers; 0 is no limit. */
   readonly rates: Map<number, number>
 }
 
 export class DeliveryRates {
   readonly #now: () => number
   readonly #contents: Map<string, Rated> = new Map()
-  /** Which content each delivery is of. */
+  /** The swarm id of each delivery. */
   readonly #deliveries: Map<number, string> = new Map()
 
   constructor(now: () => number) {
@@ -35,7 +35,7 @@ export class DeliveryRates {
     limit.set(highest(rates))
   }
 
-  /** A delivery is over for this node; gives its content where it was the last one of it, whose rate then stays until `lift` or `forget`. */
+  /** Ends a delivery. If it was its content's last one, the swarm id is returned, and the rate stays until `lift` or `forget`. */
   end(delivery: number): string | undefined {
     const swarmId = this.#deliveries.get(delivery)
     if (swarmId === undefined) return undefined
@@ -52,12 +52,12 @@ export class DeliveryRates {
     return (this.#contents.get(swarmId)?.rates.size ?? 0) > 0
   }
 
-  /** What is sent of a content from now on is for no delivery. */
+  /** Removes the limit of a content. */
   lift(swarmId: string): void {
     this.#rated(swarmId).limit.set(0)
   }
 
-  /** Nobody gets the content from here any more; deliveries that are under way keep their rate for who comes next. */
+  /** Called when the content's session ends. Running deliveries keep their rate for the next session. */
   forget(swarmId: string): void {
     if (this.#contents.get(swarmId)?.rates.size === 0) this.#contents.delete(swarmId)
   }

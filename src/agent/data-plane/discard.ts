@@ -1,6 +1,6 @@
 /**
- * Gives back the memory of buffers that came from another thread, at once and not when they are collected. The engine counts such buffers as
- * old memory: with 300 KB for each block of multicast it collected the whole heap for every 9 MB (measured: a third of a receiver's CPU).
+ * Frees buffers from another thread at once, without waiting for the garbage collector. V8 counts such buffers as old memory. With 300 KB
+ * per multicast block it collected the whole heap every 9 MB (measured: a third of a receiver's CPU).
  */
 import { MessageChannel } from 'node:worker_threads'
 
@@ -9,14 +9,14 @@ port2.close()
 /** Buffers that the data plane has read for one user in this thread. */
 const read = new WeakSet<ArrayBufferLike>()
 
-/** Frees a buffer, which is empty from here on. Where it is not one of its own (a part of a pool, shared memory) nothing happens. */
+/** Frees a buffer, which is empty afterwards. A part of a pool and shared memory are left alone. */
 export function discard({ buffer, byteLength }: Uint8Array): void {
   if (!(buffer instanceof ArrayBuffer) || buffer.byteLength - byteLength > 65_536) return
-  // What is transferred is this thread's no more, and what nobody gets is freed.
+  // The transfer detaches the buffer, and the closed port drops it.
   nobody.postMessage(undefined, [buffer])
 }
 
-/** Notes bytes that the data plane has read for one user, who may `discardRead` them. */
+/** Marks bytes that the data plane has read for a single user, so that `discardRead` may free them. */
 export function noteRead(bytes: Uint8Array): Uint8Array {
   read.add(bytes.buffer)
   return bytes

@@ -1,4 +1,4 @@
-/** How bytes that the main thread makes come to whoever publishes them. */
+/** Bytes that the main thread makes reach the code that publishes them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fail, serialiseError } from '../base/errors.ts'

@@ -3,7 +3,7 @@ import { onAbort } from '../base/waiting.ts'
 import { deserialiseError, type ErrorBody } from '../base/errors.ts'
 
 interface Feed {
-  /** What was given last and is not used yet, and who waits for that. */
+  /** The piece that is not consumed yet. `taken` tells its producer when it is. */
   piece: Uint8Array | undefined
   taken: (isWanted: boolean) => void
   end: { readonly error?: unknown } | undefined
@@ -14,7 +14,7 @@ interface Feed {
 export class Feeds {
   readonly #running: Map<number, Feed> = new Map()
 
-  /** The pieces in their order; whoever stops reading, or aborts, ends the feed. */
+  /** Yields the pieces in order. The feed ends when the reader stops or the signal aborts. */
   open(feedId: number, signal: AbortSignal): AsyncIterable<Uint8Array> {
     const feed: Feed = { piece: undefined, taken: () => undefined, end: undefined, wake: () => undefined }
     this.#running.set(feedId, feed)

@@ -1,6 +1,6 @@
 /**
- * Where the objects of a prefix lie in the content that was made of them, so that its next version reads only the objects that have changed.
- * It is a cache: without a file, or with a damaged one, objects are read from their source. A file is named by the version of its prefix.
+ * Records where the objects of a prefix lie in its content, so that the next version reads only the changed objects. This is a cache: if a
+ * file is missing or damaged, the objects are read from their source. Each file is named after the version of its prefix.
  *
  *   file = SHA-256 of the rest, content id (32 bytes), length of the tree u48, files × (mark of the object (16 bytes), its length u48)
  */

@@ -1,5 +1,5 @@
 /**
- * Cuts the bytes of a connection into frames (docs/specs/02-swarm.md §2), without copying what lies whole in a slab.
+ * Cuts the bytes of a connection into frames (docs/specs/02-swarm.md §2), without copying frames that lie whole in a slab.
  *
  * The socket reads into `space()`; `commit` then hands out every frame that is complete. A frame that does not fit the rest of
  * its slab is moved to the beginning of another one. Nothing is allocated for a length that its type does not allow.
@@ -11,7 +11,7 @@ import { Slab } from './slabs.ts'
 /** Takes a frame; `body` is valid during the call, or as long as the slab is retained. */
 export type FrameListener = (frameType: number, channel: number, body: Buffer, slab: Slab) => void
 
-/** What is left in a slab below which the next read goes to a new one. */
+/** With less room than this in a slab, the next read goes to a new one. */
 const MIN_SPACE_BYTES = 16 * 1024
 
 export class FrameReader {
@@ -27,7 +27,7 @@ export class FrameReader {
     this.#listener = listener
   }
 
-  /** What is still to come of the frame that has begun, bytes; 0 where none has. */
+  /** The bytes that the current frame still lacks; 0 if no frame has begun. */
   get missingBytes(): number {
     return this.#missingBytes
   }

@@ -6,7 +6,7 @@ import { blake3 } from './blake3.ts'
 
 const ED25519_SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex')
 
-/** The keys used last, for a growing content has one for all its segments and parsing it costs more than verifying. */
+/** A cache of parsed keys. A growing content has one key for all its segments, and parsing it costs more than verifying. */
 const keys: Map<string, KeyObject> = new Map()
 const MAX_KEYS = 64
 

@@ -1,8 +1,9 @@
 /**
- * Reading on where another node stopped: what this node got of a content comes from its disk, the rest from the source, and no byte of it twice.
+ * Continues a reading that another node has left unfinished. The bytes that this node received come from its disk, and only the rest from
+ * the source.
  *
- * The bytes that are here came under another manifest, whose author is gone. That manifest says that the bytes are those which the first reader got; that they
- * are the right ones, the digest of the whole says, which the caller has to check.
+ * The local bytes came under another manifest, whose author is gone. That manifest proves only that they are the bytes that the first
+ * reader got. The caller has to check the digest of the whole to know that they are right.
  */
 import { isPolycastError } from '../base/errors.ts'
 import type { StoredContent } from '../store/contract.ts'
@@ -66,7 +67,7 @@ async function comes(parts: readonly HeldPart[], at: number): Promise<boolean> {
     await Promise.any(parts.map((part) => part.comes(at)))
     return true
   } catch {
-    return false // from none of them
+    return false // no part brings it
   }
 }
 
@@ -75,7 +76,7 @@ function nextHeld(parts: readonly HeldPart[], at: number, totalBytes: number): n
   const starts = parts.map(({ stored: { manifest, have } }) => {
     if (at >= manifest.knownBytes) return totalBytes
     const here = manifest.chunkAt(at)
-    // One that is there, and has this byte, could not be read.
+    // If a part has this chunk, reading it has failed, so it is skipped.
     const next = have.nextSet(have.has(here) ? here + 1 : here)
     return next < manifest.knownChunks ? manifest.chunkOffset(next) : totalBytes
   })

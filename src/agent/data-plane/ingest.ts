@@ -18,7 +18,7 @@ import type { Session } from './session.ts'
 import { SlabQueue } from './slab-queue.ts'
 import type { Payload } from './slabs.ts'
 
-/** What is read, with what is known of it beforehand. */
+/** A stream to read, with the facts that are known in advance. */
 export interface IngestStream {
   readonly totalBytes: number | undefined
   readonly treeBytes: number
@@ -27,15 +27,15 @@ export interface IngestStream {
   readonly chunks: AsyncIterable<Uint8Array>
   /** Each part ends a chunk, so that receivers get it without waiting for the next part. */
   readonly isCutByParts?: boolean
-  /** Bytes of disk that it takes, where it has holes. */
+  /** The disk space that it takes, if it is sparse. */
   readonly diskBytes?: number | undefined
-  /** What of the source was left out, and why. */
+  /** The parts of the source that were left out, with the reasons. */
   readonly warnings?: readonly string[]
   /** `sha256:…` or `blake3:…` that the whole has to have. */
   readonly digest?: string | undefined
   /** It is brought for container images. */
   readonly isForImages?: boolean | undefined
-  /** The path of this machine that is read, and its files, where the bytes may stay in them; undefined where the store is to have a copy. */
+  /** The local path and its files, if the bytes may stay in them; undefined if the store is to keep a copy. */
   readonly origin?: { readonly path: string; readonly files: readonly SourceFile[] } | undefined
 }
 
@@ -50,8 +50,8 @@ export interface Ingested {
 /** At most this much is read whole before anybody hears of it. */
 const WHOLE_BYTES = 1024 * 1024
 /**
- * A source is handed on in batches of this many bytes, or of what came in this time, ms. The time grows with the transfer's age, up to the most.
- * Each batch costs every receiver a signature to check and a message to its parents.
+ * A source is handed on in batches of `BATCH_BYTES`, or after a time. That time grows with the transfer's age, from `BATCH_MS` to
+ * `MAX_BATCH_MS`. Each batch costs every receiver a signature check and a message to its parents.
  */
 const BATCH_BYTES = 4 * 1024 * 1024
 const BATCH_MS = 20
@@ -122,7 +122,7 @@ async function ingestGrowing(stream: IngestStream, store: Store, begin: (stored:
       return end
     })
     .finally(stopUsing)
-  // Whoever waits is told; a publication that nobody waits for has failed for its session all the same.
+  // Callers that wait get the error. If nobody waits, the session has still been failed.
   sealed.catch(() => undefined)
   return { stored, header: Buffer.from(author.headerBytes).toString('base64'), sealed }
 }
@@ -135,7 +135,7 @@ class Growing {
   readonly #session: Session
   readonly #chunker: Chunker
   readonly #digest: Digester
-  /** What was read and not handed on yet. */
+  /** The bytes that were read and are not handed on yet. */
   readonly #rest = new SlabQueue()
   readonly #begunAt: number = performance.now()
   #takenAt = -Infinity
@@ -213,7 +213,7 @@ class Growing {
     }
   }
 
-  /** Signs the next `count` chunks of what was read, and hands them to store and swarm. */
+  /** Signs the next `count` chunks, and hands them to the store and the swarm. */
   #take(count: number): void {
     if (count <= 0) return
     this.#takenAt = performance.now()
@@ -228,7 +228,7 @@ class Growing {
     for (const { chunk, chunks, payload } of runs) this.#hand(chunk, chunks, payload)
   }
 
-  /** Takes the chunks' bytes from what was read, run by run, and appends their entries. */
+  /** Takes the chunks' bytes from the queue, run by run, and appends their entries to the manifest. */
   #cutRuns(first: number, lengths: readonly number[]): { chunk: number; chunks: number; payload: Payload }[] {
     const { runChunks } = this.#session.peer
     const runs: { chunk: number; chunks: number; payload: Payload }[] = []

@@ -21,7 +21,7 @@ async function open(t: TestContext, name: string): Promise<{ node: LinksNode; ca
   return { node, calls, called }
 }
 
-/** A call as it is written, to whom the test says; none: as versions before addressees write it. */
+/** Encodes a call. Without `meant` it has no addressee, as in earlier versions. */
 function callBody(id: number, meant?: string): Uint8Array {
   const body = new Writer(64)
   body.varint(id)

@@ -1,8 +1,10 @@
 /**
- * Calls from node to node: a method's name and JSON there, JSON or an error back, on the link that both share.
+ * Calls between nodes over their link. A call carries a method's name and JSON, and its reply carries JSON or an error.
  *
- * A call's body is `varint id | text method | text params`, and to those who read it `| text name` of the member that is meant; a reply's
- * `varint id | u8 1 | text result` or `… 0 | text error`. Whom it is not for, refuses it.
+ *     call  = varint id | text method | text params [ | text name ]
+ *     reply = varint id | u8 1 | text result   or   varint id | u8 0 | text error
+ *
+ * `name` is the member that is meant, and is sent only to versions that read it. Any other node refuses the call.
  */
 import { FRAME_TYPES, MAX_CALL_BODY_BYTES } from '../../core/swarm/frames.ts'
 import { Reader } from '../../core/wire/reader.ts'

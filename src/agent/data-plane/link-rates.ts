@@ -1,19 +1,19 @@
 /**
- * How fast the links of this node carried what it sent last, by member. Nothing is sent to find that out: acknowledgements tell it, and only
- * the time counts in which something was under way. So a link that had little to carry is not taken for a slow one.
+ * The rate of this node's last transfer to each member. It is measured from acknowledgements, without extra traffic. Only the time with
+ * unacknowledged data counts, so a link that had little to carry does not look slow.
  */
 
-/** After so long without an acknowledgement another transfer begins, ms. */
+/** After this long without an acknowledgement, the next one begins a new transfer. */
 const PAUSE_MS = 10_000
-/** Less than this is carried too soon to tell a rate, bytes. */
+/** A smaller transfer is over too soon to show a rate. */
 const MIN_BYTES = 256 * 1024
-/** Of more members, those that were sent something last. */
+/** Beyond this number, only the members with the most recent transfers are kept. */
 const MAX_MEMBERS = 1024
 
 /** One transfer over a link. */
 export interface Carried {
   readonly bytes: number
-  /** For how long some of them were under way, ms. */
+  /** The time during which some of the bytes were unacknowledged. */
   readonly busyMs: number
   /** When the last of them was acknowledged, ms. */
   readonly at: number
@@ -26,10 +26,10 @@ interface Entry {
 }
 
 export class LinkRates {
-  /** By the member's name; who was sent something last comes last. */
+  /** By the member's name, with the most recent one last. */
   readonly #entries: Map<string, Entry> = new Map()
 
-  /** A member has acknowledged data that was under way for so long since the last acknowledgement, or since it was sent. */
+  /** Counts an acknowledgement. `busyMs` is the time since the last acknowledgement, or since the data was sent. */
   acknowledged(member: string, bytes: number, busyMs: number, now: number): void {
     const entry = this.#entries.get(member) ?? { current: { bytes: 0, busyMs: 0, at: now }, last: undefined }
     if (now - entry.current.at > PAUSE_MS + busyMs) entry.current = { bytes: 0, busyMs: 0, at: now }

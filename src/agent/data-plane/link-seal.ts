@@ -1,9 +1,9 @@
 /**
- * TLS 1.3 under the links of a secured node (docs/specs/02-swarm.md §2): makes the connections, and says whose they are.
+ * TLS 1.3 under the links of a secured node (docs/specs/02-swarm.md §2). It makes the connections, and identifies their peers.
  *
- * Both ends show certificates of the cluster, and each examines the other's itself, on each connection and again when what it trusts has
- * changed: the handshake alone says nothing of a session that is resumed, and would keep the reason of a refusal to itself. Whoever is
- * refused reads a `bye` with the reason. Programs that are no members yet come by another protocol over the same port (ALPN).
+ * Both ends show certificates of the cluster. Each end examines the other's itself, on each connection and again when its trust material
+ * changes. The handshake alone would not check a resumed session, and would not tell the peer the reason for a refusal. A refused peer gets
+ * a `bye` with the reason. Machines that are not members yet use another protocol on the same port (ALPN).
  */
 import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
@@ -14,9 +14,9 @@ import { JOIN_PROTOCOL } from '../certificates/join-protocol.ts'
 import type { Identity, TrustMaterial } from '../certificates/material.ts'
 import { PeerCheck } from '../certificates/peer-check.ts'
 
-/** What connections to the port for deliveries are for, but for those of joiners. */
+/** The ALPN name of all connections to the port for deliveries, except those of joining machines. */
 const LINK_PROTOCOL = 'polycast'
-/** Without this node's name and address, which are nobody's business: agents without encryption show the name to whoever has dialled. */
+/** A hello that hides this node's name and address. An agent without encryption shows the name field to its operator. */
 const ANONYMOUS: LinkMessage = {
   type: 'hello',
   version: PROTOCOL_VERSION,
@@ -27,14 +27,14 @@ const NOT_ENCRYPTED =
   'deliveries of this cluster are encrypted; polycast token create, on a seed of it, prints the command that lets a machine in'
 const PLAIN_PEER =
   'its agent does not encrypt deliveries, and this cluster does; polycast token create, on a seed, prints the command for that machine'
-/** Who connects has so long for the handshake, ms. */
+/** The timeout of an incoming handshake. */
 const HANDSHAKE_MS = 15_000
-/** The reason of a refusal has so long to go out, ms. */
+/** The time allowed for sending the reason of a refusal. */
 const LAST_WORDS_MS = 1000
 /** Members with which a session can be resumed. */
 const MAX_SESSIONS = 1024
 
-/** Who is at the other end of an encrypted connection. */
+/** The other end of an encrypted connection. */
 export interface Peer {
   readonly identity: Identity
   readonly certificate: X509Certificate
@@ -45,7 +45,7 @@ interface Session {
   readonly certificate: X509Certificate
 }
 
-/** What a connection is for that somebody has made; a text says why it is for nothing, and undefined that it has ended without a word. */
+/** The purpose of an accepted connection. A string is the reason for a refusal, and undefined means that it ended without any data. */
 export type Visit =
   | undefined
   | { readonly type: 'link'; readonly socket: TLSSocket; readonly peer: Peer }
@@ -55,7 +55,7 @@ export type Visit =
 
 export class LinkSeal {
   #check: PeerCheck
-  /** By the member that was meant, or the address where nobody was. */
+  /** By the name of the dialled member, or by the address if no name was given. */
   readonly #sessions: Map<string, Session> = new Map()
   readonly #wallClock: () => number
 
@@ -64,13 +64,13 @@ export class LinkSeal {
     this.#wallClock = wallClock
   }
 
-  /** From now on this is trusted. Sessions of before end, at both ends: they know the former certificates. */
+  /** Replaces the trust material. Earlier TLS sessions cannot be resumed from either end, because they rest on the old certificates. */
   replace(material: TrustMaterial): void {
     this.#check = new PeerCheck(material)
     this.#sessions.clear()
   }
 
-  /** Whose certificate it is, or why its owner has no links with this node. */
+  /** Returns the owner of a certificate, or the reason why that owner gets no link. */
   examine(certificate: X509Certificate | undefined): Peer | string {
     const identity = this.#check.examine(certificate, this.#wallClock())
     if (isPolycastError(identity)) return `${identity.message} ${identity.advice}`.replace(/\.$/, '')
@@ -79,7 +79,7 @@ export class LinkSeal {
     return { identity, certificate: certificate! }
   }
 
-  /** A connection under way; once it has told `secureConnect`, `peer` says who is there, or why nothing is to be said to them. */
+  /** Begins a connection. After `secureConnect`, `peer` returns the other end, or the reason for refusing it. */
   dial(
     target: { readonly host: string; readonly port: number },
     name: string | undefined,
@@ -98,7 +98,7 @@ export class LinkSeal {
     })
     let certificate: X509Certificate | undefined
     socket.once('secureConnect', () => {
-      // Only whoever showed its certificate then can resume the session; it shows none now. Node gives a certificate once.
+      // A resumed session shows no certificate, but only the owner of the first one can resume it. Node returns a certificate only once.
       certificate = socket.isSessionReused() ? known?.certificate : socket.getPeerX509Certificate()
     })
     socket.on('session', (session: Buffer) => {
@@ -108,11 +108,11 @@ export class LinkSeal {
   }
 
   /**
-   * Finds out what an accepted connection is for, on which nothing was read yet (`pauseOnConnect`). One that is for nothing was told why, as far as
-   * it can understand.
+   * Finds the purpose of an accepted connection on which nothing was read yet (`pauseOnConnect`). A refused peer is told the reason, as far
+   * as it can understand it.
    */
   async accept(raw: Socket): Promise<Visit> {
-    // Whatever goes wrong ends the connection, and that is waited for.
+    // Any error ends the connection, and the code below waits for that.
     raw.on('error', () => undefined)
     const timer = setTimeout(() => raw.destroy(), HANDSHAKE_MS)
     const socket = new TLSSocket(raw, {
@@ -125,7 +125,7 @@ export class LinkSeal {
     const error = await new Promise<Error | undefined>((resolve) => {
       socket.once('secure', () => resolve(undefined))
       socket.on('error', (problem) => {
-        // Nothing was said yet, and the connection below is still there.
+        // TLS has sent nothing yet, and the raw connection is still open.
         if (isOfPlainPeer(problem)) endWith(raw, ANONYMOUS, { type: 'bye', reason: NOT_ENCRYPTED })
         resolve(problem)
       })
@@ -161,7 +161,7 @@ export function refuse(socket: Socket, reason: string): void {
 /** Why an encrypted connection did not come about. */
 export function explainSealed(error: Error & { readonly reason?: string }): string {
   if (isOfPlainPeer(error)) return PLAIN_PEER
-  // What OpenSSL says beside its reason is about its own source.
+  // The rest of OpenSSL's message is about its own source code.
   return error.reason === undefined ? error.message : `the connection could not be encrypted (${error.reason})`
 }
 
@@ -172,7 +172,7 @@ function isOfPlainPeer(error: Error & { readonly code?: string }): boolean {
 function endWith(socket: Socket, ...messages: LinkMessage[]): void {
   for (const message of messages) socket.write(encodeLinkFrame(message))
   socket.end()
-  // Read on, or the system takes back what was said.
+  // Keep reading. With unread data the system would reset the connection, and the reason would be lost.
   socket.resume()
   setTimeout(() => socket.destroy(), LAST_WORDS_MS).unref()
 }

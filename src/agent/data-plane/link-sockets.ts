@@ -1,15 +1,15 @@
 /**
- * Sockets that read straight into the buffers of their link, which are used again and again.
+ * Sockets that read straight into the reusable buffers of their link.
  *
- * Node gives this to sockets that dial (`onread`), and copies what comes to those that a server has accepted into fresh memory for every read:
- * twice the CPU per byte, and garbage that the engine answers with collections of the whole heap. So an accepted connection is handed to a
- * socket of the first kind. One that is encrypted can't be, but can be made into one.
+ * Node offers this only for sockets that dial (`onread`). For accepted sockets it allocates fresh memory at every read. That doubles the
+ * CPU per byte, and its garbage triggers collections of the whole heap. So the handle of an accepted connection is moved to a socket of the
+ * first kind. An encrypted socket cannot be moved, so it is changed in place.
  */
 import { connect, Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { Link } from './link.ts'
 
-/** What takes a link's bytes; there once the link is. */
+/** The destination of a socket's bytes. `link` is set once the link exists. */
 export interface Intake {
   link: Link | undefined
   /** `count` bytes were read into the link's `space()`. */
@@ -19,7 +19,7 @@ export interface Intake {
 /** The socket asks for its first buffer before there is a link: those bytes are copied. */
 const FIRST_READ_BYTES = 4096
 
-/** What still comes over an encrypted connection whose link has ended: it has to go somewhere. */
+/** A sink for the bytes that still arrive on an encrypted connection after its link has ended. */
 const unwanted = Buffer.alloc(FIRST_READ_BYTES)
 
 /** Node's option `onread` of sockets. */
@@ -28,14 +28,14 @@ interface OnRead {
   readonly callback: (count: number, buffer: Uint8Array) => boolean
 }
 
-/** A connection under way. */
+/** Begins a connection that reads into its link. */
 export function dialInto(target: { readonly host: string; readonly port: number }, intake: Intake): Socket {
   return connect({ ...target, onread: intoLink(intake) })
 }
 
 /** An accepted connection, on which nothing was read yet (`pauseOnConnect`); the socket given must not be used any more. */
 export function acceptInto(accepted: Socket, intake: Intake): Socket {
-  // Not documented, and the same in all versions of Node that there are; without it the bytes are copied.
+  // `_handle` is undocumented, but the same in all versions of Node. Without it the bytes are copied.
   const owner = accepted as unknown as { _handle?: object | null }
   const handle = owner._handle
   if (typeof handle !== 'object' || handle === null) {
@@ -51,9 +51,9 @@ export function acceptInto(accepted: Socket, intake: Intake): Socket {
 }
 
 /**
- * Has what comes over an encrypted connection go to its link, from now on. It comes in records of 16 KiB at the most, and there is little to do for
- * each: the link takes them once a frame may be whole, and `onTurn` is told how much has come since the event loop was here last, and how much of
- * it the link has not taken yet.
+ * Makes an encrypted connection read into its link. Data comes in records of at most 16 KiB, so the work per record is kept small: the link
+ * takes the bytes only once a frame may be whole. `onTurn` is called once per turn of the event loop, with the bytes that have come and the
+ * part of them that the link has not taken yet.
  */
 export function sealedInto(socket: TLSSocket, link: Link, onTurn: (link: Link, count: number, untakenBytes: number) => void): void {
   let space: Uint8Array = unwanted
@@ -68,7 +68,7 @@ export function sealedInto(socket: TLSSocket, link: Link, onTurn: (link: Link, c
     if (count === 0) setImmediate(endTurn)
     count += bytes
   }
-  // Came with the end of the handshake.
+  // These bytes came with the end of the handshake.
   const early: Intake = {
     link,
     onRead: (_link, bytes) => {
@@ -95,8 +95,8 @@ export function sealedInto(socket: TLSSocket, link: Link, onTurn: (link: Link, c
 }
 
 /**
- * Does for a socket that is there what the option `onread` does for one that is made; false where this version of Node keeps that elsewhere.
- * Node has no way to give the option to a socket that encrypts an accepted connection, and the symbols are the same in 20 to 26.
+ * Applies the option `onread` to an existing socket. Returns false if this version of Node has other internals. Node cannot give the option
+ * to a socket that encrypts an accepted connection. The symbols are the same in Node 20 to 26.
  */
 function readInto(socket: TLSSocket, { buffer, callback }: OnRead): boolean {
   const inside = socket as unknown as Record<symbol, unknown> & {

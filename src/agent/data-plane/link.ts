@@ -1,7 +1,6 @@
 /**
- * A connection with another node, on a socket: cuts what comes into frames, tells the machine what concerns the link, and the owner what
- * concerns contents and calls. How much may be under way, when it is acknowledged and who is still there is decided in
- * `core/swarm/link-machine.ts`.
+ * A connection with another node. It cuts the incoming bytes into frames. Frames about the link go to its machine, and frames about
+ * contents and calls go to the owner. `core/swarm/link-machine.ts` decides on the window, acknowledgements and liveness.
  */
 import type { Socket } from 'node:net'
 import { fromHex } from '../../core/lib/bytes.ts'
@@ -21,17 +20,17 @@ import { WakeThreshold } from './wake-threshold.ts'
 
 export type { Hello }
 
-/** What a peer may leave unread of all that isn't data until the connection is ended, and until pings are not answered any more. */
+/** Limits on the unread bytes other than data. Above the first the connection is ended, and above the second pings are not answered. */
 const MAX_UNREAD_BYTES = 8 * 1024 * 1024
 const MAX_UNREAD_PONG_BYTES = 256 * 1024
-/** Of the longest record of TLS. */
+/** The length of the longest TLS record. */
 const SEALED_RECORD_BYTES = 16 * 1024 + 22
-/** The last words have so long to go out, ms. */
+/** The time allowed for sending the last frames. */
 const LAST_WORDS_MS = 1000
 
-/** What a link reports; all calls come after the hello. */
+/** The callbacks of a link. All of them come after the hello. */
 export interface LinkOwner {
-  /** Of a secured node: the other side is heard about a content only if it has proved a pass. `onUnproved` is told when it speaks without one. */
+  /** Set on a secured node. A peer must prove a pass before it is heard about a content. `onUnproved` is called when it has not. */
   readonly guard?: { readonly passes: SwarmPasses; onUnproved(link: Link, swarmId: string): void } | undefined
   onHello(link: Link): void
   /** Something was said about a content on a channel that `open` has named. */
@@ -43,14 +42,14 @@ export interface LinkOwner {
 }
 
 export interface LinkOptions extends LinkIdentity {
-  /** Whose certificate the other side has shown; undefined where links are not encrypted. */
+  /** The owner of the certificate that the other side has shown; undefined if links are not encrypted. */
   readonly peer?: Peer | undefined
-  /** What is said and asked of all links goes there. */
+  /** Gets the messages and calls of all links. */
   readonly owner: LinkOwner
-  /** In place of the owner's. */
+  /** These two are called in place of the owner's. */
   readonly onHello: (link: Link) => void
   readonly onClose: (link: Link, reason: string) => void
-  /** What all links of this node share. */
+  /** The machine that all links of this node share. */
   readonly links: LinksMachine
   readonly rates: LinkRates
   readonly now: () => number
@@ -60,7 +59,7 @@ export class Link implements LinkOutlet {
   readonly socket: Socket
   readonly peer: Peer | undefined
   remote: Hello | undefined
-  /** The other side's; empty before its hello. */
+  /** The other side's name; empty before its hello. */
   name = ''
   isClosed = false
   /** When something was last received, ms. */
@@ -75,9 +74,9 @@ export class Link implements LinkOutlet {
   readonly #reader: FrameReader
   readonly #gather: LinkGather = new LinkGather()
   readonly #wake: WakeThreshold
-  /** How many want nothing to be read for now. */
+  /** The number of holds that pause reading. */
   #holds = 0
-  /** Who waits for a sign of life; undefined is the end of the link. */
+  /** Callbacks that wait for a sign of life. They get undefined if the link ends. */
   readonly #waiting: ((link: Link | undefined) => void)[] = []
 
   /** Takes a socket that reads into `space()` and reports to `read` (see `link-sockets.ts`). */
@@ -98,7 +97,7 @@ export class Link implements LinkOutlet {
     this.#machine.start()
   }
 
-  /** Whether the other side reads in a call whom it is for; versions before that take it for a fault. */
+  /** Whether the other side reads the addressee of a call. Earlier versions treat that field as an error. */
   get readsAddressee(): boolean {
     return this.#machine.readsAddressee
   }
@@ -110,7 +109,7 @@ export class Link implements LinkOutlet {
     return this.#reader.space()
   }
 
-  /** What is still to come of the frame that has begun, bytes; 0 where none has. */
+  /** The bytes that the current frame still lacks; 0 if no frame has begun. */
   get missingBytes(): number {
     return this.#reader.missingBytes
   }
@@ -122,7 +121,7 @@ export class Link implements LinkOutlet {
     this.awaitMore(count, spaceBytes)
   }
 
-  /** The same before it is known whether more has come; `awaitMore` follows. */
+  /** The first half of `read`, for when it is not known yet whether more has come. `awaitMore` follows. */
   take(count: number): void {
     if (this.isClosed) return
     this.hear()
@@ -131,23 +130,23 @@ export class Link implements LinkOutlet {
     if (error !== undefined) this.#refuse(error)
   }
 
-  /** The other side has sent something, whatever it is. */
+  /** Notes that the other side has sent something. */
   hear(): void {
     this.heardAt = this.#options.now()
     this.#machine.heard(this.heardAt)
     if (this.#waiting.length > 0) for (const heard of this.#waiting.splice(0)) heard(this)
   }
 
-  /** `count` bytes of `offered` have come, of which so many wait to be taken; decides when to read on. */
+  /** Decides when to read next. `count` of `offered` bytes have come, and `untakenBytes` of them are not taken yet. */
   awaitMore(count: number, offered: number, untakenBytes = 0): void {
     if (this.isClosed) return
     const missingBytes = this.missingBytes - untakenBytes
     this.rest(this.#gather.waitMs(count, offered, missingBytes, this.heardAt))
-    // Of what is missing, a part may have come already, and wait for the rest of its record.
+    // Some of the missing bytes may have come already, in an incomplete TLS record.
     this.#wake.set(this.#gather.wakeBytes(this.peer === undefined ? missingBytes : Math.max(0, missingBytes - SEALED_RECORD_BYTES)))
   }
 
-  /** Reads nothing until the function returned is called, and those of all others who hold it. */
+  /** Pauses reading until the returned function is called and all other holds are released. */
   hold(): () => void {
     this.#holds++
     this.socket.pause()
@@ -161,7 +160,7 @@ export class Link implements LinkOutlet {
     if (waitMs > 0 && !this.isClosed) setTimeout(this.hold(), waitMs).unref()
   }
 
-  /** Frames are of the time at which they were read. Those about contents come first: they are many, and each call here counts. */
+  /** Handles a frame, with the time at which it was read. Frames about contents are tested first, because they are the hot path. */
   #frame(frameType: number, channel: number, body: Buffer, slab: Slab): void {
     if (frameType >= FRAME_TYPES.open && this.remote !== undefined) return this.#content(frameType, channel, body, slab)
     if (isLinkFrame(frameType)) {
@@ -202,7 +201,7 @@ export class Link implements LinkOutlet {
     return !this.isClosed && this.#machine.window.hasRoom(this.#options.now())
   }
 
-  /** Counts data against the window that comes later, from the disk; the function returned ends that. */
+  /** Reserves room in the window for data that is still being read from the disk. The returned function releases it. */
   reserve(bytes: number): () => void {
     const { window } = this.#machine
     window.reserve(bytes, this.#options.now())
@@ -261,7 +260,7 @@ export class Link implements LinkOutlet {
     return channel
   }
 
-  /** What waits for the other side besides data, bytes: so much at the least, for the kernel may have some of the data. */
+  /** A lower bound of the queued bytes other than data. It is not exact, because the kernel may hold some of the data. */
   #unreadBytes(): number {
     return this.socket.writableLength - this.#machine.window.underWayBytes
   }
@@ -272,10 +271,10 @@ export class Link implements LinkOutlet {
     if (this.#unreadBytes() > MAX_UNREAD_BYTES) this.close('it does not read what it is sent')
   }
 
-  // ---- what the machine wants ----
+  // ---- outputs of the machine ----
 
   say(message: LinkMessage): void {
-    // Who leaves so much unread has no use for another sign of life.
+    // A peer that leaves this much unread has no use for another sign of life.
     if (message.type !== 'pong' || this.#unreadBytes() < MAX_UNREAD_PONG_BYTES) this.#write(encodeLinkFrame(message))
   }
 
@@ -293,7 +292,7 @@ export class Link implements LinkOutlet {
     this.#options.rates.acknowledged(this.name, bytes, busyMs, now)
   }
 
-  /** The link has become slower, or says nothing: whatever comes shows that the other side is there. */
+  /** The link has become slow or silent. Any byte now shows that the other side is alive, so each one wakes the process. */
   onSilence(): void {
     this.#wake.set(1)
   }

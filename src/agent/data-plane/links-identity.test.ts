@@ -1,4 +1,4 @@
-/** Who is at the other end of a connection: by name and instance, on both sides, before anything else is said. */
+/** Both ends of a connection identify each other by name and instance, before anything else is sent. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import test from 'node:test'

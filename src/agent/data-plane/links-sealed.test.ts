@@ -1,4 +1,4 @@
-/** Links of secured nodes, over real sockets on loopback: who gets one, who does not, and what each is told. */
+/** Links of secured nodes, over real sockets on loopback: the peers that are accepted or refused, and the reasons that they are told. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'

@@ -91,7 +91,7 @@ test('who is in the middle of a frame and has become slow is heard all the same'
   await send(30_000, 60_000)
   time += 10
   const { receivedBytes } = link
-  // What is missing is awaited whole, as it came quickly so far.
+  // The rest of the frame is awaited whole, because data has come quickly so far.
   socket.write(data.subarray(60_000, 60_010))
   link.onSilence()
   await until('what came was read', () => link.receivedBytes === receivedBytes + 10)
@@ -142,7 +142,7 @@ test("what still comes over a connection that was given up touches nobody else's
   t.after(() => server.close())
   const a = await LinksNode.open(t, 'a')
   const link = await a.links.dial(`127.0.0.1:${(server.address() as AddressInfo).port}`)
-  // So much waits for the other side that the last words do, too: until they are out, the socket reads on.
+  // So much is queued that the last frames wait too. The socket keeps reading until they are sent.
   for (let sent = 0; sent < 32 * 1024 * 1024; sent += SLAB_BYTES) link.sendData(SWARM, sent, 1, new Payload(Buffer.alloc(SLAB_BYTES)))
   void link.answers()
   assert.equal(link.isClosed, false, 'data that waits is bounded by the window, and no reason to end it')
@@ -265,7 +265,7 @@ for (const [what, bytes, reason] of cases) {
     await once(socket, 'close')
     assert.match(Buffer.concat(answer).toString('latin1'), reason)
     assert.equal(node.links.count, 0)
-    // Who never said a name is nobody to the rest of the node.
+    // A peer that never gave its name is not reported to the rest of the node.
     for (const told of node.closed) assert.match(told, reason)
   })
 }

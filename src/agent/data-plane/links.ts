@@ -1,10 +1,9 @@
 /**
- * All connections of this node's swarm port: dialled when somebody is needed, accepted when somebody comes, one per pair of
- * nodes as far as it can be helped (two that dial each other at the same moment use both).
+ * All connections of this node's swarm port, dialled or accepted. There is one per pair of nodes, unless both dial at the same moment. Then
+ * they use both.
  *
- * An address may belong to another machine than a moment ago. So whoever dials says whom it means, both sides compare that with who is
- * there, and nothing else is said where it is another one. Who is known by a name is told from another machine of the same name by the
- * instance, which differs from start to start.
+ * An address may pass to another machine at any time. The dialling side therefore names the member that it means, both sides check that,
+ * and a mismatch ends the connection. Two machines with the same name are told apart by their instance, which is new at each start.
  */
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
@@ -32,31 +31,31 @@ export interface LinksOptions {
   readonly maxWindowBytes: number
   readonly dialTimeoutMs: number
   readonly downloadLimit: RateLimit
-  /** Of a secured node, whose links are all encrypted. */
+  /** Set on a secured node, whose links are all encrypted. */
   readonly trust?: TrustMaterial | undefined
   /** Takes an encrypted connection of somebody who wants to become a member. */
   readonly onJoin?: (socket: TLSSocket) => void
-  /** Somebody at this IP address was sent away. */
+  /** Called when a connection from this IP address was refused. */
   readonly onRefused?: (address: string, reason: string) => void
   readonly now: () => number
 }
 
-/** What whoever has made or taken a connection wants to know of its link. */
+/** The callbacks of the code that has dialled or accepted a connection. */
 interface LinkEnds {
-  /** Undefined where the other side is who it is to be. */
+  /** The reason for refusing the other side; undefined if it is the right node. */
   readonly wrongAbout: (remote: Hello) => string | undefined
   readonly onHello: (link: Link) => void
   readonly onClose: (link: Link, reason: string) => void
 }
 
 const MAX_LINKS = 16_384
-/** Of those who have not shown yet who they are the oldest has to go for another one: members need milliseconds for that. */
+/** The most connections that are not identified yet. The oldest makes room for a new one, since members need only milliseconds. */
 const MAX_VISITORS = 2048
-/** For so long one who is known by a name has time to answer when another one comes by it, ms. */
+/** How long a known node has to answer when another connection claims its name. */
 const RIVAL_MS = 2000
-/** Certificates of open links are looked at again so often, ms: some expire. */
+/** How often the certificates of open links are examined again, because they may expire. */
 const EXAMINE_EVERY_MS = 60_000
-/** So much may be encrypted by one connection's keys, bytes, with room for what goes over it until that is noticed (RFC 8446 §5.5: 2^24.5 records). */
+/** The most bytes that one connection's keys may encrypt, with a margin until the next check (RFC 8446 §5.5: 2^24.5 records). */
 const MAX_SEALED_BYTES = 2 ** 38
 /** Members that are dialled at once after this node has moved. */
 const REDIALS = 32
@@ -69,14 +68,14 @@ export class Links {
   readonly #dialling: Map<string, Promise<Link>> = new Map()
   readonly #machine: LinksMachine
   readonly #patience: DialPatience
-  /** Of what was sent, by member. */
+  /** The rates of the last transfers, by member. */
   readonly rates: LinkRates = new LinkRates()
   readonly #seal: LinkSeal | undefined
-  /** Accepted connections of which it is not known yet what they are for, the oldest first. */
+  /** Accepted connections whose purpose is not known yet, oldest first. */
   readonly #visitors: Set<Socket> = new Set()
   readonly #examining: NodeJS.Timeout | undefined
   #server: Server | undefined
-  /** The machine's. */
+  /** Wakes the machine. */
   readonly #timer: DeadlineTimer
   /** Bytes of connections that are gone. */
   #endedSentBytes = 0
@@ -107,7 +106,7 @@ export class Links {
     })
   }
 
-  /** What a secured node trusts from now on: links of those whom it trusts no more end at once. */
+  /** Replaces the trust material of a secured node. Links to nodes that are no longer trusted end at once. */
   setTrust(material: TrustMaterial): void {
     assert(this.#seal !== undefined, 'a node that was started with trust material')
     this.#seal.replace(material)
@@ -123,8 +122,8 @@ export class Links {
   }
 
   /**
-   * A link to the node at an address: the one that is there, or a new one; where a name is given, to that member alone, also by a link that
-   * it has made from elsewhere. Rejects with `member-unreachable`, which says who else answers there.
+   * Returns the existing link to an address, or dials one. With a name only that member is accepted, and a link that it has made from
+   * another address will do. Rejects with `member-unreachable`, which names any other node that answers there.
    */
   dial(address: string, name?: string): Promise<Link> {
     const isNowhere = this.#options.self().address === ''
@@ -143,8 +142,8 @@ export class Links {
   }
 
   /**
-   * Tries the port of a member by a new connection: one that is there already may have been made from the other side. It stays where it is
-   * the only one, as the member may have begun to use it. Never rejects, and takes no longer than the time that is given.
+   * Tests a member's port with a new connection, because an existing one may have been made from the other side. The new link stays if it
+   * is the only one, as the member may have begun to use it. Never rejects, and takes at most `timeoutMs`.
    */
   async tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
     if (this.#options.self().address === '')
@@ -175,15 +174,15 @@ export class Links {
   }
 
   /**
-   * This node has another address now. Links from addresses that it does not have any more are dead; and by the others, whoever has a link
-   * with it finds it by its name, so that all whom it had one with are dialled again.
+   * Called when this node's address has changed. Links from the old address are dead, so all are closed. Their peers are dialled again,
+   * because a peer with a link finds this node by its name.
    */
   async moved(): Promise<void> {
     const others = [...this.#all].flatMap(({ remote }) => (remote === undefined ? [] : [remote]))
     for (const link of this.#all) link.close('the node has another address now')
     for (let first = 0; first < others.length; first += REDIALS) {
       const dials = others.slice(first, first + REDIALS).map(({ address, name }) => this.dial(address, name))
-      // Who cannot be reached now is dialled again by whoever needs it.
+      // A node that cannot be reached now is dialled again when it is needed.
       await Promise.allSettled(dials)
     }
   }
@@ -255,7 +254,7 @@ export class Links {
     })
   }
 
-  /** What is wrong about who answered a dial. */
+  /** The reason why the node that answered a dial is the wrong one, if it is. */
   #otherThan(name: string | undefined, remote: Pick<Hello, 'name'> & Partial<Hello>): string | undefined {
     if (name === undefined || remote.name === name) return undefined
     const self = this.#options.self()
@@ -287,7 +286,7 @@ export class Links {
     else refuse(visit.socket, 'this node lets nobody into the cluster: seeds do')
   }
 
-  /** Ends links whose other end is not trusted any more, or whose keys have done enough; whoever needs them makes new ones. */
+  /** Ends links whose peer is no longer trusted, or whose keys have reached their limit. New links are dialled when needed. */
   #examine(): void {
     for (const link of this.#all) {
       const peer = this.#seal?.examine(link.peer?.certificate)
@@ -344,7 +343,7 @@ export class Links {
     return link
   }
 
-  /** `isMeant`: this node has dialled it, by what membership says. */
+  /** `isMeant`: this node has dialled the link, at the address that the membership gives. */
   #greeted(link: Link, isMeant: boolean): void {
     const { name, address, instance } = link.remote!
     const known = this.#byName.get(name)
@@ -360,7 +359,7 @@ export class Links {
     this.#options.owner.onHello(link)
   }
 
-  /** One comes by the name of another at another address: either it has started anew there, or they are two machines. */
+  /** A newcomer at another address claims a known name. Either the node has restarted there, or two machines have the same name. */
   async #settle(known: Link, newcomer: Link): Promise<void> {
     const isThere = (await within(systemClock, RIVAL_MS, known.answers())) !== undefined
     const { name, address } = known.remote!

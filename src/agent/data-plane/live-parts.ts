@@ -1,4 +1,7 @@
-/** The parts of chains in the data plane's thread: writes this node's own, and follows those of others. `live-plane.ts` says what each method does. */
+/**
+ * The parts of chains in the data plane's thread. It writes this node's own, and follows those of others. `live-plane.ts` documents the
+ * methods.
+ */
 import { MAX_CHUNK_FACTOR } from '../../core/content/chunk-size.ts'
 import type { ManifestAuthor } from '../../core/content/index.ts'
 import { LIVE_MEDIA_TYPE } from '../../core/content/limits.ts'

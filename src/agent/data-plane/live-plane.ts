@@ -1,6 +1,6 @@
 /**
  * The parts of chains as the main thread sees them. A part is a growing content whose author cuts the chunks itself, and whose receivers
- * may begin in the middle (docs/specs/16-chains.md §3). The data plane knows nothing of what is in the chunks.
+ * may begin in the middle (docs/specs/16-chains.md §3). The data plane does not look into the chunks.
  */
 import { handOver, type Remote } from '../threads/thread-port.ts'
 import type { Ticket } from './data-plane.ts'

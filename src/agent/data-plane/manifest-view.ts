@@ -14,11 +14,11 @@ import { runChunksFor } from '../../core/swarm/geometry.ts'
 export class ManifestView implements ContentView {
   readonly manifest: Manifest
   readonly #isByContentId: boolean
-  /** The agent is told when the manifest grew by what another node sent. */
+  /** Called when parts from another node have extended the manifest. */
   readonly #grew: () => void
   readonly #receivers: number | undefined
 
-  /** `receivers`: how many there will be, about, where that is known. */
+  /** `receivers` is their approximate number, if that is known. */
   constructor(manifest: Manifest, swarmId: Uint8Array, grew: () => void, receivers?: number) {
     this.manifest = manifest
     this.#receivers = receivers

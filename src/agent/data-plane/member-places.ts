@@ -1,6 +1,6 @@
 /**
- * Where the members are, as gossip says. In a secured cluster nothing else is dialled, whoever names the address: so no member can make another one
- * connect to a machine that only that one reaches.
+ * The members' addresses, as gossip reports them. In a secured cluster no other address is dialled. So a member cannot make this node
+ * connect to a machine that only this node can reach.
  */
 import { fail } from '../base/errors.ts'
 
@@ -10,7 +10,7 @@ export interface MemberPlace {
   readonly address: string
 }
 
-/** A ticket may be here before gossip has told of whom it names, ms. */
+/** How long to wait for an unknown address. A ticket may arrive before gossip has announced the member that it names. */
 const PATIENCE_MS = 5_000
 
 export class MemberPlaces {

@@ -1,4 +1,4 @@
-/** What is in the blocks of a session: all that its receivers lack, and no more. */
+/** The blocks of a session hold all chunks that its receivers lack, and no others. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { blake3 } from '@napi-rs/blake-hash'
@@ -55,7 +55,7 @@ async function drain(blocks: ContentBlocks): Promise<{ payloads: Uint8Array[]; i
   }
 }
 
-/** What a receiver that knows only the root makes of blocks. */
+/** Unpacks blocks as a receiver that knows only the root. */
 function receive(root: Uint8Array, payloads: readonly Uint8Array[]): Map<number, Uint8Array> {
   const manifest = Manifest.sealed(root, blake3)
   assert.ok(!isWireError(manifest))

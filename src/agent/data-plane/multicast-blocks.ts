@@ -1,6 +1,6 @@
 /**
- * What goes into the blocks of one session: the manifest in order, and the chunks that its receivers lack, read from the store as soon as
- * they are in it. Which chunk is next is the plan's matter (core/multicast), how a block is laid out the builder's.
+ * Fills the blocks of one session with the manifest, in order, and with the chunks that its receivers lack. Chunks are read as soon as they
+ * are in the store. `SendPlan` (core/multicast) chooses the next chunk, and `BlockBuilder` lays out a block.
  */
 import { BlockBuilder } from '../../core/multicast/payload/block-builder.ts'
 import { decodeNeeds, encodeNeeds } from '../../core/multicast/payload/needs.ts'
@@ -14,15 +14,15 @@ export interface NextBlock {
   readonly payload: Uint8Array | undefined
   /** Nothing more will come. */
   readonly isEnd: boolean
-  /** There is a little, which goes out alone after this, ms. */
+  /** A partly filled block is waiting, and will be sent as it is after this time. */
   readonly retryMs?: number
 }
 
 /** Blocks of a session for the receivers that have joined it. */
 export interface BlockSource {
   /**
-   * A receiver said what it has. One that comes late is sent what was sent before only where `isLossy`: TCP, and so the swarm, is slow there,
-   * and a session is not. Elsewhere the swarm brings it at the same time as the session brings the rest.
+   * Takes a receiver's list of the chunks that it has. A latecomer gets earlier chunks again only if `isLossy`, because TCP and so the
+   * swarm are slow on such a network. Otherwise the swarm brings them while the session brings the rest.
    */
   joined(name: string, app: Uint8Array, isLossy: boolean): void
   left(name: string): void
@@ -30,7 +30,7 @@ export interface BlockSource {
   next(): Promise<NextBlock>
 }
 
-/** What blocks are made of. */
+/** The content from which blocks are made. */
 export interface BlockContent {
   readonly view: ManifestView
   /** Chunks that can be read. */
@@ -41,11 +41,11 @@ export interface BlockContent {
   readBytes(offset: number, length: number): Promise<Uint8Array>
 }
 
-/** How long a little that came of a slow source waits for more, ms. */
+/** How long a partly filled block waits for more from a slow source. */
 const FLUSH_MS = 8
 /** Chunks that are looked at for one block. */
 const MAX_RUN_CHUNKS = 1024
-/** What a receiver says that has nothing. */
+/** The encoded list of a receiver that has no chunks. */
 const NOTHING = new Uint8Array([0, 0])
 
 export class ContentBlocks implements BlockSource {
@@ -80,7 +80,7 @@ export class ContentBlocks implements BlockSource {
   joined(name: string, app: Uint8Array, isLossy: boolean): void {
     this.#look()
     if (!isLossy && this.#sent.count > 0) return void this.#plan.join(name, this.#withSent(app))
-    // Who says what cannot be read has nothing.
+    // A receiver whose list cannot be decoded counts as having nothing.
     if (this.#plan.join(name, app)?.disposition === 'disconnect') this.#plan.join(name, NOTHING)
   }
 
@@ -114,7 +114,7 @@ export class ContentBlocks implements BlockSource {
     }
   }
 
-  /** What a receiver has, and what it gets by the swarm since it was sent before. */
+  /** Adds the chunks that were already sent to a receiver's list, since it gets those by the swarm. */
   #withSent(app: Uint8Array): Uint8Array {
     const held = this.#sent.clone()
     held.grow(Math.max(held.length, this.#content.view.knownChunks))
@@ -132,14 +132,14 @@ export class ContentBlocks implements BlockSource {
     return { payload, isEnd: false }
   }
 
-  /** So many chunks fill what is left of a block, about. */
+  /** The approximate number of chunks that fill the rest of a block. */
   #runChunks(): number {
     const { averageBytes } = this.#content.view.manifest
     const wanted = Math.ceil((this.#blockBytes - this.#builder.waitingBytes) / averageBytes)
     return Math.min(MAX_RUN_CHUNKS, Math.max(1, wanted))
   }
 
-  /** Takes note of what is known and can be read by now. */
+  /** Tells the plan which chunks are known and readable by now. */
   #look(): void {
     const { view } = this.#content
     const have = this.#content.have()

@@ -16,7 +16,7 @@ interface Bed {
   readonly intake: MulticastIntake
   readonly sessions: FakeSessions
   readonly time: ManualClock
-  /** What the machine and the store were told, in order. */
+  /** The calls to the machine and the store, in order. */
   readonly told: string[]
   readonly content: { knownChunks: number; readonly have: Set<number>; isDone: boolean; wrong?: number }
   /** The session that was joined last. */
@@ -86,7 +86,7 @@ function received(block: number, payload: Uint8Array): { readonly type: 'receive
   return { type: 'received', blocks: [{ block, payload }] }
 }
 
-/** Lets what was promised be done. */
+/** Lets pending promises settle. */
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 void test('an invitation that does not come keeps nobody waiting for longer than the ticket says', () => {
@@ -128,7 +128,7 @@ for (const reason of ['silent', 'unreached', 'expelled', 'refused', 'stopped'] a
     receiver().say({ type: 'ended', reason, status: {} as never })
     assert.deepEqual(told, ['hold', 'decline', 'go on'])
     assert.ok(!intake.isActive)
-    // What comes of it later is nobody's any more.
+    // Later blocks of that session are ignored.
     receiver().say(received(0, blockOf(0)))
     assert.deepEqual(told, ['hold', 'decline', 'go on'])
   })

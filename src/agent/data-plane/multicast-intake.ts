@@ -1,14 +1,13 @@
 /**
- * A receiver's side of multicast for one content: waits for the invitation that a ticket announced, joins the session, takes what its blocks
- * hold, and lets the swarm go on when the session ends.
+ * A receiver's side of multicast for one content. It waits for the invitation that a ticket announced, joins the session, unpacks its
+ * blocks, and returns to the swarm when the session ends.
  *
- * As long as a session brings chunks the peer machine is held: it asks for nothing and nobody sends it anything unasked, so that no
- * chunk comes twice. Every wait has a bound: for the invitation what the ticket says, for the session what its machine says
- * (`silent`, `unreached`), and beyond that some seconds in which known chunks are missing and none comes.
+ * While a session brings chunks, the peer machine is held: it requests nothing and gets nothing unasked, so no chunk comes twice. Every
+ * wait is bounded. The ticket limits the wait for the invitation, and the session's machine ends a dead session (`silent`, `unreached`).
+ * The hold also ends after some seconds in which known chunks are missing and none comes.
  *
- * Chunks are verified by the peer machine, as those of a neighbour are: nothing here is believed. What is sent to whom is decided by the
- * origin (`multicast-origin.ts`), how datagrams come by the session's machine (core/multicast).
- * docs/specs/11-multicast-transfer.md.
+ * The peer machine verifies the chunks like those of a neighbour. The origin (`multicast-origin.ts`) chooses the receivers and the chunks,
+ * and the session's machine (core/multicast) gets the datagrams across. docs/specs/11-multicast-transfer.md.
  */
 import { ContentAssembler, type AssemblerOutput } from '../../core/multicast/payload/content-assembler.ts'
 import { decodeBlock } from '../../core/multicast/payload/content-block.ts'
@@ -22,12 +21,12 @@ import type { MulticastSessions, ReceiverHandle } from '../multicast/session/ses
 import { isSessionGroup } from '../multicast/session/groups.ts'
 import type { ReceiverEvent, SessionBlock } from '../multicast/session/session-protocol.ts'
 
-/** What an intake needs of the session of its content. */
+/** The content's session, as the intake sees it. */
 export interface IntakeHost {
   readonly name: string
   readonly sessions: MulticastSessions
   readonly ttl: number
-  /** Counted on, all contents of the node together. */
+  /** The counters that all contents of the node share. */
   readonly figures: IntakeFigures
   keys(): readonly Uint8Array[]
   /** Chunks that the manifest knows, and the length of one of them. */
@@ -37,30 +36,30 @@ export interface IntakeHost {
   isDone(): boolean
   /** Known chunks are missing. */
   isLacking(): boolean
-  /** What is lacking, for the origin; once this node's disk was searched, as far as that can be waited for. */
+  /** The list of needs for the origin. It waits a limited time for the search of this node's disk. */
   needs(): Promise<Uint8Array>
   /** Missing chunks come by multicast from this one on; Infinity: none do. */
   hold(fromChunk: number): void
   acceptManifest(part: ManifestPart): void
-  /** Takes consecutive chunks that are known and missing, unverified; of the bytes, which come in parts, a copy. */
+  /** Takes consecutive, unverified chunks that are known and missing. Their bytes come in parts, and are copied. */
   bring(firstChunk: number, count: number, parts: readonly Uint8Array[]): void
-  /** Says to the origin that nothing of a session comes here. */
+  /** Tells the origin that this node gets nothing from the session. */
   decline(): void
   log(level: 'info' | 'warn', message: string, fields: Record<string, unknown>): void
   now(): number
-  /** Calls back after a time, ms; the function returned takes it back. */
+  /** Calls back after `ms`. The returned function cancels. */
   after(ms: number, what: () => void): () => void
 }
 
-/** Known chunks are missing and none comes: after this long the swarm goes on, although the session lives, ms. */
+/** If known chunks are missing and none comes for this long, the swarm takes over, although the session is alive. */
 const STALLED_MS = 2500
 const LOOK_MS = 250
-/** Bytes of chunks that are brought at once: what a buffer that is used again has room for. */
+/** The most bytes that are passed on at once: the size of the largest pooled slab. */
 const MAX_BROUGHT_BYTES = 2 * 1024 * 1024
 
 type Chunks = AssemblerOutput & { readonly type: 'chunks' }
 
-/** What multicast has brought to one content here. */
+/** The counters of received multicast. */
 export interface IntakeFigures {
   /** Bytes of chunks that were missing. */
   bytes: number
@@ -73,7 +72,7 @@ interface Joined {
   readonly sessionId: string
   readonly startedAt: number
   readonly bytesBefore: number
-  /** Blocks before this one were sent before this node came; what is in them comes by the swarm. */
+  /** Earlier blocks were sent before this node joined. Their chunks come by the swarm. */
   firstBlock: number
   /** The first chunk that comes by the session, as far as can be told: blocks mostly have chunks in order. */
   firstChunk: number
@@ -190,7 +189,7 @@ export class MulticastIntake {
     this.#leave()
   }
 
-  // ---- what the session brings ----
+  // ---- events of the session ----
 
   #event(joined: Joined, event: ReceiverEvent): void {
     if (this.#joined !== joined) return
@@ -211,7 +210,7 @@ export class MulticastIntake {
         joined.firstBlock = event.firstBlock
         return
       case 'complete':
-        // All that it was going to bring is here: the rest is the swarm's.
+        // The session has brought all its chunks. The swarm brings the rest.
         return this.#release()
       case 'ended':
         return this.#over(joined, event.reason, {
@@ -229,7 +228,7 @@ export class MulticastIntake {
     for (const { block, payload } of blocks) {
       if (block === joined.firstBlock && block > 0) this.#cameLate(joined, payload)
       const outputs = joined.assembler.addBlock(payload)
-      // A member of the group that does not speak the protocol: what is right in other blocks is taken all the same.
+      // A malformed block comes from a faulty member of the group. The other blocks are still used.
       if (!isWireError(outputs)) chunks.push(...this.#acceptManifest(outputs))
     }
     this.#bring(joined, chunks)
@@ -249,14 +248,14 @@ export class MulticastIntake {
     return chunks
   }
 
-  /** Brings chunks in as few runs as there can be: each costs the peer machine and the store about as much as 100 KB of it. */
+  /** Passes chunks on in as few runs as possible. Each run costs the peer machine and the store about as much as 100 KB of data. */
   #bring(joined: Joined, chunks: readonly Chunks[]): void {
     if (chunks.length === 0) return
     const bytes = chunks.reduce((sum, run) => sum + run.bytes.length, 0)
     this.#progressAt = this.#host.now()
     this.#host.figures.bytes += bytes
     this.#bytes += bytes
-    // It had been given up for a while, and brings chunks again.
+    // The session had stalled, and now brings chunks again.
     if (this.#heldFrom === Infinity && !this.#host.isDone()) this.#hold(joined.firstChunk)
     for (const runs of consecutive(chunks)) {
       const [{ firstChunk }] = runs
@@ -275,7 +274,7 @@ export class MulticastIntake {
     )
   }
 
-  // ---- holding ----
+  // ---- holding the peer machine ----
 
   #hold(fromChunk: number): void {
     if (fromChunk === this.#heldFrom) return
@@ -283,14 +282,14 @@ export class MulticastIntake {
     this.#host.hold(fromChunk)
   }
 
-  /** What was sent before this node came is left to the swarm, at the same time as the rest comes. */
+  /** Leaves the chunks that were sent before this node joined to the swarm, which fetches them while the session brings the rest. */
   #cameLate(joined: Joined, payload: Uint8Array): void {
     const segments = decodeBlock(payload)
     if (isWireError(segments)) return
     let first = Infinity
     for (const segment of segments) {
       if (segment.type === 'chunks') first = Math.min(first, segment.firstChunk)
-      // Of a chunk that was begun in the block before, the beginning is missing.
+      // If a chunk began in the previous block, its beginning is missing.
       if (segment.type === 'chunk-part') first = Math.min(first, segment.offset === 0 ? segment.chunk : segment.chunk + 1)
     }
     if (first === Infinity) return
@@ -342,7 +341,7 @@ export class MulticastIntake {
   }
 }
 
-/** Chunks that follow each other, up to what is brought at once. */
+/** Groups consecutive chunks, up to `MAX_BROUGHT_BYTES` in each group. */
 function consecutive(chunks: readonly Chunks[]): [Chunks, ...Chunks[]][] {
   const groups: [Chunks, ...Chunks[]][] = []
   let next = -1

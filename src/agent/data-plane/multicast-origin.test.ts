@@ -1,4 +1,4 @@
-/** When an origin begins a session, whom it invites, and what it says of it. */
+/** When an origin begins a session, which receivers it invites, and how it reports the session. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeInvitation, type Invitation } from '../../core/multicast/packets/invitation.ts'
@@ -298,7 +298,7 @@ void test('what was sent counts, and the peers that hear it are told to the trac
   bed.sender.say({ type: 'gone', name: 'a', reason: 'complete' })
   bed.sender.say({ type: 'finished', reason: 'complete', status: statusOf({ sourcePackets: 9 }), sentBytes: 1600 })
   assert.equal(bed.sentBytes, 1600)
-  // The tracker hears of thousands who end together once.
+  // The tracker is told only once when thousands of receivers end together.
   assert.deepEqual(bed.covered, ['a'])
   bed.time.advance(30)
   assert.deepEqual(bed.covered, [])

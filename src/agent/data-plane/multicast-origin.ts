@@ -22,7 +22,7 @@ export interface Candidate {
 export interface OriginHost extends SendingHost {
   reached(): readonly ReachedNode[]
   candidates(): Iterable<Candidate>
-  /** Of the content; undefined as long as nobody knows it. */
+  /** The content's length; undefined while it is unknown. */
   totalBytes(): number | undefined
   /** All receivers that multicast reaches in sessions that run. */
   covered(names: ReadonlySet<string>): void
@@ -30,14 +30,14 @@ export interface OriginHost extends SendingHost {
   uploadBytesPerSec(): number
 }
 
-/** Receivers are looked at, and told of, no more often than this, ms: each of thousands announces itself twice a second. */
+/** The shortest time between two checks of the receivers, and between two reports. Each of thousands announces itself twice a second. */
 const LOOK_MS = 25
-/** Who dropped out is invited again after this, ms; each time twice as long. */
+/** A receiver that dropped out is invited again after this time, which doubles with each dropout. */
 const AGAIN_MS = 2000
 const MAX_AGAIN_MS = 60_000
-/** Who has got everything is not invited again because it has not said so yet, ms. */
+/** A receiver that got everything is not invited for this long, so that it has time to report that. */
 const SERVED_MS = 1500
-/** Without header and UDP: what the smallest network that IPv4 allows lets through. */
+/** The UDP payload that the smallest network allowed by IPv4 lets through. */
 const MIN_DATAGRAM_BYTES = 512
 
 interface Dropped {
@@ -51,7 +51,7 @@ export class MulticastOrigin {
   /** By interface and family. */
   readonly #running: Map<string, Sending> = new Map()
   readonly #dropped: Map<string, Dropped> = new Map()
-  /** Ways whose last session was for a network in which TCP is slow: there a session is worth it for a single receiver that came late. */
+  /** The interfaces whose last session had so much loss that TCP is slow. There a session pays off even for a single latecomer. */
   readonly #lossy: Set<string> = new Set()
   readonly #looks: Throttle
   readonly #tells: Throttle
@@ -69,17 +69,17 @@ export class MulticastOrigin {
     return this.#running.size > 0
   }
 
-  /** A receiver said how far it is, or who is reached has changed. */
+  /** Called when a receiver has reported its progress, or the reach has changed. */
   changed(): void {
     if (!this.#isEnded) this.#looks.poke()
   }
 
-  /** A receiver says that nothing of a session comes to it: others are to stand above it from now on, whatever the session thinks. */
+  /** A receiver reports that it gets nothing from the session. It no longer counts as covered, even if the session thinks so. */
   declined(name: string): void {
     for (const sending of this.#running.values()) if (sending.reached.delete(name)) this.#tells.poke()
   }
 
-  /** What may be sent of the content has changed: sessions that run share it from now on. */
+  /** Divides the content's new upload limit among the running sessions. */
   rateChanged(): void {
     const share = this.#host.uploadBytesPerSec() / this.#running.size
     for (const sending of this.#running.values()) sending.limit(share)
@@ -98,7 +98,7 @@ export class MulticastOrigin {
     this.#running.clear()
   }
 
-  // ---- who is invited ----
+  // ---- choosing the receivers ----
 
   #look(): void {
     const { settings } = this.#host
@@ -111,7 +111,7 @@ export class MulticastOrigin {
       if (list === undefined) ways.set(way, [node])
       else list.push(node)
     }
-    // The way that reaches the most goes first, so that who is reached by several is with the others.
+    // The interface that reaches the most goes first, so a node that several reach joins the largest session.
     const invited = new Set<string>()
     for (const [way, nodes] of [...ways].toSorted((a, b) => b[1].length - a[1].length)) {
       const fresh = nodes.filter(({ name }) => !invited.has(name))
@@ -172,7 +172,7 @@ export class MulticastOrigin {
     const times = (this.#dropped.get(name)?.times ?? 0) + 1
     const pauseMs = Math.min(MAX_AGAIN_MS, AGAIN_MS * 2 ** (times - 1))
     this.#dropped.set(name, { until: this.#host.now() + pauseMs, times })
-    // Without anything else happening it is looked at again then.
+    // Check again after the pause, even if nothing else happens.
     this.#host.after(pauseMs + 1, () => this.changed())
   }
 }

@@ -20,11 +20,11 @@ import type { MulticastSettings } from './data-plane-protocol.ts'
 export interface SendingHost {
   readonly settings: MulticastSettings
   readonly sessions: MulticastSessions
-  /** Counted on, all contents of the node together. */
+  /** The counters that all contents of the node share. */
   readonly figures: OriginFigures
   /** The primary key of the group; undefined where nothing is encrypted. */
   key(): Uint8Array | undefined
-  /** What is to be sent in one session. */
+  /** Creates the source of one session's blocks. */
   blocks(maxPayloadBytes: number): BlockSource
   /** Sends an invitation to a receiver; false where there is no connection with it. */
   invite(name: string, invitation: Uint8Array): boolean
@@ -35,7 +35,7 @@ export interface SendingHost {
   after(ms: number, what: () => void): () => void
 }
 
-/** What multicast has sent of one content. */
+/** The counters of sent multicast. */
 export interface OriginFigures {
   sessions: number
   /** On the network, UDP payload: chunks, parity and control packets. */
@@ -47,15 +47,15 @@ export interface OriginFigures {
 
 /** Source symbols of a block: larger ones need less parity for the same loss. */
 const BLOCK_SYMBOLS = 200
-/** Parity per source packet from which on a network counts as one in which TCP is slow. */
+/** Above this much parity per source packet, a network counts as so lossy that TCP is slow. */
 const LOSSY_SHARE = 0.05
 const SALT_BYTES = 16
 
 export interface SendingOwner {
-  /** A receiver did not get what the session was to bring. */
+  /** A receiver did not get the chunks that the session was to bring. */
   readonly dropped: (name: string) => void
   readonly served: (name: string) => void
-  /** Who hears the session is more or fewer. */
+  /** The set of receivers that hear the session has changed. */
   readonly reached: () => void
   readonly over: () => void
 }
@@ -127,13 +127,13 @@ export class Sending {
     return this.#invited.has(name)
   }
 
-  /** Repairs take much of what is sent. */
+  /** Whether parity and repairs are a large share of the traffic. */
   get isLossy(): boolean {
     const { sourcePackets, proactivePackets, repairPackets } = this.#last
     return proactivePackets + repairPackets > LOSSY_SHARE * sourcePackets
   }
 
-  /** More receivers; those to whom the session's datagrams are too long stay with the swarm. */
+  /** Invites more receivers. Those that the session's datagrams are too long for stay with the swarm. */
   invite(nodes: readonly ReachedNode[]): void {
     if (this.#isEnding) return
     const names = nodes.filter(({ datagramBytes }) => datagramBytes >= this.#datagramBytes).map(({ name }) => name)
@@ -184,7 +184,7 @@ export class Sending {
         this.#isEnding = true
         return this.#handle.end()
       }
-      // A little that came of a slow source waits for more, but not for long.
+      // A partly filled block waits briefly for more from a slow source.
       if (block.retryMs !== undefined) this.#endFlush = this.#host.after(block.retryMs, () => this.fill())
       return
     }
@@ -303,7 +303,7 @@ export class Sending {
       grttMs: Math.round(status.grttMs * 100) / 100,
       nacks: status.nacks,
     })
-    // Whoever lacks something still gets it by the swarm: nobody of this session is invited to the next one at once.
+    // Receivers that still lack chunks get them by the swarm. None of them is invited to the next session at once.
     for (const name of this.#invited)
       if (this.#left.get(name) === 'complete') this.#owner.served(name)
       else this.#owner.dropped(name)

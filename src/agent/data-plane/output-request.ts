@@ -1,2 +1,2 @@
-/** How a content is put onto a machine, as orders and receipts say it: the words of the room that writes the files. */
+/** The types with which orders and receipts describe an output. They come from src/outputs, which writes the files. */
 export type { FileAttributes, OutputRequest, OutputResult, PlacedFiles, Placing } from '../../outputs/placing.ts'

@@ -38,7 +38,7 @@ export interface ListedPrefix {
 export interface PrefixReading {
   readonly http: HttpSourceOptions
   readonly former: FormerPrefix | undefined
-  /** Counts and limits what comes over the network. */
+  /** Counts the bytes from the network, and limits their rate. */
   readonly metered: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>
   readonly signal: AbortSignal
 }

@@ -1,4 +1,4 @@
-/** Publishes what a path or a URL gives: opens the source, reads it into the store, and says when all of it is there. */
+/** Publishes a path or a URL. It opens the source, reads it into the store, and reports when the content is whole. */
 import { stat } from 'node:fs/promises'
 import { MAX_TOTAL_BYTES } from '../../core/content/index.ts'
 import { asPolycastError, fail } from '../base/errors.ts'
@@ -42,7 +42,7 @@ export interface PublishingHost {
   readonly log: (level: 'warn', message: string, fields: Record<string, unknown>) => void
 }
 
-/** What a source gives to be published. */
+/** A source that is open for publishing. */
 interface OpenedInput {
   readonly stream: IngestStream
   readonly location: string
@@ -52,12 +52,12 @@ interface OpenedInput {
   readonly onSealed?: (contentId: string) => Promise<void>
 }
 
-/** So long somebody who may have a chunk is waited for before the source is asked for it, ms. */
+/** How long to wait for a chunk from peers before the source is asked for it. */
 const PEERS_MS = 500
-/** Whoever ordered it may have to find its way here first. */
+/** How long a reading continues while nobody wants it. The node that ordered it may need time to connect. */
 const UNWANTED_MS = 10_000
 
-/** What sources have cost since the start. */
+/** Counters of the traffic from sources since the start. */
 export interface SourceFigures {
   fetches: number
   receivedBytes: number
@@ -81,7 +81,7 @@ export class Publishing {
     return this.#running.has(id)
   }
 
-  /** Stops reading what nobody has wanted for a while, here or elsewhere: a source may be endless. */
+  /** Stops the readings that no node has wanted for a while, because a source may be endless. */
   stopUnwanted(isWanted: (id: string) => boolean): void {
     const now = performance.now()
     for (const [id, running] of this.#running) {
@@ -240,7 +240,7 @@ export class Publishing {
     return { stream, location, version: () => listed.version, onSealed }
   }
 
-  /** One whose digest is known: of whatever version, and without what is here already. */
+  /** Opens a source whose digest is known. Its version does not matter, and bytes that are here already are not read. */
   async #openProven(
     source: Source,
     { digest, bytes, parts = [] }: UrlInput,
@@ -267,7 +267,7 @@ export class Publishing {
     return { totalBytes, name, mediaType, treeBytes: 0, digest, chunks: continued({ parts: held, totalBytes, rest }) }
   }
 
-  /** Those of the contents that are here, most of them first. */
+  /** Those of the contents that are here, with the fullest one first. */
   async #heldParts(ids: readonly string[]): Promise<HeldPart[]> {
     const parts: HeldPart[] = []
     for (const id of ids) {

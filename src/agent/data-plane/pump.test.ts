@@ -1,4 +1,4 @@
-/** Who may send when rates are limited. */
+/** The order in which links may send when rates are limited. */
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import type { Link } from './link.ts'
@@ -12,14 +12,14 @@ class Bed {
   now = 0
   readonly upload: RateLimit = new RateLimit(0, () => this.now)
   readonly pump: Pump = new Pump(this.upload, () => this.now)
-  /** What went out, in order: session and link. */
+  /** The session and link of each send, in order. */
   readonly sent: string[] = []
 
   link(name: string): Link {
     return { name, hasRoom: () => this.sent.length < 10_000 } as unknown as Link
   }
 
-  /** One that always has something for everybody. */
+  /** A session that always has data for every link. */
   session(name: string, bytesPerSec: number, most = Infinity): Session {
     const uploadLimit = new RateLimit(bytesPerSec, () => this.now)
     let left = most

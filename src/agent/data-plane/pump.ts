@@ -1,6 +1,6 @@
 /**
- * Fills links with what sessions have for them: each link as far as it has room, the contents in turn, all of them within the upload rate, and
- * each within the rate of its deliveries.
+ * Fills links with the sessions' data. Each link is filled as far as it has room, and its contents take turns. The node's upload rate
+ * limits all contents together, and each content is also limited by the rate of its deliveries.
  */
 import type { Link } from './link.ts'
 import type { RateLimit } from './rate-limit.ts'
@@ -32,7 +32,7 @@ export class Pump {
     this.#due.add(link)
     if (this.#isDue) return
     this.#isDue = true
-    // Not `queueMicrotask`, which makes an object for the hooks of asynchronous calls and goes through them.
+    // This is cheaper than `queueMicrotask`, which creates an async resource and runs its hooks.
     void SOON.then(() => this.fillAll())
   }
 
@@ -66,7 +66,7 @@ export class Pump {
     }
   }
 
-  /** Another rate holds from now on. */
+  /** Called when a rate has changed. */
   ratesChanged(): void {
     this.#turns.release()
     for (const turns of this.#sessionTurns.values()) turns.release()

@@ -17,7 +17,7 @@ export class RateLimit {
     return this.#bytesPerSec === 0 ? Infinity : this.#bytesPerSec
   }
 
-  /** Another rate from now on. What was taken beyond the former one is not waited for any more. */
+  /** Sets a new rate, and forgets any debt from the old one. */
   set(bytesPerSec: number): void {
     if (bytesPerSec === this.#bytesPerSec) return
     this.#bytesPerSec = bytesPerSec
@@ -34,7 +34,7 @@ export class RateLimit {
     return this.#tokens > 0 ? 0 : Math.ceil((-this.#tokens / this.#bytesPerSec) * 1000) + 1
   }
 
-  /** Counts bytes; the bucket may go below nothing, and then has to be waited for. */
+  /** Counts bytes. The bucket may go into debt, which `waitMs` then makes the sender wait for. */
   take(bytes: number): void {
     if (this.#bytesPerSec > 0) this.#tokens -= bytes
   }

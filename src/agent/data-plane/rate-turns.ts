@@ -1,4 +1,4 @@
-/** Those who wait until a rate allows more, each in its turn: whoever sent last comes after all others. */
+/** A fair queue of users that wait for a rate limit. The user that sent last goes to its end. */
 import type { RateLimit } from './rate-limit.ts'
 
 export class RateTurns<User> {
@@ -6,11 +6,11 @@ export class RateTurns<User> {
   readonly #onTurn: (user: User) => void
   /** The longest waiting first. */
   readonly #waiting: Set<User> = new Set()
-  /** Whose turn it is just now. */
+  /** The user whose turn it is. */
   #turn: User | undefined
   #timer: NodeJS.Timeout | undefined
 
-  /** `onTurn` is called when one may send that `admits` has refused; it may have nothing to send any more. */
+  /** `onTurn` is called when a user that `admits` has refused may send. It may have nothing to send by then. */
   constructor(limit: RateLimit, onTurn: (user: User) => void) {
     this.#limit = limit
     this.#onTurn = onTurn
@@ -25,7 +25,7 @@ export class RateTurns<User> {
     return false
   }
 
-  /** Lets those go on who wait, as far as the rate allows it. Called where the rate has changed, too. */
+  /** Gives the waiting users their turns, as far as the rate allows. It is also called when the rate has changed. */
   release(): void {
     clearTimeout(this.#timer)
     this.#timer = undefined

@@ -10,7 +10,7 @@ function entry(member: string, multicastBytes: number, what: Partial<ReachEntry>
   return { member, link: 'eth0/4', interface: 'eth0', family: 4, multicastBytes, broadcast: true, lossShare: 0, ...what }
 }
 
-/** A relay with what it told, and a way to change who is reached. */
+/** A relay, its reports, and a function that changes the reach. */
 function bed(isEncrypted: boolean): {
   relay: ReachRelay
   told: [readonly ReachedNode[], number][]

@@ -1,13 +1,13 @@
 /**
- * Joins what gossip knows of multicast with those who use it: whom it reaches, and the keys of the group, go to the data plane with each
- * change; the delivery service asks who is reached before it makes its offers.
+ * Passes gossip's knowledge of multicast on to its users. The data plane gets the reached nodes and the group's keys at each change. The
+ * delivery service asks for the reach before it makes its offers.
  */
 import type { ReachEntry } from '../../core/multicast/reach/reach-types.ts'
 import type { ReachedNode } from './data-plane.ts'
 import { asPolycastError } from '../base/errors.ts'
 
 export interface ReachRelayParts {
-  /** A session is worth it from so many receivers on. */
+  /** A session pays off with at least this many receivers. */
   readonly minReceivers: number
   readonly gossip: {
     reach(): ReadonlyMap<string, readonly ReachEntry[]>
@@ -17,12 +17,12 @@ export interface ReachRelayParts {
     ringKeys(): Promise<readonly Uint8Array[]>
   }
   readonly isEncrypted: boolean
-  /** Takes whom multicast reaches, and the keys. */
+  /** Takes the nodes that multicast reaches, and the keys. */
   readonly tell: (reached: readonly ReachedNode[], keys: readonly Uint8Array[]) => void
   readonly log: (level: 'debug' | 'info', message: string, fields: Record<string, unknown>) => void
 }
 
-/** How often the keys are asked for, in case that somebody changed them, ms. */
+/** How often the keys are polled for changes. */
 const KEYS_MS = 10_000
 
 export class ReachRelay {
@@ -59,7 +59,7 @@ export class ReachRelay {
     return this.#reached.has(member)
   }
 
-  /** Something will be sent to several soon: who is reached is to be known as well as can be. */
+  /** Asks gossip to refresh the reach, because something will soon be sent to several members. */
   wanted(): void {
     if (this.#isClosed) return
     this.#parts.gossip.reachWanted().catch((error: unknown) => {
@@ -75,7 +75,7 @@ export class ReachRelay {
       this.#keys = keys
       this.#tell()
     } catch (error) {
-      // Gossip ends before this does: whoever has the last keys goes on with them.
+      // Gossip may have ended already. The data plane keeps the last keys.
       this.#parts.log('debug', 'the keys of the group are not known', { reason: asPolycastError(error).message })
     }
   }

@@ -36,7 +36,7 @@ export class RelayCache {
     if (this.#bytes > this.#maxBytes) this.#shrink()
   }
 
-  /** The payload of exactly this range, with one use more, if it is here. */
+  /** The payload of exactly this range, if it is cached. The caller gets one use of it. */
   get(firstChunk: number, count: number): Payload | undefined {
     const entry = this.#entries.get(firstChunk)
     return entry !== undefined && entry.count === count ? entry.payload.retain() : undefined

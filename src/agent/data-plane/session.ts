@@ -1,7 +1,7 @@
 /**
- * One content's swarm on this node: drives the peer machine, and where this node is the tracker the tracker machine as well.
+ * One content's swarm on this node. It drives the peer machine, and on the tracker also the tracker machine.
  *
- * It carries out what the machines want and feeds them what happens; what to ask of whom is decided in core/swarm.
+ * It feeds events to the machines and carries out their outputs. All decisions about chunks and peers are made in core/swarm.
  */
 import { Random } from '../../core/lib/random.ts'
 import type { AnnounceMessage, SwarmMessage } from '../../core/swarm/frames.ts'
@@ -25,7 +25,7 @@ import { SuppliedBytes } from './supplied-bytes.ts'
 import { PeerBytes } from './swarm-details.ts'
 import { TrackerContact } from './tracker-contact.ts'
 
-/** What a session needs of the node it runs on. */
+/** The node, as a session sees it. */
 export interface SessionHost {
   readonly name: string
   readonly address: string
@@ -44,9 +44,9 @@ export interface SessionHost {
   offer(link: Link, session: Session): void
   /** A read for a link is done: it may be filled again. */
   refill(link: Link): void
-  /** How much this node may send of a content; the session counts on it what goes by multicast. */
+  /** The upload limit of a content. The session also counts its multicast traffic against it. */
   uploadLimitOf(swarmId: string): RateLimit
-  /** How much it may send of all contents, bytes per second; Infinity for no limit. */
+  /** The upload limit for all contents together; Infinity for none. */
   uploadBytesPerSec(): number
   /** Whether somebody on this node follows the content's swarm. */
   isFollowed(swarmId: string): boolean
@@ -64,11 +64,11 @@ export interface SessionOptions {
   readonly stored: StoredContent
   /** This node hands the content out and plans the swarm. */
   readonly isOrigin: boolean
-  /** Swarm addresses of those that plan it, this node not among them. */
+  /** Swarm addresses of the trackers, without this node. */
   readonly trackers: readonly string[]
-  /** An invitation to a multicast session is announced: nothing is asked of others for so long, ms; 0 for none. */
+  /** How long to wait for an announced multicast invitation before asking peers; 0 if none is announced. */
   readonly multicastWaitMs: number
-  /** How many nodes are to have the content, about; undefined where that is not known. */
+  /** The approximate number of receivers; undefined if it is unknown. */
   readonly receivers?: number | undefined
 }
 
@@ -88,7 +88,7 @@ export interface SessionProgress {
 
 /** A session that nobody uses is kept this long for those who may still ask. */
 const IDLE_MS = 60_000
-/** Whoever gives up a transfer may order it again at once. */
+/** A cancelled transfer continues this long, because it may be ordered again at once. */
 const GIVEN_UP_MS = 1000
 
 export class Session {
@@ -101,7 +101,7 @@ export class Session {
   sentBytes = 0
   readonly peerBytes: PeerBytes = new PeerBytes()
   readonly multicast: ContentMulticast | undefined
-  /** Who reads the content here while it comes. */
+  /** The local readers of the content while it arrives. */
   readonly arrivals: Arrivals
   /** How much of the content this node may send, for the deliveries that it takes part in. */
   readonly uploadLimit: RateLimit
@@ -109,7 +109,7 @@ export class Session {
   readonly #view: ManifestView
   readonly #io: ContentIo
   readonly #releaseHold: () => void
-  /** Names that the machine knows as neighbours → the link to them. */
+  /** The link to each of the machine's neighbours, by name. */
   readonly #links: Map<string, Link> = new Map()
   /** Peers that announced themselves to this tracker. */
   readonly #tracked: Map<string, Link> = new Map()
@@ -210,7 +210,7 @@ export class Session {
     return false
   }
 
-  /** Somebody on this node has the rest brought here. */
+  /** Whether something on this node wants the rest of the content fetched. */
   get isWanted(): boolean {
     return this.#users > 0
   }
@@ -226,7 +226,7 @@ export class Session {
     return this.peer.status().receivedBytes - this.#suppliedBytes
   }
 
-  /** Bytes that other contents on this disk gave, as they are or by what was made of them. */
+  /** Bytes taken from other contents on this disk, or rebuilt from them. */
   get reusedBytes(): number {
     return this.#io.reusedBytes + this.#suppliedBytes
   }
@@ -248,7 +248,7 @@ export class Session {
     return this.tracker?.peers() ?? []
   }
 
-  /** Somebody on this node needs the session; the function returned ends that, and with `isGivenUp` says that the rest is not wanted. */
+  /** Marks the session as needed until the returned function is called. `isGivenUp` then says that the rest is not wanted. */
   use(): (isGivenUp?: boolean) => void {
     this.#users++
     this.#givenUpAt = Infinity
@@ -259,7 +259,7 @@ export class Session {
     }
   }
 
-  /** Whoever wanted the content here has given it up, and nobody has come back for it: nothing more of it is to be fetched. */
+  /** Whether the last local user has cancelled and none has come since. The rest of the content is then not fetched. */
   isGivenUp(now: number): boolean {
     return !this.isOrigin && !this.#isFinished && now - this.#givenUpAt >= GIVEN_UP_MS
   }
@@ -293,7 +293,7 @@ export class Session {
     this.multicast?.becomeOrigin()
   }
 
-  /** Something on this node makes the content's bytes, and nothing is asked of others until it ends. Whoever did so before has ended. */
+  /** Begins a local supply of the content's bytes, and ends any earlier one. Peers are not asked until it ends. */
   supply(): SuppliedBytes {
     this.#supplied?.end()
     const supplied = new SuppliedBytes({
@@ -316,7 +316,9 @@ export class Session {
     return supplied
   }
 
-  /** Tells of each chunk that comes, as a view that holds for the call. Resolves when the session ends; rejects where that is a fault. */
+  /**
+   * Calls back with each arriving chunk, as a view that is valid during the call. Resolves when the session ends, and rejects if it fails.
+   */
   async follow(onChunk: (chunk: number, bytes: Uint8Array) => void): Promise<void> {
     this.use()
     if (!this.#isEnded) await new Promise<void>((onEnd) => (this.#follower = { onChunk, onEnd }))
@@ -328,7 +330,7 @@ export class Session {
     this.#driver.handle({ type: 'skip', toChunk })
   }
 
-  // ---- what happens ----
+  // ---- events ----
 
   /** The author of a live content has written these chunks to the store. */
   appended(firstChunk: number, count: number): void {
@@ -336,7 +338,7 @@ export class Session {
     this.multicast?.grew()
   }
 
-  /** The author's side: chunks were read from the source and are in the manifest; `parts` are their bytes. */
+  /** The author's side: these chunks were read from the source and are in the manifest. `payload` has their bytes. */
   async ingested(firstChunk: number, count: number, payload: Payload): Promise<void> {
     const writing = this.#io.ingest(firstChunk, count, payload)
     this.#driver.handle({ type: 'stored', firstChunk, count })
@@ -402,7 +404,7 @@ export class Session {
     if (!this.#isEnded) this.flush()
   }
 
-  /** Sends the next range on a link with room; false if there is none. */
+  /** Sends the next range on a link with room. Returns its length in bytes, or 0 if there is none. */
   sendNext(link: Link, now: number): number {
     if (this.#io.isBusy(link)) return 0
     const range = this.peer.nextUpload(link.name, now)
@@ -481,7 +483,7 @@ export class Session {
         return
       case 'send':
         this.#links.get(output.to)?.send(this.swarmId, output.message)
-        // The machine has forgotten the neighbour with that: whatever it says next makes it one anew.
+        // With a `close` the machine forgets the neighbour. Its next message makes it a neighbour again.
         if (output.message.type === 'close') this.#links.delete(output.to)
         return
       case 'announce':
@@ -513,7 +515,7 @@ export class Session {
         if (!this.#isFinishing) void this.#finish()
         return
       case 'closed':
-        // Whoever says so is heard in `#closed` before the machine learns that the neighbour is gone.
+        // `#closed` has already handled the peer's `close`, before the machine learned that the neighbour is gone.
         return
     }
   }
@@ -524,7 +526,7 @@ export class Session {
     slab.retain()
     this.#pendingPayload = new Payload(message.payload, slab)
     this.peer.handle({ type: 'message', from: link.name, message }, now)
-    // The machine keeps no view: what it wants to have written is taken now, while the slab is held.
+    // The machine keeps no view of the payload. Its writes are taken now, while the slab is held.
     this.flush()
     this.#pendingPayload?.release()
     this.#pendingPayload = undefined
@@ -532,8 +534,8 @@ export class Session {
   }
 
   /**
-   * Copied into a slab, which is used again: what is kept for others while it is written would else be garbage that is old when it is freed,
-   * and of that the engine bears little (measured: a collection of the whole heap for every 9 MB, a third of the CPU).
+   * Copies the chunks into a pooled slab. Fresh buffers would be kept for relaying until they are old garbage, which is expensive for V8
+   * (measured: a collection of the whole heap every 9 MB, a third of the CPU).
    */
   #brought(firstChunk: number, count: number, parts: readonly Uint8Array[]): void {
     const slab = Slab.take(this.#view.rangeBytes(firstChunk, count))
@@ -555,7 +557,9 @@ export class Session {
     this.#search()
   }
 
-  /** Looks for chunks on this disk, but not while all of them are being made here: the search would read, hash and write the same bytes. */
+  /**
+   * Searches this disk for chunks, but not while all of them are supplied locally: the search would read, hash and write the same bytes.
+   */
   #search(): void {
     if (this.#unsearched === undefined || this.#heldFrom.supplied === 0 || this.#isEnded) return
     const { from, upTo } = this.#unsearched
@@ -605,7 +609,7 @@ export class Session {
   #write(firstChunk: number, count: number, written: Uint8Array): void {
     for (let chunk = firstChunk, at = 0; this.#follower !== undefined && chunk < firstChunk + count; chunk++)
       this.#follower.onChunk(chunk, written.subarray(at, (at += this.#view.rangeBytes(chunk, 1))))
-    // What the machine held back until its manifest came is a copy of its own.
+    // Chunks that the machine held back until their manifest came are copies, and lie in no slab.
     const payload = this.#pendingPayload?.holding(written) ?? new Payload(written)
     this.#io.write(firstChunk, count, payload)
   }
@@ -613,7 +617,7 @@ export class Session {
   async #readAndSend(link: Link, firstChunk: number, count: number, bytes: number): Promise<void> {
     const payload = await this.#io.read(link, firstChunk, count, bytes)
     if (payload !== undefined) link.sendData(this.swarmId, firstChunk, count, payload)
-    // Whoever asked is told, and asks another peer.
+    // The peer is told, and asks another one.
     else link.send(this.swarmId, { type: 'lost', ranges: [firstChunk, count] })
     if (payload === undefined) this.#sourceChanged(firstChunk, count)
     if (link.isClosed) return
@@ -621,7 +625,7 @@ export class Session {
     this.#host.refill(link)
   }
 
-  /** Somebody wrote into a file while it was being sent: where no receiver has all of it yet, none ever will. */
+  /** Fails the session if a source file was changed while it was sent and no receiver has all of it, because none can complete it. */
   #sourceChanged(firstChunk: number, count: number): void {
     const { placedAt, have } = this.stored
     if (!this.isOrigin || placedAt === undefined || have.hasRange(firstChunk, count)) return
@@ -685,11 +689,11 @@ export class Session {
       const link = this.#host.linkTo(id) ?? (await this.#host.dial(address))
       if (this.#isEnded) return
       if (link.name !== id) throw fail('member-unreachable', { address, reason: `it calls itself ${link.name}, not ${id}` })
-      // Even one who has nothing to say yet is told of as a neighbour.
+      // An empty `have` makes this node the peer's neighbour, even if it has nothing to offer yet.
       link.send(this.swarmId, { type: 'have', ranges: [] })
       this.#neighbour(link, this.#host.now())
     } catch {
-      // The machine reports whom it can't reach to the tracker, which plans around it.
+      // The machine reports unreachable peers to the tracker, which plans around them.
       if (!this.#isEnded) this.peer.handle({ type: 'neighbour-down', id }, this.#host.now())
     }
     this.flush()

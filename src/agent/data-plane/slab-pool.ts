@@ -3,7 +3,7 @@
  */
 import { BusyInterval } from '../base/busy-interval.ts'
 
-/** After so long without a need for them, ms. */
+/** Buffers that were not needed for this long are given back. */
 const UNUSED_MS = 2000
 
 export class SlabPool {
@@ -11,7 +11,7 @@ export class SlabPool {
   readonly #buffers: Map<number, Buffer[]> = new Map()
   readonly #look: BusyInterval
   #bytes = 0
-  /** The fewest bytes that waited at a time since the last look. */
+  /** The lowest number of pooled bytes since the last check. */
   #unusedBytes = 0
 
   constructor(maxBytes: number) {
@@ -28,7 +28,7 @@ export class SlabPool {
     return buffer
   }
 
-  /** Nobody uses the buffer any more; it is left to the garbage collector where there are enough. */
+  /** Takes back a buffer that nobody uses. If the pool is full, it is left to the garbage collector. */
   put(buffer: Buffer): void {
     const size = buffer.length
     if (this.#bytes + size > this.#maxBytes) return

@@ -7,7 +7,7 @@ import { Payload, Slab, SLAB_BYTES } from './slabs.ts'
 
 interface Part {
   readonly slab: Slab
-  /** What is still queued of the slab. */
+  /** The range of the slab that is still queued. */
   start: number
   end: number
 }
@@ -55,7 +55,7 @@ export class SlabQueue {
     return new Payload(joined.buffer.subarray(0, count), joined)
   }
 
-  /** Gives up what is queued. */
+  /** Drops all queued bytes. */
   clear(): void {
     for (const part of this.#parts.splice(0)) part.slab.release()
     this.#bytes = 0
@@ -73,7 +73,7 @@ export class SlabQueue {
   #drop(part: Part, count: number): void {
     part.start += count
     this.#bytes -= count
-    // A slab that isn't full yet is gone on with, unless nothing is queued: then it would be held for nothing.
+    // A slab that is not full stays for the next bytes. If the queue is empty, it is released.
     if (part.start < part.end || (part.end < SLAB_BYTES && this.#bytes > 0)) return
     this.#parts.shift()
     part.slab.release()

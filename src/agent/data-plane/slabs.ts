@@ -10,16 +10,16 @@ import { SlabPool } from './slab-pool.ts'
 
 /** The size of a slab that sockets read into. */
 export const SLAB_BYTES: number = 256 * 1024
-/** What is longer (a block of multicast, a large frame) gets one of twice, four or eight times that; beyond, one that is not pooled. */
+/** Longer data (a multicast block, a large frame) gets a slab of two, four or eight times that size. Still larger slabs are not pooled. */
 const LARGEST_SLAB_BYTES = 8 * SLAB_BYTES
 /**
- * Bytes of slabs that wait to be used again: as many as a transfer has in use at its peak. With fewer, half of the slabs of four quick transfers
- * were made anew, and each few of them led to a collection of the whole heap: a quarter of the CPU.
+ * The size of the pool: as much as a transfer uses at its peak. With less, four fast transfers allocated half of their slabs anew. Every
+ * few allocations triggered a collection of the whole heap, which took a quarter of the CPU.
  */
 const MAX_POOLED_BYTES = 128 * SLAB_BYTES
 const pool = new SlabPool(MAX_POOLED_BYTES)
 
-/** A buffer with a count of those who use it; made with one user. */
+/** A buffer with a reference count, which starts at one. */
 export class Slab {
   readonly buffer: Buffer
   #users = 1
@@ -36,7 +36,7 @@ export class Slab {
     return new Slab(pool.take(size) ?? Buffer.allocUnsafeSlow(size))
   }
 
-  /** Whether the one who asks is its only user. */
+  /** Whether the caller is its only user. */
   get isExclusive(): boolean {
     return this.#users === 1
   }
@@ -73,7 +73,7 @@ export class Payload {
     this.#slab?.release()
   }
 
-  /** The payload of bytes that may be a part of this one's, and then hold the same slab: one user more. Others are on their own. */
+  /** Wraps bytes in a payload. If they lie in this payload's slab, the new payload holds one more use of that slab. */
   holding(bytes: Uint8Array): Payload {
     if (bytes.buffer !== this.bytes.buffer) return new Payload(bytes)
     this.#slab?.retain()

@@ -6,7 +6,7 @@ import { SuppliedBytes } from './supplied-bytes.ts'
 
 interface Bed {
   readonly supplied: SuppliedBytes
-  /** Entries that the manifest knows, chunks that are here, and what was said of others. */
+  /** The number of known entries, the chunks that are here, and the calls that the host got. */
   readonly state: { known: number; readonly have: Set<number>; readonly holds: number[]; brought: number }
   readonly content: Uint8Array
 }
@@ -29,7 +29,7 @@ function bed(lengths: readonly number[], known: number = lengths.length): Bed {
     isMissing: (chunk) => !state.have.has(chunk),
     hold: (fromChunk) => state.holds.push(fromChunk),
     caughtUp: () => Promise.resolve(),
-    // As bad as freed memory for whoever still reads it.
+    // Overwrites the bytes, so that a later read fails as it would with freed memory.
     spent: (bytes) => void bytes.fill(0xee),
     bring: (first, count, parts) => {
       state.brought++

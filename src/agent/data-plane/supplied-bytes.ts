@@ -1,18 +1,18 @@
 /**
- * Bytes of a content that something on this node makes, in order, such as an image's layer that is put together from its last build. While they come
- * nothing is asked of other nodes; a chunk that is wrong or left out comes from these at once.
+ * Takes the bytes of a content that this node makes in order, such as an image's layer that is rebuilt from its last build. While they
+ * come, peers are asked only for chunks that are wrong or skipped.
  *
- * Nothing is believed here: the peer machine verifies each chunk as it does those of a neighbour.
+ * The bytes are not trusted: the peer machine verifies each chunk like those of a neighbour.
  */
 import type { Manifest } from '../../core/content/index.ts'
 
-/** What it needs of the session of its content. */
+/** The content's session, as the supply sees it. */
 export interface SuppliedHost {
   readonly manifest: Pick<Manifest, 'knownBytes' | 'chunkAt' | 'chunkOffset' | 'chunkBytes'>
   isMissing(chunk: number): boolean
   /** Missing chunks from this one on are not to be asked for; Infinity: all are. */
   hold(fromChunk: number): void
-  /** Takes consecutive chunks, unverified; of the bytes, which come in parts, a copy. */
+  /** Takes consecutive, unverified chunks. Their bytes come in parts, and are copied. */
   bring(firstChunk: number, count: number, parts: readonly Uint8Array[]): void
   /** Resolves once the disk is not far behind. Bytes can be made faster than it takes them, and would pile up in memory. */
   caughtUp(): Promise<void>
@@ -20,21 +20,21 @@ export interface SuppliedHost {
   spent(bytes: Uint8Array): void
 }
 
-/** Bytes of chunks that are brought at once: what a buffer that is used again has room for. */
+/** The most bytes that are passed on at once: the size of the largest pooled slab. */
 const MAX_BROUGHT_BYTES = 2 * 1024 * 1024
 /** Bytes that may wait for their entries in the manifest before no more are taken. */
 const MAX_WAITING_BYTES = 8 * 1024 * 1024
 
 export class SuppliedBytes {
   readonly #host: SuppliedHost
-  /** Bytes that follow each other, and where the first of them belongs. */
+  /** The waiting bytes, which are consecutive and begin at the offset `#from`. */
   #parts: Uint8Array[] = []
   /** Bytes of the first part that were taken already. */
   #taken = 0
   #from = 0
   #length = 0
   readonly #waiting: (() => void)[] = []
-  /** No more comes; what is here waits for its entries in the manifest. */
+  /** No more bytes come. Those that are here wait for their entries in the manifest. */
   #isOver = false
   isEnded = false
 
@@ -61,7 +61,10 @@ export class SuppliedBytes {
     if (this.#isOver) this.finish()
   }
 
-  /** No more comes: the rest is asked of other nodes. Nobody can be asked for what the manifest does not know yet, so that what is here of it is kept until then. */
+  /**
+   * Ends the supply, so that the rest is requested from peers. Bytes beyond the known manifest are kept until their entries arrive, since
+   * peers cannot be asked for them before that.
+   */
   finish(): void {
     this.#isOver = true
     if (this.#length === 0 || this.#from < this.#host.manifest.knownBytes) this.end()

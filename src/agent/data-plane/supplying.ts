@@ -1,4 +1,4 @@
-/** What the main thread makes of contents that are on their way here, handed to their sessions (supplied-bytes.ts). */
+/** Hands bytes that the main thread makes to the sessions that are fetching their contents (supplied-bytes.ts). */
 import type { Session } from './session.ts'
 import type { SuppliedBytes } from './supplied-bytes.ts'
 

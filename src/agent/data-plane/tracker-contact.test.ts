@@ -3,7 +3,7 @@ import test from 'node:test'
 import type { Link } from './link.ts'
 import { TrackerContact } from './tracker-contact.ts'
 
-/** Which addresses answer now, and what was seen. */
+/** A contact, the addresses that answer it, and the events that it has caused. */
 function contactTo(addresses: string[], chance = 0): { contact: TrackerContact; answering: Set<string>; seen: string[] } {
   const answering = new Set<string>()
   const seen: string[] = []

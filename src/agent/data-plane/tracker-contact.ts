@@ -1,4 +1,4 @@
-/** The way from a session to a tracker of its swarm: dials when `TrackerDials` says so. */
+/** Connects a session with a tracker of its swarm. It dials when `TrackerDials` says so. */
 import { TrackerDials } from '../../core/swarm/link-dials.ts'
 import { DeadlineTimer } from '../base/deadline-timer.ts'
 import type { Link } from './link.ts'

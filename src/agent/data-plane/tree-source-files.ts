@@ -1,7 +1,7 @@
 /**
- * A file of a directory, from its listing to its reading. A tree tells the length of every file before the bytes of the first, and
- * to read thousands takes minutes: one that is deleted or replaced in that time would spoil all. So small files are read as they are
- * listed, and others held open, as far as memory and descriptors allow; the rest is opened when its turn comes.
+ * A file of a directory, from its listing to its reading. A tree states the length of every file before the first file's bytes. Reading
+ * thousands of files takes minutes, and one that is deleted or replaced meanwhile would spoil the whole content. So small files are read
+ * while they are listed, and others are held open, as far as memory and descriptors allow. The rest are opened when their turn comes.
  */
 import { constants, readFileSync, type BigIntStats } from 'node:fs'
 import { fail } from '../base/errors.ts'
@@ -12,9 +12,9 @@ import { marksOf, readSteadily, readWhole, type ReadableFile, type WholeFile } f
 
 /** Files up to this length are read as they are listed. */
 const SMALL_BYTES = 64 * 1024
-/** The longest file that is read though its file system does not tell how long it is. */
+/** The longest file that is read although its file system does not report its length. */
 const MAX_UNTOLD_BYTES = 16 * 1024 * 1024
-/** All trees of this process hold as many files open, and no greater share of those that it may have. */
+/** All trees of this process together hold at most this many files open, and at most this share of the process's limit. */
 const MAX_OPEN_FILES = 65_536
 const OPEN_SHARE = 1 / 4
 
@@ -24,7 +24,7 @@ const OPEN_FLAGS = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOL
 let openFiles = 0
 let mostOpenFiles: number | undefined
 
-/** What the files of one tree share. */
+/** The state that the files of one tree share. */
 export interface TreeFiles {
   readonly system: QuickFiles
   /** Bytes of small files that may still be held. */
@@ -51,7 +51,10 @@ export class ListedFile {
     this.#marks = marks
   }
 
-  /** Opens the file that was `seen` at a path; undefined when something else is there now. Rejects with errno errors, path-changed, path-not-readable. */
+  /**
+   * Opens the file that was `seen` at a path. Returns undefined if something else is there now.
+   * Rejects with errno errors, path-changed or path-not-readable.
+   */
   static async open(path: string, seen: FileStamp, tree: TreeFiles): Promise<ListedFile | undefined> {
     const handle = await tree.system.open(path, OPEN_FLAGS)
     let isHeld = false
@@ -85,7 +88,7 @@ export class ListedFile {
     return file
   }
 
-  /** Whether its bytes are found again by whoever reads the file. */
+  /** Whether its bytes can be read from the file again later. */
   get isThere(): boolean {
     return this.#whole === undefined || this.stamp.size === BigInt(this.bytes)
   }
@@ -105,7 +108,7 @@ export class ListedFile {
         if (handle !== this.#handle) await handle.close()
       }
     } catch (error) {
-      // That it is gone is no reason to look for it: it was there when the tree was made.
+      // The file existed when the tree was made, so a missing file counts as a change.
       if (isGone(error)) throw fail('path-changed', { path }, error)
       throw fromErrno(error, { doing: 'read-path', path })
     } finally {
@@ -113,7 +116,7 @@ export class ListedFile {
     }
   }
 
-  /** Lets go of what is held. */
+  /** Releases the held bytes or the descriptor. */
   async close(): Promise<void> {
     this.#whole = undefined
     const handle = this.#handle
@@ -124,7 +127,7 @@ export class ListedFile {
   }
 }
 
-/** Whether an error says that there is nothing any more: also of a file server, and of /proc for a process that has ended. */
+/** Whether an error means that the file is gone. This includes errors of file servers, and of /proc for a process that has ended. */
 export function isGone(error: unknown): boolean {
   return ['ENOENT', 'ENOTDIR', 'ESTALE', 'ESRCH'].includes(errnoOf(error) ?? '')
 }
@@ -134,7 +137,7 @@ function limitOfOpenFiles(): number {
   try {
     limit = Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1] ?? Infinity)
   } catch {
-    // Not Linux: what any system gives.
+    // Not Linux: assume the limit that every system allows.
   }
   return Math.min(MAX_OPEN_FILES, Math.floor(limit * OPEN_SHARE))
 }

@@ -1,6 +1,6 @@
 /**
- * The list of a directory that others may be changing meanwhile. What is gone before it could be read, and what a tree cannot hold,
- * is left out and named; what may not be read is an error.
+ * Lists a directory that other programs may be changing. Entries that disappear before they are read, and kinds that a tree cannot hold,
+ * are left out with a warning. An entry that may not be read is an error.
  */
 import type { BigIntStats } from 'node:fs'
 import { readdir, readlink } from 'node:fs/promises'
@@ -15,7 +15,7 @@ import { QuickFiles } from '../sources/quick-files.ts'
 import { stampOf, type FileStamp } from '../sources/source-file.ts'
 import { isGone, ListedFile, type TreeFiles } from './tree-source-files.ts'
 
-/** What is found in a directory; `file` of a file. */
+/** An entry of the directory. `file` is set for a regular file. */
 export interface ListedEntry extends TreeEntry {
   readonly file?: ListedFile
 }
@@ -28,9 +28,9 @@ export interface ListOptions {
 
 /** Bytes of small files that are held until they are read. */
 const MAX_HELD_BYTES = 32 * 1024 * 1024
-/** How often a name is looked at that is something else each time. */
+/** The most attempts for a name whose kind keeps changing. */
 const MAX_LOOKS = 5
-/** What was left out is told one by one up to this number. */
+/** The most warnings that name an entry. Further entries are only counted. */
 const MAX_WARNINGS = 100
 
 /** A directory while it is listed. */
@@ -65,7 +65,7 @@ export class Listing {
     return sortTree(this.#entries)
   }
 
-  /** What was left out and why, a sentence each. */
+  /** One sentence for each entry that was left out, with the reason. */
   get warnings(): string[] {
     const more = this.#leftOut - this.#warnings.length
     return more === 0 ? this.#warnings : [...this.#warnings, `${more} more were left out.`]
@@ -80,7 +80,7 @@ export class Listing {
     for (const name of names) await this.#add(below === '' ? name : `${below}/${name}`)
   }
 
-  /** Adds what has that name now, and all that is in it. */
+  /** Adds the entry at a path, with everything below it. */
   async #add(path: string): Promise<void> {
     const full = join(this.#root, path)
     let names: readonly string[] | undefined
@@ -128,7 +128,7 @@ async function namesIn(directory: string): Promise<string[]> {
   return (await readdir(nativePath(directory), { encoding: 'buffer' })).map(pathFromBytes)
 }
 
-/** Whether an error says that a name is not what it was a moment ago: a link, a socket, a file. */
+/** Whether an error means that the entry has just changed its kind, for example to a link, a socket or a file. */
 function isAnotherKind(error: unknown): boolean {
   return ['ELOOP', 'EMLINK', 'EINVAL', 'EISDIR', 'ENXIO'].includes(errnoOf(error) ?? '')
 }

@@ -1,7 +1,7 @@
 /**
  * A directory as a source: its encoded tree, then the bytes of its files in the tree's order, as one stream.
  *
- * Others may be changing the directory: tree-source-listing.ts and tree-source-files.ts say what becomes of that.
+ * Others may be changing the directory: tree-source-listing.ts and tree-source-files.ts handle that.
  */
 import { createHash } from 'node:crypto'
 import { basename, join, resolve } from 'node:path'
@@ -19,13 +19,13 @@ export interface TreeStream {
   readonly totalBytes: number
   readonly treeBytes: number
   readonly name: string
-  /** The tree's files in its order; none where some of them will not be found again as they are delivered. */
+  /** The tree's files in its order; empty if the delivered bytes of some cannot be read from them again. */
   readonly files: readonly SourceFile[]
-  /** What of the directory was left out, and why: a sentence each. */
+  /** One sentence for each entry that was left out, with the reason. */
   readonly warnings: readonly string[]
   /** The same as long as nothing in the directory changes; undefined where that cannot be told, or something was left out. */
   readonly version: string | undefined
-  /** To be read, or the signal aborted: until then files are held open. */
+  /** Files are held open until this is read or the signal aborts, so the caller must do one of the two. */
   readonly chunks: AsyncIterable<Uint8Array>
 }
 
@@ -73,8 +73,8 @@ function placeFiles(root: string, entries: readonly ListedEntry[], treeBytes: nu
 }
 
 /**
- * Names, modes and links are in the tree. A file is known by its stamp, as path-stamp.ts has it; where one changed at the moment of the listing,
- * or has other bytes than its length says, as made-up files do, it isn't.
+ * Hashes the tree, which has names, modes and links, and each file's stamp (see path-stamp.ts). Returns undefined if a stamp is unreliable:
+ * the file changed at the moment of the listing, or its length is wrong, as in virtual file systems.
  */
 function versionOf(tree: Uint8Array, files: readonly PlacedFile[], listedAt: number): string | undefined {
   const hash = createHash('sha256').update(tree)

@@ -1,4 +1,4 @@
-/** What is being transferred, and how fast: looked at some times a second, so that whoever asks is told at once. */
+/** The current transfers and their rates. They are sampled several times a second, so a request is answered at once. */
 import { TransferPace } from '../../core/lib/transfer-pace.ts'
 import type { SwarmUnderWay } from './data-plane.ts'
 import type { Session } from './session.ts'
@@ -6,7 +6,7 @@ import type { Session } from './session.ts'
 interface Paces {
   readonly sent: TransferPace
   readonly received: TransferPace
-  /** Of what is here; of a content that this node hands out, of what the slowest receiver has. */
+  /** The pace of the bytes that are here. On the tracker it is that of the slowest receiver. */
   readonly progress: TransferPace
 }
 
@@ -22,7 +22,7 @@ export class UnderWay {
     paces.progress.note(progressBytes(session), now)
   }
 
-  /** How a session stands; undefined for one over which nothing goes, and that nobody waits for. */
+  /** The state of a session; undefined if it has no traffic and nobody waits for it. */
   of(session: Session, now: number): SwarmUnderWay | undefined {
     const { haveBytes, totalBytes } = session.progress()
     const paces = this.#paces.get(session)

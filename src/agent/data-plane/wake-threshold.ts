@@ -1,8 +1,8 @@
 /**
- * From how many bytes on the system wakes this process for a connection (SO_RCVLOWAT, socket(7)): over a link of 50 Mbit/s a frame of 64 KiB comes
- * in half a dozen pieces, and each wake-up costs as much CPU as 100 KiB of data.
+ * Sets how many bytes a connection must have before the system wakes this process (SO_RCVLOWAT, socket(7)). Over a link of 50 Mbit/s a
+ * frame of 64 KiB comes in half a dozen pieces, and each wake-up costs as much CPU as 100 KiB of data.
  *
- * Node has no call for it: where koffi is missing, the process is woken for every piece.
+ * Node has no call for this. Without koffi the process is woken for every piece.
  */
 import type { Socket } from 'node:net'
 import { descriptorOf, systemCalls, type SystemCalls } from '../multicast/sockets/system-calls.ts'
@@ -16,13 +16,13 @@ export class WakeThreshold {
   readonly #calls: () => Pick<SystemCalls, 'setOption'> | undefined
   #bytes = 1
 
-  /** The calls are loaded when there is something to wait for: links that carry nothing do without. */
+  /** The system calls are loaded at the first change, so idle links never load them. */
   constructor(socket: Socket, calls: () => Pick<SystemCalls, 'setOption'> | undefined = systemCalls) {
     this.#socket = socket
     this.#calls = calls
   }
 
-  /** At once where so many wait already. */
+  /** Sets the threshold. If that many bytes are waiting already, the process is woken at once. */
   set(bytes: number): void {
     if (bytes === this.#bytes) return
     const calls = this.#calls()

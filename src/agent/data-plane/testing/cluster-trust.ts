@@ -6,7 +6,7 @@ import type { Identity, TrustMaterial } from '../../certificates/material.ts'
 export class ClusterTrust {
   readonly authority: Authority = makeAuthority(Date.now())
 
-  /** What a member has, at first without revocations. */
+  /** The trust material of a member, without revocations. */
   material(name: string, options: { readonly role?: Identity['role'] } & Partial<Pick<Grant, 'now' | 'lifetimeMs'>> = {}): TrustMaterial {
     const { role = 'node', now = Date.now(), ...rest } = options
     const key = makeKey()

@@ -14,7 +14,7 @@ import { RateLimit } from '../rate-limit.ts'
 /** The upper end of each link's window, bytes. */
 export const WINDOW_BYTES: number = 256 * 1024
 
-/** A node's connections, and what came over them. */
+/** A node's connections, and the messages that came over them. */
 export class LinksNode {
   readonly links: Links
   readonly messages: SwarmMessage[] = []
@@ -83,7 +83,7 @@ export function frame(frameType: number, body: Uint8Array, channel: number = 0):
   return bytes
 }
 
-/** The first frame of a node of this name; of versions that mean nobody where `meant` is not given. */
+/** The first frame of a node with this name. Without `meant` it has no addressee, as in earlier versions. */
 export function hello(name: string, version: number = PROTOCOL_VERSION, meant?: string): Buffer {
   const body = new Writer(64)
   body.varint(version)
@@ -94,7 +94,7 @@ export function hello(name: string, version: number = PROTOCOL_VERSION, meant?: 
   return frame(FRAME_TYPES.hello, body.finish())
 }
 
-/** A connection to a node over which the test says what it likes. */
+/** Opens a raw connection to a node, and writes the given bytes. */
 export async function speakTo(node: LinksNode, t: TestContext, ...bytes: Uint8Array[]): Promise<Socket> {
   const socket = connect({ host: '127.0.0.1', port: Number(node.address.split(':')[1]) })
   t.after(() => socket.destroy())
