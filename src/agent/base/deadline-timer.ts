@@ -6,7 +6,8 @@ export interface DeadlineTimerOptions {
   readonly clock: { now(): number }
   /**
    * For hot paths, where nearly every message moves the deadline further away. A lazy timer stays set for the earlier time: one needless
-   * wake-up costs less than a new timer for each message. Other timers follow every change, so that an idle agent wakes as rarely as it can.
+   * wake-up costs less than a new timer for each message. Other timers follow every change, so that an idle agent wakes as rarely as it
+   * can.
    */
   readonly isLazy?: boolean
 }

@@ -1,13 +1,13 @@
 /**
- * The table of everything that can go wrong with an operation. The command line, the HTTP API, receipts and docs/reference/errors.md all take
- * their message, status, exit code and advice from it.
+ * The table of everything that can go wrong with an operation. The command line, the HTTP API, receipts and docs/reference/errors.md all
+ * take their message, status, exit code and advice from it.
  *
  * A message is a template: `{name}` is filled from the params, whose names the compiler checks. `{?name}` may be left out.
  */
 
 /** One row of the table: the error's text, and how the API and the command line report it. */
 export interface ErrorRow {
-  /** Sentence for a person in the middle of an incident: what failed and why, with `{param}` placeholders. */
+  /** A sentence for a person in the middle of an incident. It names the failure and its cause, with `{param}` placeholders. */
   readonly message: string
   /** Tells the person how to mend the failure. It may hold placeholders too. */
   readonly advice: string

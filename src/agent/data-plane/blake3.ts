@@ -1,8 +1,8 @@
 /**
  * BLAKE3-256, the hash of chunks and manifests.
  *
- * The library gives a hash as a Buffer or as text. Each such Buffer has memory outside the heap and a finaliser, so the text is cheaper although it
- * has to be decoded: a chunk of 16 KiB takes a fifth less CPU (docs/decisions/0006-speed.md).
+ * The library gives a hash as a Buffer or as text. Each such Buffer has memory outside the heap and a finaliser, so the text is cheaper
+ * although it has to be decoded: a chunk of 16 KiB takes a fifth less CPU (docs/decisions/0006-speed.md).
  */
 import { blake3UrlSafeBase64 } from '@napi-rs/blake-hash'
 import { HASH_BYTES } from '../../core/content/primitives.ts'

@@ -269,7 +269,9 @@ export interface DataPlane extends ContentOperations {
    * no more than the delivery's rate (0 for no limit). With several deliveries the highest rate counts.
    */
   beginDelivery(swarmId: string, bytesPerSec: number): () => void
-  /** Calls a method of the node at a swarm address; rejects with `member-unreachable`, or with the PolycastError that the other side raised. */
+  /**
+   * Calls a method of the node at a swarm address; rejects with `member-unreachable`, or with the PolycastError that the other side raised.
+   */
   call(address: string, method: string, params: unknown, options: CallOptions): Promise<unknown>
   /** Declares a method that other nodes may call. An error of the handler goes back to the caller. */
   onCall(method: string, handler: (params: unknown, from: Caller) => Promise<unknown>): void

@@ -264,7 +264,9 @@ export class Session {
     return !this.isOrigin && !this.#isFinished && now - this.#givenUpAt >= GIVEN_UP_MS
   }
 
-  /** Resolves once every chunk is here, written and durable; rejects when that can't be any more, or when `signal` says that nobody waits. */
+  /**
+   * Resolves once every chunk is here, written and durable; rejects when that can't be any more, or when `signal` says that nobody waits.
+   */
   completed(signal?: AbortSignal): Promise<void> {
     if (this.#error !== undefined) return Promise.reject(this.#error)
     if (this.#isFinished) return Promise.resolve()

@@ -73,7 +73,10 @@ export interface DeliveriesOptions {
   log: ServiceLog
   clock?: Clock
   uptime?: Uptime
-  /** Directories below which deliveries may be written here; relative destinations are below the first. Default: `files` in the data directory. */
+  /**
+   * Directories below which deliveries may be written here; relative destinations are below the first. Default: `files` in the data
+   * directory.
+   */
   destRoots?: readonly string[]
   /** The commands that releases may ask for; by default there are none. */
   hooks?: Hooks

@@ -60,8 +60,8 @@ export interface DeliveryMember {
 export interface DeliveryInfo {
   id: string
   /**
-   * `partial`: ended, and at least one member has it and one doesn't; `failed`: ended, and none has it. `paused`: a rolling delivery begins no
-   * further batch. `standing`: all members have a receipt, and it goes on for those that come later.
+   * `partial`: ended, and at least one member has it and one doesn't; `failed`: ended, and none has it. `paused`: a rolling delivery begins
+   * no further batch. `standing`: all members have a receipt, and it goes on for those that come later.
    */
   state: 'running' | 'paused' | 'standing' | 'done' | 'partial' | 'failed' | 'cancelled'
   /** The node where it was ordered. Left out for deliveries without copies. */

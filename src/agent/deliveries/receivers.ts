@@ -188,7 +188,9 @@ function outcomeOf(order: ShownOrder): Pick<DeliveryInfo, 'state'> & { error?: D
   return { state: 'paused', error: serialiseError(fail('delivery-paused', { ...counts, id, allowed })) }
 }
 
-/** The event with which following ends; undefined while it goes on. A command does not wait for a delivery that its failures have paused. */
+/**
+ * The event with which following ends; undefined while it goes on. A command does not wait for a delivery that its failures have paused.
+ */
 export function lastEventOf(delivery: DeliveryInfo): DeliveryEvent | undefined {
   const { state, error } = delivery
   if (error !== undefined) return { event: 'error', error, delivery }

@@ -14,8 +14,8 @@ export interface Decisions {
   /** Linearizable: it sees every swap that has ended before. */
   get(key: string): Promise<Decided | undefined>
   /**
-   * Sets a key if it still has this revision, and gives whether it had. Revision 0 means that the key is absent; the value undefined removes it.
-   * After catalog-unreachable the swap may have happened or not.
+   * Sets a key if it still has this revision, and gives whether it had. Revision 0 means that the key is absent; the value undefined
+   * removes it. After catalog-unreachable the swap may have happened or not.
    */
   swap(key: string, revision: number, value: string | undefined): Promise<boolean>
   /** All keys that begin with a prefix, whole, as they were at one moment. */

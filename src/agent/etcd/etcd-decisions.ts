@@ -1,9 +1,9 @@
 /**
  * Decisions in etcd. A key lies at `PREFIX/keys/KEY`, and its revision is etcd's `mod_revision`.
  *
- * The answer to a swap may get lost, and the key alone does not tell what happened: another node may have written the same value, or a later one.
- * So a swap also writes its outcome to `PREFIX/swaps/ID`, in the same transaction. A repeated swap finds that outcome and changes nothing.
- * Outcomes hang on a lease, so etcd removes them after some minutes.
+ * The answer to a swap may get lost, and the key alone does not tell what happened: another node may have written the same value, or a
+ * later one. So a swap also writes its outcome to `PREFIX/swaps/ID`, in the same transaction. A repeated swap finds that outcome and
+ * changes nothing. Outcomes hang on a lease, so etcd removes them after some minutes.
  */
 import { randomUUID } from 'node:crypto'
 import { z } from 'zod'

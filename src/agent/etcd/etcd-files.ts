@@ -1,4 +1,6 @@
-/** The files with which an agent proves itself to etcd. They are read at each use, so a renewed certificate or password needs no restart. */
+/**
+ * The files with which an agent proves itself to etcd. They are read at each use, so a renewed certificate or password needs no restart.
+ */
 import { readFile } from 'node:fs/promises'
 import { readAuthKey } from '../base/auth-key.ts'
 import { fail } from '../base/errors.ts'

@@ -22,7 +22,10 @@ export interface MetricRow {
   readonly values?: keyof typeof VALUES
   /** Which of `BUCKETS` a histogram has. */
   readonly buckets?: keyof typeof BUCKETS
-  /** The key of `DataPlane.stats()`, `Gossip.gossipStats()`, `LiveService.stats()` or, after `rpc.`, the counters of Serf's RPC that `applyStats` takes the value from. */
+  /**
+   * The key of `DataPlane.stats()`, `Gossip.gossipStats()`, `LiveService.stats()` or, after `rpc.`, the counters of Serf's RPC that
+   * `applyStats` takes the value from.
+   */
   readonly stat?: string
 }
 

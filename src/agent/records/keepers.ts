@@ -1,9 +1,9 @@
 /**
  * The keepers: the members on which records lie. docs/specs/17-records.md §3.
  *
- * The pool of keepers is the live seeds. Where there are fewer than three, other members stand in, chosen by rendezvous hashing. The pool is
- * always small, so a node can ask all of it. Each bucket of subjects lies on the first three of its own rendezvous order, seeds before stand-ins.
- * A secured cluster has no stand-ins: records hold tickets and the hashes of tokens, and a member may be captured.
+ * The pool of keepers is the live seeds. Where there are fewer than three, other members stand in, chosen by rendezvous hashing. The pool
+ * is always small, so a node can ask all of it. Each bucket of subjects lies on the first three of its own rendezvous order, seeds before
+ * stand-ins. A secured cluster has no stand-ins: records hold tickets and the hashes of tokens, and a member may be captured.
  */
 import type { Clock } from '../base/clock.ts'
 import type { Calls } from '../calls/member-calls.ts'

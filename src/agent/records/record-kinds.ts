@@ -14,7 +14,9 @@ export interface Kind {
    * that lacks the subject does not take it.
    */
   readonly hasPinsThatEnd?: true
-  /** Seeds may do everything. `read`: other members may read. `own`: a member may read and write the subjects that name it as their owner. */
+  /**
+   * Seeds may do everything. `read`: other members may read. `own`: a member may read and write the subjects that name it as their owner.
+   */
   readonly forMembers: 'nothing' | 'read' | 'own'
 }
 

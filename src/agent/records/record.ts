@@ -62,7 +62,9 @@ export function stampAfter(stamp: number): number {
   return Math.min(stamp + 1, Number.MAX_SAFE_INTEGER)
 }
 
-/** The value of a record. Undefined where there is no record, it was removed, or it is no JSON. Another node may have written it: check it. */
+/**
+ * The value of a record. Undefined where there is no record, it was removed, or it is no JSON. Another node may have written it: check it.
+ */
 export function valueOf(record: VersionedRecord | undefined): unknown {
   if (record === undefined || record.value === '') return undefined
   try {

@@ -1,9 +1,10 @@
 /**
  * Records with copies: the front door of this room. docs/specs/17-records.md.
  *
- * A write goes to this node's own log and to the subject's three keepers, and is answered when two nodes have it on their disks. A read asks the
- * keepers and takes the newest of each record. There is no leader and no log of operations: the newer record wins. A subject that needs one
- * writer at a time is written in terms, as in Paxos (Lamport, "Paxos Made Simple", 2001): a keeper that has seen a higher term refuses lower ones.
+ * A write goes to this node's own log and to the subject's three keepers, and is answered when two nodes have it on their disks. A read
+ * asks the keepers and takes the newest of each record. There is no leader and no log of operations: the newer record wins. A subject that
+ * needs one writer at a time is written in terms, as in Paxos (Lamport, "Paxos Made Simple", 2001): a keeper that has seen a higher term
+ * refuses lower ones.
  */
 import { setMaxListeners } from 'node:events'
 import type { Clock } from '../base/clock.ts'
@@ -79,7 +80,9 @@ export class Records {
   readonly #keeperCalls: KeeperCalls
   readonly #mending: Mending
   readonly #listeners = new Set<(subject: string) => void>()
-  /** The highest stamp that this node has read or written, by subject. It may hold no copy, and its next write has to be newer all the same. */
+  /**
+   * The highest stamp that this node has read or written, by subject. It may hold no copy, and its next write has to be newer all the same.
+   */
   readonly #seenStamps = new Map<string, number>()
   readonly #closing = new AbortController()
   readonly #unwatch: () => void
@@ -144,8 +147,8 @@ export class Records {
   }
 
   /**
-   * Writes records of one subject. Resolves when two nodes have them, or as many as `isEnough` asks for, or when nobody else answers. Keepers
-   * that have missed them get them later. Errors: those of this node's disk, overloaded, bad-request for a record that is too long.
+   * Writes records of one subject. Resolves when two nodes have them, or as many as `isEnough` asks for, or when nobody else answers.
+   * Keepers that have missed them get them later. Errors: those of this node's disk, overloaded, bad-request for a record that is too long.
    */
   async write(subject: string, changes: readonly Change[], options: WriteOptions = {}): Promise<Written> {
     const { floor, ...written } = await this.#write(subject, changes, options)
@@ -190,7 +193,10 @@ export class Records {
     return { subjects, from }
   }
 
-  /** Takes records that were written elsewhere, and passes them on to their keepers. Resolves when they are on this disk. Errors: as `write`. */
+  /**
+   * Takes records that were written elsewhere, and passes them on to their keepers. Resolves when they are on this disk. Errors: as
+   * `write`.
+   */
   async adopt(subject: string, records: readonly HeldRecord[]): Promise<void> {
     mustFit(subject, records)
     await this.#take(subject, records)
@@ -274,8 +280,8 @@ export class Records {
   }
 
   /**
-   * Asks the keepers of a subject at once. A member that turns out to keep no records is replaced by the next one. `enough` gives those that
-   * have answered by then; `all` gives whether everybody has.
+   * Asks the keepers of a subject at once. A member that turns out to keep no records is replaced by the next one. `enough` gives those
+   * that have answered by then; `all` gives whether everybody has.
    */
   #askKeepers(
     subject: string,

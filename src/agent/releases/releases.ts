@@ -80,7 +80,10 @@ export class Releases {
     })
   }
 
-  /** Switches to a staged release and runs its hook. A failed hook resolves, with `error`. Errors: hook-unknown, release-missing, shutting-down. */
+  /**
+   * Switches to a staged release and runs its hook. A failed hook resolves, with `error`. Errors: hook-unknown, release-missing,
+   * shutting-down.
+   */
   switchTo(place: ReleasePlace, order: ReleaseOrder): Promise<Switched> {
     const missing = (): Error => fail('release-missing', { id: order.contentId, path: place.path })
     return this.#inTurn(place, async (site) => {

@@ -102,7 +102,8 @@ export class ClusterDeliveries {
 
   /** The standing orders that bring something to the same place on the same members. */
   async standingLike({ selector, dest, name }: OrderRecord): Promise<string[]> {
-    const running = await this.#lookup.list({ isRunningOnly: true }).catch(() => []) // No keeper answers; the order says that it has no copy.
+    // No keeper answers; the order says that it has no copy.
+    const running = await this.#lookup.list({ isRunningOnly: true }).catch(() => [])
     const isSame = (one: DeliveryInfo): boolean => one.selector === selector && wantedPath(one) === wantedPath({ dest, name })
     return running.filter((one) => one.isStanding === true && isSame(one)).map(({ id }) => id)
   }

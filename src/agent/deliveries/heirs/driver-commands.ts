@@ -1,6 +1,6 @@
 /**
- * Brings an operator's command about a delivery to its driver, from any node. Where the driver is gone, a keeper takes the delivery over for it.
- * In a secured cluster the command is signed, and the driver checks the signer. docs/specs/17-records.md §8.
+ * Brings an operator's command about a delivery to its driver, from any node. Where the driver is gone, a keeper takes the delivery over
+ * for it. In a secured cluster the command is signed, and the driver checks the signer. docs/specs/17-records.md §8.
  */
 import type { OrderGiver } from '../../access/api-access.ts'
 import type { OrderGuard } from '../../access/order-guard.ts'
@@ -43,7 +43,10 @@ export class Commands {
     parts.calls.handle('delivery.command', commandParams, async (params, from) => (await this.#obey(params, from.name), {}))
   }
 
-  /** Resolves when the driver has obeyed. Errors: delivery-not-found, delivery-undecided, cancel-unconfirmed, order-refused, usage, member-unreachable. */
+  /**
+   * Resolves when the driver has obeyed. Errors: delivery-not-found, delivery-undecided, cancel-unconfirmed, order-refused, usage,
+   * member-unreachable.
+   */
   async give(id: string, command: Command, giver?: OrderGiver): Promise<void> {
     const { calls, catalog, guard, lookup, running, closing: signal } = this.#parts
     const signed = guard?.sign(wordsOf(id, command, calls.selfName), { selector: 'all' }, giver)

@@ -1,6 +1,6 @@
 /**
- * The driver of a rolling delivery in etcd (docs/specs/17-records.md §8). One key holds term, driver and the last step, and each change is a
- * compare-and-swap. The key is there from the order to its end, so a node with an old copy cannot take up a delivery that is over.
+ * The driver of a rolling delivery in etcd (docs/specs/17-records.md §8). One key holds term, driver and the last step, and each change is
+ * a compare-and-swap. The key is there from the order to its end, so a node with an old copy cannot take up a delivery that is over.
  */
 import { z } from 'zod'
 import { nodeName } from '../../calls/call-fields.ts'

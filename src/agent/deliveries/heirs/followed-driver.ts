@@ -12,8 +12,8 @@ export function driverOf({ driver, origin }: InboundRecord): Driver {
 }
 
 /**
- * The origin that a caller speaks for. In a secured cluster only a seed may speak for another node: an heir chooses the content, and a captured
- * member could repeat an order that it has seen. Errors: not-a-seed.
+ * The origin that a caller speaks for. In a secured cluster only a seed may speak for another node: an heir chooses the content, and a
+ * captured member could repeat an order that it has seen. Errors: not-a-seed.
  */
 export function originOf(from: Caller, lead: ToldLead | undefined, isSecured: boolean): string {
   if (lead !== undefined && lead.origin !== from.name && isSecured && from.hasSeedRole !== true)

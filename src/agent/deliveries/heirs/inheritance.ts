@@ -55,7 +55,10 @@ function doneOnlyIn(own: OrderRecord, copy: OrderRecord): Receipt[] {
   return Object.values(own.members).filter(isNews)
 }
 
-/** The members that an heir had to give up for lack of the content or of a way to them. An origin that never ended the order tries them again. */
+/**
+ * The members that an heir had to give up for lack of the content or of a way to them. An origin that never ended the order tries them
+ * again.
+ */
 function reopened(own: OrderRecord, copy: OrderRecord, now: number): string[] {
   const isOver = own.ended !== undefined || copy.ended?.isCancelled === true || (own.timeoutMs > 0 && now >= givenAtOf(own) + own.timeoutMs)
   if (isOver || (copy.ended !== undefined && copy.rollout !== undefined)) return []

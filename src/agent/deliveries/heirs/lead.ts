@@ -3,7 +3,7 @@ import type { Keepers } from '../../records/keepers.ts'
 import type { OrderRecord } from '../ledger/catalog.ts'
 
 export interface Lead {
-  /** The node that the order was given to. Receivers compare it with other orders by that node's series and number, whoever drives it. */
+  /** The node that took the order. Receivers compare orders by this node's series and number, even under another driver. */
   readonly origin: string
   readonly series: string
   readonly number: number

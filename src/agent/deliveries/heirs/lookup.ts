@@ -1,8 +1,8 @@
 /**
  * Finds deliveries anywhere in the cluster, so that every node gives the same answer. docs/specs/17-records.md §8.
  *
- * The keepers say which copies they have. An ended delivery is read from the newest copy. A running one is read from its driver, which alone
- * knows the progress; without a driver the copy will do.
+ * The keepers say which copies they have. An ended delivery is read from the newest copy. A running one is read from its driver, which
+ * alone knows the progress; without a driver the copy will do.
  */
 import type { z } from 'zod'
 import type { Calls } from '../../calls/member-calls.ts'

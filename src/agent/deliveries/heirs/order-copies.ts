@@ -1,8 +1,8 @@
 /**
  * Keeps the copies of the orders that this node drives in step with its catalog, and claims orders for it. docs/specs/17-records.md §8.
  *
- * Changes are gathered for a moment, so thousands of receipts are some dozens of writes. A write that too few voters took is repeated. That is
- * also how a driver that was cut off learns that it has an heir.
+ * Changes are gathered for a moment, so thousands of receipts are some dozens of writes. A write that too few voters took is repeated. That
+ * is also how a driver that was cut off learns that it has an heir.
  */
 import type { OrderGuard } from '../../access/order-guard.ts'
 import type { Clock } from '../../base/clock.ts'

@@ -77,7 +77,7 @@ export interface OrderRecord {
   replaces?: string[]
   /** Name to receipt; null as long as there is none. */
   members: Record<string, Receipt | null>
-  /** `sentBytes`: what this node itself had sent by then. */
+  /** `sentBytes` counts the bytes that this node itself had sent by the end. */
   ended?: { at: number; isCancelled: boolean; sentBytes: number; error?: ErrorBody }
   /** Members that were not told of the end, and so may still carry the order out. */
   untold?: string[]

@@ -115,7 +115,10 @@ async function followed(path: string, roots: readonly string[]): Promise<string>
   }
 }
 
-/** Refuses a destination that cannot be written as the order says, before anything is fetched for it. Errors: dest-exists-as-directory, dest-not-writable. */
+/**
+ * Refuses a destination that cannot be written as the order says, before anything is fetched for it. Errors: dest-exists-as-directory,
+ * dest-not-writable.
+ */
 export async function checkCanBeWritten(path: string, isTree: boolean | undefined, placing: Placing | undefined): Promise<void> {
   await checkDestination(path, isTree, placing).catch((error: unknown) => {
     throw wordedFailure(error, path)

@@ -1,4 +1,6 @@
-/** Takes the orders that are given to this node: it checks each, opens its source, and makes its record. outbounds.ts runs it from there. */
+/**
+ * Takes the orders that are given to this node: it checks each, opens its source, and makes its record. outbounds.ts runs it from there.
+ */
 import { stat } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { TREE_MEDIA_TYPE } from '../../../core/content/tree.ts'

@@ -1,4 +1,7 @@
-/** A cluster whose members with the role web take releases. Their hook `restart` notes each of its runs, and fails or waits where a test says so. */
+/**
+ * A cluster whose members with the role web take releases. Their hook `restart` notes each of its runs, and fails or waits where a test
+ * says so.
+ */
 import { existsSync, readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
