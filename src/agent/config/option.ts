@@ -1,8 +1,8 @@
 /**
  * The fields of one row of the option table, and the type of its value.
  *
- * The rows are in the `options-*.ts` files, and `options.ts` joins them. `kinds.ts` reads, checks and formats values. `resolve.ts` decides
- * which source wins.
+ * The rows are in the `options-*.ts` files, and `options.ts` joins them. `option-kinds.ts` reads, checks and formats values. `resolve.ts`
+ * decides which source wins.
  */
 
 /** The value that an option of each kind has once it was read: bytes, bytes per second and milliseconds are plain numbers. */

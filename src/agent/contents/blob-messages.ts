@@ -1,6 +1,6 @@
 /**
  * The calls between nodes about blobs, which are named by the digest of their bytes (docs/specs/03-deliveries.md §10). They are validated
- * like all calls (messages.ts). None carries a credential: a node reads a registry with the credential of its own client.
+ * like all calls (content-messages.ts). None carries a credential: a node reads a registry with the credential of its own client.
  */
 import { z } from 'zod'
 import type { Ticket } from '../data-plane/data-plane.ts'

@@ -1,8 +1,8 @@
 /**
  * Resolves tags and checks access to repositories. The registry decides both, and is asked as rarely as possible.
  *
- * A client without a credential gets the public answer, for which one node asks on behalf of all (keepers.ts). A client's credential is
- * tried at the registry once for each repository, and a success is cached for some minutes. A client that may read a repository may have
+ * A client without a credential gets the public answer, for which one node asks on behalf of all (blob-keepers.ts). A client's credential
+ * is tried at the registry once for each repository, and a success is cached for some minutes. A client that may read a repository may have
  * the manifests and blobs that are known to be in it, wherever their bytes come from. For anything else the registry is asked.
  *
  * While a registry is silent, busy or broken, its last answers about tags and rights are used, for a limited time.

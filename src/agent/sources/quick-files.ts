@@ -1,7 +1,7 @@
 /**
  * File system calls for thousands of small files. On a local disk they are synchronous, which takes a fifth of the CPU of handing each to
  * the thread pool. So that the thread's other work goes on, the event loop turns every 2 ms, and the calls after a slow one are
- * asynchronous. (store/pace.ts does the same, more carefully, for long reads and writes.)
+ * asynchronous. (store/disk-pace.ts does the same, more carefully, for long reads and writes.)
  * A file server that does not answer would stop the thread for good. So every call is asynchronous if the directory may be on one.
  */
 import * as fs from 'node:fs'

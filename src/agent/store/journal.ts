@@ -3,7 +3,7 @@
  * Bytes and manifests are not in it. They lie in each content's own directory and are proved by their hashes. So a store whose journal is
  * lost finds its contents again and verifies them, but has forgotten the pins.
  *
- *   file    record*            (records.ts)
+ *   file    record*            (file-framing.ts)
  *   record  JSON, one of `JournalRecord`; the first is `store`; `content` replaces all earlier records of that content
  *
  * At the start the journal is replayed, then rewritten to a temporary file that is renamed. The same happens when it has grown to a

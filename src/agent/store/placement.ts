@@ -6,7 +6,7 @@
  * Files are opened for each read and closed again. An open file would keep its disk from being unmounted, and its space from being freed
  * after a deletion. Only the sender of a running delivery holds its files open, so that they may be replaced meanwhile.
  *
- *   places   record*     (records.ts)
+ *   places   record*     (file-framing.ts)
  *   record   JSON {"at": number of the placement, "files": [[offset, bytes, path, size, inode, mtimeNs], …]}
  */
 import * as fs from 'node:fs'
