@@ -1,5 +1,6 @@
 /** The commands of a secured cluster as processes of their own, against the API of a seed with fakes for members. */
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'node:test'
 
@@ -46,7 +47,9 @@ test('whoever is not told of a revocation or a new authority is named', async (t
 test('a machine is prepared without an agent, and told what is wrong with its token', async (t) => {
   const api = await TestApi.open(t, ['s'])
   const data = join(api.bed.directory, 'fresh')
-  const made = await run(api, 'init', '--data', data, '--name', 'a', '--address', 'a.example:1234', '--json')
+  const config = join(api.bed.directory, 'agent.yaml')
+  writeFileSync(config, 'bind: 0.0.0.0\n')
+  const made = await run(api, 'init', '--config', config, '--data', data, '--name', 'a', '--address', 'a.example:1234', '--json')
   const { command, name } = JSON.parse(made.stdout) as { command: string; name: string }
   assert.deepEqual([name, command.startsWith('polycast join a.example:1234 --token pc1.')], ['a', true])
   const other = join(api.bed.directory, 'other')

@@ -69,7 +69,8 @@ export async function joinByToken(addresses: readonly string[], options: SecureO
 async function configOf({ data, config: file }: SecureOptions) {
   const { loadConfig } = await import('../agent/config/load.ts')
   const { config, origins } = await loadConfig({
-    flags: data === undefined ? {} : { data },
+    // The file may name addresses beyond loopback already. They are refused until the node is secured, and this command secures it.
+    flags: { insecure: 'true', ...(data === undefined ? {} : { data }) },
     environment: process.env,
     ...(file === undefined ? {} : { file }),
   })
