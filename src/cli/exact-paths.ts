@@ -16,10 +16,12 @@ export async function exactArguments(argv: readonly string[]): Promise<readonly 
   const given = bytesOf(() => readFileSync('/proc/self/cmdline'))
   if (given === undefined) return argv
   const { pathFromBytes } = await import('../core/lib/path-bytes.ts')
-  // Each ends with a NUL. Options of Node itself come before them.
+  // Each ends with a NUL. They are matched from the end: Node's own options come first, and the executable names no script.
   const all = given.toString('latin1').split('\0').slice(0, -1)
-  const exact = all.slice(-argv.length).map((argument) => Buffer.from(argument, 'latin1'))
-  return argv.map((argument, i) => (exact[i]?.toString() === argument ? pathFromBytes(exact[i]) : argument))
+  return argv.map((argument, i) => {
+    const exact = Buffer.from(all.at(i - argv.length) ?? '', 'latin1')
+    return exact.toString() === argument ? pathFromBytes(exact) : argument
+  })
 }
 
 /** The absolute path for one that was typed here. */
