@@ -5,7 +5,7 @@ import { createRequire } from 'node:module'
 import path from 'node:path'
 import { test } from 'node:test'
 import type * as Koffi from 'koffi'
-import { Cluster, until, type Agent } from './cluster.ts'
+import { Cluster, hashOf, MIB, sampleBytes, sha256, until, type Agent } from './cluster.ts'
 
 /** Makes an agent reload its configuration, and waits until it logs the outcome. */
 async function reload(agent: Agent, outcome: string): Promise<Record<string, unknown>> {
@@ -139,4 +139,31 @@ test('the service manager is told when the agent is ready, reloads, lives and st
   assert.doesNotMatch(readFileSync(seen, 'utf8'), /NOTIFY_SOCKET|WATCHDOG/)
   await agent.end('SIGTERM')
   assert.ok(told().includes('STOPPING=1'))
+})
+
+test('after SIGTERM sender and receiver wait for their transfer, and one that takes too long goes on at the next start', async (t) => {
+  const cluster = await Cluster.open(t)
+  const socket = path.join(cluster.directory, 'notify')
+  const told = notifySocket(t, socket)
+  const sender = await cluster.start('s', { flags: ['--upload-rate', '16KiB', '--drain-timeout', '10m'] })
+  const patient = await cluster.start('n1', {
+    join: [sender],
+    flags: ['--drain-timeout', '10m'],
+    launcher: ['env', `NOTIFY_SOCKET=${socket}`],
+  })
+  const hasty = await cluster.start('n2', { join: [sender], flags: ['--drain-timeout', '200ms'] })
+  await cluster.acquainted(sender, patient, hasty)
+  const bytes = sampleBytes('drain', 8 * MIB)
+  const { id } = await sender.begin(await cluster.file('big', bytes), { selector: 'name=n1,name=n2', dest: 'big', timeoutMs: 600_000 })
+  for (const name of ['n1', 'n2']) await until(`${name} receives`, async () => (await sender.haveBytes(id, name)) > 0)
+
+  await hasty.end('SIGTERM')
+  assert.equal(hasty.logged('longer than drain-timeout').length, 1)
+  await hasty.start()
+  const ends = [sender.end('SIGTERM'), patient.end('SIGTERM')]
+  for (const agent of [sender, patient]) await until(`${agent.name} waits`, () => agent.logged('waiting for transfers').length > 0)
+  await until('systemd is asked for the time', () => told().includes('EXTEND_TIMEOUT_USEC=635000000'))
+  assert.equal((await sender.cli('rate', '--upload', '0')).code, 0)
+  await Promise.all(ends)
+  for (const agent of [patient, hasty]) assert.equal(await hashOf(agent.received('big')), sha256(bytes))
 })

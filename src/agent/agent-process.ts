@@ -1,4 +1,5 @@
 /** `polycast agent`: a node as a process of its own, from its configuration to its exit code. */
+import { setTimeout as delay } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { changesOf } from './config/changes.ts'
 import type { RawValue } from './config/option-kinds.ts'
@@ -90,6 +91,7 @@ export async function runAgent(options: RunOptions): Promise<number> {
   })
   const why = await ended.promise
   manager.stopping()
+  if (why === 'SIGTERM') await drain(agent, running.config, manager, log)
   if (typeof why === 'string') log.info({ reason: why }, 'stopping')
   else log.fatal({ err: why }, 'stopping: the node cannot go on')
   await agent.stop({ isForGood: why === 'leave' })
@@ -97,6 +99,22 @@ export async function runAgent(options: RunOptions): Promise<number> {
   if (typeof why === 'string') return 0
   process.stderr.write(`polycast: ${why.message}\n  ${why.advice}\n`)
   return why.exitCode
+}
+
+const DRAIN_POLL_MS = 100
+/** The service manager is asked for this much more time than the agent can take to stop, ms. */
+const STOP_MARGIN_MS = 30_000
+
+/** Waits until the agent has no transfers, for at most the option drain-timeout. */
+async function drain(agent: Agent, config: ResolvedConfig['config'], manager: ServiceManager, log: Logger): Promise<void> {
+  const timeoutMs = config.drainTimeoutMs
+  if (timeoutMs === 0 || agent.countTransfers() === 0) return
+  log.info({ transfers: agent.countTransfers(), timeoutMs }, 'waiting for transfers to end; a second signal stops the agent at once')
+  manager.extendTimeout(timeoutMs + config.shutdownTimeoutMs + STOP_MARGIN_MS)
+  const deadline = performance.now() + timeoutMs
+  while (agent.countTransfers() > 0 && performance.now() < deadline) await delay(DRAIN_POLL_MS)
+  const transfers = agent.countTransfers()
+  if (transfers > 0) log.warn({ transfers }, 'transfers take longer than drain-timeout; stopping all the same')
 }
 
 function reopen(output: LogOutput, log: Logger): void {

@@ -88,6 +88,8 @@ export interface Agent {
    * changed.
    */
   reload(config: AgentConfig): Promise<void>
+  /** Counts the deliveries and gets that a stop would interrupt. */
+  countTransfers(): number
   /**
    * Leaves the cluster and closes everything, within the option shutdown-timeout. Without `isForGood`, the next start rejoins the cluster
    * by itself.
@@ -319,6 +321,10 @@ class RunningAgent implements Agent {
   async #setLimits(config: AgentConfig): Promise<void> {
     this.#config = config
     await this.#dataPlane?.setLimits(dataPlaneSettings(config, { advertise: undefined, tags: this.#ownTags?.all ?? config.tags }))
+  }
+
+  countTransfers(): number {
+    return this.#deliveries?.countTransfers() ?? 0
   }
 
   stop({ isForGood = false }: { readonly isForGood?: boolean } = {}): Promise<void> {

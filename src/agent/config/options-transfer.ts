@@ -200,6 +200,17 @@ export const TRANSFER_OPTIONS = {
     summary: 'time that a delivery may take where the order gives none; 0 is no limit',
     doc: "How long a delivery waits for its receipts where the order gives no --timeout. Members that don't have everything by then get a receipt with delivery-timeout; the chunks that arrived there are kept. 0 is no limit: a delivery then ends when each member has it or failed.",
   },
+  drainTimeoutMs: {
+    group: 'Deliveries',
+    key: 'drain-timeout',
+    kind: 'duration',
+    default: 0,
+    isLive: true,
+    min: 0,
+    max: 3_600_000,
+    summary: 'time that the agent waits for its transfers after SIGTERM',
+    doc: 'After SIGTERM the agent goes on working until its deliveries and gets have ended, for at most this long; shutdown-timeout begins after that. Raising it keeps an upgrade from pausing a transfer, and makes a stop or a reboot wait longer. A receiver that is cut off keeps what it has, and gets the receipt left unless the order has a --timeout. Ctrl-C does not wait. systemd is asked for the time; another service manager must be set to wait that long.',
+  },
   shutdownTimeoutMs: {
     group: 'Deliveries',
     key: 'shutdown-timeout',

@@ -302,6 +302,11 @@ export class Deliveries {
     return this.#gets.list()
   }
 
+  /** Counts the deliveries that this node drives or receives, and its gets. Paused and standing ones are left out: they may never end. */
+  countTransfers(): number {
+    return this.#inbounds.unfinished + this.#gets.stats().running + this.list().filter(({ state }) => state === 'running').length
+  }
+
   /** Counters and gauges for the metrics. */
   stats(): {
     outbound: number

@@ -50,6 +50,11 @@ export class ServiceManager {
     this.#tell('STOPPING=1')
   }
 
+  /** Asks not to be killed for this long, from now on. */
+  extendTimeout(ms: number): void {
+    this.#tell(`EXTEND_TIMEOUT_USEC=${Math.ceil(ms * 1000)}`)
+  }
+
   /** If the manager has a watchdog, reports from now on that this thread runs, twice per watchdog period. */
   keepAlive(): void {
     if (this.#watchdogMs === 0) return

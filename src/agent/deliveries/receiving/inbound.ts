@@ -41,6 +41,8 @@ const MAX_EARLY_ENDS = 1_000
 export class Inbounds {
   readonly #parts: Parts & InboundRunParts
   readonly #running = new Map<string, InboundRun>()
+  /** Deliveries that have ended here, until the first attempt to send their receipt is over. */
+  readonly #unreported = new Set<string>()
   readonly #reporting = new Map<string, Promise<void>>()
   /** Deliveries whose receipt changed while an older one was being told. */
   readonly #reportAgain = new Set<string>()
@@ -85,6 +87,11 @@ export class Inbounds {
   /** Deliveries being received, for the metrics. */
   get size(): number {
     return this.#running.size
+  }
+
+  /** Deliveries that would fail at their origin if this node left now: those being received, and those with a receipt about to be sent. */
+  get unfinished(): number {
+    return this.#running.size + this.#unreported.size
   }
 
   /** Stops without ending anything: the next start goes on. */
@@ -232,12 +239,14 @@ export class Inbounds {
         // An interrupted run has no receipt; a replaced one has none that counts.
         if (receipt === undefined || this.#running.get(record.id) !== run) return
         this.#running.delete(record.id)
+        this.#unreported.add(record.id)
         const written = this.#parts.catalog.record({ t: 'inbound-receipt', id: record.id, receipt, endedAt: this.#parts.time.now() })
         if (receipt.status === 'done') for (const other of this.#running.values()) other.written()
         await written
         await this.#parts.catalog.sync()
-        if (run.isCalledOff) await this.#acknowledged(record.id)
-        else this.#report(record.id)
+        if (!run.isCalledOff) return this.#report(record.id)
+        this.#unreported.delete(record.id)
+        await this.#acknowledged(record.id)
       })
       .catch((error: unknown) => {
         // The receipt is not on the disk, but this process still sends it.
@@ -261,6 +270,7 @@ export class Inbounds {
       })
       .finally(() => {
         this.#reporting.delete(id)
+        if (!this.#reportAgain.has(id)) this.#unreported.delete(id)
         if (this.#reportAgain.delete(id)) this.#report(id)
       })
     this.#reporting.set(id, reporting)
@@ -290,6 +300,7 @@ export class Inbounds {
           'the origin did not take the receipt; trying again',
         )
       }
+      this.#unreported.delete(id)
       await pause(clock, delayMs, woken)
     }
   }
