@@ -1,10 +1,9 @@
 /** The package ships the program and its libraries, and no helper of the tests. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { promisify } from 'node:util'
+import { shippedFiles } from '../tools/packaging/npm-package.ts'
 
 const ROOT = path.join(import.meta.dirname, '../..')
 
@@ -25,12 +24,18 @@ function reachedFrom(entries: readonly string[]): Set<string> {
   return reached
 }
 
-test('the package has each module that its entries lead to, and no other', async () => {
-  const { stdout } = await promisify(execFile)('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], { cwd: ROOT })
-  const [{ files }] = JSON.parse(stdout) as [{ files: { path: string }[] }]
-  // The compiler leaves behind the output of deleted sources.
-  const hasSource = (file: string): boolean => existsSync(path.join(ROOT, file.replace(/^dist/, 'src').replace(/js$/, 'ts')))
-  const shipped = new Set(files.map((file) => file.path).filter((file) => /^dist\/.*\.js$/.test(file) && hasSource(file)))
+const files = await shippedFiles(ROOT)
+
+test('the package has no test and no helper of tests, and has the page of the dashboard', () => {
+  const isForTests = (file: string): boolean =>
+    /\/testing\/|\/testdata\/|\.test\.|^dist\/(?:test|tools)\//.test(file) ||
+    (file.endsWith('.js') && /from '(?:node:test|fast-check|.*\/testing\/.*)'/.test(readFileSync(path.join(ROOT, file), 'utf8')))
+  assert.deepEqual(files.filter(isForTests), [])
+  assert.ok(files.includes('dist/dashboard/page/index.html'))
+})
+
+test('the package has each module that its entries lead to, and no other', () => {
+  const shipped = new Set(files.filter((file) => /^dist\/(?!dashboard\/page\/).*\.js$/.test(file)))
   const { bin, exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as Manifest
   const reached = reachedFrom([...Object.values(bin), ...Object.values(exports).map((entry) => entry.default)])
   // The simulator ships as a whole. Modules of types alone are empty, and their declarations are needed.

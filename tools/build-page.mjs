@@ -3,7 +3,7 @@
 // Vite takes about a second to load, so the build is skipped while a hash of its inputs is the same as last time.
 
 import { createHash } from 'node:crypto'
-import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 
 /** Everything that may end up in the page, or decides how it is built. */
@@ -36,6 +36,7 @@ export async function buildPage(root) {
     process.stderr.write(`polycast: the dashboard's page cannot be built: ${error instanceof Error ? error.message : String(error)}\n`)
     return 1
   }
+  mkdirSync(path.dirname(hashFile), { recursive: true })
   writeFileSync(hashFile, hash)
   return 0
 }

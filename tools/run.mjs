@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// The entry of every npm script: `node tools/run.mjs test|demo|build|lint|format|docs|bench [arguments]`.
+// The entry of every npm script: `node tools/run.mjs test|demo|build|lint|format|docs|bench|package [arguments]`.
 //
 // It does the set-up that the command needs on a machine that has only Node and npm (dependencies as the lock file says, Debian
 // packages for the tests, the build) and hands over to what was built. It is plain JavaScript without a dependency because it
@@ -34,6 +34,10 @@ const PEER_COMMANDS = {
 const PLAYERS = { ffmpeg: 'ffmpeg', mpv: 'mpv', cvlc: 'vlc-bin vlc-plugin-base', chromium: 'chromium', curl: 'curl' }
 /** Compressors of layers that tests try. */
 const COMPRESSORS = { pigz: 'pigz', 'libdeflate-gzip': 'libdeflate-tools', zstd: 'zstd', 'ctr-remote': 'stargz-snapshotter' }
+/** These make an empty Debian and the base of the image, and run the executable for the other processor. */
+const PACKAGING = { mmdebstrap: 'mmdebstrap', 'qemu-aarch64': 'qemu-user' }
+/** Commands that come from conda-forge, and their packages. Debian has no helm, and no S3 server that runs without a cluster of Ceph. */
+const CONDA_COMMANDS = { minio: 'minio-server', helm: 'kubernetes-helm' }
 /** Commands of the testbed. */
 const TESTBED_COMMANDS = { ip: 'iproute2', tc: 'iproute2', nft: 'nftables', nsenter: 'util-linux', ping: 'iputils-ping' }
 
@@ -49,6 +53,7 @@ const COMMANDS = {
   docs: { help: 'write anew what is generated: the pages of docs/reference, the table of rooms, the kernels', run: docs },
   screenshots: { help: "make the dashboard's pictures in docs/images anew", run: screenshots },
   bench: { help: 'the questions in bench/; `-- QUESTION [arguments]` measures one', run: bench },
+  package: { help: 'tarball, executables, debs and images into packages/; `-- --help` tells how to choose', run: packages },
 }
 
 /**
@@ -102,7 +107,7 @@ function installDependencies() {
   const reason = dependenciesMissing()
   if (reason === undefined) return
   process.stdout.write(`set-up: npm ci (${reason})\n`)
-  if (run('npm', ['ci', '--no-audit', '--no-fund']) === 0) return
+  if (run('npm', ['ci', '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund']) === 0) return
   complain('npm ci failed (see above). The npm registry must be reachable for the first run; then run the command again.')
   process.exit(1)
 }
@@ -116,6 +121,7 @@ function installDebianPackages() {
   const mayHaveServices = existsSync('/usr/sbin/policy-rc.d')
   const wanted = {
     ...COMPRESSORS,
+    ...PACKAGING,
     ...(mayHaveServices ? { ...PEER_COMMANDS, ...PLAYERS } : {}),
     ...TESTBED_COMMANDS,
   }
@@ -135,13 +141,15 @@ function installDebianPackages() {
   }
 }
 
-/** Installs the S3 server of the tests into .work/, from conda-forge: Debian has none that runs without a cluster of Ceph. */
-function installMinio() {
-  const folder = path.join(ROOT, '.work/minio')
-  if (existsSync(path.join(folder, 'bin/minio')) || isCommand('minio') || !isCommand('micromamba')) return
-  process.stdout.write('set-up: micromamba create minio-server\n')
-  if (run('micromamba', ['create', '-q', '-y', '-p', folder, '--override-channels', '-c', 'conda-forge', 'minio-server']) !== 0)
-    complain('micromamba failed; the tests with a real S3 server will be skipped')
+/** Installs the programs that Debian lacks into .work/, from conda-forge. */
+function installCondaPackages() {
+  for (const [command, name] of Object.entries(CONDA_COMMANDS)) {
+    const folder = path.join(ROOT, '.work', command)
+    if (existsSync(path.join(folder, 'bin', command)) || isCommand(command) || !isCommand('micromamba')) continue
+    process.stdout.write(`set-up: micromamba create ${name}\n`)
+    if (run('micromamba', ['create', '-q', '-y', '-p', folder, '--override-channels', '-c', 'conda-forge', name]) !== 0)
+      complain(`micromamba failed; the tests that need ${command} will be skipped`)
+  }
 }
 
 /** @param {string} name */
@@ -166,7 +174,7 @@ async function requireBuild() {
 /** @param {readonly string[]} args */
 function test(args) {
   installDebianPackages()
-  installMinio()
+  installCondaPackages()
   return runChecks(args)
 }
 
@@ -225,6 +233,30 @@ async function bench(args) {
   return run(path.join(folder, question, 'run'), rest)
 }
 
+/** @param {readonly string[]} args */
+async function packages(args) {
+  await requireBuild()
+  return run(process.execPath, [path.join(ROOT, 'dist/tools/package.js'), ...args])
+}
+
+/**
+ * npm runs this after it has installed the dependencies, in a clone and for a project that depends on the repository's URL.
+ * It builds the program only, not its tests and tools.
+ * @returns {Promise<number>} exit code
+ */
+async function prepare() {
+  // npm sets the first variable while it builds a git dependency. Left to go on, it would report success and install no command.
+  if (process.env['_PACOTE_NO_PREPARE_'] !== undefined && process.env.npm_config_global === 'true') {
+    complain('npm cannot install a branch globally. Name a release tag (URL#vVERSION), or install the tarball of `npm run package -- npm`.')
+    return 1
+  }
+  if (existsSync(path.join(ROOT, 'node_modules/typescript')))
+    return tool('typescript/bin/tsc', ['-b', 'src/cli']) || (await buildPage(ROOT))
+  if (existsSync(path.join(ROOT, 'dist/cli/main.js'))) return 0
+  complain('this clone is not built, and has no compiler. Run `npm run build` in it first.')
+  return 1
+}
+
 /** @param {string} file */
 function isFile(file) {
   return statSync(file, { throwIfNoEntry: false })?.isFile() ?? false
@@ -232,6 +264,10 @@ function isFile(file) {
 
 async function main() {
   const [name, ...args] = process.argv.slice(2)
+  if (name === 'prepare') {
+    process.exitCode = await prepare()
+    return
+  }
   const command = Object.entries(COMMANDS).find(([key]) => key === name)?.[1]
   if (command === undefined) {
     const lines = Object.entries(COMMANDS).map(([key, { help }]) => `  ${key.padEnd(13)}${help}`)

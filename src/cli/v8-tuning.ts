@@ -33,6 +33,8 @@ function requireHash(): void {
   try {
     createRequire(import.meta.url)('@napi-rs/blake-hash')
   } catch {
+    // The executable carries the binary, and has said why it cannot load it.
+    if (process.getBuiltinModule('node:sea').isSea()) process.exit(1)
     process.stderr.write(
       `polycast: The agent cannot start: @napi-rs/blake-hash has no binary here that loads on ${process.platform}-${process.arch}.\n` +
         '  npm leaves it out with --omit=optional: install Polycast again without that.\n',

@@ -1,0 +1,63 @@
+/**
+ * The npm package, as a folder, a tarball and a git tag. All other packages are made from that folder.
+ *
+ * The package has no scripts. npm rebuilds a git dependency that has `build` or `prepare`, and in a global installation that leaves a dead
+ * link instead of the command (npm/cli#8440).
+ */
+import { existsSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
+import path from 'node:path'
+import { putFile, readJson } from './file-tree.ts'
+import { runProgram } from './run-program.ts'
+
+/** The fields of package.json that packages are named and described by. */
+export interface Manifest {
+  readonly version: string
+  readonly description: string
+  readonly license: string
+  readonly bin: { readonly polycast: string }
+}
+
+/** The files that package.json says to ship, without the compiler's leftovers of deleted sources. Relative to `root`. */
+export async function shippedFiles(root: string): Promise<string[]> {
+  const listed = await runProgram('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], { cwd: root })
+  const [{ files }] = JSON.parse(listed) as [{ files: { path: string }[] }]
+  const isLeftOver = (file: string): boolean => {
+    // The dashboard's page is bundled: its files have no source of the same name.
+    const [, module] = /^dist\/(?!dashboard\/page\/)(.*)\.(?:js|js\.map|d\.ts)$/.exec(file) ?? []
+    return module !== undefined && !existsSync(path.join(root, 'src', `${module}.ts`))
+  }
+  return files.map((file) => file.path).filter((file) => !isLeftOver(file))
+}
+
+/** Copies the package from a built clone into `folder`. */
+export async function stagePackage(root: string, folder: string): Promise<void> {
+  const manifest = await readJson<Manifest>(path.join(root, 'package.json'))
+  for (const file of await shippedFiles(root)) {
+    const mode = file === path.normalize(manifest.bin.polycast) ? 0o755 : 0o644
+    await putFile(path.join(folder, file), await readFile(path.join(root, file)), mode)
+  }
+  const shipped = { ...manifest, scripts: undefined, devDependencies: undefined }
+  await putFile(path.join(folder, 'package.json'), `${JSON.stringify(shipped, undefined, 2)}\n`)
+}
+
+/** Packs a staged package into the folder `out`, and returns the tarball's path. */
+export async function packTarball(staged: string, out: string): Promise<string> {
+  return path.join(out, (await runProgram('npm', ['pack', '--silent', '--pack-destination', out], { cwd: staged })).trim())
+}
+
+/**
+ * Commits a staged package on top of the repository's HEAD, and tags that commit `vVERSION`. No branch, index or working file changes.
+ * Returns the tag. Rejects if the tag exists.
+ */
+export async function tagRelease(staged: string, repository: string, scratch: string): Promise<string> {
+  const { version } = await readJson<Manifest>(path.join(staged, 'package.json'))
+  const gitFolder = (await runProgram('git', ['rev-parse', '--absolute-git-dir'], { cwd: repository })).trim()
+  const env = { GIT_DIR: gitFolder, GIT_WORK_TREE: staged, GIT_INDEX_FILE: path.join(scratch, `index-${version}`) }
+  const git = async (...args: string[]): Promise<string> => (await runProgram('git', args, { cwd: staged, env })).trim()
+  await git('add', '--all', '--force')
+  const message = `Polycast ${version}, built`
+  const commit = await git('commit-tree', await git('write-tree'), '-p', 'HEAD', '-m', message)
+  await git('tag', '-m', message, `v${version}`, commit)
+  return `v${version}`
+}
