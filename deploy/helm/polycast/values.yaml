@@ -1,0 +1,69 @@
+# docs/operating/install.md tells how to use this chart.
+
+image:
+  # Required: where you have pushed the image, such as registry.example.com/polycast.
+  repository: ''
+  # The default is the chart's appVersion.
+  tag: ''
+  pullPolicy: IfNotPresent
+  # Names of secrets.
+  pullSecrets: []
+
+# true: members prove who they are and all traffic is encrypted. Pods then join with the tokens in tokenSecret.
+# false: only gossip is encrypted. Whoever reaches port 7947 can read contents and order deliveries.
+secured: false
+# With secured: the secret with the keys `node` and `seed`. You make it once the first seed runs; helm prints the command.
+tokenSecret: polycast-tokens
+# Without secured: a secret whose `key` is a line of `polycast keygen`. The chart makes one if this is empty.
+# Name your own with Argo CD or `helm template`, which would make a new key at each run.
+gossipKeySecret: ''
+
+# setup: each node's container engine asks its agent for images first. undo: sets the engines back. none: leaves them alone.
+engines: setup
+
+# Options of all agents and seeds, as in a configuration file: docs/reference/configuration.md.
+config: {}
+# A secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID or https_proxy.
+envSecret: ''
+# How long a pod that is replaced waits for its transfers.
+drainSeconds: 120
+# The port of /metrics and of the probes. Agents open it on their nodes.
+metricsPort: 7951
+podAnnotations: {}
+podLabels: {}
+
+agents:
+  # Options of agents only. kubelet removes images when a disk is 85 % full, whoever has filled it.
+  config:
+    quota: 10%
+    keep-free: 25%
+  # On the node. It stays there when the chart is uninstalled.
+  dataDirectory: /var/lib/polycast
+  # Directories of the node that deliveries may write. The default is `files` in dataDirectory.
+  destRoots: []
+  maxUnavailable: 5%
+  priorityClassName: system-node-critical
+  resources:
+    requests:
+      cpu: 50m
+      memory: 128Mi
+  nodeSelector:
+    kubernetes.io/os: linux
+  affinity: {}
+  tolerations:
+    - operator: Exists
+
+seeds:
+  # Two survive the loss of one. With 0, agents fetch from sources themselves.
+  replicas: 2
+  config: {}
+  # Each seed's volume. It stays when the chart is uninstalled.
+  storage: 50Gi
+  storageClassName: ''
+  resources:
+    requests:
+      cpu: 250m
+      memory: 256Mi
+  nodeSelector:
+    kubernetes.io/os: linux
+  tolerations: []
