@@ -5,10 +5,8 @@ import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
-import { validate as isDaemonSet } from 'kubernetes-models/_schemas/IoK8sApiAppsV1DaemonSet'
-import { validate as isNamespace } from 'kubernetes-models/_schemas/IoK8sApiCoreV1Namespace'
-import { validate as isService } from 'kubernetes-models/_schemas/IoK8sApiCoreV1Service'
 import { parseAllDocuments } from 'yaml'
+import { assertFollowsSchema } from './kubernetes-schemas.ts'
 
 const ROOT = path.join(import.meta.dirname, '../..')
 const FOLDER = path.join(ROOT, 'deploy/kubernetes')
@@ -26,45 +24,13 @@ interface Manifest {
   readonly spec?: { readonly template?: { readonly spec: { readonly containers: Container[]; readonly initContainers: Container[] } } }
 }
 
-type Validate = ((data: unknown) => boolean) & { readonly errors?: unknown }
-const SCHEMAS: Readonly<Record<string, Validate>> = { DaemonSet: isDaemonSet, Namespace: isNamespace, Service: isService }
-
 const manifests = readdirSync(FOLDER)
   .filter((name) => name.endsWith('.yaml'))
   .flatMap((name) => parseAllDocuments(readFileSync(path.join(FOLDER, name), 'utf8')).map((document) => document.toJS() as Manifest))
 
-/**
- * The paths of all fields in `value` that nobody reads while `work` runs. The validators accept unknown fields, such as misspelt ones, but
- * they read only the fields of the schema.
- */
-function unreadFields(value: unknown, work: (watched: unknown) => void): string[] {
-  const unread = new Set<string>()
-  const watch = (one: unknown, at: string): unknown => {
-    if (typeof one !== 'object' || one === null) return one
-    const watched = Object.fromEntries(Object.entries(one).map(([key, below]) => [key, watch(below, `${at}.${key}`)]))
-    for (const key of Object.keys(one)) unread.add(`${at}.${key}`)
-    return new Proxy(Array.isArray(one) ? Object.values(watched) : watched, {
-      get(target, key, receiver) {
-        unread.delete(`${at}.${String(key)}`)
-        return Reflect.get(target, key, receiver) as unknown
-      },
-    })
-  }
-  work(watch(value, ''))
-  return [...unread]
-}
-
 test('the manifests follow the schemas of the Kubernetes API, without a field that it does not have', () => {
   assert.ok(manifests.length >= 4)
-  for (const manifest of manifests) {
-    const validate = SCHEMAS[manifest.kind]
-    assert.ok(validate !== undefined, manifest.kind)
-    const unknown = unreadFields(manifest, (watched) => assert.ok(validate(watched), JSON.stringify(validate.errors)))
-    assert.deepEqual(
-      unknown.filter((field) => field !== '.kind' && field !== '.apiVersion'),
-      [],
-    )
-  }
+  for (const manifest of manifests) assertFollowsSchema(manifest)
 })
 
 test('the containers run commands that there are, with options that they have', (t) => {

@@ -1,0 +1,292 @@
+/** The packages that bring their own Node, as an operator uses them: install, deliver, upgrade during a transfer, remove. */
+import assert from 'node:assert/strict'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import path from 'node:path'
+import { after, test, type TestContext } from 'node:test'
+import { buildExecutable } from '../../tools/packaging/executable.ts'
+import { filesBelow, putFile, readJson } from '../../tools/packaging/file-tree.ts'
+import { runProgram } from '../../tools/packaging/run-program.ts'
+import { imageBase } from '../../tools/packaging/image-base.ts'
+import { Cluster, sha256, until } from '../cluster.ts'
+import { EngineHost } from '../engine-host.ts'
+import { needs } from '../shell.ts'
+import { BuiltPackages } from './testing/built-packages.ts'
+import { ADDRESSES, EmptyDebian } from './testing/empty-debian.ts'
+import { NODE_ROOT, PODMAN_RUN, Pods, render, WITH_HELM, type Manifest } from './testing/pods.ts'
+import { Sender, succeed } from './testing/sender.ts'
+import { copyWith, NEXT_VERSION, ROOT, VERSION } from './testing/versions.ts'
+
+const ON_LINUX = { skip: process.platform !== 'linux' && 'NOT RUN: executables are built on Linux' }
+const ON_DEBIAN = needs('mmdebstrap', 'dpkg-deb', 'ip', 'unshare', 'nsenter')
+
+const built = new BuiltPackages()
+after(() => built.remove())
+
+test('the executable loads every module and dependency, in workers too, and reads every other file of the package', ON_LINUX, async (t) => {
+  const { directory } = await Cluster.open(t)
+  const probe = await copyWith(await built.staged(), path.join(directory, 'probe'), { bin: { polycast: 'dist/probe.js' } })
+  const files = (await filesBelow(path.join(probe, 'dist'))).filter((file) => !/\.(?:d\.ts|map)$/.test(file))
+  const isPage = (file: string): boolean => file.startsWith('dashboard/page/')
+  const modules = files.filter((file) => !isPage(file) && !/(?:main|worker)\.js$/.test(file)).map((file) => `./${file}`)
+  const others = ['../package.json', ...files.filter(isPage)]
+  const manifest = await readJson<Record<string, object>>(path.join(ROOT, 'package.json'))
+  const dependencies = Object.keys({ ...manifest['dependencies'], ...manifest['optionalDependencies'] })
+  await putFile(
+    path.join(probe, 'dist/probe.js'),
+    `import { createHash } from 'node:crypto'
+    import { readFile } from 'node:fs/promises'
+    import { createRequire } from 'node:module'
+    import { isMainThread, Worker } from 'node:worker_threads'
+    for (const name of ${JSON.stringify([...dependencies, ...modules])}) await import(name)
+    createRequire(import.meta.url)('koffi').load(null).func('int getpid()')()
+    if (isMainThread) new Worker(new URL(import.meta.url))
+    else for (const name of ${JSON.stringify(others)})
+      console.log(createHash('sha256').update(await readFile(new URL(name, import.meta.url))).digest('hex'))`,
+  )
+  const { file } = await buildExecutable(ROOT, probe, await built.dependencies(), path.join(directory, 'polycast'))
+  const hashes = others.map((name) => `${sha256(readFileSync(path.join(probe, 'dist', name)))}\n`)
+  assert.equal(await runProgram(file, [], { env: { NODE_OPTIONS: '--require ./of-another-program.js' } }), hashes.join(''))
+})
+
+/** Starts the first machine of a secured cluster beside `machine`. Returns a sender there, and the line that joins it. */
+async function firstMachine(t: TestContext, machine: EmptyDebian, folder: string): Promise<{ sender: Sender; join: string }> {
+  const cluster = await Cluster.open(t)
+  const dataDirectory = path.join(cluster.directory, 'data')
+  await runProgram(process.execPath, [
+    path.join(ROOT, 'dist/cli/main.js'),
+    'init',
+    '--data',
+    dataDirectory,
+    '--name',
+    's',
+    '--address',
+    ADDRESSES.neighbour,
+  ])
+  const agent = await cluster.start('s', {
+    dataDirectory,
+    launcher: machine.launcher,
+    address: ADDRESSES.neighbour,
+    flags: ['--mirror', 'off'],
+  })
+  const join = (await succeed(agent.cli('token', 'create'))).trim()
+  return { sender: new Sender(cluster, agent, 'm', machine.at(folder)), join }
+}
+
+test('the executable on an empty Debian, for a user without a home and with /tmp mounted noexec', ON_DEBIAN, async (t) => {
+  for (const version of [VERSION, NEXT_VERSION]) await built.executable(version)
+  const machine = await EmptyDebian.boot(t, built.out)
+  if (machine === undefined) return
+  await machine.must(`install /mnt/polycast-${VERSION} /usr/local/bin/polycast; install -d -o nobody /srv/data`)
+  const asNobody = 'exec setpriv --reuid=nobody --regid=nogroup --clear-groups env HOME=/nonexistent'
+
+  await machine.must('for folder in /tmp /var/tmp /dev/shm; do mount -t tmpfs -o noexec tmpfs $folder; done')
+  const refused = await machine.run(`${asNobody} polycast agent --data /srv/data`)
+  assert.equal(refused.code, 1)
+  assert.match(
+    refused.stderr,
+    /^polycast: blake.* cannot be unpacked and loaded in \/tmp \(.*\/nonexistent \(ENOENT\)\.\n {2}Set TMPDIR .*\n$/,
+  )
+  await machine.must('mount -o remount,exec /var/tmp')
+
+  const { sender, join } = await firstMachine(t, machine, '/srv/data/files')
+  await machine.must(`${asNobody} ${join} --data /srv/data`)
+  const startAgent = () => machine.start(`echo $$ > /run/agent.pid; ${asNobody} polycast agent --data /srv/data --drain-timeout 10m`)
+  const old = startAgent()
+  await sender.sees(VERSION)
+  await sender.deliver('first')
+  await machine.must(`name=$(printf '/tmp/Caf\\351'); echo x > "$name"; polycast send "$name" --to name=m --here --dest latin1`)
+
+  const finish = await sender.beginSlowly('second')
+  await machine.must(`install /mnt/polycast-${NEXT_VERSION} /usr/local/bin/polycast; kill $(cat /run/agent.pid)`)
+  await until('the old agent waits', () => old.complained().includes('waiting for transfers'))
+  await finish()
+  await succeed(old.result)
+  const next = startAgent()
+  await sender.sees(NEXT_VERSION)
+
+  await machine.must('kill $(cat /run/agent.pid); rm /usr/local/bin/polycast')
+  await succeed(next.result)
+  assert.equal(await machine.must('find /tmp /var/tmp /dev/shm -name ".polycast-*" -o -name "*.node"'), '')
+  await sender.assertKept('first')
+})
+
+test('the deb on an empty Debian, under its systemd', ON_DEBIAN, async (t) => {
+  const [first, next] = [await built.deb(VERSION), await built.deb(NEXT_VERSION)].map((file) => `/mnt/${path.basename(file)}`)
+  const machine = await EmptyDebian.boot(t, built.out)
+  if (machine === undefined) return
+  const show = async (property: string): Promise<string> => (await machine.must(`systemctl show --value -p ${property} polycast`)).trim()
+  const state = async (): Promise<string> => `${await show('UnitFileState')} ${await show('ActiveState')}`
+  const journal = (): Promise<string> => machine.must('journalctl -u polycast -o cat')
+  const configuration = '/etc/polycast/agent.yaml'
+
+  await machine.must(`dpkg -i ${first}; dpkg --verify polycast`)
+  assert.equal(await state(), 'enabled active', await journal())
+  const status = await machine.must(`cat /proc/${await show('MainPID')}/status /proc/${await show('MainPID')}/maps`)
+  for (const sign of [/^Uid:\t[1-9]/m, /^CapBnd:\t0+$/m, /^NoNewPrivs:\t1$/m, /^Seccomp:\t2$/m, /\/usr\/lib\/polycast\/koffi\.node$/m])
+    assert.match(status, sign)
+  await machine.must('systemd-analyze verify polycast.service; systemd-analyze security --threshold=30 polycast.service')
+
+  const { sender, join } = await firstMachine(t, machine, '/srv/app')
+  const settings = 'dest-roots: [/srv/app]\\nhooks: ["note=mktemp && touch /srv/app/hooked && ! touch /opt/open/hooked"]\\n'
+  await machine.must(
+    `install -d -o polycast /srv/app /opt/open; printf '${settings}' >> ${configuration}; ${join}; systemctl restart polycast`,
+  )
+  await sender.sees(VERSION)
+  await sender.deliver('first')
+  await machine.must('mkdir /tmp/site; echo x > /tmp/site/x; polycast send /tmp/site --to name=m --here --release --dest site --then note')
+  await machine.must('test -e /srv/app/hooked; systemctl reload polycast')
+  await until('it has reloaded', async () => (await journal()).includes('read anew'))
+
+  const finish = await sender.beginSlowly('second')
+  const oldPid = await show('MainPID')
+  const upgrade = machine.run(`dpkg -i ${next}`)
+  await until('the old agent waits', async () => (await journal()).includes('waiting for transfers'))
+  assert.equal(await show('MainPID'), oldPid)
+  await finish()
+  await succeed(upgrade)
+  await sender.sees(NEXT_VERSION)
+  assert.doesNotMatch(await journal(), /"level":"(?:error|fatal)"|Failed with result/)
+
+  await machine.must('dpkg --remove polycast')
+  assert.equal(await show('ActiveState'), 'inactive')
+  assert.deepEqual(
+    ['/usr/bin/polycast', '/usr/lib/polycast'].map((file) => existsSync(machine.at(file))),
+    [false, false],
+  )
+  assert.match(readFileSync(machine.at(configuration), 'utf8'), /^dest-roots/m)
+  await machine.must(`dpkg -i ${first}`)
+  assert.equal(await state(), 'enabled active')
+  await sender.sees(VERSION)
+
+  await machine.must(`systemctl disable --now polycast; dpkg -i ${next}`)
+  assert.equal(await state(), 'disabled inactive', 'an upgrade starts no service that an operator has stopped')
+  assert.match(await machine.must('dpkg --purge polycast'), /\/var\/lib\/polycast is kept/)
+  assert.equal(existsSync(machine.at('/etc/polycast')), false)
+  assert.ok(statSync(machine.at('/var/lib/polycast/trust/node.key')).uid > 0)
+  await sender.assertKept('first')
+})
+
+/** A machine with podman and both versions of the image. */
+async function hostWithImages(t: TestContext): Promise<EngineHost | undefined> {
+  const host = await EngineHost.open(t, 'podman', 'runc', 'curl', 'mmdebstrap')
+  if (host === undefined) return undefined
+  for (const version of [VERSION, NEXT_VERSION]) await succeed(host.run('podman', 'load', '-i', await built.image(version)))
+  return host
+}
+
+test('the image, read-only and for a user other than root', async (t) => {
+  const host = await hostWithImages(t)
+  if (host === undefined) return
+  const cluster = await Cluster.open(t)
+  const source = await cluster.start('s', { launcher: ['nsenter', `--net=${host.at('/proc/1/ns/net')}`] })
+  const flags = [
+    '--name=m',
+    '--network=host',
+    '--read-only',
+    '--read-only-tmpfs=false',
+    '--cap-drop=ALL',
+    '--user=1234',
+    '-v=data:/var/lib/polycast',
+  ]
+  const agent = [
+    'agent',
+    '--name=m',
+    `--join=${source.gossip}`,
+    '--drain-timeout=10m',
+    '--event-handler=user=cat > /var/lib/polycast/heard',
+  ]
+  const start = (version: string) => host.start('m', 'ready name=', 'env', ...PODMAN_RUN, ...flags, `polycast:${version}`, ...agent)
+  await start(VERSION)
+  const volume = (await succeed(host.run('podman', 'volume', 'inspect', '--format={{.Mountpoint}}', 'data'))).trim()
+  const sender = new Sender(cluster, source, 'm', host.at(`${volume}/files`))
+  await sender.sees(VERSION)
+  await sender.deliver('first')
+  await succeed(source.cli('event', 'hello', 'there'))
+  await until('a handler ran in its shell', async () => (await host.run('cat', `${volume}/heard`)).stdout === 'there\n')
+
+  const finish = await sender.beginSlowly('second')
+  const stopped = host.stop('m')
+  await until('the old agent waits', () => host.said('m').includes('waiting for transfers'))
+  await finish()
+  await stopped
+  await start(NEXT_VERSION)
+  await sender.sees(NEXT_VERSION)
+
+  await host.stop('m')
+  await succeed(host.run('podman', 'rmi', '--all'))
+  await sender.assertKept('first')
+})
+
+test('the pods of the chart form a cluster, set up the engine and set it back, and form a secured cluster', WITH_HELM, async (t) => {
+  const host = await hostWithImages(t)
+  if (host === undefined) return
+  const pods = await Pods.open(host)
+  const inSeed = (...args: string[]): Promise<string> =>
+    succeed(host.run('podman', '--runtime=runc', 'exec', 'polycast-seeds-0', 'polycast', ...args))
+  const areAlive = (count: number) =>
+    until(`${count} pods are alive`, async () => (await inSeed('members')).split(' alive ').length > count)
+  const engine = host.at(`${NODE_ROOT}/etc/docker/daemon.json`)
+  await putFile(engine, '{}\n')
+  const settings = ['agents.destRoots=["/srv/app"]']
+  const installed = await render(...settings)
+  for (const pod of ['polycast-seeds-0', 'node']) await pods.start(pod, installed)
+  assert.match(readFileSync(engine, 'utf8'), /127\.0\.0\.1:5001/)
+  await areAlive(2)
+  await inSeed('send', '/bin/busybox', '--to', 'name=node')
+
+  await inSeed('rate', '--upload', '16KiB')
+  const id = (await inSeed('send', '/usr/lib/polycast/koffi.node', '--to', 'name=node', '--detach')).trim()
+  await until('the first bytes arrive', async () => /"haveBytes": ?[1-9]/.test(await inSeed('deliveries', 'show', id, '--json')))
+  const stopped = host.stop('node')
+  await until('the old pod waits', () => host.said('node').includes('waiting for transfers'))
+  await inSeed('rate', '--upload', '0')
+  await inSeed('deliveries', 'follow', id)
+  await stopped
+  const key = installed.filter(({ kind }) => kind === 'Secret')
+  const upgraded = await render(...settings, `image.tag="${NEXT_VERSION}"`, 'engines="undo"', 'gossipKeySecret="polycast-gossip"')
+  await pods.start('node', [...upgraded, ...key])
+  await until('the new version is a member', async () => (await inSeed('members', '--detailed')).includes(` ${NEXT_VERSION} `))
+  assert.equal(readFileSync(engine, 'utf8'), '{}\n')
+  await Promise.all(['node', 'polycast-seeds-0'].map((pod) => host.stop(pod)))
+
+  const secured = await render(...settings, 'secured=true', 'engines="none"')
+  await pods.start('polycast-seeds-0', secured)
+  const tokenFor = async (role: string) => btoa((await inSeed('token', 'create', '--role', role, '--ttl', '365d')).split(' ').at(-1)!)
+  const data = { node: await tokenFor('node'), seed: await tokenFor('seed') }
+  const tokens: Manifest = { kind: 'Secret', metadata: { name: 'polycast-tokens' }, data }
+  for (const pod of ['polycast-seeds-1', 'node']) await pods.start(pod, [...secured, tokens])
+  await areAlive(3)
+  await inSeed('send', '/etc/passwd', '--to', 'all')
+  await Promise.all(['node', 'polycast-seeds-0', 'polycast-seeds-1'].map((pod) => host.stop(pod)))
+  assert.deepEqual(readdirSync(host.at(`${NODE_ROOT}/srv/app`)).toSorted(), ['busybox', 'koffi.node', 'passwd'])
+})
+
+const OTHER =
+  process.arch === 'x64'
+    ? ({ architecture: 'arm64', qemu: 'qemu-aarch64' } as const)
+    : ({ architecture: 'x64', qemu: 'qemu-x86_64' } as const)
+
+test('the executable for the other processor takes a delivery in an emulator', needs('mmdebstrap', OTHER.qemu), async (t) => {
+  const cluster = await Cluster.open(t)
+  const { architecture, qemu } = OTHER
+  await runProgram(process.execPath, [
+    path.join(ROOT, 'dist/tools/package.js'),
+    'executable',
+    '--arch',
+    architecture,
+    '--out',
+    cluster.directory,
+  ])
+  await runProgram('sha256sum', ['--check', 'SHA256SUMS'], { cwd: cluster.directory })
+  const libraries = await imageBase(ROOT, architecture, true)
+  const source = await cluster.start('s')
+  const member = await cluster.start('m', {
+    main: path.join(cluster.directory, `polycast-${VERSION}-linux-${architecture}`),
+    // The first two arguments are this Node and its option.
+    launcher: ['sh', '-c', `shift 2; exec ${qemu} -L "$0" "$@"`, libraries],
+    join: [source],
+  })
+  const sender = new Sender(cluster, source, 'm', member.received(''))
+  await sender.sees(VERSION)
+  await sender.deliver('first')
+})

@@ -1,0 +1,60 @@
+/** The packages for this machine's processor in two versions. Each is built when a test first asks for it, without compression. */
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { buildDeb } from '../../../tools/packaging/deb.ts'
+import { buildExecutable, installDependencies, type Dependencies, type Executable } from '../../../tools/packaging/executable.ts'
+import { imageBase } from '../../../tools/packaging/image-base.ts'
+import { buildImage, writeArchive } from '../../../tools/packaging/image.ts'
+import { stagePackage } from '../../../tools/packaging/npm-package.ts'
+import { ownArchitecture } from '../../../tools/packaging/runtime.ts'
+import { copyWith, ROOT } from './versions.ts'
+
+export class BuiltPackages {
+  readonly #scratch = mkdtempSync(path.join(tmpdir(), 'polycast-packages-'))
+  /** The folder of the finished packages. */
+  readonly out: string = path.join(this.#scratch, 'out')
+  readonly #output = { out: this.out, scratch: this.#scratch, isQuick: true }
+  readonly #built = new Map<string, Promise<unknown>>()
+
+  constructor() {
+    mkdirSync(this.out)
+  }
+
+  staged(): Promise<string> {
+    return this.#once('staged', (folder) => stagePackage(ROOT, folder).then(() => folder))
+  }
+
+  dependencies(): Promise<Dependencies> {
+    return this.#once('dependencies', (folder) => installDependencies(ROOT, folder, ownArchitecture()))
+  }
+
+  /** It is called `polycast-VERSION`. */
+  executable(version: string): Promise<Executable> {
+    return this.#once(`executable-${version}`, async (folder) => {
+      const staged = await copyWith(await this.staged(), folder, { version })
+      return buildExecutable(ROOT, staged, await this.dependencies(), path.join(this.out, `polycast-${version}`))
+    })
+  }
+
+  deb(version: string): Promise<string> {
+    return this.#once(`deb-${version}`, async () => buildDeb(ROOT, await this.executable(version), this.#output))
+  }
+
+  /** The path of its archive. */
+  image(version: string): Promise<string> {
+    return this.#once(`image-${version}`, async () => {
+      const base = await imageBase(ROOT, ownArchitecture(), true)
+      return writeArchive([await buildImage(await this.executable(version), base, this.#output)], this.#output)
+    })
+  }
+
+  remove(): void {
+    rmSync(this.#scratch, { recursive: true, force: true })
+  }
+
+  #once<T>(name: string, build: (folder: string) => Promise<T>): Promise<T> {
+    if (!this.#built.has(name)) this.#built.set(name, build(path.join(this.#scratch, name)))
+    return this.#built.get(name) as Promise<T>
+  }
+}

@@ -1,0 +1,43 @@
+/** Checks manifests against the schemas of the Kubernetes API. */
+import assert from 'node:assert/strict'
+import { validate as DaemonSet } from 'kubernetes-models/_schemas/IoK8sApiAppsV1DaemonSet'
+import { validate as StatefulSet } from 'kubernetes-models/_schemas/IoK8sApiAppsV1StatefulSet'
+import { validate as ConfigMap } from 'kubernetes-models/_schemas/IoK8sApiCoreV1ConfigMap'
+import { validate as Namespace } from 'kubernetes-models/_schemas/IoK8sApiCoreV1Namespace'
+import { validate as Secret } from 'kubernetes-models/_schemas/IoK8sApiCoreV1Secret'
+import { validate as Service } from 'kubernetes-models/_schemas/IoK8sApiCoreV1Service'
+
+type Validate = ((data: unknown) => boolean) & { readonly errors?: unknown }
+const SCHEMAS: Readonly<Record<string, Validate>> = { DaemonSet, StatefulSet, ConfigMap, Namespace, Secret, Service }
+
+/** The manifest follows the schema of its kind, and has no field that the schema lacks. */
+export function assertFollowsSchema(manifest: { readonly kind: string }): void {
+  const validate = SCHEMAS[manifest.kind]
+  assert.ok(validate !== undefined, manifest.kind)
+  const unknown = unreadFields(manifest, (watched) => assert.ok(validate(watched), JSON.stringify(validate.errors)))
+  assert.deepEqual(
+    unknown.filter((field) => field !== '.kind' && field !== '.apiVersion'),
+    [],
+  )
+}
+
+/**
+ * The paths of all fields in `value` that nobody reads while `work` runs. The validators accept unknown fields, such as misspelt ones, but
+ * they read only the fields of the schema.
+ */
+function unreadFields(value: unknown, work: (watched: unknown) => void): string[] {
+  const unread = new Set<string>()
+  const watch = (one: unknown, at: string): unknown => {
+    if (typeof one !== 'object' || one === null) return one
+    const watched = Object.fromEntries(Object.entries(one).map(([key, below]) => [key, watch(below, `${at}.${key}`)]))
+    for (const key of Object.keys(one)) unread.add(`${at}.${key}`)
+    return new Proxy(Array.isArray(one) ? Object.values(watched) : watched, {
+      get(target, key, receiver) {
+        unread.delete(`${at}.${String(key)}`)
+        return Reflect.get(target, key, receiver) as unknown
+      },
+    })
+  }
+  work(watch(value, ''))
+  return [...unread]
+}
