@@ -7,7 +7,12 @@ import { Cluster, sampleBytes, until } from '../../dist/test/cluster.js'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { kills: { type: 'string', default: '50' }, nodes: { type: 'string', default: '64' }, victim: { type: 'string' } },
+  options: {
+    kills: { type: 'string', default: '50' },
+    nodes: { type: 'string', default: '64' },
+    victim: { type: 'string' },
+    'no-hook': { type: 'boolean' },
+  },
 })
 const QUESTIONS = { kills, batches }
 const SEEDS = ['s1', 's2', 's3']
@@ -85,7 +90,14 @@ async function batches() {
   let undoBytes = 0
   for (let round = 0; round < 7; round++) {
     const source = await cluster.file(`v${round}/app`, sampleBytes(`${round}`, 100_000))
-    const order = { source, selector: 'role=web', dest: 'srv', release: true, hook: 'nothing', batch: '12.5%' }
+    const order = {
+      source,
+      selector: 'role=web',
+      dest: 'srv',
+      release: true,
+      ...(values['no-hook'] ? {} : { hook: 'nothing' }),
+      batch: '12.5%',
+    }
     const { id, members, rollout } = await mustEnd(seeds[0].api('POST', '/v1/deliveries?reply=end', order))
     // The first release has nothing to go back to, and the second one warms up the undo.
     if (round === 0) continue
@@ -98,7 +110,7 @@ async function batches() {
     batchMs.push((times.at(-1) - firstBatchEnded) / (rollout.begun - 1))
     undoBytes += undone.sentBytes + undone.members.reduce((sum, { receipt }) => sum + receipt.receivedBytes, 0)
   }
-  return { question: 'batches', nodes: webs.length, batchWithHookMs: spread(batchMs), undoWithHookMs: spread(undoMs), undoBytes }
+  return { question: 'batches', nodes: webs.length, batchMs: spread(batchMs), undoMs: spread(undoMs), undoBytes }
 }
 
 async function mustEnd(answer) {
