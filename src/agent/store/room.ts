@@ -173,7 +173,7 @@ export class Room {
     const evicted = this.#evict(victims)
     const tooMuch = Math.max(this.#usedBytes - this.quotaBytes, lackingBytes)
     const { order } = this.#options
-    const others = order.chooseGently({ ...this.#need(tooMuch, content), count: order.size - victims.length - MAX_CONTENTS })
+    const others = order.chooseGently({ ...this.#need(tooMuch, content), count: order.size - MAX_CONTENTS })
     const freedBytes = sumOf(others)
     await Promise.all([evicted, this.#evict(others)])
     return lackingBytes - freedBytes
