@@ -2,7 +2,7 @@
 import { pause } from '../../base/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
 import { fail, serialiseError } from '../../base/errors.ts'
-import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'
+import type { DeliveryEvent, DeliveryInfo, Receipt } from '../delivery-info.ts'
 import { lastEventOf, progressOf, tellSoFar } from '../receivers.ts'
 
 interface Parts {
@@ -52,6 +52,7 @@ export class WatchedDelivery {
     const signal = AbortSignal.any([stopped, closing])
     let told = this.#info
     const { id } = told
+    const receipts = new Map(told.members.map(({ name, receipt }) => [name, receipt]))
     for (let unknownMs = 0; ;) {
       const delayMs = ASK_EVERY_MS + told.members.length
       await pause(clock, delayMs, signal)
@@ -64,7 +65,7 @@ export class WatchedDelivery {
       }
       if (info === undefined) continue
       this.#info = info
-      for (const event of changesOf(told, info)) listener(event)
+      for (const event of changesOf(told, info, receipts)) listener(event)
       const last = lastEventOf(info)
       if (last !== undefined) return listener(last)
       told = info
@@ -72,7 +73,8 @@ export class WatchedDelivery {
   }
 }
 
-function* changesOf(before: DeliveryInfo, now: DeliveryInfo): Generator<DeliveryEvent> {
+/** `receipts` are those that were told so far. A new driver may lack one for a moment, and it must not be told twice. */
+function* changesOf(before: DeliveryInfo, now: DeliveryInfo, receipts: Map<string, Receipt | undefined>): Generator<DeliveryEvent> {
   const known = new Map(before.members.map((member) => [member.name, member]))
   const changed = now.members.filter(
     ({ name, state, haveBytes }) => known.get(name)?.state !== state || known.get(name)?.haveBytes !== haveBytes,
@@ -80,8 +82,9 @@ function* changesOf(before: DeliveryInfo, now: DeliveryInfo): Generator<Delivery
   const isOther = now.notice !== before.notice || JSON.stringify(now.rollout) !== JSON.stringify(before.rollout)
   if (changed.length > 0 || isOther) yield progressOf(now, changed)
   for (const { name, receipt } of now.members) {
-    const told = known.get(name)?.receipt
-    if (receipt !== undefined && (told?.at !== receipt.at || told.status !== receipt.status))
-      yield { event: 'receipt', id: now.id, receipt }
+    const told = receipts.get(name)
+    if (receipt === undefined || (told?.status === receipt.status && (told.at === receipt.at || told.status === 'done'))) continue
+    receipts.set(name, receipt)
+    yield { event: 'receipt', id: now.id, receipt }
   }
 }
