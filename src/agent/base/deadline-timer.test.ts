@@ -48,3 +48,19 @@ test('a deadline that has passed while the host slept is due at once', (t) => {
   pass(1)
   assert.deepEqual(wakes, [5001])
 })
+
+test('a stream of inputs does not put off a deadline that has passed', (t) => {
+  const { timer, wakes, pass, sleep } = open(t, false)
+  timer.arm(10)
+  sleep(20)
+  timer.arm(10)
+  const setTimer = t.mock.method(globalThis, 'setTimeout')
+  for (const deadline of [10, 10, 15, 20]) timer.arm(deadline)
+  // Each new timer would begin its millisecond again.
+  assert.equal(setTimer.mock.callCount(), 0)
+  setTimer.mock.restore()
+  pass(1)
+  timer.arm(10)
+  pass(1)
+  assert.deepEqual(wakes, [21, 22])
+})

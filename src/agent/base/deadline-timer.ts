@@ -18,6 +18,8 @@ export class DeadlineTimer {
   readonly #isLazy: boolean
   #timer: NodeJS.Timeout | undefined
   #armedFor = Infinity
+  /** The timer was set for a deadline that had passed, so it fires as soon as it can. */
+  #isOverdue = false
   #isStopped = false
 
   /** `wake` may be called early. It checks what is due, and arms the timer again. */
@@ -33,8 +35,11 @@ export class DeadlineTimer {
     const waitMs = deadline - this.#clock.now()
     // An unchanged deadline that has passed needs a new timer: gossip's clock counts a sleep of the host, and Node's timers do not.
     if (deadline === this.#armedFor && waitMs > 0) return
+    // A new timer waits another millisecond, so a steady stream of inputs would put the wake-up off again and again.
+    if (this.#isOverdue && waitMs <= 0) return
     clearTimeout(this.#timer)
     this.#armedFor = deadline
+    this.#isOverdue = waitMs <= 0
     if (deadline === Infinity) return
     // A lazy timer accepts an early wake-up, so it does without the spare millisecond of `timerDelayMs`.
     this.#timer = setTimeout(this.#due, timerDelayMs(this.#isLazy ? waitMs - 1 : waitMs)).unref()
@@ -48,6 +53,7 @@ export class DeadlineTimer {
 
   readonly #due = (): void => {
     this.#armedFor = Infinity
+    this.#isOverdue = false
     this.#wake()
   }
 }
