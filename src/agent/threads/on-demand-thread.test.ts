@@ -36,3 +36,13 @@ test('the thread starts with a call, stays while one runs, and starts anew after
   await assert.rejects(thread.call('threadId'), { code: 'shutting-down' })
   assert.deepEqual([starts, clock.pending], [3, 0])
 })
+
+test('where the system refuses a thread, only the calls fail', async () => {
+  const spawn = (): Worker => {
+    throw Object.assign(new Error('EAGAIN'), { code: 'ERR_WORKER_INIT_FAILED' })
+  }
+  const thread = new OnDemandThread<SampleService>({ name: 'test', settings: 'works', spawn, idleMs: 1000, clock: new ManualClock() })
+  thread.prepare()
+  await assert.rejects(thread.call('threadId'), /EAGAIN/)
+  await thread.close()
+})

@@ -29,7 +29,11 @@ export class OnDemandThread<Served> implements Remote<Served> {
   /** Starts the thread, so that a call soon afterwards does not wait for it. */
   prepare(): void {
     if (this.#isClosed) return
-    this.#started()
+    try {
+      this.#started()
+    } catch {
+      // The system has no thread to give now. The next call tries again, and reports the error.
+    }
     this.#restartIdleTimer()
   }
 
