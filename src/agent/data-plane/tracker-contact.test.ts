@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import test from 'node:test'
+import test, { type TestContext } from 'node:test'
 import type { Link } from './link.ts'
 import { TrackerContact } from './tracker-contact.ts'
 
@@ -22,12 +22,18 @@ function contactTo(addresses: string[], chance = 0): { contact: TrackerContact; 
   return { contact, answering, seen }
 }
 
+/** The clock stands still, so that a busy machine cannot shorten the delays of the mocked timers. */
+function mockTime(t: TestContext): void {
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  t.mock.method(performance, 'now', () => 0)
+}
+
 async function turns(): Promise<void> {
   for (let turn = 0; turn < 10; turn++) await Promise.resolve()
 }
 
 test('the next tracker is tried when one does not answer, later and later, until one does', async (t) => {
-  t.mock.timers.enable({ apis: ['setTimeout'] })
+  mockTime(t)
   const { contact, answering, seen } = contactTo(['a', 'b'])
   await contact.connect()
   assert.deepEqual(seen, ['dial a', 'down'])
@@ -45,7 +51,7 @@ test('the next tracker is tried when one does not answer, later and later, until
 })
 
 test('the pause ends at 15 s, and by chance lasts up to half as long again', async (t) => {
-  t.mock.timers.enable({ apis: ['setTimeout'] })
+  mockTime(t)
   for (const [chance, mostMs] of [
     [0, 15_000],
     [1, 22_500],
@@ -68,7 +74,7 @@ test('the pause ends at 15 s, and by chance lasts up to half as long again', asy
 })
 
 test('a tracker that is lost is dialled again, and its absence is told', async (t) => {
-  t.mock.timers.enable({ apis: ['setTimeout'] })
+  mockTime(t)
   const { contact, answering, seen } = contactTo(['a'])
   answering.add('a')
   await contact.connect()
@@ -80,7 +86,7 @@ test('a tracker that is lost is dialled again, and its absence is told', async (
 })
 
 test('trackers that another order names are tried at once where none hears this node', async (t) => {
-  t.mock.timers.enable({ apis: ['setTimeout'] })
+  mockTime(t)
   const { contact, answering, seen } = contactTo(['gone'])
   answering.add('there')
   await contact.connect()
@@ -94,7 +100,7 @@ test('trackers that another order names are tried at once where none hears this 
 })
 
 test('nothing is dialled after the end, nor where this node is the tracker', async (t) => {
-  t.mock.timers.enable({ apis: ['setTimeout'] })
+  mockTime(t)
   const ended = contactTo(['a'])
   await ended.contact.connect()
   ended.contact.end()
