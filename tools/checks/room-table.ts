@@ -83,7 +83,7 @@ export const ROOMS: readonly Room[] = [
   },
   agentRoom(
     'base',
-    'the ground of all rooms below: the table of errors, clocks, waiting, the driver of machines, addresses, small logs on disk',
+    'shared by all rooms of the agent: the table of errors, clocks, waiting, the driver of machines, addresses, small logs on disk',
   ),
   agentRoom('threads', 'starts worker threads and carries calls between them'),
   agentRoom('monitoring', 'the log, and the table of metrics'),
@@ -97,7 +97,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom('sources', 'reads files, http(s) and S3 (`s3/`); one conformance suite for all'),
   agentRoom(
     'store',
-    "contents on disk: journal, side files, chunk index, quota; bytes that lie in the machine's own files (`whereabouts.ts`)",
+    "contents on disk: journal, side files, chunk index, quota; bytes that are in the machine's own files (`whereabouts.ts`)",
     'sources',
   ),
   agentRoom('layers', 'makes and applies differences between layers, in threads of their own, while blobs still arrive', 'threads store'),
@@ -127,7 +127,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom('serf-rpc', "Serf's RPC protocol, for Serf's tools (docs/serf-rpc.md)", 'gossip'),
   agentRoom(
     'records',
-    'small facts with copies on three keepers, and their mending (docs/specs/17-records.md)',
+    'small facts with copies on three keepers, and their repair (docs/specs/17-records.md)',
     'membership data-plane calls',
   ),
   agentRoom(
@@ -202,12 +202,12 @@ export const ROOMS: readonly Room[] = [
   ),
   {
     folder: 'src/agent',
-    about: 'the roof: `agent.ts` puts one node together, and `agent-process.ts` runs it as a process',
+    about: '`agent.ts` puts one node together, and `agent-process.ts` runs it as a process',
     mayImport: [...AGENT_GROUND, 'src/agent'],
   },
   {
     folder: 'src/dashboard/model',
-    about: 'the board in words, for the page and for `polycast top`',
+    about: 'the board as text, for the page and for `polycast top`',
     mayImport: ['src/core/lib'],
     mayImportTypesOf: ['src/agent'],
     isPure: true,
