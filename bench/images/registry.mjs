@@ -12,8 +12,8 @@ export const REGISTRY_PORT = 5000
 export const ACCEPT = `Accept: ${OCI}.manifest.v1+json`
 
 /**
- * A folder with two builds of each application, `web` and `node`, tagged `build-1` and `build-2`: made once, beside the web application's layers. Layers
- * are gzip; what differs between builds does not depend on the compressor.
+ * A registry's folder with two builds of the applications `web` and `node`, tagged `build-1` and `build-2`. It is made once, beside the web
+ * application's layers. Layers are gzip; the difference between builds does not depend on the compressor.
  */
 export function applications(given) {
   const { folder: images, builds } = webApplication(given)
