@@ -35,7 +35,7 @@ const FRESH_MS = 1_000
 /** After this long without an answer, the origin counts as unreachable. */
 const UNANSWERED_MS = 10_000
 const RETRY_FIRST_MS = 250
-const RETRY_MOST_MS = 30_000
+const MAX_RETRY_MS = 30_000
 /** The driver calls a receiver when its turn comes. The receiver still asks this often, in case the driver has forgotten it. */
 const ASK_FOR_TURN_MS = 120_000
 /** An order that nobody confirms for so long is given up. */
@@ -82,7 +82,7 @@ export class Confirmation {
     const { calls, clock, time, callTimeoutMs: timeoutMs } = this.#parts
     const { id, attempt } = this.#record
     let answeredAt = time.now()
-    for (let delayMs = RETRY_FIRST_MS; !signal.aborted; delayMs = Math.min(delayMs * 2, RETRY_MOST_MS)) {
+    for (let delayMs = RETRY_FIRST_MS; !signal.aborted; delayMs = Math.min(delayMs * 2, MAX_RETRY_MS)) {
       const [called, driver] = [this.#called.signal, this.driver]
       const answer = await calls.call(driver, 'delivery.ready', { id, attempt }, readyResult, { timeoutMs, signal }).catch(asPolycastError)
       if (isPolycastError(answer, 'delivery-not-found')) return forgotten(driver, answer)
@@ -112,7 +112,7 @@ export class Confirmation {
     const { id, origin, deadline } = this.#record
     if (isFresh && this.#heardAt !== undefined && time.now() - this.#heardAt < FRESH_MS) return undefined
     const startedAt = time.now()
-    for (let delayMs = RETRY_FIRST_MS; ; delayMs = Math.min(delayMs * 2, RETRY_MOST_MS)) {
+    for (let delayMs = RETRY_FIRST_MS; ; delayMs = Math.min(delayMs * 2, MAX_RETRY_MS)) {
       const called = this.#called.signal
       try {
         return await this.#ask(signal)

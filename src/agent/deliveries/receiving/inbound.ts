@@ -31,7 +31,7 @@ interface Parts extends Omit<InboundRunParts, 'woken'> {
 /** The origin's own timer comes first; this one is for an origin that is gone. */
 const DEADLINE_GRACE_MS = 5_000
 const RECEIPT_RETRY_FIRST_MS = 250
-const RECEIPT_RETRY_MOST_MS = 30_000
+const MAX_RECEIPT_RETRY_MS = 30_000
 /** A receipt that is not acknowledged for this long is kept, but no longer sent. */
 const RECEIPT_GIVE_UP_MS = 7 * 24 * 3_600_000
 /** The most cancels that are remembered because they arrived before their offer. */
@@ -278,7 +278,7 @@ export class Inbounds {
 
   async #reportUntilAcknowledged(id: string): Promise<void> {
     const { calls, catalog, clock, time, log } = this.#parts
-    for (let delayMs = RECEIPT_RETRY_FIRST_MS; !this.#closing.signal.aborted; delayMs = Math.min(delayMs * 2, RECEIPT_RETRY_MOST_MS)) {
+    for (let delayMs = RECEIPT_RETRY_FIRST_MS; !this.#closing.signal.aborted; delayMs = Math.min(delayMs * 2, MAX_RECEIPT_RETRY_MS)) {
       const record = catalog.inbounds.get(id)
       if (record?.receipt === undefined || record.isAcknowledged) return
       if (time.now() - (record.endedAt ?? record.receipt.at) > RECEIPT_GIVE_UP_MS) return

@@ -19,7 +19,7 @@ import type { SteadyTime } from '../../base/steady-time.ts'
 import type { Supply } from './supply.ts'
 
 const RETRY_FIRST_MS = 200
-const RETRY_MOST_MS = 5_000
+const MAX_RETRY_MS = 5_000
 /** After this many offers that a member does not understand, it counts as refusing. */
 const MAX_MISUNDERSTOOD = 5
 /** A member whose port does not answer for this long is reported as unreachable. A booting machine opens its port sooner. */
@@ -122,7 +122,7 @@ export class Offers {
     const { clock, log } = this.#parts
     let misunderstood = 0
     let unreachedSince: number | undefined
-    for (let delayMs = RETRY_FIRST_MS; ; delayMs = Math.min(delayMs * 2, RETRY_MOST_MS)) {
+    for (let delayMs = RETRY_FIRST_MS; ; delayMs = Math.min(delayMs * 2, MAX_RETRY_MS)) {
       const { wake } = receiver
       const { attempt } = delivery.order
       const calledAt = this.#parts.time.now()

@@ -31,7 +31,7 @@ interface Parts {
 /** How long the end of a delivery waits for its members' answers. */
 const PATIENCE_MS = 2_000
 const RETRY_FIRST_MS = 500
-const RETRY_MOST_MS = 60_000
+const MAX_RETRY_MS = 60_000
 /** Receivers end by themselves some seconds after their deadline. */
 const DEADLINE_MARGIN_MS = 60_000
 
@@ -131,7 +131,7 @@ export class Recalls {
           'a member was not told that a delivery has ended; trying again',
         )
         await pause(clock, delayMs, signal)
-        delayMs = Math.min(delayMs * 2, RETRY_MOST_MS)
+        delayMs = Math.min(delayMs * 2, MAX_RETRY_MS)
       }
     }
   }
