@@ -31,7 +31,7 @@ export class Calls {
   readonly #self: string
   readonly #handler: CallHandler
   readonly #waiting: Map<number, Waiting> = new Map()
-  readonly #running: Map<Link, number> = new Map()
+  readonly #running: WeakMap<Link, number> = new WeakMap()
   #nextId = 1
 
   /** `self` is the name of this node. */
@@ -83,7 +83,6 @@ export class Calls {
   }
 
   linkClosed(link: Link, reason: string): void {
-    this.#running.delete(link)
     for (const waiting of this.#waiting.values()) {
       if (waiting.link === link) waiting.reject(fail('member-unreachable', { address: link.remote?.address ?? 'unknown', reason }))
     }
