@@ -14,7 +14,9 @@ function rebuilds(agent: Agent, outcome: string): Promise<number> {
   return agent.metric(`polycast_mirror_rebuilds_total{outcome="${outcome}"}`)
 }
 
-/** The streams of the older layer that an agent has taken apart, the largest first. Their files have no names, so /proc is the way to them. */
+/**
+ * The streams of the older layer that an agent has taken apart, the largest first. Their files have no names, so /proc is the way to them.
+ */
 async function streamsOf({ pid, dataDirectory }: Agent): Promise<{ file: string; size: number }[]> {
   const streams = []
   for (const descriptor of await readdir(`/proc/${pid}/fd`)) {

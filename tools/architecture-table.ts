@@ -1,4 +1,7 @@
-/** Writes the table of rooms into ARCHITECTURE.md, from tools/checks/room-table.ts. With `--check` it only tells if the table is stale (exit 1). */
+/**
+ * Writes the table of rooms into ARCHITECTURE.md, from tools/checks/room-table.ts. With `--check` it only tells if the table is stale (exit
+ * 1).
+ */
 import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { AGENT_GROUND, ROOMS } from './checks/room-table.ts'

@@ -1,6 +1,6 @@
 /**
- * The files under the executable in the container image: Debian's C and C++ libraries, and BusyBox as the shell of hooks and event handlers.
- * mmdebstrap fetches and unpacks them without running any, so it works for both processors and needs no root.
+ * The files under the executable in the container image: Debian's C and C++ libraries, and BusyBox as the shell of hooks and event
+ * handlers. mmdebstrap fetches and unpacks them without running any, so it works for both processors and needs no root.
  */
 import { existsSync } from 'node:fs'
 import { chmod, mkdir, readdir, rename, rm, symlink } from 'node:fs/promises'

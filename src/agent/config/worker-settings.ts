@@ -9,7 +9,7 @@ import type { DiscoverySettings } from '../multicast/discovery/discovery.ts'
 import { proxySettings } from '../sources/proxy.ts'
 import type { TrustMaterial } from '../certificates/material.ts'
 
-/** What is not in the configuration. */
+/** The values that a worker needs beside the configuration. */
 interface Found {
   /** Others are told this as the node's address, whatever the machine's are; undefined where it is to be found out. */
   readonly advertise: string | undefined

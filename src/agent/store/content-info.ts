@@ -1,4 +1,4 @@
-/** What a node's store holds of one content. */
+/** The state of one content in a node's store. */
 export interface ContentInfo {
   /** Hex: the content id, or the growing id while the content isn't sealed. */
   id: string

@@ -13,7 +13,9 @@ export function ownPlatform(): string {
   return `linux/${ARCHITECTURES[process.arch] ?? process.arch}`
 }
 
-/** The manifests of an index for these platforms, in its order; a platform without a variant means all variants. Errors: image-not-found. */
+/**
+ * The manifests of an index for these platforms, in its order; a platform without a variant means all variants. Errors: image-not-found.
+ */
 export function manifestsFor({ manifests }: OciManifest, platforms: readonly string[], name: string): Descriptor[] {
   if (platforms.includes(ALL_PLATFORMS)) return [...manifests]
   const found = new Set<Descriptor>()
