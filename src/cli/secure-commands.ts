@@ -74,5 +74,11 @@ async function configOf({ data, config: file }: SecureOptions) {
     environment: process.env,
     ...(file === undefined ? {} : { file }),
   })
-  return { config, isAddressGiven: origins.advertise.source !== 'default', isNameGiven: origins.name.source !== 'default' }
+  // Until `init` has run, `bind` has the default of an unsecured agent, which is loopback.
+  const bind = origins.bind.source === 'default' ? '0.0.0.0' : config.bind
+  return {
+    config: { ...config, bind },
+    isAddressGiven: origins.advertise.source !== 'default',
+    isNameGiven: origins.name.source !== 'default',
+  }
 }

@@ -1,8 +1,9 @@
 /** Watches a whole delivery on the network, from its agents' first packet on. A secured cluster shows neither names nor contents. */
 import assert from 'node:assert/strict'
+import path from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { systemCalls } from '#src/agent/multicast/sockets/system-calls.js'
-import { Cluster, hashOf, sha256, until, type Agent } from '../cluster.ts'
+import { Cluster, hashOf, MAIN, sha256, until, type Agent } from '../cluster.ts'
 import { SecuredCluster } from '../secured-directory.ts'
 import { HOST_FLAGS } from './host-agents.ts'
 import { HostProgram } from './host-program.ts'
@@ -50,4 +51,12 @@ test('a secured cluster shows neither names nor contents', { skip }, async (t) =
 test('the same eyes see all of them in a cluster without encryption', { skip }, async (t) => {
   const { seen } = await watched(t, 'open', false)
   assert.deepEqual([...seen].toSorted(), TEXTS.toSorted())
+})
+
+test('init prints a line with the address at which other machines reach this one', async (t) => {
+  const lan = Lan.up({ prefix: 'init', hosts: 2 })
+  t.after(() => lan.down())
+  const { directory } = await Cluster.open(t)
+  const printed = lan.onHost(0, process.execPath, MAIN, 'init', '--data', path.join(directory, 'data'))
+  assert.ok(printed.includes(`polycast join ${lan.address(0)}:7947 `), printed)
 })
