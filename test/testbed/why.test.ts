@@ -1,0 +1,162 @@
+/**
+ * `polycast why` in staged cases, on one cluster. Each limit is far below everything else, so that the verdict also holds on a busy
+ * machine. h0 sends; h3 and h4 are behind a router.
+ */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtemp, readdir, rm } from 'node:fs/promises'
+import { setPriority, tmpdir } from 'node:os'
+import path from 'node:path'
+import { createInterface } from 'node:readline'
+import { test } from 'node:test'
+import type { WhyReport } from '#src/agent/why/why-report.js'
+import { Cluster, MIB, sampleBytes, until, type Agent } from '../cluster.ts'
+import { startOn } from './host-agents.ts'
+import { Lan, whyNotRouted } from './lan.ts'
+import { OwnDisk, Throttle, whyNoThrottle } from './throttles.ts'
+
+const HOSTS = [0, 1, 2, 3, 4]
+const MBIT = 1e6 / 8
+
+async function run(agent: Agent, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await agent.cli(...args)
+  assert.equal(code, 0, `${args.join(' ')}: ${stdout}${stderr}`)
+  return stdout
+}
+
+async function why(agent: Agent, subject: string): Promise<WhyReport> {
+  return JSON.parse(await run(agent, 'why', subject, '--json')) as WhyReport
+}
+
+function assertCause(report: WhyReport, cause: WhyReport['cause'], member?: string): void {
+  assert.deepEqual([report.cause, report.member, report.gaps], [cause, member, []], JSON.stringify(report))
+}
+
+test('polycast why names the limit that was staged', { skip: whyNotRouted() }, async (t) => {
+  const lan = Lan.up({ prefix: 'why', hosts: HOSTS.length })
+  const cluster = await Cluster.open(t)
+  const scratch = await mkdtemp(path.join(tmpdir(), 'polycast-test-why-'))
+  const disk = whyNoThrottle('io') === false ? new OwnDisk(scratch) : undefined
+  const throttles: Throttle[] = []
+  t.after(async () => {
+    lan.down()
+    for (const throttle of throttles) throttle.remove()
+    disk?.unmount()
+    await rm(scratch, { recursive: true })
+  })
+  lan.routed([3, 4], [])
+  const start = (host: number, join: Agent[]): Promise<Agent> =>
+    startOn(cluster, lan, host, {
+      join,
+      flags: ['--no-multicast', '--mirror', '127.0.0.1:0', '--keep-free', '0'],
+      ...(host === 2 && disk !== undefined && { dataDirectory: path.join(disk.folder, 'data') }),
+    })
+  const h0 = await start(0, [])
+  const agents = [h0, ...(await Promise.all(HOSTS.slice(1).map((host) => start(host, [h0]))))]
+  const [, h1, h2, h3, h4] = agents as [Agent, Agent, Agent, Agent, Agent]
+  await cluster.acquainted(...agents)
+  // A busy machine would be a second limit, and a true one. The agents need little CPU, and get it first.
+  for (const { pid } of agents) for (const thread of await readdir(`/proc/${pid}/task`)) setPriority(Number(thread), -10)
+
+  const send = async (name: string, mebibytes: number, ...flags: string[]): Promise<void> => {
+    const file = await cluster.file(name, sampleBytes(name, mebibytes * MIB))
+    await run(h0, 'send', file, '--to', 'all', '--dest', name, ...flags)
+  }
+  const throttle = (controller: 'cpu' | 'io', agent: Agent): Throttle =>
+    throttles[throttles.push(new Throttle(controller, agent.pid!)) - 1]!
+  const [command, ...args] = [...lan.launcher(0), process.execPath, path.join(import.meta.dirname, 'slow-registry.js')]
+  const registry = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] })
+  t.after(() => registry.kill())
+  const [image = '', url = ''] = ((await once(createInterface({ input: registry.stdout }), 'line')) as [string])[0].split(' ')
+
+  await t.test('a slow source, in words', async () => {
+    await run(h0, 'send', url, '--to', 'all', '--dest', 'from-source')
+    assert.match(
+      await run(h3, 'why'),
+      /\nThe source limited it: h0 got it at [\d.]+ Mbit\/s\. \[source\]\n {4}h0 read 1\.5 MiB .*What to change: /s,
+    )
+  })
+
+  await t.test('a slow registry, asked by the image at another node', async () => {
+    await run(h0, 'image', 'pull', image, '--to', 'name=h0')
+    assertCause(await why(h4, image), 'source', 'h0')
+  })
+
+  await t.test("the delivery's rate", async () => {
+    await send('rated', 2, '--rate', '4mbit')
+    assertCause(await why(h1, 'rated'), 'rate-limit')
+  })
+
+  await t.test("one member's download rate, while it runs", async (c) => {
+    await run(h3, 'rate', '--download', '2mbit')
+    c.after(() => run(h3, 'rate', '--download', '0'))
+    const sending = send('held', 12)
+    let report: WhyReport | undefined
+    await until('it has run for some seconds', async () => {
+      const { code, stdout } = await h2.cli('why', 'held', '--json')
+      report = code === 0 ? (JSON.parse(stdout) as WhyReport) : undefined
+      return report?.cause === 'rate-limit'
+    })
+    assertCause(report!, 'rate-limit', 'h3')
+    assert.deepEqual([report!.isRunning, report!.figures['limitBytesPerSec']], [true, 2 * MBIT])
+    await run(h3, 'rate', '--download', '0')
+    await sending
+  })
+
+  await t.test('one slow disk', { skip: whyNoThrottle('io') }, async (c) => {
+    const group = throttle('io', h2)
+    group.writes(disk!, MIB / 2)
+    c.after(() => group.writes(disk!, 0))
+    await send('stored', 2)
+    assertCause(await why(h1, 'stored'), 'disk', 'h2')
+  })
+
+  await t.test('a small CPU quota', { skip: whyNoThrottle('cpu') }, async () => {
+    const group = throttle('cpu', h1)
+    group.cpu(30)
+    await send('hashed', 8).finally(() => group.cpu(undefined))
+    const report = await why(h2, 'hashed')
+    assertCause(report, 'cpu', 'h1')
+    assert.match(report.sentence, /quota/)
+  })
+
+  await t.test("the sender's uplink", async (c) => {
+    lan.testbed('rate', 'h0', 'none', '2mbit')
+    c.after(() => lan.rate(0, 'none'))
+    await send('uploaded', 1.25)
+    assertCause(await why(h4, 'uploaded'), 'uplink', 'h0')
+  })
+
+  await t.test("one member's link, asked by the member", async (c) => {
+    lan.rate(2, '2mbit')
+    c.after(() => lan.rate(2, 'none'))
+    await send('downloaded', 1.25)
+    assertCause(await why(h1, 'h2'), 'link', 'h2')
+  })
+
+  await t.test('nothing: all links are alike, and full', async (c) => {
+    for (const host of HOSTS) lan.rate(host, '4mbit')
+    c.after(() => HOSTS.forEach((host) => lan.rate(host, 'none')))
+    await send('even', 2)
+    assertCause(await why(h3, 'even'), 'nothing')
+  })
+
+  await t.test('a member with the zone of the other site', async (c) => {
+    const between = (...words: string[]): string => lan.onRouter('tc', 'qdisc', ...words)
+    between('add', 'dev', 'lan2', 'root', 'tbf', 'rate', '4mbit', 'burst', '16kb', 'limit', '1mb')
+    c.after(() => between('del', 'dev', 'lan2', 'root'))
+    await Promise.all(agents.map((agent) => run(agent, 'tags', '--set', `zone=${agent === h3 ? 'far' : 'near'}`)))
+    c.after(() => Promise.all(agents.map((agent) => run(agent, 'tags', '--delete', 'zone'))))
+    await send('zoned', 1.25)
+    const report = await why(h1, 'zoned')
+    assertCause(report, 'zone', 'h4')
+    assert.match(report.advice, /zone=far$/)
+  })
+
+  await t.test('loss on the way to one member', async () => {
+    lan.loss(1, { percent: 20 })
+    await send('lossy', 1.25).finally(() => lan.loss(1, undefined))
+    assertCause(await why(h2, 'lossy'), 'loss', 'h1')
+  })
+})
