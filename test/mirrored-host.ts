@@ -11,19 +11,23 @@ export const REGISTRY = '127.0.0.1:5000'
 export const MIRROR = '127.0.0.1:5001'
 export const API = '127.0.0.1:7948'
 const PREHEAT = '127.0.0.1:5003'
-const NOTIFICATIONS = `notifications: {endpoints: [{name: polycast, url: "http://${PREHEAT}/registry/notifications", timeout: 5s, threshold: 3, backoff: 1s}]}\n`
+const NOTIFICATIONS =
+  `notifications: {endpoints: [{name: polycast, url: "http://${PREHEAT}/registry/notifications", timeout: 5s, ` +
+  'threshold: 3, backoff: 1s}]}\n'
 
 /** How each engine is told of the mirror. */
 const CONFIGURATION: Readonly<Record<string, string>> = {
   '/etc/containerd/config.toml': 'version = 2\n[plugins."io.containerd.grpc.v1.cri".registry]\nconfig_path = "/etc/containerd/certs.d"\n',
-  [`/etc/containerd/certs.d/${REGISTRY}/hosts.toml`]: `server = "http://${REGISTRY}"\n[host."http://${MIRROR}"]\ncapabilities = ["pull", "resolve"]\n`,
+  [`/etc/containerd/certs.d/${REGISTRY}/hosts.toml`]:
+    `server = "http://${REGISTRY}"\n[host."http://${MIRROR}"]\n` + 'capabilities = ["pull", "resolve"]\n',
   // By default docker tries a layer again for 75 s before it leaves a mirror.
   '/etc/docker/daemon.json': JSON.stringify({
     'registry-mirrors': [`http://${MIRROR}`],
     'storage-driver': 'vfs',
     'max-download-attempts': 1,
   }),
-  '/etc/containers/registries.conf.d/mirror.conf': `[[registry]]\nlocation = "${REGISTRY}"\ninsecure = true\n[[registry.mirror]]\nlocation = "${MIRROR}"\ninsecure = true\n`,
+  '/etc/containers/registries.conf.d/mirror.conf':
+    `[[registry]]\nlocation = "${REGISTRY}"\ninsecure = true\n` + `[[registry.mirror]]\nlocation = "${MIRROR}"\ninsecure = true\n`,
 }
 
 interface HostOptions {

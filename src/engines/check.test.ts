@@ -63,7 +63,9 @@ const SILENT: readonly (readonly [what: string, program: string, version: string
     'containerd',
     'containerd 1.7.24',
     {
-      [CONFIG]: `version = 2\n${OLD_TABLE}config_path = "/etc/containerd/certs.d"\n[plugins."io.containerd.grpc.v1.cri".registry.mirrors."docker.io"]\nendpoint = ["https://cache.example.com"]\n`,
+      [CONFIG]:
+        `version = 2\n${OLD_TABLE}config_path = "/etc/containerd/certs.d"\n` +
+        '[plugins."io.containerd.grpc.v1.cri".registry.mirrors."docker.io"]\nendpoint = ["https://cache.example.com"]\n',
     },
     'alpine',
     /^never .*does not start its CRI plugin.*remove the tables/,

@@ -39,7 +39,7 @@ async function asked(machine: SampleMachine, registries: readonly string[]): Pro
 
 for (const [name, { programs, files, registries }] of Object.entries(SAMPLES)) {
   for (const [how, save] of Object.entries(SAVED)) {
-    test(`${name}, saved ${how}: the mirror is asked first, a second setup changes nothing, and undo gives the same bytes`, async (context) => {
+    test(`${name}, saved ${how}: the mirror comes first, a second setup changes nothing, undo restores all`, async (context) => {
       const machine = SampleMachine.with(context, programs, savedAs(files, save))
       const before = machine.tree()
       const dry = await machine.setUp({ isDryRun: true })
@@ -100,7 +100,7 @@ test('an engine that was removed is set back with the others', async (context) =
 const K3S = { k3s: 'k3s version v1.34.1+k3s1' }
 const REGISTRIES = '/etc/rancher/k3s/registries.yaml'
 
-test('k3s: a registry keeps the mirrors and TLS settings of "*", and the URL of an endpoint is not taken for a registry', async (context) => {
+test('k3s: a registry keeps the mirrors and TLS settings of "*", and the URL of an endpoint is no registry', async (context) => {
   const own = 'mirrors:\n  "*":\n    endpoint: ["https://cache.example.com"]\n  quay.io:\n'
   const login = 'configs:\n  "https://index.docker.io/v2":\n    auth: {username: a, password: b}\n'
   for (const text of [own + login, 'configs:\n  "*":\n    tls: {insecure_skip_verify: true}\n']) {

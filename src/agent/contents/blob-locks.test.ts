@@ -115,7 +115,7 @@ test('a public blob needs no key, also after restarts; a private one is public o
   for (const { source } of [order, shown]) assert.equal(bed.cluster.sources.get(source!.url)?.fetches, 1)
 })
 
-test('a client whose own registry lists the digest gets nothing: not beside another client, not from a part, not from the disk', async (t) => {
+test('a client whose own registry lists the digest gets nothing: beside another client, from a part, or from the disk', async (t) => {
   const bed = await secured(t)
   const bytes = randomBytes(40 * KIB)
   const [end, letEnd] = gate()

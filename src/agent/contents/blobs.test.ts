@@ -215,7 +215,7 @@ test('wrong bytes are an error for all, and nothing of them stays', async (t) =>
 })
 
 for (const isSeen of [false, true]) {
-  test(`when the reader dies, another one reads the rest, and who reads already goes on${isSeen ? ', also where the membership knows' : ''}`, async (t) => {
+  test(`when the reader dies, another one reads the rest, and clients go on${isSeen ? ', also if gossip knows' : ''}`, async (t) => {
     const bed = await BlobBed.open(t, NODES)
     const [ended] = gate()
     const bytes = randomBytes(64 * KIB)
@@ -322,7 +322,7 @@ test('a registry that fails is asked by three nodes one after the other, and all
   const results = await bed.during(Promise.allSettled(NODES.map((name) => get(bed, name, order))))
   for (const result of results) failsWith('source-failed')(result.status === 'rejected' ? result.reason : undefined)
   assert.equal(asked, 3)
-  // A blob that one node has is found before the registry is given up, whoever keeps the digest.
+  // A blob that one node has is found before the registry is given up, no matter which node is the keeper.
   delete source.refuses
   await pass(bed.clock, 6_000)
   await bed.during(get(bed, 'n1', order))

@@ -104,7 +104,8 @@ export class S3Prefixes {
     } catch (error) {
       if (closing.aborted) throw fail('shutting-down', {})
       // Raised as a refusal, so that other orders that wait for this listing go on with their own keys.
-      const cause = `: ${grant.signer} has not signed for ${calls.selfName}, which reads it: ${asPolycastError(error).message.replace(/\.$/, '')}`
+      const reason = asPolycastError(error).message.replace(/\.$/, '')
+      const cause = `: ${grant.signer} has not signed for ${calls.selfName}, which reads it: ${reason}`
       throw fail('source-forbidden', { url: locationOf(source), status: 403, cause }, error)
     }
   }

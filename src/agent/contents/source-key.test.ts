@@ -5,7 +5,8 @@ import { unsignedUrl } from './source-key.ts'
 for (const [url, key] of [
   ['https://b.s3.amazonaws.com/o', 'https://b.s3.amazonaws.com/o'],
   [
-    'https://b.s3.amazonaws.com/o?X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=A%2F1&X-Amz-Date=2&X-Amz-Expires=3&X-Amz-SignedHeaders=host&X-Amz-Security-Token=t&X-Amz-Signature=s',
+    'https://b.s3.amazonaws.com/o?X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=A%2F1&X-Amz-Date=2&' +
+      'X-Amz-Expires=3&X-Amz-SignedHeaders=host&X-Amz-Security-Token=t&X-Amz-Signature=s',
     'https://b.s3.amazonaws.com/o',
   ],
   [

@@ -120,7 +120,8 @@ function refuseTunnel(socket: Duplex): void {
   const body = '{"errors":[{"code":"UNSUPPORTED","message":"this is a mirror of images and no proxy: it opens no tunnel","detail":null}]}'
   socket.on('error', () => undefined) // a client that has left needs no answer
   socket.end(
-    `HTTP/1.1 405 Method Not Allowed\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\nconnection: close\r\n\r\n${body}`,
+    `HTTP/1.1 405 Method Not Allowed\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n` +
+      `connection: close\r\n\r\n${body}`,
   )
 }
 

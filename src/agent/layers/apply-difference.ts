@@ -18,7 +18,7 @@ export interface LayerPiece {
  * Yields the pieces of the newer layer in order. A piece is left out if the older layer's bytes do not fit; the next one still has its
  * right offset. Throws `difference-damaged` if the input cannot be the difference between these layers.
  *
- *  @param blobBytes the length of the newer layer's blob
+ * @param blobBytes the length of the newer layer's blob
  */
 export async function* applyDifference(
   older: AsyncIterable<Uint8Array>,

@@ -15,7 +15,7 @@ const REASONS: Readonly<Record<UnfitReason, string>> = {
  * Yields the sections of a blob, each valid until the next one is asked for. Throws `difference-impossible` as soon as it is clear that the
  * blob cannot be taken apart.
  *
- *  @param isCompared see `LayerSplitter`: true for a layer that will be rebuilt from these sections
+ * @param isCompared see `LayerSplitter`: true for a layer that will be rebuilt from these sections
  */
 export async function* layerSections(
   blob: AsyncIterable<Uint8Array>,

@@ -50,7 +50,8 @@ class Containerd implements Engine {
     if (isOld) {
       await addEndpoints(draft, settings, wish)
       return [
-        'its registries are set in the way of containerd 1.4 (mirrors, configs), beside which there can be no config_path; so the entry is made that way',
+        'its registries are set in the way of containerd 1.4 (mirrors, configs), beside which there can be no ' +
+          'config_path; so the entry is made that way',
       ]
     }
     const notes: string[] = []
@@ -76,7 +77,7 @@ class Containerd implements Engine {
     if (settings.isCriOff) return mirrorsFor(draft, [HOSTS], host)
     const hasEndpoints = Object.keys(endpoints).length > 0
     if (configPath !== '' && hasEndpoints) {
-      const reason = `${file} has both mirrors and config_path: with both, containerd does not start its CRI plugin, and nothing can be pulled`
+      const reason = `${file} has both mirrors and config_path: with both, containerd does not start its CRI plugin, so all pulls fail`
       return { mirrors: [], file, reason, remedy: `remove the tables "mirrors" from ${file}, then: ${(await this.#restart('')).command}` }
     }
     if (hasEndpoints) return { mirrors: (endpoints[host] ?? endpoints['*'] ?? []).map((url) => url.replace(/\/$/, '')), file }

@@ -87,7 +87,8 @@ class Docker implements Engine {
     if (flag !== undefined) {
       throw unreadable(
         this.config,
-        `docker is started with --registry-mirror (${flag}), and would not start with mirrors in this file too: move that flag's value here first`,
+        `docker is started with --registry-mirror (${flag}), and would not start with mirrors in this file too: move ` +
+          `that flag's value here first`,
       )
     }
     const json = new Json(this.config, (await draft.text(this.config)) ?? '')
@@ -155,7 +156,8 @@ class Docker implements Engine {
       return [...notes, ...(await planHosts(draft, [this.#found.certificates], wish, meant))]
     }
     notes.push(
-      `insecure-registries has a network (${networks.join(', ')}), whose registries an entry for all would make secure: only ${COMMON_REGISTRIES.join(', ')} and named ones get it; name others with --registry`,
+      `insecure-registries has a network (${networks.join(', ')}), whose registries an entry for all would make ` +
+        `secure: only ${COMMON_REGISTRIES.join(', ')} and named ones get it; name others with --registry`,
     )
     const named = [...COMMON_REGISTRIES, ...wish.registries.filter((host) => host !== ALL), ...meant.keys()]
     return [...notes, ...(await planHosts(draft, [this.#found.certificates], { ...wish, registries: named }, meant))]
@@ -180,7 +182,10 @@ class Docker implements Engine {
   #wayToHostsFiles(): string {
     const { version } = this.#found
     const update = version === undefined || isAtLeast(version, 28) ? '' : 'update docker to 28 or newer, '
-    return `${update}set "features": {"containerd-snapshotter": true} in ${this.config} and restart docker (its images have to be pulled anew), then: polycast image setup`
+    return (
+      `${update}set "features": {"containerd-snapshotter": true} in ${this.config} and restart docker (its images have ` +
+      'to be pulled anew), then: polycast image setup'
+    )
   }
 
   /** Finds the flag `--registry-mirror`. Docker refuses to start if a setting is both a flag and in its file. */

@@ -18,7 +18,8 @@ const SIDE_EFFECTS: Readonly<Record<string, string>> = {
   'disable-default-registry-endpoint':
     'a registry with an entry is not asked after its mirrors, so its pulls fail while the agent is stopped',
   'embedded-registry':
-    'that registry gives all images of a registry with an entry to every node, without a secret. It also takes port 5001: give the agent and setup another --mirror',
+    'that registry gives all images of a registry with an entry to every node, without a secret. It also takes port ' +
+    '5001: give the agent and setup another --mirror',
 }
 
 type Distribution = 'k3s' | 'rke2'
@@ -84,7 +85,8 @@ class K3s implements Engine {
         .filter((host) => hosts.includes(host))
         .map(
           (host) =>
-            `${this.config} rewrites the names of ${host}, also for our mirror, which then finds nothing: such images come from your own mirrors`,
+            `${this.config} rewrites the names of ${host}, also for our mirror, which then finds nothing: such images come ` +
+            'from your own mirrors',
         ),
       ...(await this.#sideEffects()),
     ]

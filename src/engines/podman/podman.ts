@@ -105,7 +105,8 @@ class LibraryEngine implements Engine {
         if (path.startsWith(`${PACKAGE_FOLDER}/`)) {
           left.add(host)
           notes.push(
-            `${registry.prefix} is not set up: ${path}, which a package has put there, has a table for it. Copy that file to ${SYSTEM_FOLDER}/registries.conf.d, where it counts instead, and run this again`,
+            `${registry.prefix} is not set up: ${path}, which a package has put there, has a table for it. Copy that file to ` +
+              `${SYSTEM_FOLDER}/registries.conf.d, where it counts instead, and run this again`,
           )
           continue
         }
@@ -132,7 +133,8 @@ class LibraryEngine implements Engine {
       if (isBlocked || !edits.has(path) || !hosts.has(prefix) || mirrors.includes(addressOf(mirror, location))) continue
       throw unreadable(
         path,
-        `its table for ${prefix} has a form that cannot be added to; put a [[registry.mirror]] with location = ${quoted(addressOf(mirror, location))} into it yourself`,
+        `its table for ${prefix} has a form that cannot be added to; put a [[registry.mirror]] with location = ` +
+          `${quoted(addressOf(mirror, location))} into it yourself`,
       )
     }
     if (missing.length > 0) await this.#addOwn(draft, missing, mirror)

@@ -216,7 +216,8 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
     programs: { podman: 'podman version 4.3.1' },
     files: {
       '/etc/containers/registries.conf':
-        '# For more information on this configuration file, see containers-registries.conf(5).\n#\n# unqualified-search-registries = ["example.com"]\n',
+        '# For more information on this configuration file, see containers-registries.conf(5).\n#\n# ' +
+        'unqualified-search-registries = ["example.com"]\n',
       '/etc/containers/registries.conf.d/shortnames.conf': '[aliases]\n  "alpine" = "docker.io/library/alpine"\n',
     },
     registries: PUBLIC,
