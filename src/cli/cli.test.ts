@@ -284,7 +284,7 @@ test('a reader that stops reading is no failure', async (t) => {
   assert.equal((await listing.result).stderr, '')
 })
 
-test('no command but agent loads anything of the agent before something failed', async () => {
+test('no command but agent loads more of the agent than its helper for waiting, before something failed', async () => {
   const seen = new Set<string>()
   const walk = async (file: string): Promise<void> => {
     if (seen.has(file)) return
@@ -298,7 +298,7 @@ test('no command but agent loads anything of the agent before something failed',
   const others = [...seen].filter((file) => !file.startsWith(import.meta.dirname))
   assert.deepEqual(
     others.toSorted(),
-    ['quantities', 'transfer-pace'].map((name) => join(import.meta.dirname, `../core/lib/${name}.js`)),
+    ['agent/base/waiting', 'core/lib/quantities', 'core/lib/transfer-pace'].map((name) => join(import.meta.dirname, `../${name}.js`)),
   )
   assert.ok(seen.size > 8, 'the walk found what is there')
 })
