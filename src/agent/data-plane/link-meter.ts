@@ -1,4 +1,4 @@
-/** Measures the sending side of the links that one transfer uses, by peer. A link's totals are older than the transfer, so it adds up differences. */
+/** Measures the sending side of one transfer's links, by peer. A link may be older than the transfer, so differences are added up. */
 import type { Link } from './link.ts'
 import { tcpTotals } from './tcp-totals.ts'
 import type { LinkFacts, TcpFacts } from './transfer-facts.ts'

@@ -10,6 +10,7 @@ import { judge } from './judge.ts'
 
 const FAST = { busyMs: MS / 20 }
 const STARVED = { cpu: { runMs: 500, queuedMs: 100, throttledMs: 9000 } }
+const BUSY = { cpu: { runMs: 500, queuedMs: 5000, throttledMs: 0 } }
 const CROWDED = { cpu: { runMs: 500, queuedMs: 8000, throttledMs: 0 } }
 const RUNNING = sampleDelivery({ state: 'running' })
 delete RUNNING.endedAt
@@ -77,6 +78,7 @@ const CASES: Record<string, [Evidence, string]> = {
   'a limit that was not reached': [sampleEvidence({ s: limit('upload', MS / 4) }), 'nothing'],
   "the receiver's own upload rate": [sampleEvidence({ c: limit('upload') }), 'nothing'],
   'a slow source': [sampleEvidence({ s: reading(MS, 0.9 * MS) }), 'source s'],
+  'a local file that was read on a busy machine': [sampleEvidence({ s: { ...reading(0.7 * MS, 0.7 * MS), ...BUSY } }), 'nothing'],
   'a source that answers late': [sampleEvidence({ s: reading(3 * MS, 3 * MS, 3 * MS), c: { receivingMs: 50 } }), 'source s'],
   'a source that was read long before the end': [sampleEvidence({ s: reading(MS / 5, MS / 5) }), 'nothing'],
   'the disk of the node that reads the source': [sampleEvidence({ s: reading(MS, 100) }), 'disk s'],
@@ -99,6 +101,10 @@ const CASES: Record<string, [Evidence, string]> = {
   'the overflowing queue of a slow link': [withLinks(slowToC(), (_, to) => to === 'c' && tcp(0.05, 200)), 'link c'],
   'loss that held nothing up': [withLinks(sampleEvidence(), () => ({ ...FAST, ...tcp(0.05) })), 'unknown'],
   'multicast with few repairs': [sampleEvidence(byMulticast(700)), 'nothing'],
+  'multicast on a busy machine': [
+    withLinks(sampleEvidence({ ...byMulticast(0), c: { multicastBytes: BYTES, ...BUSY } }), () => FAST),
+    'unknown',
+  ],
   'multicast with many repairs': [sampleEvidence(byMulticast(10_000)), 'loss'],
   'the zone of the other site': [twoSites('east'), 'zone c'],
   'a zone in other letters': [twoSites('West'), 'zone c'],

@@ -116,14 +116,16 @@ export function disk({ receiver, witnesses, ms }: Scene): Verdict | undefined {
   }
 }
 
-export function source({ origin, ms }: Scene): Verdict | undefined {
+export function source({ delivery, origin, ms }: Scene): Verdict | undefined {
   if (origin?.source === undefined) return undefined
   const { name } = origin
   const { bytes, readMs, openMs, waitMs } = origin.source
   // Receivers begin when the source is open.
   const totalMs = Math.max(readMs, openMs + ms)
   const figures = { bytes, readMs, waitMs, totalMs }
-  if (waitMs >= MIN_SHARE * totalMs) {
+  // Reading a cached local file takes only CPU, and the waits for that are no fault of the file.
+  const isLocal = delivery?.source.startsWith('/') === true
+  if (waitMs - (isLocal ? cpuMs(origin) : 0) >= MIN_SHARE * totalMs) {
     const isLate = openMs > readMs / 2 && bytes > 0
     return {
       cause: 'source',

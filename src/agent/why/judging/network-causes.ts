@@ -15,6 +15,8 @@ const MAX_QUEUE_MS = 10
 const MIN_RESENT_PACKETS = 20
 /** A multicast session adds some parity without any loss. */
 const MIN_REPAIR_SHARE = 0.05
+/** Multicast's rate control also backs off on a machine whose threads wait for a processor for more than this share of the time. */
+const MAX_QUEUED_SHARE = 0.2
 
 interface Losses {
   readonly packets: number
@@ -121,6 +123,7 @@ export function multicast({ receiver, origin, ms }: Scene): Verdict | undefined 
     const advice = `Run polycast doctor on ${origin.name}: it names the members that lose multicast packets.`
     return { cause: 'loss', sentence: 'Packet loss limited it: multicast had to repair much.', evidence, figures, advice }
   }
+  if ([origin, receiver].some(({ cpu }) => cpu.queuedMs > MAX_QUEUED_SHARE * ms)) return undefined
   return {
     cause: 'nothing',
     sentence: `Nothing held it back: it ran by multicast at the speed of the group's slowest link, ${formatLinkRate(bytesPerSec)}.`,
