@@ -31,7 +31,8 @@ export interface Dependencies {
 const CARRIED_ROOT = '/proc/self/exe'
 /** Node looks for its application only if the last character of this text in its binary is 1. */
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2:0'
-/** The registry that this was built against has no arm64 binary of the lock file's BLAKE3 binding. This older one has the same functions. */
+
+/** The registry had no arm64 binary of the lock file's BLAKE3 binding. This older version has the same functions. */
 const ARM64_BLAKE3 = {
   name: '@napi-rs/blake-hash-linux-arm64-gnu',
   version: '1.3.4',
