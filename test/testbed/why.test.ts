@@ -3,7 +3,7 @@
  * machine. h0 sends; h3 and h4 are behind a router.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { setPriority, tmpdir } from 'node:os'
@@ -36,13 +36,18 @@ function assertCause(report: WhyReport, cause: WhyReport['cause'], member?: stri
 test('polycast why names the limit that was staged', { skip: whyNotRouted() }, async (t) => {
   const lan = Lan.up({ prefix: 'why', hosts: HOSTS.length })
   const cluster = await Cluster.open(t)
+  // The data directories are in memory, because other writers can stall the machine's disk for seconds.
   const scratch = await mkdtemp(path.join(tmpdir(), 'polycast-test-why-'))
+  execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', scratch])
   const disk = whyNoThrottle('io') === false ? new OwnDisk(scratch) : undefined
   const throttles: Throttle[] = []
+  const helpers: ChildProcess[] = []
   t.after(async () => {
+    for (const helper of helpers) if (helper.kill()) await once(helper, 'close')
     lan.down()
     for (const throttle of throttles) throttle.remove()
     disk?.unmount()
+    execFileSync('umount', ['--lazy', scratch])
     await rm(scratch, { recursive: true })
   })
   lan.routed([3, 4], [])
@@ -50,7 +55,7 @@ test('polycast why names the limit that was staged', { skip: whyNotRouted() }, a
     startOn(cluster, lan, host, {
       join,
       flags: ['--no-multicast', '--mirror', '127.0.0.1:0', '--keep-free', '0'],
-      ...(host === 2 && disk !== undefined && { dataDirectory: path.join(disk.folder, 'data') }),
+      dataDirectory: path.join(host === 2 && disk !== undefined ? disk.folder : scratch, `h${host}`),
     })
   const h0 = await start(0, [])
   const agents = [h0, ...(await Promise.all(HOSTS.slice(1).map((host) => start(host, [h0]))))]
@@ -67,7 +72,7 @@ test('polycast why names the limit that was staged', { skip: whyNotRouted() }, a
     throttles[throttles.push(new Throttle(controller, agent.pid!)) - 1]!
   const [command, ...args] = [...lan.launcher(0), process.execPath, path.join(import.meta.dirname, 'slow-registry.js')]
   const registry = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] })
-  t.after(() => registry.kill())
+  helpers.push(registry)
   const [image = '', url = ''] = ((await once(createInterface({ input: registry.stdout }), 'line')) as [string])[0].split(' ')
 
   await t.test('a slow source, in words', async () => {
