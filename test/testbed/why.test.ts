@@ -29,6 +29,17 @@ async function why(agent: Agent, subject: string): Promise<WhyReport> {
   return JSON.parse(await run(agent, 'why', subject, '--json')) as WhyReport
 }
 
+/** Asks about a running delivery until the answer is this one. Its first seconds show no limit yet. */
+async function onceNamed(agent: Agent, subject: string, cause: WhyReport['cause'], member?: string): Promise<WhyReport> {
+  let report: WhyReport | undefined
+  await until(`${subject} is limited by ${cause}`, async () => {
+    const { code, stdout } = await agent.cli('why', subject, '--json')
+    report = code === 0 ? (JSON.parse(stdout) as WhyReport) : undefined
+    return report?.cause === cause && report.member === member
+  })
+  return report!
+}
+
 function assertCause(report: WhyReport, cause: WhyReport['cause'], member?: string): void {
   assert.deepEqual([report.cause, report.member, report.gaps], [cause, member, []], JSON.stringify(report))
 }
@@ -89,22 +100,16 @@ test('polycast why names the limit that was staged', { skip: whyNotRouted() }, a
   })
 
   await t.test("the delivery's rate", async () => {
-    await send('rated', 2, '--rate', '4mbit')
-    assertCause(await why(h1, 'rated'), 'rate-limit')
+    await send('rated', 12, '--rate', '4mbit', '--detach')
+    await onceNamed(h1, 'rated', 'rate-limit').finally(() => run(h0, 'deliveries', 'cancel', 'rated'))
   })
 
   await t.test("one member's download rate, while it runs", async (c) => {
     await run(h3, 'rate', '--download', '2mbit')
     c.after(() => run(h3, 'rate', '--download', '0'))
     const sending = send('held', 12)
-    let report: WhyReport | undefined
-    await until('it has run for some seconds', async () => {
-      const { code, stdout } = await h2.cli('why', 'held', '--json')
-      report = code === 0 ? (JSON.parse(stdout) as WhyReport) : undefined
-      return report?.cause === 'rate-limit'
-    })
-    assertCause(report!, 'rate-limit', 'h3')
-    assert.deepEqual([report!.isRunning, report!.figures['limitBytesPerSec']], [true, 2 * MBIT])
+    const report = await onceNamed(h2, 'held', 'rate-limit', 'h3')
+    assert.deepEqual([report.isRunning, report.figures['limitBytesPerSec']], [true, 2 * MBIT])
     await run(h3, 'rate', '--download', '0')
     await sending
   })
@@ -161,7 +166,8 @@ test('polycast why names the limit that was staged', { skip: whyNotRouted() }, a
 
   await t.test('loss on the way to one member', async () => {
     lan.loss(1, { percent: 20 })
-    await send('lossy', 1.25).finally(() => lan.loss(1, undefined))
-    assertCause(await why(h2, 'lossy'), 'loss', 'h1')
+    // TCP may back off for minutes at this loss, so the end is not waited for.
+    await send('lossy', 8, '--detach')
+    await onceNamed(h2, 'lossy', 'loss', 'h1')
   })
 })
