@@ -18,16 +18,14 @@ const NOTIFICATIONS =
 /** How each engine is told of the mirror. */
 const CONFIGURATION: Readonly<Record<string, string>> = {
   '/etc/containerd/config.toml': 'version = 2\n[plugins."io.containerd.grpc.v1.cri".registry]\nconfig_path = "/etc/containerd/certs.d"\n',
-  [`/etc/containerd/certs.d/${REGISTRY}/hosts.toml`]:
-    `server = "http://${REGISTRY}"\n[host."http://${MIRROR}"]\n` + 'capabilities = ["pull", "resolve"]\n',
+  [`/etc/containerd/certs.d/${REGISTRY}/hosts.toml`]: `server = "http://${REGISTRY}"\n[host."http://${MIRROR}"]\ncapabilities = ["pull", "resolve"]\n`,
   // By default docker tries a layer again for 75 s before it leaves a mirror.
   '/etc/docker/daemon.json': JSON.stringify({
     'registry-mirrors': [`http://${MIRROR}`],
     'storage-driver': 'vfs',
     'max-download-attempts': 1,
   }),
-  '/etc/containers/registries.conf.d/mirror.conf':
-    `[[registry]]\nlocation = "${REGISTRY}"\ninsecure = true\n` + `[[registry.mirror]]\nlocation = "${MIRROR}"\ninsecure = true\n`,
+  '/etc/containers/registries.conf.d/mirror.conf': `[[registry]]\nlocation = "${REGISTRY}"\ninsecure = true\n[[registry.mirror]]\nlocation = "${MIRROR}"\ninsecure = true\n`,
 }
 
 interface HostOptions {
