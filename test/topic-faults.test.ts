@@ -93,10 +93,9 @@ test('old messages go by age and by bytes; the last one stays, and a late subscr
   await until('it keeps to its quota', async () => (await a.contents()).reduce((sum, { haveBytes }) => sum + haveBytes, 0) < 24.1e6)
   const { lines } = await subscribe(t, b, 'T?from=1')
   await accountedUpTo(() => lines, 18_000)
-  assert.deepEqual(
-    missedIn(lines).map(({ from, reason }) => [from, reason]),
-    [[1, 'gone']],
-  )
+  // b may hear of a's last cut only while it reads, and then tells of a second gap.
+  assert.equal(missedIn(lines)[0]?.from, 1)
+  assert.deepEqual([...new Set(missedIn(lines).map(({ reason }) => reason))], ['gone'])
   assert.ok(messagesIn(lines).length > 9000)
   assert.ok((await b.metric('polycast_live_swarm_bytes_total')) > 0, 'long history comes by swarms')
 })
