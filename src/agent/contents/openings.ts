@@ -26,6 +26,7 @@ import type { SteadyTime } from '../base/steady-time.ts'
 import type { Transfers } from './transfers.ts'
 import { staleWarning } from './url-readings.ts'
 import type { FindHolder, Freshness, UrlContent, UrlReadings } from './url-readings.ts'
+import { nothing } from '../calls/call-fields.ts'
 
 /** A content that can be fetched, and the member that gives it. */
 export interface Opened {
@@ -68,6 +69,7 @@ const OPEN_ID_TIMEOUT_MS = 5_000
 const MAX_ASKED_AT_ONCE = 64
 /** After so many members have failed to give a URL's content to one order, the source is read again. */
 const MAX_FAILED_HOLDERS = 4
+const PROBE_TIMEOUT_MS = 5_000
 /** Contents of URLs whose last holder is remembered. */
 const MAX_HOLDERS = 1024
 /** `content.sealed` answers after this time at the latest. */
@@ -275,6 +277,17 @@ export class Openings {
         })
         .catch(() => undefined) // The source has failed, and the transfer ends with that error.
     })
+  }
+
+  /** Whether the giver's machine refuses connections, so that its agent has ended. A giver that is only slow gives false. Never rejects. */
+  async isRefusing({ owner, ticket }: Opened, signal: AbortSignal): Promise<boolean> {
+    if (owner === undefined) return false
+    try {
+      await this.#calls.call(owner, 'content.sealed', { swarmId: ticket.swarmId }, nothing, { timeoutMs: PROBE_TIMEOUT_MS, signal })
+      return false
+    } catch (error) {
+      return isPolycastError(error, 'member-unreachable') && String(error.params['reason']).includes('connection refused')
+    }
   }
 
   async #askOwner(

@@ -188,3 +188,15 @@ test('a signed URL costs no second body once the source has taken its signature,
   await assert.rejects(get(bed, 'n3', { source: signed(3) }), failsWith('source-forbidden'))
   await assert.rejects(get(bed, 'n3', { staleIfError: true }), failsWith('source-failed'))
 })
+
+test('an owner that dies after its reading is replaced before gossip knows, and before a receiver stalls', async (t) => {
+  const bed = await Bed.open(t, NODES)
+  const source = bed.cluster.source(URL_A, randomBytes(8 * KIB))
+  bed.cluster.pieceGate = (node) => (node === 'n2' ? new Promise(() => undefined) : Promise.resolve())
+  const delivery = await bed.of('n1').send({ source: URL_A, selector: 'name=n2' })
+  await until(() => delivery.info().contentId !== undefined)
+  bed.crash(OWNER)
+  await passUntil(bed.clock, () => bed.logged.some((line) => line.startsWith('n1: the giver of a delivery is gone')))
+  await passUntil(bed.clock, () => source.fetches === 2)
+  assert.equal(delivery.info().state, 'running')
+})

@@ -173,6 +173,7 @@ export class Outbound {
         parts.log.warn({ delivery: order.id, code: error.code, reason: error.message }, 'a delivery failed at its source')
         void this.giveUp(error)
       },
+      isAwaited: () => this.#isAwaited(),
       lost: () => this.#rescue(),
       renewed: () => {
         this.#offerAll()
@@ -428,9 +429,15 @@ export class Outbound {
   }
 
   #rescue(): void {
-    if (this.#hasEnded) return
+    if (this.#isAwaited()) void this.#supply.rescue()
+  }
+
+  /** Whether a member still waits for the content. */
+  #isAwaited(): boolean {
+    if (this.#hasEnded) return false
     for (const { receipt, state } of this.#receivers.values())
-      if (receipt === undefined && state !== 'ready' && state !== 'switching') return void this.#supply.rescue()
+      if (receipt === undefined && state !== 'ready' && state !== 'switching') return true
+    return false
   }
 
   #offerAll(): void {

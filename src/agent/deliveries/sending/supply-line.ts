@@ -35,6 +35,8 @@ export interface SuppliedDelivery {
   sealed(sealed: Sealed): void
   /** Its source failed: there will never be a whole content. */
   failed(error: PolycastError): void
+  /** Whether a member still waits for the content. */
+  isAwaited(): boolean
   /** The member that gives the content is lost. */
   lost(): void
   /** There is another ticket for those who have no receipt yet. */
@@ -45,6 +47,8 @@ export interface SuppliedDelivery {
 
 /** The pause before the first renewal; each further one is twice as long. */
 const RENEW_FIRST_MS = 200
+/** The giver of a URL's content is asked this often whether it is still there. Gossip's verdict takes about two seconds. */
+const PROBE_EVERY_MS = 250
 /** Tickets that a delivery may have one after the other. */
 const MAX_ATTEMPTS = 6
 /** The most readings of a source that keeps changing. */
@@ -139,13 +143,12 @@ export class SupplyLine {
         delivery.progress(peers)
       })
     }
-    void supply.lost?.then(() => {
-      this.#lost = supply
-      if (this.#current === supply) delivery.lost()
-    })
+    void supply.lost?.then(() => this.#lose(supply))
     supply.sealed.then(
       (sealed) => {
-        if (sealed !== undefined && !delivery.signal.aborted) delivery.sealed(sealed)
+        if (sealed === undefined || delivery.signal.aborted) return
+        delivery.sealed(sealed)
+        void this.#probe(supply)
       },
       (error: unknown) => {
         if (this.#current === supply && !delivery.signal.aborted) void this.#sourceFailed(asPolycastError(error))
@@ -185,6 +188,23 @@ export class SupplyLine {
     this.#unwatch = undefined
     this.#endRate?.()
     this.#endRate = undefined
+  }
+
+  /** Watches a giver that has read all of its source, while members fetch from it. Until then, the call that waits for the end watches it. */
+  async #probe(supply: Supply): Promise<void> {
+    const delivery = this.#delivery
+    while (supply.isRefusing !== undefined) {
+      await pause(this.#parts.clock, PROBE_EVERY_MS, delivery.signal)
+      if (delivery.signal.aborted || this.#current !== supply || !delivery.isAwaited()) return
+      if (!(await supply.isRefusing())) continue
+      this.#parts.log.info({ delivery: delivery.order.id }, 'the giver of a delivery is gone; looking for another')
+      return this.#lose(supply)
+    }
+  }
+
+  #lose(supply: Supply): void {
+    this.#lost = supply
+    if (this.#current === supply) this.#delivery.lost()
   }
 
   /**

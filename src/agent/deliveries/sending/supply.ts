@@ -30,6 +30,8 @@ export interface Supply {
   readonly sealed: Promise<Sealed | undefined>
   /** Resolves when the member that gives a URL's content is lost. */
   readonly lost?: Promise<void>
+  /** Asks that member. True if its port refuses connections. */
+  readonly isRefusing?: () => Promise<boolean>
 }
 
 interface SupplyOptions {
@@ -79,7 +81,9 @@ export class Supplies {
         const opened = await s3.open(source, openings, { ...freshness, avoid, signal, hasTimes: options.placing?.times === true })
         if (opened.publication !== undefined) return own(opened.publication)
         const sealed = openings.sealed(opened, signal)
-        return { ticket: opened.ticket, warnings: opened.warnings, isTracker: false, sealed, lost: openings.lost(opened, sealed, signal) }
+        const lost = openings.lost(opened, sealed, signal)
+        const isRefusing = (): Promise<boolean> => openings.isRefusing(opened, signal)
+        return { ticket: opened.ticket, warnings: opened.warnings, isTracker: false, sealed, lost, isRefusing }
       }
       case 'id': {
         const info = await publications.complete(source.id)
