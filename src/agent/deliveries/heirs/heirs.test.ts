@@ -183,3 +183,14 @@ test('a cancel holds although an heir claims the order at the same moment', asyn
     assert.equal((await bed.shown('web1', 'd1', hasEnded)).state, 'cancelled')
   }
 })
+
+test('a cancel at an heir that is cut off holds once the heir is back', async (t) => {
+  const { bed } = await underWay(t, SEEDS, ['web2'])
+  bed.kill('ci')
+  const { driver = '' } = await bed.shown('web1', 'd1', (info) => info.driver !== undefined)
+  bed.cluster.part(driver)
+  await bed.awaited(bed.of(driver).cluster.command('d1', 'cancel'))
+  await bed.awaited(bed.of('web1').cluster.command('d1', 'force'))
+  bed.cluster.part()
+  assert.equal((await bed.shown('web1', 'd1', hasEnded)).state, 'cancelled')
+})

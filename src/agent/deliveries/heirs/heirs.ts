@@ -206,7 +206,9 @@ export class Heirs {
       if (own.ended === undefined) this.#parts.drive(catalog.orders.get(id)!)
       return true
     }
-    if (own.lead.origin === calls.selfName && isWorthTakingBack(own, copy, this.#parts.time.now())) {
+    // A cancel that this node has taken as an heir must hold, although another heir has overruled it.
+    const isCancelLost = own.ended?.isCancelled === true && copy.ended === undefined
+    if (isCancelLost || (own.lead.origin === calls.selfName && isWorthTakingBack(own, copy, this.#parts.time.now()))) {
       await this.#claim(id, 'own')
       return true
     }

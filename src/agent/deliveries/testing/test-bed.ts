@@ -53,7 +53,8 @@ export class Bed {
     t.after(async () => {
       bed.cluster.end()
       for (const service of [...bed.services.values(), ...bed.#crashed]) await service.close()
-      await rm(bed.directory, { recursive: true, force: true })
+      // A crashed node may still be writing a release.
+      await rm(bed.directory, { recursive: true, force: true, maxRetries: 5 })
     })
     for (const name of names) await bed.start(name, name.startsWith('seed') ? { role: 'seed' } : { role: 'web' })
     return bed
