@@ -286,7 +286,7 @@ export class Openings {
       await this.#calls.call(owner, 'content.sealed', { swarmId: ticket.swarmId }, nothing, { timeoutMs: PROBE_TIMEOUT_MS, signal })
       return false
     } catch (error) {
-      return isPolycastError(error, 'member-unreachable') && String(error.params['reason']).includes('connection refused')
+      return isPolycastError(error, 'member-unreachable') && String(error.params['reason']).includes('ECONNREFUSED')
     }
   }
 

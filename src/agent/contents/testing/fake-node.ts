@@ -316,7 +316,7 @@ export class FakeNode implements DataPlane {
     const sentParams: unknown = JSON.parse(JSON.stringify(params))
     await alive(this, turn())
     const callee = this.cluster.nodes.get(address)
-    if (callee === undefined || !this.cluster.reaches(this.address, address)) throw unreachable('connection refused')
+    if (callee === undefined || !this.cluster.reaches(this.address, address)) throw unreachable('connection refused (ECONNREFUSED)')
     if (options.member !== undefined && options.member !== callee.name) throw unreachable(`it calls itself ${callee.name}`)
     if (options.needsSeedRole === true && !this.cluster.seedRoles.has(callee.name)) throw fail('not-a-seed', { name: callee.name })
     this.cluster.calls.push(`${this.name}>${callee.name} ${method}`)
