@@ -1,6 +1,6 @@
 /**
  * A program for a host of the testbed: a registry on its loopback that gives large blobs slowly. It prints the name of its image, and the
- * URL of another blob, which serves as a slow source of a file.
+ * URLs of three other blobs, which serve as slow sources of files.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MockRegistry } from '#src/agent/images/testing/mock-registry.js'
@@ -27,4 +27,4 @@ function pushSlow(name: string): string {
 }
 
 pushSlow('app')
-process.stdout.write(`${registry.host}/app:1 ${pushSlow('file')}\n`)
+process.stdout.write(`${registry.host}/app:1 ${['a', 'b', 'c'].map(pushSlow).join(' ')}\n`)

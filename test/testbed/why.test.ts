@@ -40,6 +40,17 @@ async function onceNamed(agent: Agent, subject: string, cause: WhyReport['cause'
   return report!
 }
 
+/**
+ * Stages a delivery and asks about it after its end. A run that misses its tree is fetched some seconds later. In deliveries as short as
+ * these, that wait can outweigh the staged limit, and `unknown` is then the true answer. So such a delivery is staged again, twice at most.
+ */
+async function staged(stage: (round: number) => Promise<WhyReport>): Promise<WhyReport> {
+  for (let round = 0; ; round++) {
+    const report = await stage(round)
+    if (report.cause !== 'unknown' || round === 2) return report
+  }
+}
+
 function assertCause(report: WhyReport, cause: WhyReport['cause'], member?: string): void {
   assert.deepEqual([report.cause, report.member, report.gaps], [cause, member, []], JSON.stringify(report))
 }
@@ -79,15 +90,23 @@ test('polycast why names the limit that was staged', { skip: whyNotRouted() }, a
     const file = await cluster.file(name, sampleBytes(name, mebibytes * MIB))
     await run(h0, 'send', file, '--to', 'all', '--dest', name, ...flags)
   }
+  const sendAndAsk = (name: string, mebibytes: number, asked: Agent, subject?: string): Promise<WhyReport> =>
+    staged(async (round) => {
+      await send(`${name}${round}`, mebibytes)
+      return why(asked, subject ?? `${name}${round}`)
+    })
   const throttle = (controller: 'cpu' | 'io', agent: Agent): Throttle =>
     throttles[throttles.push(new Throttle(controller, agent.pid!)) - 1]!
   const [command, ...args] = [...lan.launcher(0), process.execPath, path.join(import.meta.dirname, 'slow-registry.js')]
   const registry = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] })
   helpers.push(registry)
-  const [image = '', url = ''] = ((await once(createInterface({ input: registry.stdout }), 'line')) as [string])[0].split(' ')
+  const [image = '', ...urls] = ((await once(createInterface({ input: registry.stdout }), 'line')) as [string])[0].split(' ')
 
   await t.test('a slow source, in words', async () => {
-    await run(h0, 'send', url, '--to', 'all', '--dest', 'from-source')
+    await staged(async (round) => {
+      await run(h0, 'send', urls[round]!, '--to', 'all', '--dest', 'from-source', '--id', `source${round}`)
+      return why(h3, `source${round}`)
+    })
     assert.match(
       await run(h3, 'why'),
       /\nThe source limited it: h0 got it at [\d.]+ Mbit\/s\. \[source\]\n {4}h0 read 1\.5 MiB .*What to change: /s,
@@ -118,8 +137,7 @@ test('polycast why names the limit that was staged', { skip: whyNotRouted() }, a
     const group = throttle('io', h2)
     group.writes(disk!, MIB / 2)
     c.after(() => group.writes(disk!, 0))
-    await send('stored', 2)
-    assertCause(await why(h1, 'stored'), 'disk', 'h2')
+    assertCause(await sendAndAsk('stored', 2, h1), 'disk', 'h2')
   })
 
   await t.test('a small CPU quota', { skip: whyNoThrottle('cpu') }, async () => {
@@ -134,22 +152,19 @@ test('polycast why names the limit that was staged', { skip: whyNotRouted() }, a
   await t.test("the sender's uplink", async (c) => {
     lan.testbed('rate', 'h0', 'none', '2mbit')
     c.after(() => lan.rate(0, 'none'))
-    await send('uploaded', 1.25)
-    assertCause(await why(h4, 'uploaded'), 'uplink', 'h0')
+    assertCause(await sendAndAsk('uploaded', 1.25, h4), 'uplink', 'h0')
   })
 
   await t.test("one member's link, asked by the member", async (c) => {
     lan.rate(2, '2mbit')
     c.after(() => lan.rate(2, 'none'))
-    await send('downloaded', 1.25)
-    assertCause(await why(h1, 'h2'), 'link', 'h2')
+    assertCause(await sendAndAsk('downloaded', 1.25, h1, 'h2'), 'link', 'h2')
   })
 
   await t.test('nothing: all links are alike, and full', async (c) => {
     for (const host of HOSTS) lan.rate(host, '4mbit')
     c.after(() => HOSTS.forEach((host) => lan.rate(host, 'none')))
-    await send('even', 2)
-    assertCause(await why(h3, 'even'), 'nothing')
+    assertCause(await sendAndAsk('even', 2, h3), 'nothing')
   })
 
   await t.test('a member with the zone of the other site', async (c) => {
@@ -158,8 +173,7 @@ test('polycast why names the limit that was staged', { skip: whyNotRouted() }, a
     c.after(() => between('del', 'dev', 'lan2', 'root'))
     await Promise.all(agents.map((agent) => run(agent, 'tags', '--set', `zone=${agent === h3 ? 'far' : 'near'}`)))
     c.after(() => Promise.all(agents.map((agent) => run(agent, 'tags', '--delete', 'zone'))))
-    await send('zoned', 1.25)
-    const report = await why(h1, 'zoned')
+    const report = await sendAndAsk('zoned', 1.25, h1)
     assertCause(report, 'zone', 'h4')
     assert.match(report.advice, /zone=far$/)
   })
