@@ -3,15 +3,11 @@
  * whole group. Output is kept and not printed: the caller decides whether to show it.
  */
 import { spawn } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
-import { setPriority } from 'node:os'
 
 export interface ChildOptions {
   readonly cwd: string
   readonly env?: Readonly<Record<string, string>>
   readonly limitMs: number
-  /** It yields the processor to other children. */
-  readonly isBackground?: boolean
 }
 
 export interface ChildResult {
@@ -27,9 +23,6 @@ export interface ChildResult {
 
 /** Characters of a child's output that are kept: the last ones. */
 const OUTPUT_LIMIT = 400_000
-
-/** The niceness of a background child: it gets a sixth of the share of any other, so it is slowed and never starved. */
-const BACKGROUND_NICENESS = 8
 
 const groups = new Set<number>()
 
@@ -51,7 +44,6 @@ export async function runChild(command: string, args: readonly string[], options
   await started
   const pid = child.pid!
   groups.add(pid)
-  if (options.isBackground === true) lowerPriority(pid)
   let output = ''
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding('utf8')
@@ -73,16 +65,6 @@ export async function runChild(command: string, args: readonly string[], options
   await closed
   groups.delete(pid)
   return { status, output, ms: performance.now() - startedAt, isOverLimit, leftProcesses: leftProcesses && !isOverLimit }
-}
-
-function lowerPriority(pid: number): void {
-  try {
-    setPriority(pid, BACKGROUND_NICENESS)
-    // Linux may share the processor among sessions first, and each child leads its own: sched(7), "The autogroup feature".
-    writeFileSync(`/proc/${pid}/autogroup`, String(BACKGROUND_NICENESS))
-  } catch {
-    // The child has ended, or the system has no such groups.
-  }
 }
 
 /** @returns whether the group had a process left. */

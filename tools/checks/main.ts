@@ -55,13 +55,12 @@ const ON_NEWER_NODES: Lane = [
     run: runOnNewerNodes,
   },
 ]
-const WITH_PROCESSES: Lane = [{ name: 'process', title: 'tests with real processes', run: runProcessTests }]
-const ON_TESTBED: Lane = [{ name: 'testbed', title: 'tests on hosts in network namespaces', run: runTestbedTests }]
-/**
- * Stages run one after the other, and the lanes of a stage side by side. The testbed mostly waits for its shaped links. The pure tests use
- * the processor meanwhile, at a lower priority.
- */
-const STAGES: readonly (readonly Lane[])[] = [[STATIC], [IN_ONE_PROCESS, ON_NEWER_NODES, ON_TESTBED], [WITH_PROCESSES]]
+const WITH_PROCESSES: Lane = [
+  { name: 'process', title: 'tests with real processes', run: runProcessTests },
+  { name: 'testbed', title: 'tests on hosts in network namespaces', run: runTestbedTests },
+]
+/** Stages run one after the other. The lanes of a stage run side by side, for each of them mostly uses one core. */
+const STAGES: readonly (readonly Lane[])[] = [[STATIC], [IN_ONE_PROCESS, ON_NEWER_NODES], [WITH_PROCESSES]]
 const PARTS: readonly Part[] = STAGES.flat(2)
 
 /** Runs the parts asked for, or all; @returns the exit code: 0 only when nothing failed. */

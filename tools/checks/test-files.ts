@@ -14,7 +14,7 @@ import type { TestRecord } from './reporter.ts'
 const FILE_LIMIT_MS = 10 * 60_000 + 1000 * Number(process.env['TEST_SECONDS'] ?? 0)
 
 /** The same for all pure tests together: some 8 minutes of one core's time, on a machine that may have other work. */
-const PURE_LIMIT_MS = 35 * 60_000
+const PURE_LIMIT_MS = 25 * 60_000
 
 /** Begins a test's reason for being skipped where the machine lacks something: that is said again at the end of all checks. */
 const NOT_RUN = 'NOT RUN: '
@@ -38,7 +38,7 @@ export async function runPure(context: Context, files: readonly string[], node: 
   if (files.length === 0) return nothingToRun(context)
   const runner = path.join(import.meta.dirname, 'pure.js')
   const args = files.map((file) => compiled(context, file))
-  return await runTests(context, { node, script: runner, args, label: 'the pure tests', limitMs: PURE_LIMIT_MS, isBackground: true })
+  return await runTests(context, { node, script: runner, args, label: 'the pure tests', limitMs: PURE_LIMIT_MS })
 }
 
 /** Runs files each in a process of its own, `atOnce` at a time, and at most one more than there are cores. */
@@ -78,7 +78,6 @@ interface TestRun {
   /** How the run is called in a complaint. */
   readonly label: string
   readonly limitMs: number
-  readonly isBackground?: boolean
 }
 
 async function runTests(context: Context, run: TestRun): Promise<PartResult> {
@@ -95,7 +94,6 @@ async function runTests(context: Context, run: TestRun): Promise<PartResult> {
     const child = await runChild(run.node, [...flags, run.script, ...run.args], {
       cwd: context.root,
       limitMs: Math.min(run.limitMs, remainingMs),
-      isBackground: run.isBackground === true,
     })
     return summarise(context, run, child, await readRecords(records))
   } finally {
