@@ -64,5 +64,5 @@ test('a row that names a later room is refused, for it could close a circle', ()
 test('a folder of the agent needs a row, and two files need two names', () => {
   assert.deepEqual(complaintsAboutNames(['src/agent/agent.ts', 'src/cli/main.ts', 'src/sim/main.ts']), [])
   assert.match(complaintsAboutNames(['src/agent/attic/box.ts']).join(), /^src\/agent\/attic has no row/)
-  assert.match(complaintsAboutNames(['src/cli/key-commands.ts', 'src/agent/gossip/key-changes.ts']).join(), /have the same name/)
+  assert.match(complaintsAboutNames(['src/cli/box.ts', 'src/agent/gossip/box.ts']).join(), /have the same name/)
 })
