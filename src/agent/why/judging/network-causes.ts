@@ -7,11 +7,12 @@ import { bytesIn, percent, perSecond, timeShare } from './shares.ts'
 
 /**
  * A full link loses packets too, when its queue overflows. So a small share of resent packets counts as loss only if packets did not wait
- * in a queue. The large share counts in any case.
+ * in a queue. The large share counts unless the queue was long: random loss of that share would slow TCP until no such queue builds up.
  */
 const MIN_LOSS_SHARE = 0.02
 const MIN_HEAVY_LOSS_SHARE = 0.1
 const MAX_QUEUE_MS = 10
+const MAX_HEAVY_LOSS_QUEUE_MS = 100
 const MIN_RESENT_PACKETS = 20
 /** A multicast session adds some parity without any loss. */
 const MIN_REPAIR_SHARE = 0.05
@@ -158,6 +159,7 @@ function shareOf({ packets, resentPackets }: Losses): number {
 }
 
 function isLossy(losses: Losses): boolean {
+  if (losses.queueMs > MAX_HEAVY_LOSS_QUEUE_MS) return false
   return (
     losses.resentPackets >= MIN_RESENT_PACKETS && shareOf(losses) >= (losses.queueMs > MAX_QUEUE_MS ? MIN_HEAVY_LOSS_SHARE : MIN_LOSS_SHARE)
   )
