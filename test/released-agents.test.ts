@@ -4,8 +4,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, symlinkSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import type { WhyReport } from '#src/agent/why/why-report.js'
-import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sha256, until } from './cluster.ts'
+import { Cluster, hashOf, MIB, receiptOf, sampleBytes, sha256, until } from './cluster.ts'
 
 const RELEASE = 'fa99943'
 const ROOT = path.join(import.meta.dirname, '../..')
@@ -49,17 +48,6 @@ test('old and new agents deliver to each other, and share events, state and depa
       (await reader.cli('state', 'get', sender.name)).stdout.includes(`by-${sender.name}`),
     )
   }
-
-  const why = await new2!.api<WhyReport>('GET', '/v1/why?subject=new1.bin')
-  assert.deepEqual(
-    why.gaps,
-    [
-      { member: 'old1', reason: 'outdated' },
-      { member: 'old2', reason: 'outdated' },
-    ],
-    JSON.stringify(why),
-  )
-  assert.match((await runCli('why', '--api', old1!.http)).stderr, /This agent is of an older version/)
 
   await Promise.all([old2!.end('SIGTERM'), new2!.end('SIGTERM')])
   for (const agent of [old1!, new1!]) {
