@@ -190,7 +190,9 @@ export class SupplyLine {
     this.#endRate = undefined
   }
 
-  /** Watches a giver that has read all of its source, while members fetch from it. Until then, the call that waits for the end watches it. */
+  /**
+   * Watches a giver that has read all of its source, while members fetch from it. Until then, the call that waits for the end watches it.
+   */
   async #probe(supply: Supply): Promise<void> {
     const delivery = this.#delivery
     while (supply.isRefusing !== undefined) {
