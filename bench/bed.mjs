@@ -34,6 +34,8 @@ const ACQUAINTANCE_MAX_MS = 1500
 const BUSY_SHARE = 0.9
 /** How many agents are started at the same time. If a machine starts hundreds at once, none is ready for minutes. */
 const STARTED_TOGETHER = 64
+/** Where the origin starts last, the others try to join it this often. That spreads their joins. */
+const JOIN_RETRY = '40s'
 const READY_LIMIT_MS = 240_000
 const STOP_LIMIT_MS = 5000
 
@@ -175,15 +177,23 @@ export function startAgent({
   return { child, ready }
 }
 
-/** Starts agents on h0 to h(n), and waits until they know each other and have gone quiet, like agents that have run for long. */
-export async function startAgents({ n, addresses, agents, ...options }) {
-  const start = (k) => agents.push(startAgent({ k, address: addresses.get(`h${k}`), join: addresses.get('h0'), ...options }))
-  for (let k = 0; k <= n;) {
-    const together = agents.length
-    while (k <= n && agents.length < together + STARTED_TOGETHER) start(k++)
-    const late = `the agents of h${together} to h${k - 1} did not all get ready`
-    await within(READY_LIMIT_MS, late, Promise.all(agents.slice(together).map((agent) => agent.ready)))
+/**
+ * Starts agents on h0 to h(n), and waits until they know each other and have gone quiet, like agents that have run for long.
+ * In a large cluster h0 starts last, so that nobody gossips yet. Gossip about newcomers would leave later agents no CPU for their start.
+ */
+export async function startAgents({ n, addresses, agents, flags = [], ...options }) {
+  const isLarge = n > STARTED_TOGETHER
+  const common = { join: addresses.get('h0'), flags: isLarge ? [...flags, `join-retry-max ${JOIN_RETRY}`] : flags, ...options }
+  const start = async (hosts) => {
+    const started = hosts.map((k) => startAgent({ k, address: addresses.get(`h${k}`), ...common }))
+    if (isLarge && hosts[0] === 0) agents.unshift(...started)
+    else agents.push(...started)
+    const late = `the agents of h${hosts[0]} to h${hosts.at(-1)} did not all get ready`
+    await within(READY_LIMIT_MS, late, Promise.all(started.map((agent) => agent.ready)))
   }
+  const hosts = Array.from({ length: n + 1 }, (_, k) => k)
+  if (isLarge) for (let k = 1; k <= n; k += STARTED_TOGETHER) await start(hosts.slice(k, k + STARTED_TOGETHER))
+  await start(isLarge ? [0] : hosts)
   await settled(n)
   await calm(n)
 }
@@ -199,12 +209,13 @@ async function calm(agents) {
 
 /** Waits until the origin sees all members. */
 async function settled(members) {
-  for (const endsAt = performance.now() + READY_LIMIT_MS; performance.now() < endsAt;) {
+  const limitMs = READY_LIMIT_MS * Math.ceil(members / STARTED_TOGETHER)
+  for (const endsAt = performance.now() + limitMs; performance.now() < endsAt;) {
     const list = JSON.parse(runOnHost(0, process.execPath, cli, 'members', '--json')).members
     if (list.filter((member) => member.status === 'alive').length > members) return
     await new Promise((resolve) => setTimeout(resolve, 200))
   }
-  throw new Error(`not all members were seen within ${READY_LIMIT_MS / 1000} s`)
+  throw new Error(`not all members were seen within ${limitMs / 1000} s`)
 }
 
 /**

@@ -54,7 +54,7 @@ const n = Number(count)
 const bytes = parseBytes(size)
 const bitsPerSec = parseBits(rate)
 
-const up = [String(n), '--rate', rate, ...(values.loss === '0' ? [] : ['--loss', values.loss])]
+const up = [String(n), '--rate', rate, ...(n > 64 ? ['--no-arp'] : []), ...(values.loss === '0' ? [] : ['--loss', values.loss])]
 for (let rep = 0; rep < Number(values.reps); rep++) process.stdout.write(`${JSON.stringify(await onBed(up, values.dir, measure))}\n`)
 
 async function measure({ directory, processes: agents }) {
