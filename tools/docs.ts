@@ -12,6 +12,7 @@ import { formatValue } from '#src/agent/config/option-kinds.js'
 import type { OptionRow } from '#src/agent/config/option.js'
 import { environmentName, OPTION_NAMES, optionRow, RESERVED_ENVIRONMENT } from '#src/agent/config/options.js'
 import { ERRORS, type ErrorRow } from '#src/agent/base/error-table.js'
+import { LOG_CODES, type LogCodeRow } from '#src/agent/base/log-code-table.js'
 import { openapiReference } from '#src/agent/http/openapi.js'
 import { BUCKETS, METRICS, type MetricRow } from '#src/agent/monitoring/metrics.js'
 import { createProgram } from '#src/cli/program.js'
@@ -22,6 +23,7 @@ const PAGES: Readonly<Record<string, () => string | Promise<string>>> = {
   'cli.md': cliPage,
   'configuration.md': configurationPage,
   'errors.md': errorsPage,
+  'log-codes.md': logCodesPage,
   'metrics.md': metricsPage,
   'openapi.json': openapiReference,
 }
@@ -139,6 +141,18 @@ function errorsPage(): string {
     ...entries.map(([code, row]) => {
       const facts = `HTTP ${row.status} · exit ${row.exitCode} · ${row.isRetryable ? 'the same call may succeed later' : 'the same call fails again'}`
       return `## ${code}\n\n${row.message.replace(/\{\?\w+\}/g, '')}\n\n${row.advice}\n\n${facts}`
+    }),
+  ].join('\n\n')
+}
+
+function logCodesPage(): string {
+  return [
+    '# Log codes',
+    NOTE,
+    "Every warning and error in an agent's log has one of these codes in its field `logCode`. `polycast explain CODE` prints the same entry. Codes stay as they are. A field `code` in the same line names the [error](errors.md) behind it.",
+    ...Object.entries<LogCodeRow>(LOG_CODES).map(([code, { level, meaning, advice, page }]) => {
+      const more = page === undefined ? '' : ` · [more](${path.posix.relative('docs/reference', page)})`
+      return `## ${code}\n\n${meaning}\n\n${advice}\n\nlevel ${level}${more}`
     }),
   ].join('\n\n')
 }

@@ -50,7 +50,7 @@ export async function runAgent(options: RunOptions): Promise<number> {
   const gossipThread = startGossipThread()
   const { startAgent } = await import('./agent.ts')
   const logRing = new LogRing()
-  const output = new LogOutput((lines) => log.warn({ lines }, 'lines of this log could not be written'))
+  const output = new LogOutput((lines) => log.warn({ logCode: 'log-lines-lost', lines }, 'lines of this log could not be written'))
   const log = createLogger({
     level: config.logLevel,
     format: config.logFormat,
@@ -61,12 +61,19 @@ export async function runAgent(options: RunOptions): Promise<number> {
   })
   const manager = new ServiceManager({
     environment: process.env,
-    onFailure: (reason) => log.warn({ reason }, 'the service manager cannot be told how this agent is'),
+    onFailure: (reason) =>
+      log.warn({ logCode: 'service-manager-unreachable', reason }, 'the service manager cannot be told how this agent is'),
   })
   if (resolved.origins.allowHardLinks.source !== 'default')
-    log.warn('the option allow-hard-links has no effect any more: delivered files belong to the machine alone')
+    log.warn(
+      { logCode: 'option-obsolete' },
+      'the option allow-hard-links has no effect any more: delivered files belong to the machine alone',
+    )
   if (resolved.origins.name.source === 'default' && config.name === 'localhost')
-    log.warn('this machine is called localhost, as many are, and so is this node; the option name gives it another name')
+    log.warn(
+      { logCode: 'name-is-localhost' },
+      'this machine is called localhost, as many are, and so is this node; the option name gives it another name',
+    )
   const agent = await startAgent({
     config,
     gossipThread,
@@ -93,7 +100,7 @@ export async function runAgent(options: RunOptions): Promise<number> {
   manager.stopping()
   if (why === 'SIGTERM') await drain(agent, running.config, manager, log)
   if (typeof why === 'string') log.info({ reason: why }, 'stopping')
-  else log.fatal({ err: why }, 'stopping: the node cannot go on')
+  else log.fatal({ logCode: 'agent-failed', err: why }, 'stopping: the node cannot go on')
   await agent.stop({ isForGood: why === 'leave' })
   if (why === 'SIGHUP') endByHangup()
   if (typeof why === 'string') return 0
@@ -114,14 +121,17 @@ async function drain(agent: Agent, config: ResolvedConfig['config'], manager: Se
   const deadline = performance.now() + timeoutMs
   while (agent.countTransfers() > 0 && performance.now() < deadline) await delay(DRAIN_POLL_MS)
   const transfers = agent.countTransfers()
-  if (transfers > 0) log.warn({ transfers }, 'transfers take longer than drain-timeout; stopping all the same')
+  if (transfers > 0) log.warn({ logCode: 'drain-timed-out', transfers }, 'transfers take longer than drain-timeout; stopping all the same')
 }
 
 function reopen(output: LogOutput, log: Logger): void {
   try {
     output.reopen()
   } catch (error) {
-    log.warn({ reason: explainError(error) }, 'the file of this log cannot be opened anew; the log goes on in the old one')
+    log.warn(
+      { logCode: 'log-not-reopened', reason: explainError(error) },
+      'the file of this log cannot be opened anew; the log goes on in the old one',
+    )
   }
 }
 
@@ -132,12 +142,13 @@ async function reload(running: ResolvedConfig, load: () => Promise<ResolvedConfi
     await agent.reload(next.config)
     setLogLevel(log, next.config.logLevel)
     log.info({ changed }, 'the configuration was read anew')
-    if (atRestart.length > 0) log.warn({ options: atRestart }, 'options have changed that count from the next start of the agent on')
+    if (atRestart.length > 0)
+      log.warn({ logCode: 'restart-needed', options: atRestart }, 'options have changed that count from the next start of the agent on')
     return next
   } catch (raw) {
     const error = asPolycastError(raw)
     log.error(
-      { code: error.code, reason: error.message, advice: error.advice },
+      { logCode: 'reload-failed', code: error.code, reason: error.message, advice: error.advice },
       'the configuration was read anew and is faulty: all stays as it was',
     )
     return running

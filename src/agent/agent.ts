@@ -41,7 +41,7 @@ import type { HttpServer, HttpServerOptions } from './http/api-server.ts'
 import { startImages } from './images/start-images.ts'
 import type { ImageService } from './images/start-images.ts'
 import { LiveService } from './live/live-service.ts'
-import { roomLogger } from './monitoring/log.ts'
+import { logFunctionOf, roomLogger } from './monitoring/log.ts'
 import type { Logger } from './monitoring/log.ts'
 import { isSeedBy } from './membership/member.ts'
 import type { Member } from './membership/member.ts'
@@ -212,7 +212,7 @@ class RunningAgent implements Agent {
     const gossip = this.#createGossip(dataPlane, directory.tags, trust !== undefined)
     if (trust !== undefined && config.gossipEncryption !== 'required')
       this.#log('gossip').warn(
-        { option: 'gossip-encryption' },
+        { logCode: 'gossip-still-open', option: 'gossip-encryption' },
         'deliveries are encrypted, and gossip is not yet: others can read and forge it',
       )
     if (trust !== undefined) this.#trust = await this.#createTrustKeeper(dataPlane, gossip)
@@ -281,7 +281,7 @@ class RunningAgent implements Agent {
   async #secure(material: TrustMaterial): Promise<void> {
     const { dataDirectory } = this.#config
     if (!(await keepMemoryFromCoreFiles()))
-      this.#log('agent').warn('a core file of this agent would hold its keys; ulimit -c 0 prevents one')
+      this.#log('agent').warn({ logCode: 'core-files-allowed' }, 'a core file of this agent would hold its keys; ulimit -c 0 prevents one')
     await makeApiToken(dataDirectory)
     this.#lacksSeedRole = identityOf(new X509Certificate(material.certificate))?.role !== 'seed'
     const takesFromMembers = (): boolean => this.#config.ordersFrom === 'members'
@@ -361,11 +361,11 @@ class RunningAgent implements Agent {
     for (const [what, step] of steps) {
       try {
         if ((await Promise.race([step(), late])) === 'late') {
-          log.warn({ part: what }, 'stopping takes longer than shutdown-timeout; ending without the rest')
+          log.warn({ logCode: 'shutdown-timed-out', part: what }, 'stopping takes longer than shutdown-timeout; ending without the rest')
           break
         }
       } catch (error) {
-        log.error({ part: what, err: error }, 'a part of the agent did not stop in order')
+        log.error({ logCode: 'shutdown-failed', part: what, err: error }, 'a part of the agent did not stop in order')
       }
     }
     clearTimeout(timer)
@@ -385,9 +385,7 @@ class RunningAgent implements Agent {
     this.#dataPlane = await startDataPlane({
       worker: dataPlaneSettings(config, { advertise: this.#givenAddress, tags, trust }),
       semiSpaceBytes: config.workerSemiSpaceBytes,
-      log: (level, message, fields) => {
-        log[level](fields, message)
-      },
+      log: logFunctionOf(log),
       onCrash: onFatal,
     })
     return this.#dataPlane
@@ -402,7 +400,7 @@ class RunningAgent implements Agent {
       gossip,
       isEncrypted: config.encryptKeyFile !== '',
       tell: (reached, keys) => dataPlane.setMulticast(reached, keys),
-      log: (level, message, fields) => log[level](fields, message),
+      log: logFunctionOf(log),
     })
     return this.#reachRelay
   }
@@ -422,18 +420,14 @@ class RunningAgent implements Agent {
       },
       retryMinMs: JOIN_RETRY_MS,
       retryMaxMs: config.joinRetryMaxMs,
-      log: (level, message, fields) => {
-        log[level](fields, message)
-      },
+      log: logFunctionOf(log),
       onCrash: onFatal,
     })
     gossip.onMemberEvent(({ change, member, verdict }) => {
       this.#metrics.count(({ memberChanges }) => memberChanges.inc({ status: asMember(member).status }))
-      const level = change === 'failed' ? 'warn' : change === 'left' ? 'info' : 'debug'
-      log[level](
-        { member: member.name, address: member.address, change, by: verdict?.from, source: verdict?.source },
-        `a member: ${change}`,
-      )
+      const fields = { member: member.name, address: member.address, change, by: verdict?.from, source: verdict?.source }
+      if (change === 'failed') log.warn({ logCode: 'member-dead', ...fields }, `a member: ${change}`)
+      else log[change === 'left' ? 'info' : 'debug'](fields, `a member: ${change}`)
     })
     gossip.onLostEvent(() => {
       this.#metrics.count(({ lostEvents }) => lostEvents.inc())
@@ -668,7 +662,8 @@ class RunningAgent implements Agent {
       },
       (raw: unknown) => {
         const error = asPolycastError(raw)
-        if (error.code !== 'name-conflict') log.warn({ code: error.code, reason: error.message }, 'nobody to join answers yet; trying on')
+        if (error.code !== 'name-conflict')
+          log.warn({ logCode: 'join-unanswered', code: error.code, reason: error.message }, 'nobody to join answers yet; trying on')
         else if (isWaiting) throw error
         else onFatal(error)
       },

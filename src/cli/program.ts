@@ -38,6 +38,7 @@ export async function createProgram(exit: Exit, withAgent: boolean): Promise<Com
   addTopics(program, exit)
   addStreams(program, exit)
   addTrust(program, exit)
+  addExplain(program, exit)
   addSim(program, exit)
   const agent = program.command('agent').description('run a node in the foreground')
   if (withAgent) {
@@ -188,6 +189,16 @@ function addTop(program: Command, exit: Exit): void {
     .addHelpText('after', '\nWithout an id it shows the newest delivery that runs. A browser shows the same at the address of the API.')
     .action(async (delivery: string | undefined, options: object) => {
       exit(await (await import('./top.ts')).top(delivery, options))
+    })
+}
+
+function addExplain(program: Command, exit: Exit): void {
+  program
+    .command('explain <code>')
+    .description('say what the code of a log line or of an error means, and what to do; it needs no agent')
+    .option('--json', 'one JSON document')
+    .action(async (code: string, options: object) => {
+      exit(await (await import('./explain.ts')).explainCode(code, options))
     })
 }
 

@@ -83,7 +83,7 @@ export const ROOMS: readonly Room[] = [
   },
   agentRoom(
     'base',
-    'shared by all rooms of the agent: the table of errors, clocks, waiting, the driver of machines, addresses, small logs on disk',
+    'shared by all rooms of the agent: the tables of errors and log codes, clocks, waiting, the driver of machines, addresses, small logs on disk',
   ),
   agentRoom('threads', 'starts worker threads and carries calls between them'),
   agentRoom('monitoring', 'the log, and the table of metrics'),

@@ -2,6 +2,7 @@
  * Calls to members by name. This module finds the address, aborts when the membership declares the member dead, and validates the answer.
  */
 import type { z } from 'zod'
+import type { CodedLog } from '../base/coded-log.ts'
 import { onAbort } from '../base/waiting.ts'
 import type { Caller, CallOptions, DataPlane, Ticket } from '../data-plane/data-plane.ts'
 import { fail, isPolycastError } from '../base/errors.ts'
@@ -10,13 +11,8 @@ import type { Member } from '../membership/member.ts'
 import type { Membership } from '../membership/membership.ts'
 import { checked } from './call-fields.ts'
 
-/** The part of a pino logger that the delivery service uses. */
-export interface ServiceLog {
-  debug(fields: object, message: string): void
-  info(fields: object, message: string): void
-  warn(fields: object, message: string): void
-  error(fields: object, message: string): void
-}
+/** The log of the delivery service and its parts. */
+export type ServiceLog = CodedLog
 
 /** The target of a call. The address is used only if the membership does not know the name. */
 export interface Callee {

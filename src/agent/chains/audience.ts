@@ -82,7 +82,11 @@ export class Audience {
     }
     const epoch = fromHex(this.#chain.head.epoch)!
     for (const batch of batches)
-      this.#chain.note(this.#host.gossip.notify(concatBytes([epoch, encodeBatch(batch)])), 'a batch was not broadcast')
+      this.#chain.note(
+        this.#host.gossip.notify(concatBytes([epoch, encodeBatch(batch)])),
+        'batch-not-broadcast',
+        'a batch was not broadcast',
+      )
   }
 
   /** Handles a node that has come, gone or changed its patterns. True if it is a new listener. */

@@ -146,7 +146,8 @@ export class Directory {
   #set(key: string, value: unknown): void {
     this.#gossip.set(key, value === undefined ? undefined : new TextEncoder().encode(JSON.stringify(value))).catch((error: unknown) => {
       const { code, message } = asPolycastError(error)
-      if (code !== 'shutting-down') this.#log.error({ key, reason: message }, 'other nodes cannot be told of a topic or stream')
+      if (code !== 'shutting-down')
+        this.#log.error({ logCode: 'chain-not-announced', key, reason: message }, 'other nodes cannot be told of a topic or stream')
     })
   }
 }

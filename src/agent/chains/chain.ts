@@ -2,6 +2,7 @@
  * A chain is one publisher's log on a topic, or a live stream: numbered batches in a row of growing contents, its parts
  * (docs/specs/16-chains.md). This class is one node's copy as readers see it. `own-chain.ts` writes one, `replica.ts` gets one from others.
  */
+import type { LogCodeOf } from '../base/coded-log.ts'
 import { laterTip, MAX_BATCH_BYTES, tipAfter, type Batch, type Tip } from '../../core/live/batch.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Calls, ServiceLog } from '../calls/member-calls.ts'
@@ -137,11 +138,11 @@ export abstract class Chain {
   }
 
   /** Logs the failure of work that nobody waits for. */
-  note(work: Promise<unknown>, message: string): void {
+  note(work: Promise<unknown>, logCode: LogCodeOf<'warn'>, message: string): void {
     work.catch((error: unknown) => {
       const { code, message: reason } = asPolycastError(error)
       if (code !== 'shutting-down')
-        this.host.log.warn({ [this.head.kind]: this.head.name, publisher: this.publisher, code, reason }, message)
+        this.host.log.warn({ logCode, [this.head.kind]: this.head.name, publisher: this.publisher, code, reason }, message)
     })
   }
 

@@ -69,7 +69,7 @@ export class Chains {
     for (const record of found) {
       if (record.kind === 'topic') record.keepMs = options.topicKeepMs
       const chain = chains.#begin(record)
-      chain.note(records.set(keyOf(record), record), 'a chain that was taken up again is not written down')
+      chain.note(records.set(keyOf(record), record), 'chain-not-written', 'a chain that was taken up again is not written down')
     }
     return chains
   }
@@ -169,7 +169,7 @@ export class Chains {
       if (chain instanceof Replica) {
         if (readers === 0 && this.host.budget.isSpent) this.#drop(chain)
       } else if (head.kind === 'stream' && !head.isLive && chain.now() - tip.time > head.keepMs)
-        chain.note(this.remove(head), 'an ended stream was not removed')
+        chain.note(this.remove(head), 'chain-not-cleaned', 'an ended stream was not removed')
     }
   }
 }

@@ -58,6 +58,7 @@ export class FollowedParts {
     this.#parts.set(part.id, part)
     this.#chain.note(
       swarm.ended.finally(() => (part.swarm = undefined)),
+      'chain-swarm-ended',
       'a swarm has ended here; asking for its batches instead',
     )
   }
@@ -132,6 +133,7 @@ export class FollowedParts {
     swarm?.stop()
     this.#chain.note(
       Promise.allSettled([swarm?.ended]).then(() => this.#host.live.remove(id)),
+      'chain-not-cleaned',
       'an old part was not removed',
     )
   }

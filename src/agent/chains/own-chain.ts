@@ -52,7 +52,7 @@ export class OwnChain extends Chain {
   constructor(host: OwnHost, record: ChainRecord) {
     const { kind, name, epoch, before, bornAt, keepMs, tip } = record
     super(host, host.calls.selfName, { kind, name, epoch, ...(before && { before }), bornAt, keepMs, tip, parts: [], isLive: false })
-    this.#parts = new OwnParts(host, record, (work) => this.note(work, 'a part was not sealed'))
+    this.#parts = new OwnParts(host, record, (work) => this.note(work, 'chain-not-written', 'a part was not sealed'))
     this.audience = new Audience(host, this)
   }
 
@@ -118,6 +118,7 @@ export class OwnChain extends Chain {
     if (this.head.kind === 'topic' && this.head.parts.length > 0 && this.now() > this.#busyUntil) void this.rest()
     this.note(
       this.#inTurn(() => this.#parts.forgetOld()),
+      'chain-not-cleaned',
       'old parts were not removed',
     )
   }

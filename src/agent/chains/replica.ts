@@ -259,7 +259,7 @@ export class Replica extends Chain {
     else if (this.trouble === undefined) {
       this.trouble = cause
       this.host.log.warn(
-        { [head.kind]: head.name, publisher, reason: cause.message },
+        { logCode: 'publisher-silent', [head.kind]: head.name, publisher, reason: cause.message },
         'a publisher is up and does not answer; readers wait',
       )
       this.wake()

@@ -164,7 +164,7 @@ export class Acquisitions {
         if (giver === undefined || count === MAX_ATTEMPTS) throw asPolycastError(reason)
         avoid.add(giver)
         this.#log.warn(
-          { member: giver, source: what, reason: asPolycastError(reason).message },
+          { logCode: 'giver-lost', member: giver, source: what, reason: asPolycastError(reason).message },
           'a transfer stopped because the member that gave it is gone; asking another',
         )
       }

@@ -51,7 +51,10 @@ export async function discard({ register, dataPlane, log }: BlobPartsHost, diges
     try {
       if ((await dataPlane.content(part)) !== undefined) await dataPlane.remove(part, { force: true })
     } catch (error) {
-      log.warn({ content: part, reason: asPolycastError(error).message }, 'bytes with a wrong digest could not be removed')
+      log.warn(
+        { logCode: 'blob-not-removed', content: part, reason: asPolycastError(error).message },
+        'bytes with a wrong digest could not be removed',
+      )
     }
   }
 }

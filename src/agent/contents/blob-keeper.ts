@@ -235,7 +235,7 @@ export class BlobKeeper {
     asked.reader = reader
     this.#parts.register.noteReader(digest, reader.name)
     this.#follow(digest, asked, reader).catch((error: unknown) => {
-      this.#parts.log.error({ err: error, digest }, 'the reader of a blob is not followed any more')
+      this.#parts.log.error({ logCode: 'blob-reader-lost', err: error, digest }, 'the reader of a blob is not followed any more')
       if (asked.reader === reader) this.#over(digest, asked)
     })
   }

@@ -157,7 +157,10 @@ export class BlobReadings {
       return end
     } catch (error) {
       const { code, message } = asPolycastError(error)
-      log.warn({ source: loggable(source.url), digest, code, reason: message }, 'a blob was not read to its end')
+      log.warn(
+        { logCode: 'blob-read-failed', source: loggable(source.url), digest, code, reason: message },
+        'a blob was not read to its end',
+      )
       if (isPolycastError(error, 'digest-mismatch')) await discard(this.#parts, digest, ticket.swarmId)
       throw error
     }

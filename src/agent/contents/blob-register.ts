@@ -132,7 +132,7 @@ export class BlobRegister {
     if (this.#isClosed) return
     this.#log.append(record).catch((error: unknown) => {
       this.#service.warn(
-        { reason: asPolycastError(error).message },
+        { logCode: 'image-records-not-written', reason: asPolycastError(error).message },
         'what is known of blobs cannot be written down; after a restart a registry may be asked again',
       )
     })

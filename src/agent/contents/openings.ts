@@ -134,7 +134,7 @@ export class Openings {
       } catch (error) {
         if (!isOwnersFault(error)) return await this.#lastOf(source, options, error)
         this.#log.warn(
-          { member: owner.name, source: loggable(source.url), reason: asPolycastError(error).message },
+          { logCode: 'source-owner-silent', member: owner.name, source: loggable(source.url), reason: asPolycastError(error).message },
           'the owner of the source does not answer; asking the next',
         )
       }

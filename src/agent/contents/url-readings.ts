@@ -122,7 +122,7 @@ export class UrlReadings {
         )
       }
       this.#log.warn(
-        { source: loggable(source.url), reason, content: last.known?.contentId },
+        { logCode: 'source-stale', source: loggable(source.url), reason, content: last.known?.contentId },
         'a source cannot be reached; giving its last content',
       )
       return { ...last, warnings: [staleWarning(error)] }
@@ -224,7 +224,10 @@ export class UrlReadings {
       const known = { contentId, ...(version === undefined ? {} : { version }) }
       const shared = recorded.then((record) => this.#share(source, { ...known, totalBytes, name }, record))
       Promise.all([this.#remember(key, known), shared]).catch((error: unknown) => {
-        this.#log.warn({ source: loggable(source.url), reason: asPolycastError(error).message }, 'what a URL stands for is not remembered')
+        this.#log.warn(
+          { logCode: 'source-not-remembered', source: loggable(source.url), reason: asPolycastError(error).message },
+          'what a URL stands for is not remembered',
+        )
       })
     }
     if (this.isPrivate(source)) this.#keepFrom(publication)
@@ -266,7 +269,10 @@ export class UrlReadings {
     this.#log.info({ source: loggable(url) }, 'fetching from the source')
     changed.sealed.catch((error: unknown) => {
       const { code, message } = asPolycastError(error)
-      this.#log.warn({ source: loggable(url), code, reason: message }, 'the source was not fetched to its end')
+      this.#log.warn(
+        { logCode: 'source-read-failed', source: loggable(url), code, reason: message },
+        'the source was not fetched to its end',
+      )
     })
     return changed
   }

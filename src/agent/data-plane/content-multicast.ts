@@ -2,6 +2,7 @@
  * Connects one content's session with multicast: with the receiving side (`multicast-intake.ts`) and, on the tracker, with the sending side
  * (`multicast-origin.ts`). docs/specs/11-multicast-transfer.md.
  */
+import type { LogFunction, LogEntry } from '../base/coded-log.ts'
 import type { Bitfield } from '../../core/lib/bitfield.ts'
 import { encodeNeeds } from '../../core/multicast/payload/needs.ts'
 import { MAX_APP_BYTES } from '../../core/multicast/packets/session-packets.ts'
@@ -31,7 +32,7 @@ export interface MulticastPart {
   reached(): readonly ReachedNode[]
   /** The group's keys, the primary one first. */
   keys(): readonly Uint8Array[]
-  log(level: 'info' | 'warn', message: string, fields: Record<string, unknown>): void
+  readonly log: LogFunction
 }
 
 /** The content's session, as multicast sees it. */
@@ -170,7 +171,7 @@ export class ContentMulticast {
         host.brought(firstChunk, count, parts)
       },
       decline: () => this.#decline(),
-      log: (level, message, fields) => this.#log(level, message, fields),
+      log: (...entry) => this.#log(...entry),
       now: () => host.now(),
       after: (ms, what) => this.#after(ms, what),
     })
@@ -215,7 +216,7 @@ export class ContentMulticast {
       covered: (names) => this.#host.covered(names),
       sent: (bytes) => this.#host.sent(bytes),
       uploadBytesPerSec: () => this.#host.uploadBytesPerSec(),
-      log: (level, message, fields) => this.#log(level, message, fields),
+      log: (...entry) => this.#log(...entry),
       now: () => this.#host.now(),
       after: (ms, what) => this.#after(ms, what),
     })
@@ -354,7 +355,8 @@ export class ContentMulticast {
     }
   }
 
-  #log(level: 'info' | 'warn', message: string, fields: Record<string, unknown>): void {
-    this.#part.log(level, message, { content: this.#host.stored.id, ...fields })
+  #log(...entry: LogEntry): void {
+    entry[2] = { content: this.#host.stored.id, ...entry[2] }
+    this.#part.log(...entry)
   }
 }

@@ -39,6 +39,20 @@ import type { DataNodeOwner, MulticastSettings, WorkerLimits, WorkerOptions } fr
 const PROGRESS_MS = 400
 /** Machines that may ask for a certificate at the same time. Anybody can connect for that. */
 const MAX_APPLICANTS = 512
+/** The log code of each event of the store. Events without one are not warnings. */
+const STORE_WARNINGS = {
+  evicted: undefined,
+  recovered: undefined,
+  changed: undefined,
+  discarded: 'store-content-discarded',
+  damaged: 'store-damaged',
+  'journal-cut': 'store-journal-cut',
+  'lock-lost': 'store-lock-lost',
+  failed: 'store-work-failed',
+  replacing: 'directory-replaced',
+  kept: 'changed-files-kept',
+  unrecorded: 'written-files-not-recorded',
+} as const
 /** Refused connections are logged at most once in this time, because anybody can make them. */
 const REFUSALS_MS = 10_000
 
@@ -74,7 +88,7 @@ export class DataNode {
   /** The number of refused connections since the last line in the log, and the last of them. */
   #refused = { connections: 0, from: '', reason: '' }
   readonly #refusals: Throttle = new Throttle(systemClock, REFUSALS_MS, () => {
-    this.#log('warn', 'connections to the port for deliveries were refused', this.#refused)
+    this.#log('warn', 'connections to the port for deliveries were refused', { logCode: 'connections-refused', ...this.#refused })
     this.#refused = { connections: 0, from: '', reason: '' }
   })
   #evictedContents = 0
@@ -330,12 +344,13 @@ export class DataNode {
     const { type, ...fields } = event
     if (type === 'evicted') this.#evictedContents++
     if (event.type === 'damaged') this.#damagedChunks += event.badChunks
-    const level = type === 'evicted' || type === 'recovered' || type === 'changed' ? 'info' : 'warn'
-    this.#log(level, `store: ${type}`, fields)
+    const logCode = STORE_WARNINGS[event.type === 'output' ? event.what : event.type]
+    if (logCode === undefined) this.#log('info', `store: ${type}`, fields)
+    else this.#log('warn', `store: ${type}`, { logCode, ...fields })
     if (type === 'lock-lost') this.#owner.tell('failed', serialiseError(fail('data-dir-lost', { path: this.#options.dataDirectory })))
   }
 
-  readonly #log: DataNodeOwner['log'] = (level, message, fields) => this.#owner.tell('log', level, message, fields)
+  readonly #log: DataNodeOwner['log'] = (...entry) => this.#owner.tell('log', ...entry)
 
   get #store(): Store {
     if (this.#openStore === undefined) throw fail('shutting-down', {})

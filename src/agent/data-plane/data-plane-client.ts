@@ -3,6 +3,7 @@
  */
 import { EventEmitter, once } from 'node:events'
 import { Worker } from 'node:worker_threads'
+import type { LogFunction } from '../base/coded-log.ts'
 import { deserialiseError, fail, serialiseError, type PolycastError } from '../base/errors.ts'
 import { handOver } from '../threads/thread-port.ts'
 import { WorkerThread } from '../threads/worker-thread.ts'
@@ -36,7 +37,7 @@ export interface StartOptions {
   readonly worker: WorkerOptions
   /** Half of the young generation of the worker's heap, bytes. */
   readonly semiSpaceBytes: number
-  readonly log: (level: 'info' | 'warn' | 'error', message: string, fields: Record<string, unknown>) => void
+  readonly log: LogFunction
   /** Called if the worker ends by itself. The data plane is unusable afterwards. */
   readonly onCrash: (error: PolycastError) => void
 }
@@ -89,7 +90,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof ContentOperations> {
     })
     const owner: DataNodeOwner = {
       serve: (method, params, from) => this.#serve(method, params, from),
-      log: (level, message, fields) => options.log(level, message, fields),
+      log: options.log,
       failed: (error) => this.#thread.fail(deserialiseError(error)),
     }
     this.#thread = new WorkerThread(worker, { name: 'data', settings: options.worker, owner, onCrash: options.onCrash })

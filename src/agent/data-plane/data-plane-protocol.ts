@@ -1,4 +1,5 @@
 /** The settings of the data plane's thread, and the calls that it may make to the main thread. Its own calls are those of `DataNode`. */
+import type { LogFunction } from '../base/coded-log.ts'
 import type { RateMode } from '../../core/multicast/packets/session-types.ts'
 import type { ErrorBody } from '../base/errors.ts'
 import type { ProxySettings } from '../sources/proxy.ts'
@@ -65,7 +66,7 @@ export interface MulticastSettings {
 export interface DataNodeOwner {
   /** Answers a call of another node. */
   serve(method: string, params: unknown, from: Caller): Promise<unknown>
-  log(level: 'info' | 'warn' | 'error', message: string, fields: Record<string, unknown>): void
+  readonly log: LogFunction
   /** The data plane cannot go on. */
   failed(error: ErrorBody): void
 }

@@ -9,6 +9,7 @@
  * The peer machine verifies the chunks like those of a neighbour. The origin (`multicast-origin.ts`) chooses the receivers and the chunks,
  * and the session's machine (core/multicast) gets the datagrams across. docs/specs/11-multicast-transfer.md.
  */
+import type { LogFunction } from '../base/coded-log.ts'
 import { ContentAssembler, type AssemblerOutput } from '../../core/multicast/payload/content-assembler.ts'
 import { decodeBlock } from '../../core/multicast/payload/content-block.ts'
 import { decodeInvitation } from '../../core/multicast/packets/invitation.ts'
@@ -45,7 +46,7 @@ export interface IntakeHost {
   bring(firstChunk: number, count: number, parts: readonly Uint8Array[]): void
   /** Tells the origin that this node gets nothing from the session. */
   decline(): void
-  log(level: 'info' | 'warn', message: string, fields: Record<string, unknown>): void
+  readonly log: LogFunction
   now(): number
   /** Calls back after `ms`. The returned function cancels. */
   after(ms: number, what: () => void): () => void
@@ -122,6 +123,7 @@ export class MulticastIntake {
     const isKeyMissing = invitation.keyId.length === 0 ? host.keys().length > 0 : key === undefined
     if (isKeyMissing || !isSessionGroup(invitation.group)) {
       host.log('warn', 'an invitation to a multicast session was not followed', {
+        logCode: 'multicast-invitation-refused',
         reason: isKeyMissing ? 'it is of another gossip key, or of none' : `${invitation.group} is no group for sessions`,
       })
       host.decline()
@@ -318,7 +320,11 @@ export class MulticastIntake {
 
   #failed(joined: Joined, error: PolycastError): void {
     if (this.#joined !== joined) return
-    this.#host.log('warn', `a multicast session cannot be received: ${error.message}`, { session: joined.sessionId, code: error.code })
+    this.#host.log('warn', `a multicast session cannot be received: ${error.message}`, {
+      logCode: 'multicast-receiving-failed',
+      session: joined.sessionId,
+      code: error.code,
+    })
     this.#over(joined, error.code)
   }
 

@@ -5,6 +5,7 @@
  * The session's machine (core/multicast) gets the datagrams across, and `multicast-intake.ts` unpacks the blocks at the receivers.
  */
 import { randomBytes } from 'node:crypto'
+import type { LogFunction } from '../base/coded-log.ts'
 import { pickGroup } from '../../core/multicast/packets/group-addresses.ts'
 import { encodeInvitation } from '../../core/multicast/packets/invitation.ts'
 import type { SenderStatus } from '../../core/multicast/packets/session-machine-types.ts'
@@ -30,7 +31,7 @@ export interface SendingHost {
   invite(name: string, invitation: Uint8Array): boolean
   /** So many bytes more were sent. */
   sent(bytes: number): void
-  log(level: 'info' | 'warn', message: string, fields: Record<string, unknown>): void
+  readonly log: LogFunction
   now(): number
   after(ms: number, what: () => void): () => void
 }
@@ -192,7 +193,11 @@ export class Sending {
 
   #unreadable(error: unknown): void {
     const { code, message } = asPolycastError(error)
-    this.#host.log('warn', `a multicast session was ended since the content cannot be read: ${message}`, { session: this.#sessionId, code })
+    this.#host.log('warn', `a multicast session was ended since the content cannot be read: ${message}`, {
+      logCode: 'multicast-content-unreadable',
+      session: this.#sessionId,
+      code,
+    })
     this.#isEnding = true
     this.#handle.stop()
   }
@@ -279,6 +284,7 @@ export class Sending {
   #failed(error: PolycastError): void {
     if (this.#isOver) return
     this.#host.log('warn', `a multicast session could not go on, the swarm does: ${error.message}`, {
+      logCode: 'multicast-sending-failed',
       session: this.#sessionId,
       code: error.code,
     })

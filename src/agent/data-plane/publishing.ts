@@ -1,5 +1,6 @@
 /** Publishes a path or a URL. It opens the source, reads it into the store, and reports when the content is whole. */
 import { stat } from 'node:fs/promises'
+import type { LogFunction } from '../base/coded-log.ts'
 import { MAX_TOTAL_BYTES } from '../../core/content/index.ts'
 import { asPolycastError, fail } from '../base/errors.ts'
 import { fromErrno } from '../base/errno.ts'
@@ -39,7 +40,7 @@ export interface PublishingHost {
   readonly isGiven: (swarmId: string) => boolean
   /** Where others find this node. */
   readonly address: () => string
-  readonly log: (level: 'warn', message: string, fields: Record<string, unknown>) => void
+  readonly log: LogFunction
 }
 
 /** A source that is open for publishing. */
@@ -141,7 +142,7 @@ export class Publishing {
       const read = version?.()
       return { ...end, ...(read === undefined ? {} : { version: read }) }
     } catch (error) {
-      this.#host.log('warn', `publishing ${location} failed`, { error: asPolycastError(error).message })
+      this.#host.log('warn', `publishing ${location} failed`, { logCode: 'publishing-failed', error: asPolycastError(error).message })
       throw error
     } finally {
       this.#running.delete(stored.id)
@@ -201,6 +202,7 @@ export class Publishing {
       ...http,
       onDoubtfulEnd: () =>
         this.#host.log('warn', 'a source ended without saying where: whether all of it came can only be told by a digest', {
+          logCode: 'source-end-unknown',
           source: source.location,
         }),
       ...(input.headers === undefined ? {} : { headers: input.headers }),
@@ -233,6 +235,7 @@ export class Publishing {
     const onSealed = (contentId: string): Promise<void> =>
       notePrefix(store, listed, contentId, held).catch((error: unknown) => {
         this.#host.log('warn', 'the next version of a prefix will be read whole', {
+          logCode: 'source-not-remembered',
           source: location,
           error: asPolycastError(error).message,
         })

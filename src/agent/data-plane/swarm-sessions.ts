@@ -2,6 +2,7 @@
  * The sessions of this node, one for each swarm that it takes part in. This class opens and ends them, routes the messages of links
  * to them, and keeps the watches and rates that the main thread has set for their contents.
  */
+import type { LogFunction } from '../base/coded-log.ts'
 import type { SwarmMessage } from '../../core/swarm/frames.ts'
 import { onAbort } from '../base/waiting.ts'
 import { fail, serialiseError } from '../base/errors.ts'
@@ -33,7 +34,7 @@ export interface SwarmSessionsHost {
   readonly dial: (address: string, name?: string) => Promise<Link>
   /** A session or a watch has begun, so `tick` is needed. */
   readonly wake: () => void
-  readonly log: (level: 'warn', message: string, fields: Record<string, unknown>) => void
+  readonly log: LogFunction
 }
 
 export interface SessionStart {
@@ -198,7 +199,7 @@ export class SwarmSessions {
     const { swarmId, peer } = Object(params) as Record<string, unknown>
     if (typeof swarmId !== 'string' || typeof peer !== 'string' || this.#sessions.get(swarmId)?.accused(from.name, peer) !== true) return
     const message = `${from.name} got wrong bytes from peer ${peer}, which is no longer used to pass the content on`
-    this.#host.log('warn', message, { peer, by: from.name, content: swarmId })
+    this.#host.log('warn', message, { logCode: 'peer-sent-wrong-bytes', peer, by: from.name, content: swarmId })
   }
 
   /** Tells a peer why this node does not serve a content to it. The default reason is that the content is not here. */
@@ -315,7 +316,7 @@ export class SwarmSessions {
       uploadBytesPerSec: () => host.uploadLimit.bytesPerSec,
       peerDropped: (peer, swarmId, reason) => {
         this.#ended.droppedPeers++
-        host.log('warn', `peer ${peer} was dropped: ${reason}`, { peer, content: swarmId, reason })
+        host.log('warn', `peer ${peer} was dropped: ${reason}`, { logCode: 'peer-dropped', peer, content: swarmId, reason })
       },
       accuse: (tracker, swarmId, peer) => {
         // An older tracker does not know the call, and any tracker may be gone. This node has dropped the peer either way.

@@ -340,7 +340,7 @@ export class Deliveries {
   #markTime(): void {
     this.#catalog.record({ t: 'time', mark: this.time.mark() }).catch((error: unknown) => {
       this.#log.error(
-        { reason: asPolycastError(error).message },
+        { logCode: 'ledger-not-written', reason: asPolycastError(error).message },
         'the catalog cannot be written; after a reboot, orders may end early or late',
       )
     })

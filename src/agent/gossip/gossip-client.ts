@@ -3,6 +3,7 @@
  * members, so that they can be read synchronously.
  */
 import type { Worker } from 'node:worker_threads'
+import type { LogFunction } from '../base/coded-log.ts'
 import { systemClock } from '../base/clock.ts'
 import { asPolycastError, fail, type PolycastError } from '../base/errors.ts'
 import { Listeners } from '../base/listeners.ts'
@@ -52,7 +53,7 @@ export interface StartGossipOptions {
   readonly keepTags: (tags: Readonly<Record<string, string>>) => Promise<void>
   readonly retryMinMs: number
   readonly retryMaxMs: number
-  readonly log: (level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
+  readonly log: LogFunction
   /** Called if the worker ends by itself. Gossip no longer works after that. */
   readonly onCrash: (error: PolycastError) => void
 }
@@ -472,7 +473,7 @@ export class GossipClient implements Gossip {
         this.#hasLeft = true
         return this.#conflicts.call(fail('name-conflict', { name: this.#options.worker.name, address: message.address }))
       case 'log':
-        return this.#options.log(message.level, message.message, message.fields)
+        return this.#options.log(...message.entry)
     }
   }
 

@@ -7,6 +7,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { isIP } from 'node:net'
+import type { LogEntry } from '../base/coded-log.ts'
 import { GossipMachine, type GossipInput, type GossipOutput } from '../../core/gossip/gossip-machine.ts'
 import { isPolycast, POLYCAST_TAG } from '../../core/gossip/polycast-tag.ts'
 import type { Framing } from '../../core/gossip/codec/framing.ts'
@@ -134,6 +135,7 @@ export class GossipNode {
         ? undefined
         : new SnapshotFile(options.snapshotFile, this.#mark, (error) =>
             this.#log('warn', 'the members cannot be noted for the next start, which will need an address to join', {
+              logCode: 'members-not-written',
               reason: explainError(error),
             }),
           )
@@ -205,7 +207,7 @@ export class GossipNode {
         clock: this.#clock,
         gossipPort: port,
         join: (endpoint) => this.#joins.joinEndpoint(endpoint),
-        log: (level, message, fields) => this.#log(level, message, fields),
+        log: (...entry) => this.#log(...entry),
       })
       this.#startReach(cluster, generation)
     }
@@ -233,7 +235,7 @@ export class GossipNode {
       sources: sources.filter((source) => source !== undefined),
       members: () => [...known(), ...named],
       onChange: (address) => this.#moved(address),
-      log: (level, message, fields) => this.#log(level, message, fields),
+      log: (...entry) => this.#log(...entry),
     })
     return this.#ownAddress
   }
@@ -291,7 +293,7 @@ export class GossipNode {
       onTable: (entries) => this.#post({ type: 'reach', entries }),
       onReached: (reached) => this.#handle({ type: 'reached', ...reached }),
       onEvent: (bytes) => this.#handle({ type: 'multicast', bytes }),
-      log: (level, message, fields) => this.#log(level, message, fields),
+      log: (...entry) => this.#log(...entry),
     })
     void this.#reach.start()
   }
@@ -311,7 +313,11 @@ export class GossipNode {
     const { generationFile } = this.#options
     try {
       return nextGeneration(generationFile, Date.now(), (error) =>
-        this.#log('warn', 'the number of this start cannot be noted', { path: generationFile, reason: explainError(error) }),
+        this.#log('warn', 'the number of this start cannot be noted', {
+          logCode: 'start-count-not-written',
+          path: generationFile,
+          reason: explainError(error),
+        }),
       )
     } catch (error) {
       throw fromErrno(error, { doing: 'data-dir', path: generationFile })
@@ -329,6 +335,7 @@ export class GossipNode {
         'warn',
         'the changed keys of gossip cannot be written: change the file by hand, or this node is locked out at its next start',
         {
+          logCode: 'gossip-keys-not-written',
           path: keyFile,
           reason: explainError(error),
         },
@@ -423,6 +430,7 @@ export class GossipNode {
         return this.#post({ type: 'conflict-lost', address: this.#claimant, reason: output.reason })
       case 'name-kept':
         return this.#log('warn', 'the others know this name at an address where nobody answers; this agent keeps it', {
+          logCode: 'name-kept',
           at: this.#claimant,
           reason: output.reason,
         })
@@ -438,7 +446,12 @@ export class GossipNode {
         return
       case 'conflict':
         this.#claimant = textOf(output.other)
-        return this.#log('warn', 'two agents claim one name', { name: output.member.node, at: textOf(output.member), and: this.#claimant })
+        return this.#log('warn', 'two agents claim one name', {
+          logCode: 'name-claimed-twice',
+          name: output.member.node,
+          at: textOf(output.member),
+          and: this.#claimant,
+        })
       case 'rejected':
         this.#rejection = output.reason
         return
@@ -446,10 +459,13 @@ export class GossipNode {
         this.#post({ type: 'self', self: this.#member(this.#running.serf.self()) })
         return this.#log('debug', 'somebody doubted this node, which has contradicted', { by: output.by, accusation: output.accusation })
       case 'packets-lost':
-        return this.#log('warn', 'a member answers over TCP and not over UDP: something between drops its packets', { member: output.node })
+        return this.#log('warn', 'a member answers over TCP and not over UDP: something between drops its packets', {
+          logCode: 'udp-blocked',
+          member: output.node,
+        })
       case 'held-up':
         this.#doctor.heldUp(output.forMs)
-        return this.#log('warn', 'this node did not get to run in time', { forMs: Math.round(output.forMs) })
+        return this.#log('warn', 'this node did not get to run in time', { logCode: 'process-held-up', forMs: Math.round(output.forMs) })
       case 'refused':
         return this.#log('debug', 'a member sent what no honest one sends', { from: output.from, reason: output.reason })
     }
@@ -646,8 +662,8 @@ export class GossipNode {
     if (this.#unreadableLines++ < MAX_UNREADABLE_LINES) this.#log('debug', `a ${kind} cannot be read`, { from, reason })
   }
 
-  #log(level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>): void {
-    this.#post({ type: 'log', level, message, fields })
+  #log(...entry: LogEntry): void {
+    this.#post({ type: 'log', entry })
   }
 }
 

@@ -1,4 +1,5 @@
 /** The values that pass between the main thread and gossip's thread. The calls are the public methods of `GossipNode`. */
+import type { LogEntry } from '../base/coded-log.ts'
 import type { QueryFilter } from '../../core/gossip/codec/serf-messages.ts'
 import type { ProfileName } from '../../core/gossip/swim/profile.ts'
 import type { ReachEntry } from '../../core/multicast/reach/reach-types.ts'
@@ -102,4 +103,4 @@ export type GossipWorkerEvent =
   | { readonly type: 'reach'; readonly entries: readonly ReachEntry[] }
   /** Another node has this node's name, and keeps it. */
   | { readonly type: 'conflict-lost'; readonly address: string; readonly reason: string }
-  | { readonly type: 'log'; readonly level: 'debug' | 'info' | 'warn'; readonly message: string; readonly fields: Record<string, unknown> }
+  | { readonly type: 'log'; readonly entry: LogEntry }

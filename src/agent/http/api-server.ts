@@ -10,6 +10,7 @@ import type { AddressInfo } from 'node:net'
 import { finished } from 'node:stream/promises'
 import type { SecureContext } from 'node:tls'
 import type { z } from 'zod'
+import type { CodedLog } from '../base/coded-log.ts'
 import { OPERATOR } from '../access/api-access.ts'
 import type { ApiAccess } from '../access/api-access.ts'
 import { asPolycastError, fail, serialiseError } from '../base/errors.ts'
@@ -38,7 +39,7 @@ export interface HttpServerOptions {
   /** Gives this node's current certificate, with which other machines are answered over TLS. */
   readonly context?: () => SecureContext
   readonly parts: ApiParts
-  readonly log: { debug(fields: object, message: string): void; error(fields: object, message: string): void }
+  readonly log: Pick<CodedLog, 'debug' | 'error'>
   /** Called for each request when it is answered; `route` is a path of the table. */
   readonly onRequest?: (request: {
     method: string
@@ -149,7 +150,8 @@ async function answer(
     send(response, await route.handle({ path, query, body, parts, caller, play, raw: request, response, closed: closed.signal }))
   } catch (raw) {
     error = asPolycastError(raw)
-    if (error.code === 'internal') options.log.error({ method, route: routePath, err: raw }, 'a request met a fault of Polycast')
+    if (error.code === 'internal')
+      options.log.error({ logCode: 'polycast-fault', method, route: routePath, err: raw }, 'a request met a fault of Polycast')
     if (isEndless) limitBody(request.resume(), response, REFUSAL_MS)
     // A client that still sends when its connection closes never reads the answer. One that has gone needs none.
     else if (!response.headersSent) await finished(request.resume()).catch(() => undefined)

@@ -164,7 +164,7 @@ async function openBlob(options: BlobStreamOptions, signal: AbortSignal, isPast:
     if (signal.aborted || OF_THE_SOURCE.has(error.code)) throw error
     const ordered = await order()
     log.warn(
-      { blob: ordered.digest, code: error.code, reason: error.message },
+      { logCode: 'blob-passed-through', blob: ordered.digest, code: error.code, reason: error.message },
       'a blob goes from its registry to the client, past the store',
     )
     return openPast(ordered, signal)

@@ -52,7 +52,10 @@ export class ImageBook {
 
   #failed(error: unknown): void {
     if (!this.#isFailing)
-      this.#log.warn({ reason: asPolycastError(error).message }, 'what is known of images will be forgotten at the next start')
+      this.#log.warn(
+        { logCode: 'image-records-not-written', reason: asPolycastError(error).message },
+        'what is known of images will be forgotten at the next start',
+      )
     this.#isFailing = true
   }
 }

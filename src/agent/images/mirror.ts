@@ -98,8 +98,12 @@ export class Mirror {
     } catch (raw) {
       const error = asPolycastError(raw)
       if (!left.signal.aborted) {
-        const level = error.code === 'internal' ? 'error' : error.status >= 500 ? 'warn' : 'debug'
-        this.#options.log[level]({ path: request.url, code: error.code, reason: error.message }, 'a request for an image failed')
+        const { log } = this.#options
+        const fields = { path: request.url, code: error.code, reason: error.message }
+        const message = 'a request for an image failed'
+        if (error.code === 'internal') log.error({ logCode: 'polycast-fault', ...fields }, message)
+        else if (error.status >= 500) log.warn({ logCode: 'mirror-request-failed', ...fields }, message)
+        else log.debug(fields, message)
       }
       sendError(exchange, toldError(error))
     }
@@ -249,7 +253,7 @@ export class Mirror {
     const { log, observer } = this.#options
     const image = `${formatImage(repository)}:${tag}`
     const minutes = Math.round(ageMs / 60_000)
-    log.warn({ image, reason, minutes }, 'a registry does not say what a tag stands for: its last answer is given')
+    log.warn({ logCode: 'tag-stale', image, reason, minutes }, 'a registry does not say what a tag stands for: its last answer is given')
     observer.wasStale()
     // The specification prescribes this form for warnings to users.
     response.setHeader('warning', `299 - "the registry does not answer: this is what ${image} stood for ${minutes} min ago"`)

@@ -57,7 +57,7 @@ export async function startImages(options: StartImagesOptions): Promise<ImageSer
     if (server !== undefined) listening = await listen(server, wanted!)
   } catch (error) {
     log.warn(
-      { address, reason: explainError(error) },
+      { logCode: 'mirror-address-unusable', address, reason: explainError(error) },
       'no mirror of images here: its address cannot be had; the option mirror names another one, or off',
     )
   }
@@ -104,7 +104,7 @@ function mirrorServer(images: () => Promise<Images>, log: ImagesOptions['log']):
     images().then(
       ({ mirror }) => mirror.handle(request, response),
       (error: unknown) => {
-        log.error({ reason: asPolycastError(error).message }, 'the mirror of images cannot be started')
+        log.error({ logCode: 'mirror-not-started', reason: asPolycastError(error).message }, 'the mirror of images cannot be started')
         response.writeHead(500).end()
       },
     )

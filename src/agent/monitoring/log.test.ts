@@ -5,6 +5,9 @@ import { createLogger, roomLogger, setLogLevel } from './log.ts'
 import { scrub, scrubText } from './log-scrub.ts'
 import type { LogOptions, Logger } from './log.ts'
 
+const WARNING = { logCode: 'udp-blocked' } as const
+const FAULT = { logCode: 'polycast-fault' } as const
+
 function capture(options: Partial<LogOptions> = {}): { log: Logger; lines: string[] } {
   const lines: string[] = []
   return {
@@ -24,7 +27,7 @@ test('a line is JSON with time, level, node, room, fields and message', () => {
 test('what is below the level is not logged', () => {
   const { log, lines } = capture({ level: 'warn' })
   roomLogger(log, 'store').info('no')
-  log.warn('yes')
+  log.warn(WARNING, 'yes')
   assert.equal(lines.length, 1)
 })
 
@@ -35,14 +38,14 @@ test('another level counts for all that were made of the logger', () => {
   room.debug('yes')
   log.debug('yes')
   setLogLevel(log, 'error')
-  room.warn('no')
+  room.warn(WARNING, 'no')
   assert.equal(lines.length, 2)
 })
 
 test('text lines have the same, with errors and without control characters', () => {
   const { log, lines } = capture({ format: 'text' })
-  roomLogger(log, 'http').warn({ path: '/a b', err: new Error('broken') }, 'odd\u001b[2J name')
-  assert.match(lines[0] ?? '', /^\S+Z WARN {2}http: odd\\u001b\[2J name path="\/a b"\n {4}Error: broken\n/)
+  roomLogger(log, 'http').warn({ ...WARNING, path: '/a b', err: new Error('broken') }, 'odd\u001b[2J name')
+  assert.match(lines[0] ?? '', /^\S+Z WARN {2}http: odd\\u001b\[2J name logCode=udp-blocked path="\/a b"\n {4}Error: broken\n/)
   assert.ok(lines[0]?.endsWith('\n'))
 })
 
@@ -62,12 +65,12 @@ test('no way of logging lets a secret through', () => {
     (log) => log.info({ deep: { list: [{ password: secret }] } }, 'get'),
     (log) => log.info({ token: secret, cookie: [secret] }, 'get'),
     (log) => log.child({ url, apiKey: secret }).info('get'),
-    (log) => log.error(error),
-    (log) => log.error(error, `failed: ${url}`),
-    (log) => log.error({ err: error }, 'failed'),
-    (log) => log.error({ error }, 'failed'),
-    (log) => log.error({ err: new Error('outer', { cause: error }) }, 'failed'),
-    (log) => log.error({ results: new Map([['a', new Set([url])]]) }, 'failed'),
+    (log) => log.info(error),
+    (log) => log.info(error, `failed: ${url}`),
+    (log) => log.error({ ...FAULT, err: error }, 'failed'),
+    (log) => log.error({ ...FAULT, error }, 'failed'),
+    (log) => log.error({ ...FAULT, err: new Error('outer', { cause: error }) }, 'failed'),
+    (log) => log.error({ ...FAULT, results: new Map([['a', new Set([url])]]) }, 'failed'),
   ]
   for (const format of ['json', 'text'] as const) {
     for (const way of ways) {

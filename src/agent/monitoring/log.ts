@@ -6,6 +6,7 @@
  */
 
 import { pino } from 'pino'
+import type { CodedFields, CodedLog, LogFunction } from '../base/coded-log.ts'
 import { scrub, scrubText } from './log-scrub.ts'
 
 /** The rooms that log, each with a child of its own. */
@@ -23,8 +24,15 @@ export type LogRoom =
   | 'store'
   | 'swarm'
 
-/** A pino logger whose fields and messages are freed of secrets. */
-export type Logger = pino.Logger
+/** A pino logger whose fields and messages are freed of secrets. It takes warnings and errors only with a code. */
+export interface Logger extends CodedLog {
+  level: string
+  readonly trace: pino.LogFn
+  readonly debug: pino.LogFn
+  readonly info: pino.LogFn
+  readonly fatal: (fields: CodedFields<'fatal'>, message: string) => void
+  readonly child: (bindings: object) => Logger
+}
 
 /** How a root logger is made; the values come from the options log-level and log-format. */
 export interface LogOptions {
@@ -51,7 +59,7 @@ export function createLogger(options: LogOptions): Logger {
             sink.write(line)
           },
         }
-  const root = pino(
+  const root: Logger = pino(
     {
       level: options.level,
       base: options.node === undefined ? {} : { node: options.node },
@@ -102,6 +110,15 @@ export function setLogLevel(root: Logger, level: LogOptions['level']): void {
 /** Creates the child logger of a room. */
 export function roomLogger(root: Logger, room: LogRoom): Logger {
   return root.child({ room })
+}
+
+/** Gives a logger the form of one function. */
+export function logFunctionOf(log: CodedLog): LogFunction {
+  return (...[level, message, fields]) => {
+    if (level === 'warn') log.warn(fields, message)
+    else if (level === 'error') log.error(fields, message)
+    else log[level](fields, message)
+  }
 }
 
 /** One JSON line as people read it: time, level, room, message, then the other fields. */

@@ -14,7 +14,7 @@ test('it waits for an address, follows it, and keeps the last one while there is
     given: undefined,
     members: () => [],
     onChange: (address) => told.push(address),
-    log: (level, message) => logged.push(`${level} ${message}`),
+    log: (...[level, message]) => void logged.push(`${level} ${message}`),
     list: () => list,
     follow: (onChange) => {
       changed = onChange

@@ -6,6 +6,7 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
+import type { LogFunction } from '../base/coded-log.ts'
 import { chooseAddress, type AddressChoice } from './address-choice.ts'
 import { isUnspecified } from '../base/addresses.ts'
 import { followInterfaces } from './interface-watch.ts'
@@ -20,7 +21,7 @@ export interface OwnAddressOptions {
   readonly sources?: readonly string[]
   /** Called when the advertised address changes. */
   readonly onChange: (address: string) => void
-  readonly log: (level: 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
+  readonly log: LogFunction
   /** Replacements for the machine's own functions, for tests. */
   readonly list?: () => readonly InterfaceAddress[]
   readonly defaultInterface?: () => string | undefined
@@ -84,6 +85,7 @@ export class OwnAddress {
     if (this.#isFollowing) this.look()
     if (this.#choice === undefined) {
       options.log('warn', 'this machine has no address yet that others could reach; the agent waits for one before it joins anybody', {
+        logCode: 'address-missing',
         has: this.#here().join(' '),
         else: this.#hasOnlyIpv6 ? 'with --bind :: it would listen on IPv6 too' : 'the option advertise names one',
       })
@@ -154,6 +156,7 @@ export class OwnAddress {
     const isMissing = !bind.startsWith('127.') && !this.#here().includes(bind)
     if (isMissing && !this.#isMissing) {
       log('warn', 'the address that this agent is bound to is gone from this machine; with --bind 0.0.0.0 it would follow the new one', {
+        logCode: 'address-gone',
         bind,
         has: this.#here().join(' '),
       })

@@ -134,7 +134,10 @@ export class Releases {
       if (unfinishedOf(site.history)?.deliveryId === deliveryId) await finishInterrupted(site)
       await giveUp(site, deliveryId)
     }).catch((error: unknown) => {
-      this.#parts.log.warn({ delivery: deliveryId, dest: place.path, reason: explainError(error) }, 'a staged release was not given up')
+      this.#parts.log.warn(
+        { logCode: 'staged-release-left', delivery: deliveryId, dest: place.path, reason: explainError(error) },
+        'a staged release was not given up',
+      )
     })
   }
 
@@ -168,7 +171,10 @@ async function giveUp(site: Site, deliveryId: string): Promise<void> {
   await tidy(site)
   if (!isStaged) return
   await layout.writeHistory(history).catch((error: unknown) => {
-    log.warn({ delivery: deliveryId, dest: layout.path, reason: explainError(error) }, 'a staged release stays in the history')
+    log.warn(
+      { logCode: 'staged-release-left', delivery: deliveryId, dest: layout.path, reason: explainError(error) },
+      'a staged release stays in the history',
+    )
   })
 }
 

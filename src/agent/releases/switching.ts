@@ -93,12 +93,19 @@ async function end(site: Site, open: Switch, state: 'done' | 'rolled-back'): Pro
   await note(site)
   const fields = { delivery: open.deliveryId, dest: layout.path, from: open.from, to: open.to }
   if (state === 'done') log.info(fields, 'switched to a release')
-  else log.warn({ ...fields, hook: open.hookName, reason: open.hook?.problem }, 'the hook of a release failed; switched back')
+  else
+    log.warn(
+      { logCode: 'release-switched-back', ...fields, hook: open.hookName, reason: open.hook?.problem },
+      'the hook of a release failed; switched back',
+    )
 }
 
 /** Writes the history once the link has changed. A full disk must not keep the node from going back to the release that works. */
 async function note({ layout, history, log }: Site): Promise<void> {
   await layout.writeHistory(history).catch((error: unknown) => {
-    log.warn({ dest: layout.path, reason: explainError(error) }, 'the history of releases could not be written; a hook may run again')
+    log.warn(
+      { logCode: 'release-history-not-written', dest: layout.path, reason: explainError(error) },
+      'the history of releases could not be written; a hook may run again',
+    )
   })
 }

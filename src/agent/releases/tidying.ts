@@ -28,7 +28,7 @@ export async function tidy(site: Site): Promise<void> {
     history.folders = history.folders.filter((folder) => needed.has(folder.name) || retried.includes(folder))
     await layout.writeHistory(history)
   } catch (error) {
-    log.warn({ dest: layout.path, reason: explainError(error) }, 'old releases could not be removed')
+    log.warn({ logCode: 'old-release-left', dest: layout.path, reason: explainError(error) }, 'old releases could not be removed')
   }
 }
 
@@ -51,6 +51,6 @@ async function isRemoved({ layout, log }: Site, { name }: Folder): Promise<boole
   } catch (error) {
     reason = explainError(error)
   }
-  log.warn({ dest: layout.path, folder: name, reason }, 'an old release could not be removed')
+  log.warn({ logCode: 'old-release-left', dest: layout.path, folder: name, reason }, 'an old release could not be removed')
   return false
 }

@@ -133,7 +133,10 @@ export class Connection {
       // Close before logging: this client may be monitoring the log.
       this.close()
       this.#parts.counters.closedForQueue++
-      this.#parts.log.warn({ queuedBytes: MAX_QUEUED_BYTES }, 'a client of the Serf RPC does not read what it asked for; it is closed')
+      this.#parts.log.warn(
+        { logCode: 'serf-client-slow', queuedBytes: MAX_QUEUED_BYTES },
+        'a client of the Serf RPC does not read what it asked for; it is closed',
+      )
       return
     }
     this.#socket.write(bytes)

@@ -1,4 +1,5 @@
 /** The dependencies and counters that the parts of the RPC server share. */
+import type { CodedLog } from '../base/coded-log.ts'
 import type { Gossip } from '../gossip/gossip.ts'
 import type { LogRing } from './log-tap.ts'
 
@@ -18,12 +19,7 @@ export interface RpcParts {
 }
 
 /** The part of the agent's logger that is used here. */
-export interface RpcLog {
-  debug(fields: object, message: string): void
-  info(fields: object, message: string): void
-  warn(fields: object, message: string): void
-  error(fields: object, message: string): void
-}
+export type RpcLog = CodedLog
 
 /** Totals since the server started. */
 export interface RpcCounters {

@@ -233,7 +233,8 @@ async function carryOut<Reply>(
     outcome = await run()
   } catch (raw) {
     const error = asPolycastError(raw)
-    if (error.code === 'internal') session.parts.log.error({ err: raw }, 'a request of the Serf RPC met a fault of Polycast')
+    if (error.code === 'internal')
+      session.parts.log.error({ logCode: 'polycast-fault', err: raw }, 'a request of the Serf RPC met a fault of Polycast')
     outcome = { error: errorText(error) }
   }
   const body = kind === undefined ? undefined : bodyOf(kind, outcome.reply ?? kind.zero)

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import type { AgentConfig } from '../config/options.ts'
 import { claimDirectory, describeOwner, endCopiedOrders, findOriginal } from './copied-directory.ts'
 import { asPolycastError } from '../base/errors.ts'
+import { logFunctionOf } from '../monitoring/log.ts'
 import type { Logger } from '../monitoring/log.ts'
 import { OwnTags } from './own-tags.ts'
 
@@ -31,7 +32,7 @@ export class OwnDirectory {
       file: join(dataDirectory, 'gossip', 'tags'),
       original,
       configured,
-      log: (level, message, fields) => log[level](fields, message),
+      log: logFunctionOf(log),
     })
     return new OwnDirectory(config, log, original, tags)
   }
@@ -51,7 +52,7 @@ export class OwnDirectory {
       // next start would cancel this node's orders as those of the original node.
       if (this.#original !== undefined) throw error
       this.#log.warn(
-        { reason: asPolycastError(error).message },
+        { logCode: 'directory-owner-not-written', reason: asPolycastError(error).message },
         'it cannot be noted whose data directory this is; a copy of it would go on with what is under way here',
       )
     }

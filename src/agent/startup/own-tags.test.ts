@@ -14,7 +14,7 @@ async function starts(
   const file = path.join(directory, 'gossip', 'tags')
   const logged: string[] = []
   const start = async (configured: Record<string, string>, original?: string): Promise<OwnTags> => {
-    const tags = await OwnTags.read({ file, original, configured, log: (_level, message) => logged.push(message) })
+    const tags = await OwnTags.read({ file, original, configured, log: (...[, message]) => void logged.push(message) })
     await tags.keep()
     return tags
   }

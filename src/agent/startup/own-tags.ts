@@ -6,6 +6,7 @@
  */
 import { mkdir, readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import type { LogFunction } from '../base/coded-log.ts'
 import { explainError, fromErrno } from '../base/errno.ts'
 import { tagsProblem } from '../membership/member.ts'
 import { errnoName, replaceFile } from '../store/files.ts'
@@ -24,7 +25,7 @@ export interface OwnTagsOptions {
   readonly original: string | undefined
   /** The configured tags. */
   readonly configured: Tags
-  readonly log: (level: 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
+  readonly log: LogFunction
 }
 
 export class OwnTags {
@@ -54,7 +55,11 @@ export class OwnTags {
       tags.#settle()
     } catch (error) {
       if (errnoName(error) !== 'ENOENT')
-        log('warn', 'the tags that commands have set cannot be read, and are lost: set them again', { file, reason: explainError(error) })
+        log('warn', 'the tags that commands have set cannot be read, and are lost: set them again', {
+          logCode: 'tags-unreadable',
+          file,
+          reason: explainError(error),
+        })
     }
     return tags
   }
@@ -93,6 +98,7 @@ export class OwnTags {
       await this.#write()
     } catch (error) {
       this.#options.log('warn', 'which tags commands have set cannot be written', {
+        logCode: 'tags-not-written',
         file: this.#options.file,
         reason: explainError(error),
       })
@@ -111,7 +117,10 @@ export class OwnTags {
     }
     const problem = tagsProblem(merge(this.#configured, changes))
     if (problem !== undefined) {
-      log('warn', 'the tags that commands have set do not fit to those of the configuration, which count alone', { reason: problem })
+      log('warn', 'the tags that commands have set do not fit to those of the configuration, which count alone', {
+        logCode: 'tags-dropped',
+        reason: problem,
+      })
       changes.clear()
     }
     this.#changes = changes

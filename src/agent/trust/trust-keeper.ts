@@ -5,6 +5,7 @@
  * change is signed, so no member can alter it. A member that misses it, because it was off, asks a seed at its next start and periodically.
  */
 import { createPublicKey, X509Certificate } from 'node:crypto'
+import type { CodedLog } from '../base/coded-log.ts'
 import { formatAddress } from '../base/addresses.ts'
 import type { Clock } from '../base/clock.ts'
 import type { AgentDataPlane } from '../data-plane/data-plane-client.ts'
@@ -25,7 +26,7 @@ export interface TrustKeeperOptions {
   readonly gossip: Pick<GossipClient, 'self' | 'members' | 'forget' | 'replaceKeys' | 'onMemberEvent'>
   readonly dataPlane: Pick<AgentDataPlane, 'call' | 'onCall' | 'setTrust' | 'swarmPort'>
   readonly clock: Clock
-  readonly log: Record<'debug' | 'info' | 'warn', (fields: object, message: string) => void>
+  readonly log: Pick<CodedLog, 'debug' | 'info' | 'warn'>
   /** Called after each change, for the parts that check callers and orders. */
   readonly onMaterial: (material: TrustMaterial) => void
 }
@@ -170,7 +171,10 @@ export class TrustKeeper {
     } catch (raw) {
       this.#failures++
       const { code, message, advice } = asPolycastError(raw)
-      log.warn({ code, reason: message, advice }, 'no seed has renewed what this node knows of its cluster; trying on')
+      log.warn(
+        { logCode: 'renewal-failed', code, reason: message, advice },
+        'no seed has renewed what this node knows of its cluster; trying on',
+      )
     }
     const isAlone = !gossip.members().some(({ name, status }) => status === 'alive' && name !== gossip.self.name)
     const pauseMs = isAlone ? LONELY_UPKEEP_MS : UPKEEP_MS

@@ -112,8 +112,11 @@ export class RunningGet implements Get {
         : asPolycastError(raw)
       if (!this.#isInterrupted) {
         await this.#end(wasCancelled, undefined, error)
-        log.warn({ get: this.id, source: loggable(sourceText(this.#record)), code: error.code, reason: error.message }, 'a get failed')
-        if (error.code === 'internal') log.error({ get: this.id, err: raw }, 'a get met a fault of Polycast')
+        log.warn(
+          { logCode: 'get-failed', get: this.id, source: loggable(sourceText(this.#record)), code: error.code, reason: error.message },
+          'a get failed',
+        )
+        if (error.code === 'internal') log.error({ logCode: 'polycast-fault', get: this.id, err: raw }, 'a get met a fault of Polycast')
       }
       this.#tell({ event: 'error', error: serialiseError(error), get: this.info() })
       throw error
@@ -132,7 +135,10 @@ export class RunningGet implements Get {
     }
     this.#record.ended = end
     catalog.record({ t: 'get-ended', id: this.id, ...end }).catch((failed: unknown) => {
-      log.error({ get: this.id, reason: asPolycastError(failed).message }, 'the catalog cannot be written; a restart would repeat a get')
+      log.error(
+        { logCode: 'ledger-not-written', get: this.id, reason: asPolycastError(failed).message },
+        'the catalog cannot be written; a restart would repeat a get',
+      )
     })
   }
 

@@ -174,7 +174,10 @@ export class Gets {
 
   #note(written: Promise<void>): void {
     written.catch((error: unknown) => {
-      this.#parts.log.error({ reason: asPolycastError(error).message }, 'the catalog cannot be written; a restart would forget a get')
+      this.#parts.log.error(
+        { logCode: 'ledger-not-written', reason: asPolycastError(error).message },
+        'the catalog cannot be written; a restart would forget a get',
+      )
     })
   }
 }

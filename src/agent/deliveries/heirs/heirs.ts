@@ -141,7 +141,8 @@ export class Heirs {
       const { message, advice } = asPolycastError(error)
       const watch = this.#watch(id, RETRY_MS)
       if (watch === undefined || isPolycastError(error, 'delivery-moved')) return
-      if (watch.hindrance === undefined) this.#parts.log.warn({ delivery: id, reason: message }, 'a delivery has no driver, and waits')
+      if (watch.hindrance === undefined)
+        this.#parts.log.warn({ logCode: 'delivery-without-driver', delivery: id, reason: message }, 'a delivery has no driver, and waits')
       watch.hindrance = `${message} ${advice}`
     })
   }

@@ -174,7 +174,7 @@ export class OrderCopies {
       return await this.#write(id)
     } catch (error) {
       this.#parts.log.error(
-        { delivery: id, reason: asPolycastError(error).message },
+        { logCode: 'order-not-copied', delivery: id, reason: asPolycastError(error).message },
         'a delivery cannot be copied; no other node would go on with it',
       )
       return { by: [] }

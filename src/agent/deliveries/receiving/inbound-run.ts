@@ -131,7 +131,10 @@ export class InboundRun {
     try {
       const receipt = await (this.#record.steps?.undoes === undefined ? this.#receive() : this.#undo())
       if (receipt.error !== undefined)
-        log.warn({ delivery: id, origin: origin.name, reason: receipt.error.message }, 'a delivery failed here')
+        log.warn(
+          { logCode: 'delivery-failed-here', delivery: id, origin: origin.name, reason: receipt.error.message },
+          'a delivery failed here',
+        )
       else
         log.info(
           { delivery: id, origin: origin.name, path: receipt.path, receivedBytes: receipt.receivedBytes, reusedBytes: receipt.reusedBytes },
@@ -144,7 +147,14 @@ export class InboundRun {
       if (this.#isPlacing && this.#record.steps !== undefined && isPolycastError(raw, 'shutting-down')) return undefined
       const error = this.#why ?? asPolycastError(raw)
       log.warn(
-        { delivery: id, origin: origin.name, code: error.code, reason: error.message, ...(error.code === 'internal' ? { err: raw } : {}) },
+        {
+          logCode: 'delivery-failed-here',
+          delivery: id,
+          origin: origin.name,
+          code: error.code,
+          reason: error.message,
+          ...(error.code === 'internal' ? { err: raw } : {}),
+        },
         'a delivery failed here',
       )
       await this.#abandon()

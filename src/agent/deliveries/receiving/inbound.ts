@@ -113,7 +113,7 @@ export class Inbounds {
     if (driver === undefined) return origin
     catalog.record({ t: 'inbound-driver', id, driver }).catch((error: unknown) => {
       log.error(
-        { delivery: id, reason: asPolycastError(error).message },
+        { logCode: 'ledger-not-written', delivery: id, reason: asPolycastError(error).message },
         'the catalog cannot be written; a restart would not know the heir of a delivery',
       )
     })
@@ -251,7 +251,7 @@ export class Inbounds {
       .catch((error: unknown) => {
         // The receipt is not on the disk, but this process still sends it.
         this.#parts.log.error(
-          { delivery: record.id, reason: asPolycastError(error).message },
+          { logCode: 'ledger-not-written', delivery: record.id, reason: asPolycastError(error).message },
           'the catalog cannot be written; a restart would repeat a delivery',
         )
         this.#report(record.id)
@@ -266,7 +266,7 @@ export class Inbounds {
     }
     const reporting = this.#reportUntilAcknowledged(id)
       .catch((error: unknown) => {
-        this.#parts.log.error({ delivery: id, err: error }, 'a receipt could not be told')
+        this.#parts.log.error({ logCode: 'receipt-not-sent', delivery: id, err: error }, 'a receipt could not be told')
       })
       .finally(() => {
         this.#reporting.delete(id)

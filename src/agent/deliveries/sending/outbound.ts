@@ -170,7 +170,10 @@ export class Outbound {
         this.#throttle.poke()
       },
       failed: (error) => {
-        parts.log.warn({ delivery: order.id, code: error.code, reason: error.message }, 'a delivery failed at its source')
+        parts.log.warn(
+          { logCode: 'delivery-source-failed', delivery: order.id, code: error.code, reason: error.message },
+          'a delivery failed at its source',
+        )
         void this.giveUp(error)
       },
       isAwaited: () => this.#isAwaited(),
@@ -484,7 +487,7 @@ export class Outbound {
     } catch (error) {
       if (this.#hasEnded || receiver.receipt !== undefined) return
       this.#parts.log.warn(
-        { delivery: this.id, member: receiver.name, reason: asPolycastError(error).message },
+        { logCode: 'delivery-stalled', delivery: this.id, member: receiver.name, reason: asPolycastError(error).message },
         'a stalled delivery found nobody else who has its content',
       )
       this.#settleStalled(receiver, receipt, error)
@@ -597,7 +600,7 @@ export class Outbound {
 
   #turnsChanged(hindrance: string | undefined): void {
     if (hindrance !== undefined && this.#notice !== hindrance)
-      this.#parts.log.warn({ delivery: this.id, reason: hindrance }, 'a rolling delivery waits')
+      this.#parts.log.warn({ logCode: 'rollout-waits', delivery: this.id, reason: hindrance }, 'a rolling delivery waits')
     this.notify(hindrance)
     if (hindrance !== undefined) return
     if (this.#isEnding) return this.#goOn()
@@ -673,7 +676,7 @@ export class Outbound {
   #note(written: Promise<void>): void {
     written.catch((error: unknown) => {
       this.#parts.log.error(
-        { delivery: this.id, reason: asPolycastError(error).message },
+        { logCode: 'ledger-not-written', delivery: this.id, reason: asPolycastError(error).message },
         'the catalog cannot be written; a restart would not know all of a delivery',
       )
     })

@@ -194,7 +194,10 @@ export class Outbounds {
     if (fate === 'driven') outbound.start()
     if (fate !== 'forgotten') return
     const error = fail('delivery-forgotten', { id: order.id })
-    this.#parts.log.warn({ delivery: order.id, code: error.code, reason: error.message }, 'a delivery is not taken up again')
+    this.#parts.log.warn(
+      { logCode: 'delivery-not-resumed', delivery: order.id, code: error.code, reason: error.message },
+      'a delivery is not taken up again',
+    )
     await outbound.giveUp(error)
   }
 

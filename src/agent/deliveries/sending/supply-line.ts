@@ -171,7 +171,7 @@ export class SupplyLine {
       if (signal.aborted) return
       this.#error = asPolycastError(error)
       this.#parts.log.warn(
-        { delivery: order.id, code: this.#error.code, reason: this.#error.message },
+        { logCode: 'delivery-content-lost', delivery: order.id, code: this.#error.code, reason: this.#error.message },
         'the content of an interrupted delivery is lost here; asking its members how they stand',
       )
     }

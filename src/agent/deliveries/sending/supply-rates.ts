@@ -80,7 +80,10 @@ export class SupplyRates {
       // An agent of version 0.1 does not know the call.
       const { message: reason } = asPolycastError(error)
       if (params.bytesPerSec > 0 && !over.aborted)
-        log.warn({ delivery: id, tracker, reason }, 'the machine that reads the source does not hold the rate of a delivery')
+        log.warn(
+          { logCode: 'delivery-rate-not-held', delivery: id, tracker, reason },
+          'the machine that reads the source does not hold the rate of a delivery',
+        )
     }
   }
 

@@ -60,7 +60,7 @@ class Node {
       deliver: ({ name: event, payload, time, canCoalesce }) =>
         void this.told.push(`${event} ${Buffer.from(payload).toString()} ${time}${canCoalesce ? ' coalesced' : ''}`),
       lose: (event) => void this.lost.push(event),
-      log: (_level, message) => void this.log.push(message),
+      log: (...[, message]) => void this.log.push(message),
     })
   }
 }

@@ -9,6 +9,7 @@
  * The delivery service moves the payloads, behind `PayloadCarrier`.
  */
 import { randomBytes } from 'node:crypto'
+import type { LogFunction } from '../../base/coded-log.ts'
 import type { Clock } from '../../base/clock.ts'
 import { asPolycastError, fail } from '../../base/errors.ts'
 import { lazySchema, type LazySchema } from '../../base/lazy-schema.ts'
@@ -70,7 +71,7 @@ export interface LargeEventsOptions {
   readonly send: (name: string, payload: Uint8Array, options: EventOptions) => Promise<EventReport | undefined>
   readonly deliver: (event: UserEventRecord) => void
   readonly lose: (event: LostEvent) => void
-  readonly log: (level: 'debug' | 'warn', message: string, fields: Record<string, unknown>) => void
+  readonly log: LogFunction
 }
 
 interface Announced extends PayloadReference {
@@ -137,7 +138,8 @@ export class LargeEvents {
     if (event.name !== PAYLOAD_EVENT) return false
     const { maxBytes, log } = this.#options
     const content = announced.acceptJson(event.payload)
-    if (content === undefined) log('warn', 'an event that names a payload cannot be read', { bytes: event.payload.length })
+    if (content === undefined)
+      log('warn', 'an event that names a payload cannot be read', { logCode: 'event-unreadable', bytes: event.payload.length })
     else if (content.bytes > maxBytes) {
       const reason = `its payload has ${content.bytes} bytes, and the option event-payload-limit allows ${maxBytes} here`
       this.#lost(event, content, fail('bad-request', { reason }))
@@ -188,6 +190,7 @@ export class LargeEvents {
     const { name, bytes, node, contentId } = content
     const error = asPolycastError(raw)
     log('warn', 'the payload of an event could not be fetched: nobody here was told of the event', {
+      logCode: 'event-lost',
       event: name,
       bytes,
       from: node,

@@ -8,6 +8,7 @@
  *
  * For an event that went to all, the outcomes are fetched by a query afterwards.
  */
+import type { LogFunction } from '../../base/coded-log.ts'
 import type { QueryFilter } from '../../../core/gossip/codec/serf-messages.ts'
 import { OWN_PREFIX } from '../../../core/gossip/serf/internal-queries.ts'
 import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
@@ -74,7 +75,7 @@ export interface ReportedEventsOptions {
   readonly deliver: (event: UserEventRecord) => void
   /** The carrier for payloads too large for a query; undefined until the agent has one. */
   readonly carrier: () => { readonly carrier: Pick<PayloadCarrier, 'share' | 'fetch'>; readonly maxBytes: number } | undefined
-  readonly log: (level: 'debug' | 'warn', message: string, fields: Record<string, unknown>) => void
+  readonly log: LogFunction
 }
 
 export class ReportedEvents {
@@ -181,7 +182,12 @@ export class ReportedEvents {
       payload = await this.#payloadOf(aimed)
     } catch (error) {
       const reason = asPolycastError(error).message
-      log('warn', 'the payload of an event could not be fetched: nobody here was told of the event', { event: name, from, reason })
+      log('warn', 'the payload of an event could not be fetched: nobody here was told of the event', {
+        logCode: 'event-lost',
+        event: name,
+        from,
+        reason,
+      })
       return { result: 'lost', reason }
     }
     const event: UserEventRecord = { name, payload, time, canCoalesce, isAimed: true }

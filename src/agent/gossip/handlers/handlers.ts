@@ -8,6 +8,7 @@
  * handler failed and how, or that there is none.
  */
 import { isDeepStrictEqual } from 'node:util'
+import type { CodedLog } from '../../base/coded-log.ts'
 import type { Clock } from '../../base/clock.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { MemberCoalescer, UserEventCoalescer } from './coalescer.ts'
@@ -37,10 +38,7 @@ export interface HandlersOptions extends HandlerSettings {
   /** The commands' environment, besides the variables of the event. */
   readonly environment: Readonly<Record<string, string | undefined>>
   readonly run: (run: ScriptRun) => Promise<ScriptEnd>
-  readonly log: {
-    debug(fields: object, message: string): void
-    warn(fields: object, message: string): void
-  }
+  readonly log: Pick<CodedLog, 'debug' | 'warn'>
   /** Called with the result of each call, for the metrics. */
   readonly onCall?: (result: CallResult) => void
 }
@@ -195,14 +193,14 @@ export class EventHandlers {
     onCall?.(end.result)
     const output = Buffer.from(end.output).toString('utf8').slice(-MAX_LOGGED)
     if (end.result !== 'done') {
-      log.warn({ ...fields, result: end.result, reason: end.reason, output }, 'an event handler failed')
+      log.warn({ logCode: 'handler-failed', ...fields, result: end.result, reason: end.reason, output }, 'an event handler failed')
       const { reason, exitCode, complaint } = end
       return { result: 'failed', reason, ...(exitCode === undefined ? {} : { exitCode }), ...(complaint === '' ? {} : { complaint }) }
     }
     log.debug({ ...fields, output }, 'an event handler ran')
     if (event.type !== 'query' || end.output.length === 0) return { result: 'done' }
     if (end.isCut) {
-      log.warn(fields, 'an event handler printed far more than an answer holds: none is sent')
+      log.warn({ logCode: 'handler-answer-too-long', ...fields }, 'an event handler printed far more than an answer holds: none is sent')
       return { result: 'failed', reason: 'it printed far more than an answer holds' }
     }
     try {
@@ -210,7 +208,7 @@ export class EventHandlers {
       return { result: 'answered' }
     } catch (error) {
       const reason = asPolycastError(error).message
-      log.warn({ ...fields, reason }, 'the answer of an event handler was not sent')
+      log.warn({ logCode: 'handler-answer-not-sent', ...fields, reason }, 'the answer of an event handler was not sent')
       return { result: 'failed', reason: `its answer was not sent: ${reason}` }
     }
   }
@@ -220,8 +218,13 @@ export class EventHandlers {
     this.#options.onCall?.(result)
     call.ended({ result: 'failed', reason: 'too many calls wait for it' })
     const fields = { event: describeEvent(call.event), script: lane.spec.script }
-    if (result === 'dropped') this.#options.log.warn(fields, 'an event handler is too slow: a call that waited longest is left out')
-    else this.#options.log.warn(fields, 'an event handler is too slow: the time for this answer is over')
+    if (result === 'dropped')
+      this.#options.log.warn(
+        { logCode: 'handler-too-slow', ...fields },
+        'an event handler is too slow: a call that waited longest is left out',
+      )
+    else
+      this.#options.log.warn({ logCode: 'handler-too-slow', ...fields }, 'an event handler is too slow: the time for this answer is over')
   }
 }
 

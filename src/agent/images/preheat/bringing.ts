@@ -120,7 +120,10 @@ export class Bringing {
     } catch (raw) {
       const error = this.#why ?? asPolycastError(raw)
       const isOver = error.code === 'shutting-down' || error.code === 'cancelled'
-      log[isOver ? 'info' : 'warn']({ image, code: error.code, reason: error.message }, 'an image that was ordered did not come')
+      const fields = { image, code: error.code, reason: error.message }
+      const message = 'an image that was ordered did not come'
+      if (isOver) log.info(fields, message)
+      else log.warn({ logCode: 'preheat-failed', ...fields }, message)
       this.#receipt = this.#receiptOf('failed', error)
     } finally {
       this.#abort.abort()

@@ -119,7 +119,10 @@ async function answer(
     else throw fail('route-not-found', { method: method.slice(0, 16), path: path.slice(0, 200) })
   } catch (raw) {
     const error = asPolycastError(raw)
-    options.log.warn({ path: request.url?.slice(0, 200), code: error.code, reason: error.message }, 'an order of a registry was refused')
+    options.log.warn(
+      { logCode: 'preheat-refused', path: request.url?.slice(0, 200), code: error.code, reason: error.message },
+      'an order of a registry was refused',
+    )
     status = error.status
     body = { error: serialiseError(error) }
   }
@@ -223,7 +226,10 @@ class RegistryOrders {
 
   #failed(image: string, raw: unknown): void {
     const { code, message } = asPolycastError(raw)
-    this.#options.log.warn({ image, code, reason: message }, 'an image that a registry ordered cannot be brought to members')
+    this.#options.log.warn(
+      { logCode: 'preheat-not-ordered', image, code, reason: message },
+      'an image that a registry ordered cannot be brought to members',
+    )
   }
 
   /** The selector for one of Harbor's scopes. Without a live seed, the seed scopes mean all selected members. */

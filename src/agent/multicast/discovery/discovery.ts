@@ -3,6 +3,7 @@
  * is one `NetworkLink` for each interface and family, and all of them feed one `JoinCandidates`. docs/specs/09-discovery.md.
  */
 import { randomBytes } from 'node:crypto'
+import type { LogFunction } from '../../base/coded-log.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
 import { Random } from '../../../core/lib/random.ts'
 import type { DiscoveryBeaconOutput } from '../../../core/multicast/discovery/discovery-beacon.ts'
@@ -46,7 +47,7 @@ export interface DiscoveryOptions {
   readonly memberCount: () => number
   /** Joins an endpoint. Resolves to the reason for a failure, or undefined. */
   readonly join: (endpoint: DiscoveredEndpoint) => Promise<string | undefined>
-  readonly log: (level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
+  readonly log: LogFunction
 }
 
 /** Limit for the strangers that are remembered, so that each is logged only once. */
@@ -217,6 +218,7 @@ export class Discovery {
       }
       case 'renamed':
         return this.#options.log('warn', 'another host on the network has this name; this one is announced by another', {
+          logCode: 'discovery-name-taken',
           name: output.from,
           as: output.to,
           interface: via.name,

@@ -5,6 +5,7 @@
  * A socket may fail to open, because another program holds the port or the interface has just gone. It is then retried for as long as the
  * link lasts, while the other sockets keep working.
  */
+import type { LogFunction } from '../../base/coded-log.ts'
 import type { Random } from '../../../core/lib/random.ts'
 import {
   DiscoveryBeacon,
@@ -45,7 +46,7 @@ export interface NetworkLinkOptions {
   readonly isOurs: (record: DnsRecord) => boolean
   readonly onMdns: (output: Exclude<MdnsLinkOutput, { type: 'send' | 'ask' }>) => void
   readonly onBeacon: (output: Exclude<DiscoveryBeaconOutput, { type: 'send' }>) => void
-  readonly log: (level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
+  readonly log: LogFunction
 }
 
 /** RFC 6762 §3. */
@@ -154,6 +155,7 @@ export class NetworkLink {
     } catch (error) {
       if (this.#isClosed) return
       this.#options.log(isAgain ? 'debug' : 'warn', `discovery by ${what} does not work on an interface; it is tried again`, {
+        logCode: 'discovery-failed',
         interface: this.interface.name,
         address: this.interface.address,
         reason: explainError(error),

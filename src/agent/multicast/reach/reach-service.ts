@@ -6,6 +6,7 @@
  *
  * No failure here stops the node. A link that cannot be opened is retried, and the doctor reports it.
  */
+import type { LogFunction } from '../../base/coded-log.ts'
 import type { Keyring } from '../../../core/gossip/codec/keyring.ts'
 import { randomBytes } from 'node:crypto'
 import { Random } from '../../../core/lib/random.ts'
@@ -40,7 +41,7 @@ export interface ReachServiceOptions {
   readonly onReached: (reached: ReachedMembers & { readonly isLossless: boolean }) => void
   /** Called with another member's event. The callback owns the bytes. */
   readonly onEvent: (content: Uint8Array) => void
-  readonly log: (level: 'debug' | 'info' | 'warn', message: string, fields: Record<string, unknown>) => void
+  readonly log: LogFunction
 }
 
 /** Time between two attempts to open a failing link. */
@@ -247,7 +248,11 @@ export class ReachService {
       case 'path': {
         const { link, state, silentMs } = output
         const fields = { interface: link.interface, family: link.family, silentMs }
-        if (state === 'blocked') this.#options.log('warn', 'multicast does not reach this node: polycast doctor tells more', fields)
+        if (state === 'blocked')
+          this.#options.log('warn', 'multicast does not reach this node: polycast doctor tells more', {
+            logCode: 'multicast-blocked',
+            ...fields,
+          })
         else if (state === 'rejoining') this.#options.log('info', 'multicast stopped; the group is joined again', fields)
         else this.#options.log('debug', `multicast to this node: ${state}`, fields)
         return

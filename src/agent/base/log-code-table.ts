@@ -1,0 +1,606 @@
+/**
+ * The table of all warnings and errors that an agent logs. Each such line has one of these codes in its field `logCode`.
+ * `polycast explain` and docs/reference/log-codes.md take their texts from here.
+ *
+ * An agent imports only the types of this table (coded-log.ts), so it never loads the texts.
+ */
+
+/** One row of the table. */
+export interface LogCodeRow {
+  readonly level: 'warn' | 'error' | 'fatal'
+  /** Says what has happened, and what follows from it. */
+  readonly meaning: string
+  /** Tells the operator what to do. */
+  readonly advice: string
+  /** The page of the manual that says more. */
+  readonly page?: string
+}
+
+/** Every log code. Codes are stable: alerts match on them. No code is also the code of an error, so one name has one entry. */
+export const LOG_CODES = {
+  // The process: start, configuration, log and end.
+  'agent-failed': {
+    level: 'fatal',
+    meaning: 'The agent ends, because a part that it needs has failed.',
+    advice: 'The field err has the error, its code and what to do. Mend that cause, then start the agent again.',
+    page: 'docs/operating/agents.md#signals-and-exit-codes',
+  },
+  'polycast-fault': {
+    level: 'error',
+    meaning: 'An operation has failed by a fault of Polycast itself. The agent goes on.',
+    advice: 'Try the operation again. Please report the line, with the lines around it and the version.',
+  },
+  'reload-failed': {
+    level: 'error',
+    meaning:
+      'The agent was told to reload its configuration, and found it faulty. It runs on with the old one, but its next start will fail.',
+    advice: 'Mend the fault that the field reason names. Check with polycast agent --print-config, then reload again.',
+    page: 'docs/operating/agents.md#reloading-the-configuration',
+  },
+  'restart-needed': {
+    level: 'warn',
+    meaning: 'A reload has found changed options that a running agent cannot apply. The field options lists them.',
+    advice: 'Restart the agent to apply them.',
+    page: 'docs/operating/agents.md#reloading-the-configuration',
+  },
+  'option-obsolete': {
+    level: 'warn',
+    meaning: 'The configuration sets an option that has no effect.',
+    advice: 'Remove the option.',
+  },
+  'name-is-localhost': {
+    level: 'warn',
+    meaning: 'The node has taken the host name localhost as its name. A second node with this name cannot join.',
+    advice: 'Give the machine a host name, or set the option name.',
+    page: 'docs/operating/agents.md#name',
+  },
+  'log-lines-lost': {
+    level: 'warn',
+    meaning: 'Some lines of the log were dropped, because its disk was full or its reader did not read. The field lines has their number.',
+    advice: 'Free the disk of the log, or check the program that reads it.',
+    page: 'docs/operating/monitoring.md#logs',
+  },
+  'log-not-reopened': {
+    level: 'warn',
+    meaning: 'The file of the log was rotated, and the agent cannot open the new one. It writes on into the old file.',
+    advice: "Let the agent's user write the new file, then send SIGHUP again.",
+    page: 'docs/operating/monitoring.md#logs',
+  },
+  'service-manager-unreachable': {
+    level: 'warn',
+    meaning: 'The agent cannot tell systemd that it is ready and alive. A unit of Type=notify then times out, and systemd ends the agent.',
+    advice: 'Mend the cause in the field reason, or use Type=simple without WatchdogSec.',
+    page: 'docs/operating/agents.md#unit-for-systemd',
+  },
+  'drain-timed-out': {
+    level: 'warn',
+    meaning: 'The agent stops while transfers still run. They go on at its next start.',
+    advice: 'Raise the option drain-timeout if transfers should end first.',
+    page: 'docs/operating/install.md#upgrades-and-transfers',
+  },
+  'shutdown-timed-out': {
+    level: 'warn',
+    meaning: 'A part of the agent did not stop in time, and the agent ended without waiting. The other members may report it as dead.',
+    advice: 'Check the disk and the load of the machine. Raise the option shutdown-timeout if this repeats.',
+  },
+  'shutdown-failed': {
+    level: 'error',
+    meaning: 'A part of the agent failed while it stopped. The other parts still stop.',
+    advice: 'Read the field err. If it does not name a fault of the disk, please report the line.',
+  },
+  'directory-owner-not-written': {
+    level: 'warn',
+    meaning: "The agent cannot write its name into the data directory. A clone of this machine would take this node's orders for its own.",
+    advice: 'Check that the disk of the data directory has room and can be written. Restart the agent before you clone the machine.',
+    page: 'docs/operating/agents.md#machine-images-and-clones',
+  },
+  'tags-unreadable': {
+    level: 'warn',
+    meaning:
+      'The file with the tags that commands have set cannot be read. The node has only its configured tags, so selectors may miss it.',
+    advice: 'Set the tags again with polycast tags.',
+    page: 'docs/operating/agents.md#tags',
+  },
+  'tags-not-written': {
+    level: 'warn',
+    meaning: 'The file with the tags that commands have set cannot be written. The tags may differ after a restart.',
+    advice: 'Check that the disk of the data directory has room and can be written.',
+    page: 'docs/operating/agents.md#tags',
+  },
+  'tags-dropped': {
+    level: 'warn',
+    meaning: 'The configured tags and those that commands have set are not valid together. The node has only its configured tags.',
+    advice: 'Read the field reason, and set the tags that you still need with polycast tags.',
+    page: 'docs/operating/agents.md#tags',
+  },
+
+  // Keys and certificates.
+  'key-file-open': {
+    level: 'warn',
+    meaning: 'Every user of the machine can read a file that holds a secret.',
+    advice: 'Run chmod 600 on the file in the field path. Replace the secret if others may have read it.',
+  },
+  'core-files-allowed': {
+    level: 'warn',
+    meaning: 'The agent cannot keep its memory out of core files. After a crash such a file would hold its keys.',
+    advice: 'Start the agent with ulimit -c 0, or with LimitCORE=0 in its unit.',
+  },
+  'gossip-still-open': {
+    level: 'warn',
+    meaning: 'The cluster is secured, but this node still accepts gossip without encryption.',
+    advice: 'Remove the option gossip-encryption once all members send encrypted gossip.',
+    page: 'docs/operating/daily.md#encrypting-the-gossip-of-a-running-cluster',
+  },
+  'gossip-keys-not-written': {
+    level: 'warn',
+    meaning: 'The keys of gossip have changed, and the key file cannot be written. After a restart this node would lack the new key.',
+    advice: 'Before the next restart, copy the key file of another member to the path in the line.',
+    page: 'docs/operating/daily.md#encrypting-the-gossip-of-a-running-cluster',
+  },
+  'renewal-failed': {
+    level: 'warn',
+    meaning: 'This node could not ask a seed for a new certificate or for changes of the cluster, such as revocations. It tries again.',
+    advice: 'One line during the restart of a seed is harmless. If it repeats, follow the field advice, and check that a seed runs.',
+    page: 'docs/operating/trust.md#certificates-and-clocks',
+  },
+  'connections-refused': {
+    level: 'warn',
+    meaning:
+      'This node has refused connections to its port for deliveries. The line has their number, and the sender and reason of the last one.',
+    advice: 'If the sender is a member, mend the cause in the field reason. Otherwise close the port to that sender.',
+    page: 'docs/operating/trust.md',
+  },
+
+  // Members and the network.
+  'member-dead': {
+    level: 'warn',
+    meaning: 'A member was declared dead: it has stopped answering without leaving. Every node logs this line.',
+    advice: 'Run polycast members show NAME for the evidence. Start the agent again, or give the machine up with polycast forget NAME.',
+    page: 'docs/operating/monitoring.md#why-a-member-is-dead',
+  },
+  'join-unanswered': {
+    level: 'warn',
+    meaning: 'No address of the option join has let this node in. The agent keeps trying.',
+    advice: 'Check that an agent runs at those addresses, that port 7946 is open, and that both have the same gossip key and label.',
+    page: 'docs/operating/agents.md#joining',
+  },
+  'name-claimed-twice': {
+    level: 'warn',
+    meaning: 'Two agents use the same name. The line has both addresses.',
+    advice: 'Give one of them another name. Clones of one machine image are the usual cause.',
+    page: 'docs/operating/agents.md#name',
+  },
+  'name-kept': {
+    level: 'warn',
+    meaning: 'The cluster knows the name of this node at another address, where no agent answers. This node keeps the name.',
+    advice: 'Do nothing if this machine has changed its address. If another machine has the same name, rename it before it comes back.',
+    page: 'docs/operating/agents.md#name',
+  },
+  'udp-blocked': {
+    level: 'warn',
+    meaning: 'A member answers probes over TCP, but not over UDP. It stays alive, and gossip with it is slower.',
+    advice: 'Open UDP port 7946 in both directions. polycast doctor NAME tries the ports.',
+    page: 'docs/operating/daily.md#ports',
+  },
+  'process-held-up': {
+    level: 'warn',
+    meaning: 'The process of the agent stood still for the time in the field forMs. If that lasts, the others declare it dead.',
+    advice: 'Look for a lack of CPU, a CPU limit of its container, swapping, or a paused virtual machine.',
+  },
+  'address-missing': {
+    level: 'warn',
+    meaning: 'The machine has no address that other machines could reach. The agent joins as soon as there is one.',
+    advice: 'This is harmless during a boot. If it lasts, bring the network up, or set the option advertise.',
+    page: 'docs/operating/agents.md#address',
+  },
+  'address-gone': {
+    level: 'warn',
+    meaning: 'The machine has lost the address in the option bind, so no member reaches this node.',
+    advice: 'Restore the address, or restart the agent with bind set to 0.0.0.0.',
+    page: 'docs/operating/agents.md#address',
+  },
+  'members-not-written': {
+    level: 'warn',
+    meaning: 'The list of members cannot be written. After a restart this node may not find its cluster by itself.',
+    advice: 'Check that the disk of the data directory has room and can be written.',
+    page: 'docs/operating/agents.md#joining',
+  },
+  'start-count-not-written': {
+    level: 'warn',
+    meaning: "The number of this start cannot be written. If the clock goes back, others may ignore this node's next state.",
+    advice: 'Check that the disk of the data directory has room and can be written.',
+    page: 'docs/operating/agents.md#clocks',
+  },
+  'discovery-failed': {
+    level: 'warn',
+    meaning: 'The agent cannot look for other agents on one interface. It tries again. The option join works without discovery.',
+    advice: 'Mend the cause in the field reason, or turn the option discovery off.',
+    page: 'docs/operating/agents.md#joining',
+  },
+  'discovery-name-taken': {
+    level: 'warn',
+    meaning: 'Another host announces the same name by mDNS, so this node is announced under another one. Its name as a member stays.',
+    advice: 'Check whether two machines have the same name by mistake.',
+    page: 'docs/operating/agents.md#name',
+  },
+
+  // Events and their handlers.
+  'event-unreadable': {
+    level: 'warn',
+    meaning: 'An event announces a large payload in a form that this node cannot read. The event is dropped.',
+    advice: 'Compare the versions in polycast members --detailed, and upgrade the older agents.',
+  },
+  'event-lost': {
+    level: 'warn',
+    meaning: 'This node could not fetch the payload of an event, so its handlers did not run.',
+    advice: 'Mend the cause in the field reason, and send the event again. The option event-payload-limit may be too low here.',
+    page: 'docs/operating/events.md#events',
+  },
+  'handler-failed': {
+    level: 'warn',
+    meaning: 'An event handler has failed, or was ended. The fields reason and output say more.',
+    advice: 'Mend the command. Raise the option handler-timeout if it needs more time.',
+    page: 'docs/operating/events.md#handlers',
+  },
+  'handler-answer-too-long': {
+    level: 'warn',
+    meaning: 'A handler has printed too much for the answer to a query, so no answer was sent.',
+    advice: 'Make the command print less.',
+    page: 'docs/operating/events.md#queries',
+  },
+  'handler-answer-not-sent': {
+    level: 'warn',
+    meaning: 'A handler has answered a query, and the answer could not be sent.',
+    advice: 'Read the field reason. Shorten the answer, or give the query more time.',
+    page: 'docs/operating/events.md#queries',
+  },
+  'handler-too-slow': {
+    level: 'warn',
+    meaning: 'Calls of a handler wait faster than it works them off, so one call was skipped.',
+    advice: 'Make the command faster, or bind it to fewer events.',
+    page: 'docs/operating/events.md#handlers',
+  },
+  'serf-client-slow': {
+    level: 'warn',
+    meaning: "A client of Serf's RPC did not read its answers, and was disconnected.",
+    advice: 'Look for a stopped serf monitor, or another client that hangs.',
+  },
+
+  // The store and the written files.
+  'store-damaged': {
+    level: 'warn',
+    meaning: 'Chunks of a stored content no longer have their hash. They are never passed on, and are fetched again when they are needed.',
+    advice: 'Run polycast content verify, and check the disk and the memory of the machine.',
+  },
+  'store-content-discarded': {
+    level: 'warn',
+    meaning: 'The store has dropped a content whose files it could not use. The content is fetched again when it is needed.',
+    advice: 'Do nothing after a power cut. Otherwise check the disk, and that no other program cleans the data directory.',
+    page: 'docs/operating/agents.md#data-directory',
+  },
+  'store-journal-cut': {
+    level: 'warn',
+    meaning: 'The journal of the store ended in a broken record, which was cut off.',
+    advice: 'Do nothing after a power cut or a full disk. Otherwise check the disk.',
+  },
+  'store-lock-lost': {
+    level: 'warn',
+    meaning: 'This agent has lost the lock of its data directory. It writes nothing more, and ends.',
+    advice: 'Give each agent a data directory of its own, and do not remove it while the agent runs.',
+    page: 'docs/operating/agents.md#data-directory',
+  },
+  'store-work-failed': {
+    level: 'warn',
+    meaning: 'Background work of the store has failed, and has changed nothing. The field doing names the work.',
+    advice: 'Check that the disk of the data directory has room and can be written.',
+    page: 'docs/operating/agents.md#disk-space',
+  },
+  'directory-replaced': {
+    level: 'warn',
+    meaning: 'A delivery replaces a whole directory, as it was ordered to. The field removes counts the files that go with it.',
+    advice: 'Do nothing if that was intended. Otherwise send without --replace.',
+    page: 'docs/operating/deliveries.md#files-that-are-there-already',
+  },
+  'changed-files-kept': {
+    level: 'warn',
+    meaning: 'The new version of a directory lacks some files that were delivered earlier. They were changed here, so they were kept.',
+    advice: 'Remove the files by hand, or send with --delete.',
+    page: 'docs/operating/deliveries.md#files-that-are-there-already',
+  },
+  'written-files-not-recorded': {
+    level: 'warn',
+    meaning: "The list of delivered files cannot be written. They count as the machine's own, so later deliveries do not remove them.",
+    advice: 'Check that the disk of the data directory has room and can be written. Then send again.',
+    page: 'docs/operating/deliveries.md#files-that-are-there-already',
+  },
+
+  // Transfers between nodes.
+  'peer-dropped': {
+    level: 'warn',
+    meaning: 'This node has stopped taking a content from a peer that sent wrong data or none. Other peers take over.',
+    advice: 'If many lines name the same peer, check that machine with polycast doctor NAME.',
+    page: 'docs/operating/monitoring.md#polycast-doctor',
+  },
+  'peer-sent-wrong-bytes': {
+    level: 'warn',
+    meaning: 'A receiver reports that a peer has sent chunks with a wrong hash. They were not written, and the peer no longer relays.',
+    advice: 'Run polycast content verify on the machine in the field peer, and check its memory and its disk.',
+  },
+  'giver-lost': {
+    level: 'warn',
+    meaning: 'The member that gave a content is gone. This node asks another one.',
+    advice: 'Do nothing for the transfer. polycast members show NAME tells what became of the member.',
+    page: 'docs/operating/high-availability.md#other-losses',
+  },
+  'multicast-blocked': {
+    level: 'warn',
+    meaning: 'Multicast does not arrive on one interface. Deliveries come by TCP instead.',
+    advice: 'Run polycast doctor. Turn the option multicast off if the network carries none.',
+    page: 'docs/operating/multicast.md#the-doctors-findings',
+  },
+  'multicast-invitation-refused': {
+    level: 'warn',
+    meaning: 'This node did not join a multicast session, because its key or its group is not acceptable. The content comes by TCP.',
+    advice: 'Do nothing during a change of keys. Otherwise compare the keys with polycast keys list.',
+  },
+  'multicast-receiving-failed': {
+    level: 'warn',
+    meaning: 'This node cannot receive a multicast session. The content comes by TCP.',
+    advice: 'polycast explain with the value of the field code says what to do.',
+    page: 'docs/operating/multicast.md',
+  },
+  'multicast-sending-failed': {
+    level: 'warn',
+    meaning: 'This node cannot go on sending a multicast session. The receivers get the rest by TCP.',
+    advice: 'polycast explain with the value of the field code says what to do.',
+    page: 'docs/operating/multicast.md',
+  },
+  'multicast-content-unreadable': {
+    level: 'warn',
+    meaning: 'This node has ended a multicast session, because it cannot read the content.',
+    advice: 'Check that the sent file has not changed, and run polycast content verify.',
+  },
+
+  // Sources.
+  'publishing-failed': {
+    level: 'warn',
+    meaning: 'This node could not read a path or a URL to its end.',
+    advice: 'Mend the cause in the field error, and order again.',
+    page: 'docs/operating/sources.md',
+  },
+  'source-read-failed': {
+    level: 'warn',
+    meaning: 'This node fetched a URL for the cluster, and did not get all of it.',
+    advice: 'Check that the source answers from this machine. polycast explain with the value of the field code says more.',
+    page: 'docs/operating/sources.md',
+  },
+  'source-end-unknown': {
+    level: 'warn',
+    meaning: 'A server has sent a body without a length. A broken connection would look like its end, so the content may be too short.',
+    advice: 'Check the content with polycast get --digest, or make the server send Content-Length.',
+  },
+  'source-stale': {
+    level: 'warn',
+    meaning: 'A source does not answer, so its last known content was used. That content may be out of date.',
+    advice: 'Bring the source back. --no-stale-if-error makes such orders fail instead.',
+    page: 'docs/operating/sources.md#when-the-source-is-down',
+  },
+  'source-owner-silent': {
+    level: 'warn',
+    meaning: 'The member that fetches this URL for the cluster does not answer. The next one takes over.',
+    advice: 'If it repeats, check that member with polycast doctor NAME.',
+    page: 'docs/operating/sources.md#when-the-owner-is-lost',
+  },
+  'source-not-remembered': {
+    level: 'warn',
+    meaning: 'The node could not record which content a source has given. The next order may read the whole source again.',
+    advice: 'Check that the disk of the data directory has room and can be written. Check that the seeds are alive.',
+    page: 'docs/operating/sources.md#new-versions',
+  },
+
+  // Deliveries and gets.
+  'delivery-failed-here': {
+    level: 'warn',
+    meaning: 'A delivery has failed on this node. The ordering node gets a receipt with the reason.',
+    advice: 'Mend the cause in the field reason, and send again. Members that have the content cost no data.',
+    page: 'docs/operating/deliveries.md',
+  },
+  'delivery-source-failed': {
+    level: 'warn',
+    meaning: 'A delivery has ended, because its source could not be read.',
+    advice: 'polycast explain with the value of the field code says what to do. Then send again.',
+    page: 'docs/operating/sources.md',
+  },
+  'delivery-content-lost': {
+    level: 'warn',
+    meaning: 'This node has taken an interrupted delivery up again, and no longer has its content. Members that lack the content may fail.',
+    advice: 'See polycast deliveries show ID, and send again if members have failed.',
+    page: 'docs/operating/deliveries.md#after-a-crash',
+  },
+  'delivery-stalled': {
+    level: 'warn',
+    meaning: 'A member gets no more bytes of a delivery, and no other node can give the content.',
+    advice: 'Bring back the machine or the source that had the content, or send again.',
+    page: 'docs/operating/high-availability.md#the-ordering-node-is-lost',
+  },
+  'delivery-rate-not-held': {
+    level: 'warn',
+    meaning: 'The node that reads the source did not accept the --rate of a delivery, and may send faster.',
+    advice: 'Upgrade the node in the field tracker if it runs version 0.1. Otherwise check it with polycast doctor NAME.',
+    page: 'docs/operating/deliveries.md#rates',
+  },
+  'delivery-not-resumed': {
+    level: 'warn',
+    meaning: 'This node was down for longer than the cluster remembers deliveries. It has ended an order that may have been cancelled.',
+    advice: 'Send again if the delivery is still wanted.',
+    page: 'docs/operating/high-availability.md',
+  },
+  'delivery-without-driver': {
+    level: 'warn',
+    meaning: 'The node that drove a delivery is lost, and this node may not take over by itself.',
+    advice: 'polycast deliveries show ID says why. Bring the missing nodes back, or resume or cancel the delivery.',
+    page: 'docs/operating/high-availability.md#a-rolling-delivery-has-one-driver',
+  },
+  'rollout-waits': {
+    level: 'warn',
+    meaning: 'A rolling delivery begins no further batch, because its driver cannot have the step confirmed.',
+    advice: 'polycast deliveries show ID says why. Bring the missing seeds or etcd back.',
+    page: 'docs/operating/high-availability.md#a-rolling-delivery-has-one-driver',
+  },
+  'order-not-copied': {
+    level: 'error',
+    meaning: 'The order of a delivery could not be copied to the seeds. The delivery runs, but no heir would go on with it.',
+    advice: 'Keep this node running until the delivery ends. Mend the cause in the field reason.',
+    page: 'docs/operating/high-availability.md',
+  },
+  'receipt-not-sent': {
+    level: 'error',
+    meaning: 'This node has stopped trying to send a receipt. The ordering node may count it as failed.',
+    advice: 'Mend the cause in the field err, and restart the agent, which then sends the receipt again.',
+  },
+  'ledger-not-written': {
+    level: 'error',
+    meaning: 'The node cannot write its record of deliveries and gets. They go on, but a restart could repeat or forget one.',
+    advice: 'Check that the disk of the data directory has room and can be written. Do that before you restart the agent.',
+    page: 'docs/operating/agents.md#disk-space',
+  },
+  'get-failed': {
+    level: 'warn',
+    meaning: 'A get has failed or was cancelled. Its caller has got the same error.',
+    advice: 'polycast explain with the value of the field code says what to do.',
+  },
+
+  // Releases.
+  'release-switched-back': {
+    level: 'warn',
+    meaning: 'The hook of a new release has failed, so this node has switched back.',
+    advice: "polycast deliveries show ID has the hook's output. Mend the release or the hook, and send again.",
+    page: 'docs/operating/releases.md#when-it-pauses',
+  },
+  'release-history-not-written': {
+    level: 'warn',
+    meaning: 'The link current has changed, and the history of releases could not be written. The hook may run once more after a restart.',
+    advice: 'Check that the disk of the destination has room and can be written.',
+    page: 'docs/operating/releases.md',
+  },
+  'staged-release-left': {
+    level: 'warn',
+    meaning: 'A release that will not be switched to could not be cleared away. The running release is not affected.',
+    advice: 'Check that the disk of the destination has room and can be written.',
+    page: 'docs/operating/releases.md',
+  },
+  'old-release-left': {
+    level: 'warn',
+    meaning: 'An old release could not be removed, and still takes room. The next release tries again.',
+    advice: 'Mend the cause in the field reason, such as a mount or a file of another user in the folder.',
+    page: 'docs/operating/releases.md',
+  },
+
+  // Container images.
+  'mirror-address-unusable': {
+    level: 'warn',
+    meaning: 'The agent cannot listen at the address of its mirror. It runs without a mirror.',
+    advice: 'Free the address, or set the option mirror to another one or to off. Then restart the agent.',
+    page: 'docs/operating/image-mirror.md#troubleshooting',
+  },
+  'mirror-not-started': {
+    level: 'error',
+    meaning: 'The mirror could not start, and answers container engines with status 500.',
+    advice: 'Mend the cause in the field reason, and restart the agent.',
+    page: 'docs/operating/image-mirror.md#troubleshooting',
+  },
+  'mirror-request-failed': {
+    level: 'warn',
+    meaning: 'The mirror could not answer a request of a container engine. The engine may ask the registry itself.',
+    advice: 'Check that the registry answers. polycast explain with the value of the field code says more.',
+    page: 'docs/operating/image-mirror.md#troubleshooting',
+  },
+  'tag-stale': {
+    level: 'warn',
+    meaning: 'A registry does not answer, so a tag was resolved by its last answer. The image may be out of date.',
+    advice: 'Bring the registry back. The option stale-tags limits the age of such answers.',
+    page: 'docs/operating/image-mirror.md#tags',
+  },
+  'blob-read-failed': {
+    level: 'warn',
+    meaning: 'This node read a layer from its registry for the cluster, and did not get all of it, or not the right bytes.',
+    advice: 'Check that the registry answers from this machine. polycast explain with the value of the field code says more.',
+    page: 'docs/operating/image-mirror.md#troubleshooting',
+  },
+  'blob-passed-through': {
+    level: 'warn',
+    meaning: 'A layer could not come through the store, so it goes straight from the registry to the engine. The registry gets more load.',
+    advice: 'Mend the cause in the field reason. A full disk and a small quota are the usual ones.',
+    page: 'docs/operating/agents.md#disk-space',
+  },
+  'blob-not-removed': {
+    level: 'warn',
+    meaning: 'Bytes that did not have the digest of their layer still take room in the store.',
+    advice: 'Remove the content in the line with polycast content rm.',
+  },
+  'blob-reader-lost': {
+    level: 'error',
+    meaning: 'This node has lost track of the node that reads a layer from its registry. The layer may be read twice.',
+    advice: 'Pull again if a pull has failed. Please report the line.',
+  },
+  'image-records-not-written': {
+    level: 'warn',
+    meaning: 'The node cannot write its notes on images and layers. After a restart it asks the registries again.',
+    advice: 'Check that the disk of the data directory has room and can be written.',
+    page: 'docs/operating/agents.md#disk-space',
+  },
+  'preheat-failed': {
+    level: 'warn',
+    meaning: 'An image was ordered to this node before its first pull, and did not come. A later pull fetches it as usual.',
+    advice: 'polycast explain with the value of the field code says what to do.',
+    page: 'docs/operating/image-mirror.md#before-the-first-pull',
+  },
+  'preheat-refused': {
+    level: 'warn',
+    meaning: 'A request to the address in preheat-bind was refused.',
+    advice: "Compare the URL and the secret in the registry's settings with the options preheat-bind and preheat-key-file.",
+    page: 'docs/operating/image-mirror.md#before-the-first-pull',
+  },
+  'preheat-not-ordered': {
+    level: 'warn',
+    meaning: 'A registry has reported a pushed image, and this node could not order it to the members.',
+    advice: 'Read the field reason. Check that the option preheat-to matches members, and that this node may read the image.',
+    page: 'docs/operating/image-mirror.md#before-the-first-pull',
+  },
+
+  // Topics and streams.
+  'chain-not-announced': {
+    level: 'error',
+    meaning: 'This node cannot put a topic or a stream into its state, so readers on other nodes do not learn of its changes.',
+    advice: 'Read the field reason. If the state is full, remove topics with polycast topic rm, or keys with polycast state rm.',
+  },
+  'chain-not-written': {
+    level: 'warn',
+    meaning: 'The record of a topic or a stream, or a part of it, could not be written.',
+    advice: 'Check that the disk of the data directory has room and can be written.',
+    page: 'docs/operating/agents.md#disk-space',
+  },
+  'chain-not-cleaned': {
+    level: 'warn',
+    meaning: 'Old messages or an ended stream could not be removed, and still take room.',
+    advice: 'Check that the disk of the data directory has room and can be written.',
+    page: 'docs/operating/agents.md#disk-space',
+  },
+  'batch-not-broadcast': {
+    level: 'warn',
+    meaning: 'Some messages could not be broadcast. Subscribers ask for them instead, and get them later.',
+    advice: 'If it repeats, mend the cause in the field reason.',
+  },
+  'chain-swarm-ended': {
+    level: 'warn',
+    meaning: 'The swarm of a topic or a stream has failed here. This node asks for the batches instead, which is slower.',
+    advice: 'If it repeats, check the way to the publisher with polycast doctor NAME.',
+    page: 'docs/operating/monitoring.md#polycast-doctor',
+  },
+  'publisher-silent': {
+    level: 'warn',
+    meaning: 'The publisher of a topic or a stream is alive, but does not answer this node. Readers here wait.',
+    advice: 'Check TCP port 7947 of the publisher with polycast doctor NAME.',
+    page: 'docs/operating/monitoring.md#polycast-doctor',
+  },
+} as const
