@@ -1,5 +1,5 @@
 /** Turns the operating system's error numbers into errors of the table, and into words. */
-import { asPolycastError, fail, isRecord, PolycastError } from './errors.ts'
+import { asPolycastError, fail, isPolycastError, isRecord, PolycastError } from './errors.ts'
 
 /** The operation that failed. It decides which error an errno becomes. */
 export type ErrnoContext =
@@ -50,7 +50,7 @@ export function fromErrno(error: unknown, context: ErrnoContext): PolycastError 
       return fail('multicast-unusable', params, error)
     }
     case 'call-member':
-      return fail('member-unreachable', { address: context.address, reason }, error)
+      return fail('member-unreachable', { address: context.address, reason, errno }, error)
     case 'call-api':
       return fail('api-unreachable', { url: context.url, reason }, error)
     case 'fetch-source':
@@ -68,6 +68,11 @@ export function errnoOf(error: unknown): string | undefined {
     current = nested ?? current['cause']
   }
   return undefined
+}
+
+/** Whether a member's machine has refused the connection, so that no agent listens there. The error may come from another thread. */
+export function isConnectionRefused(error: unknown): boolean {
+  return isPolycastError(error, 'member-unreachable') && error.params['errno'] === 'ECONNREFUSED'
 }
 
 const ERRNO_TEXTS: Readonly<Record<string, string>> = {

@@ -11,6 +11,8 @@ export interface ErrorRow {
   readonly message: string
   /** Tells the person how to mend the failure. It may hold placeholders too. */
   readonly advice: string
+  /** Optional params that are for programs and appear in no text. They travel with the error like the others. */
+  readonly details?: readonly string[]
   /** HTTP status of the agent's API. */
   readonly status: number
   /** Exit code of the CLI: 1 failed, 2 usage, 3 some members failed, 4 cannot reach the agent. */
@@ -453,6 +455,7 @@ export const ERRORS = {
   'member-unreachable': {
     message: '{address} cannot be reached: {reason}.',
     advice: 'Check that its agent runs and that its swarm port is open from this machine; polycast members shows who is there.',
+    details: ['errno'],
     status: 502,
     exitCode: 1,
     isRetryable: true,

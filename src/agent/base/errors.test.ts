@@ -14,7 +14,7 @@ const codes = Object.keys(ERRORS) as ErrorCode[]
 
 function example(code: ErrorCode): PolycastError {
   const row: ErrorRow = ERRORS[code]
-  const names = [...placeholders(row.message + row.advice), ...placeholders(row.message, '?')]
+  const names = [...placeholders(row.message + row.advice), ...placeholders(row.message, '?'), ...(row.details ?? [])]
   return new PolycastError(code, Object.fromEntries(names.map((name, index) => [name, index === 0 ? `the-${name}` : index])))
 }
 

@@ -10,10 +10,11 @@ type Placeholders<Template extends string> = Template extends `${string}{${infer
 
 type PlaceholdersOf<Code extends ErrorCode> = Placeholders<(typeof ERRORS)[Code]['message']> | Placeholders<(typeof ERRORS)[Code]['advice']>
 type Optional<Name extends string> = Name extends `?${infer Bare}` ? Bare : never
+type DetailsOf<Code extends ErrorCode> = (typeof ERRORS)[Code] extends { details: readonly (infer Name extends string)[] } ? Name : never
 
-/** The params that the message and the advice of a code take. */
+/** The params of a code: those that its message and its advice take, and its details. */
 export type ErrorParams<Code extends ErrorCode> = Record<Exclude<PlaceholdersOf<Code>, `?${string}`>, string | number> &
-  Partial<Record<Optional<PlaceholdersOf<Code>>, string | number>>
+  Partial<Record<Optional<PlaceholdersOf<Code>> | DetailsOf<Code>, string | number>>
 
 /** An operation that failed, with a code from `ERRORS`; made by `fail`. */
 export class PolycastError extends Error {
@@ -90,7 +91,7 @@ export function deserialiseError(body: unknown): PolycastError {
     const row: ErrorRow = ERRORS[code as ErrorCode]
     const given = isRecord(record['params']) ? record['params'] : {}
     const needed = placeholders(row.message + row.advice)
-    for (const name of [...needed, ...placeholders(row.message, '?')]) {
+    for (const name of [...needed, ...placeholders(row.message, '?'), ...(row.details ?? [])]) {
       const value = Object.hasOwn(given, name) ? given[name] : undefined
       if (typeof value === 'number') params[name] = value
       if (typeof value === 'string') params[name] = clean(value)

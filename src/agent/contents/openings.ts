@@ -8,6 +8,7 @@
  * content of a URL searches in the same way, and answers with the ticket of the member that holds it.
  */
 import { onAbort, within } from '../base/waiting.ts'
+import { isConnectionRefused } from '../base/errno.ts'
 import type { Caller, Ticket } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../base/errors.ts'
 import type { PolycastError } from '../base/errors.ts'
@@ -286,7 +287,7 @@ export class Openings {
       await this.#calls.call(owner, 'content.sealed', { swarmId: ticket.swarmId }, nothing, { timeoutMs: PROBE_TIMEOUT_MS, signal })
       return false
     } catch (error) {
-      return isPolycastError(error, 'member-unreachable') && String(error.params['reason']).includes('ECONNREFUSED')
+      return isConnectionRefused(error)
     }
   }
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { connect, type AddressInfo } from 'node:net'
 import { temporaryDirectory } from '../store/testing/store-fixture.ts'
 import { testDataPlane } from './testing/plane-conformance.ts'
 import { realPlane } from './testing/real-plane.ts'
@@ -20,11 +20,16 @@ testDataPlane('the real data plane', async (t) => {
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.after(() => server.close().closeAllConnections())
+  // The port of a connection's own end refuses others, and no other test can take it.
+  const holder = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined)
+  t.after(() => holder.destroy())
+  await once(holder, 'connect')
+  const nobody = `127.0.0.1:${holder.localPort}`
   const [a, b] = await Promise.all([realPlane(t, 'a'), realPlane(t, 'b')])
   return {
     a,
     b,
-    addresses: { a: `127.0.0.1:${a.swarmPort}`, b: `127.0.0.1:${b.swarmPort}` },
+    addresses: { a: `127.0.0.1:${a.swarmPort}`, b: `127.0.0.1:${b.swarmPort}`, nobody },
     directory: temporaryDirectory(t),
     serve: (path, bytes, end) => {
       sources.set(path, { bytes, end })

@@ -13,7 +13,7 @@ import { LinksMachine } from '../../core/swarm/links-machine.ts'
 import { within } from '../base/waiting.ts'
 import { systemClock } from '../base/clock.ts'
 import { asPolycastError, fail } from '../base/errors.ts'
-import { fromErrno } from '../base/errno.ts'
+import { errnoOf, fromErrno, isConnectionRefused } from '../base/errno.ts'
 import { formatAddress, parseAddress } from '../base/addresses.ts'
 import type { TrustMaterial } from '../certificates/material.ts'
 import type { PortAnswer } from './data-plane.ts'
@@ -163,8 +163,7 @@ export class Links {
       },
       (raw: unknown): PortAnswer => {
         const { params, cause } = asPolycastError(raw)
-        const isRefused = (cause as NodeJS.ErrnoException | undefined)?.code === 'ECONNREFUSED'
-        const result = isConnected ? 'closed' : isRefused ? 'refused' : cause === undefined ? 'silent' : 'unreachable'
+        const result = isConnected ? 'closed' : isConnectionRefused(raw) ? 'refused' : cause === undefined ? 'silent' : 'unreachable'
         return { result, reason: String(params['reason']) }
       },
     )
@@ -212,7 +211,8 @@ export class Links {
       const giveUp = (reason: string, cause?: Error): void => {
         clearTimeout(timer)
         socket.destroy()
-        reject(fail('member-unreachable', { address, reason }, cause))
+        const errno = errnoOf(cause)
+        reject(fail('member-unreachable', { address, reason, ...(errno === undefined ? {} : { errno }) }, cause))
       }
       const startedAt = this.#options.now()
       const { limitMs } = this.#patience

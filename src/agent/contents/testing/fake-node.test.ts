@@ -11,7 +11,7 @@ testDataPlane('the fake data plane', async (t) => {
   return {
     a,
     b,
-    addresses: { a: a.address, b: b.address },
+    addresses: { a: a.address, b: b.address, nobody: 'nobody.invalid:1' },
     directory,
     serve: (path, bytes, end) => {
       const url = `http://source.invalid${path}`

@@ -5,6 +5,7 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
+import { isConnectionRefused } from '../../base/errno.ts'
 import { fail } from '../../base/errors.ts'
 import { gate, until } from '../../base/testing/test-time.ts'
 import type { DataPlane, SwarmPeerProgress, Ticket } from '../data-plane.ts'
@@ -13,7 +14,8 @@ import type { DataPlane, SwarmPeerProgress, Ticket } from '../data-plane.ts'
 export interface PlanePair {
   readonly a: DataPlane
   readonly b: DataPlane
-  readonly addresses: { readonly a: string; readonly b: string }
+  /** Nothing listens at `nobody`. */
+  readonly addresses: { readonly a: string; readonly b: string; readonly nobody: string }
   /** For the files of the tests. */
   readonly directory: string
   /** Makes the source give these bytes, with a version, at a path. It holds their end back until `end` resolves. Returns the URL. */
@@ -158,6 +160,13 @@ const CASES: Record<string, (pair: PlanePair) => Promise<void>> = {
     assert.deepEqual(answer, { params: { text: 'ü' }, from: { name: 'a', address: addresses.a } })
     assert.equal(await a.call(addresses.b, 'nothing', null, CALL), null)
     await assert.rejects(a.call(addresses.b, 'refuse', null, CALL), { code: 'bad-request', message: /a test/ })
+  },
+
+  async 'a refused connection is known by a field of the error, also at another node'({ a, b, addresses }) {
+    await assert.rejects(a.call(addresses.nobody, 'echo', null, CALL), isConnectionRefused)
+    b.onCall('pass-on', () => b.call(addresses.nobody, 'echo', null, CALL))
+    await assert.rejects(a.call(addresses.b, 'pass-on', null, CALL), isConnectionRefused)
+    await assert.rejects(a.call(addresses.b, 'echo', null, { ...CALL, member: 'ECONNREFUSED' }), (error) => !isConnectionRefused(error))
   },
 
   async 'a call reaches only the member and the role that are meant, and can be given up'({ a, b, addresses }) {
