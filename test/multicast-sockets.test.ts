@@ -3,10 +3,14 @@ import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { test, type TestContext } from 'node:test'
 import { PolycastError } from '#src/agent/base/errors.js'
+import { SenderDriver } from '#src/agent/multicast/session/sender-driver.js'
+import type { Pacer } from '#src/agent/multicast/session/session-pacer.js'
+import type { SenderSettings } from '#src/agent/multicast/session/session-protocol.js'
 import { openGroupSocket, type GroupSocket, type GroupSocketOptions } from '#src/agent/multicast/sockets/group-socket.js'
 import { interfaceArgument, listInterfaces, type NetworkInterface } from '#src/agent/network/interfaces.js'
 import { openBroadcastSocket, openLinkSocket } from '#src/agent/multicast/sockets/link-socket.js'
 import { Random } from '#src/core/lib/random.js'
+import type { MulticastSender } from '#src/core/multicast/sender/multicast-sender.js'
 import { freePort, until } from './cluster.ts'
 
 const LOOPBACK = listInterfaces().find(({ isLoopback, family }) => isLoopback && family === 4)!
@@ -142,3 +146,24 @@ test(
     await until('it comes', async () => receiver.heard.length === 1)
   },
 )
+
+test('a sending session reports its bytes although no time passes', async (t) => {
+  let reportedBytes = 0
+  const driver = new SenderDriver({
+    pacer: { add: () => undefined, remove: () => undefined } as unknown as Pacer,
+    onEvent: (event) => (reportedBytes = event.type === 'sent' ? event.sentBytes : reportedBytes),
+    onEnd: () => undefined,
+  })
+  t.after(() => driver.close())
+  const datagrams: Uint8Array[] = []
+  const machine = { nextDeadline: () => Infinity, nextDatagram: () => datagrams.pop(), drain: () => [], status: () => ({}) }
+  const settings = { group: anyGroup(), port: await freePort(), ttl: 1, parameters: { datagramBytes: 1000 }, mode: 'scavenger' }
+  await driver.open(settings as SenderSettings, LOOPBACK, () => machine as unknown as MulticastSender)
+  for (const sentBytes of [1000, 2000, 3000]) {
+    datagrams.push(new Uint8Array(1000))
+    await until(`${sentBytes} bytes are reported`, () => {
+      driver.turn(1000)
+      return reportedBytes === sentBytes
+    })
+  }
+})

@@ -310,6 +310,8 @@ export class DataNode {
   async #serve(method: string, params: unknown, from: Caller): Promise<unknown> {
     if (method === HEAD_CALL) return this.fetching.serveHead(params, from)
     if (method === ACCUSE_CALL) return this.sessions.serveAccusation(params, from)
+    // The call may be the receipt that ends a delivery, whose count of sent bytes is then written down.
+    this.sessions.reportSent()
     return this.#owner.call('serve', method, params, from)
   }
 

@@ -93,7 +93,10 @@ export interface SwarmPeerProgress {
   isComplete: boolean
 }
 
-/** Gets the bytes that this node has sent since the watch began, and the progress of each peer. */
+/**
+ * Gets the bytes that this node has sent since the watch began, and the progress of each peer. A new count is also reported before a call
+ * of another node is served. Such a report may name no peers.
+ */
 export type SwarmListener = (progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void
 
 /** A node that hears this one by multicast. */

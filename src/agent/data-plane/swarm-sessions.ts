@@ -9,7 +9,7 @@ import { fail, serialiseError } from '../base/errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
 import type { Calls } from './link-calls.ts'
 import type { MulticastPart } from './content-multicast.ts'
-import type { Caller, SwarmDetail, SwarmListener, SwarmUnderWay } from './data-plane.ts'
+import type { Caller, SwarmDetail, SwarmListener, SwarmPeerProgress, SwarmUnderWay } from './data-plane.ts'
 import { DeliveryRates } from './delivery-rates.ts'
 import type { Link } from './link.ts'
 import { Pump } from './pump.ts'
@@ -56,6 +56,8 @@ interface Watch {
   /** The session at the start of the watch, and the bytes that it had sent by then. Those were for others and are not reported. */
   readonly session: Session | undefined
   readonly sentBytes: number
+  /** The count in its last report. */
+  reportedBytes: number
 }
 
 /** The call between nodes that tells a tracker of a peer that sent wrong bytes. docs/specs/02-swarm.md §6. */
@@ -134,11 +136,19 @@ export class SwarmSessions {
   /** Reports the progress of a swarm, now and at each tick, until the signal aborts. */
   watch(swarmId: string, listener: SwarmListener, signal: AbortSignal): Promise<void> {
     const session = this.#sessions.get(swarmId)
-    const watch: Watch = { swarmId, listener, session, sentBytes: session?.sentBytes ?? 0 }
+    const watch: Watch = { swarmId, listener, session, sentBytes: session?.sentBytes ?? 0, reportedBytes: 0 }
     this.#watches.add(watch)
     this.#host.wake()
     this.#report(watch)
     return undoneAtAbort(signal, () => this.#watches.delete(watch))
+  }
+
+  /** Reports the counts of sent bytes that have changed. It leaves out the peers, of which there may be thousands. */
+  reportSent(): void {
+    for (const watch of this.#watches) {
+      const session = this.#sessions.get(watch.swarmId)
+      if (session !== undefined && sentSince(watch, session) !== watch.reportedBytes) tell(watch, session, [])
+    }
   }
 
   isWatched(swarmId: string): boolean {
@@ -176,7 +186,7 @@ export class SwarmSessions {
     const session = this.#sessions.get(watch.swarmId)
     if (session === undefined) return
     const peers = session.trackedPeers().map(({ id, address, haveBytes, isComplete }) => ({ name: id, address, haveBytes, isComplete }))
-    watch.listener({ sentBytes: session.sentBytes - (session === watch.session ? watch.sentBytes : 0), peers })
+    tell(watch, session, peers)
   }
 
   // ---- links ----
@@ -336,6 +346,15 @@ export class SwarmSessions {
 /** Whether all of a content is here, after a check of the files that hold it. An earlier check may have found chunks missing, too. */
 export async function isWhole(stored: StoredContent): Promise<boolean> {
   return (await stored.checkUnchanged()) && stored.isComplete
+}
+
+function sentSince(watch: Watch, session: Session): number {
+  return session.sentBytes - (session === watch.session ? watch.sentBytes : 0)
+}
+
+function tell(watch: Watch, session: Session, peers: SwarmPeerProgress[]): void {
+  watch.reportedBytes = sentSince(watch, session)
+  watch.listener({ sentBytes: watch.reportedBytes, peers })
 }
 
 function addBytes(totals: SwarmTotals, session: Session): void {

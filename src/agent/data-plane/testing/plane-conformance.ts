@@ -137,6 +137,16 @@ const CASES: Record<string, (pair: PlanePair) => Promise<void>> = {
     assert.deepEqual(last, { sentBytes: BYTES, peers: [{ name: 'b', address: pair.addresses.b, haveBytes: BYTES, isComplete: true }] })
   },
 
+  async 'the bytes sent to a peer are reported before its next call is served'(pair) {
+    const { ticket } = await published(pair, 'counted')
+    let sentBytes = 0
+    const unwatch = pair.a.watchSwarm(ticket.swarmId, (progress) => ({ sentBytes } = progress))
+    pair.a.onCall('count', async () => sentBytes)
+    await pair.b.fetch(ticket).done
+    assert.equal(await pair.b.call(pair.addresses.a, 'count', null, CALL), BYTES)
+    unwatch()
+  },
+
   async 'pinned and needed contents survive a collection, and a pinned one is removed only by force'(pair) {
     const { a } = pair
     const ids: string[] = []

@@ -51,6 +51,8 @@ const FULL_SHARE = 1 / 4
 const MIN_FULL_MS = 0.3
 /** How often the status is reported, ms. */
 const STATUS_MS = 100
+/** It is also reported when the sent bytes have grown by this share, because a small delivery ends between two of those reports. */
+const STATUS_SHARE = 1 / 64
 
 export class SenderDriver implements Paced {
   readonly #owner: DriverOwner<SenderEvent>
@@ -64,6 +66,7 @@ export class SenderDriver implements Paced {
   #statusBytes = 0
   #hasBeenFull = false
   #takenBytesPerSec = Infinity
+  #toldBytes = 0
   #datagramBytes = 0
   #sendBufferBytes = MIN_SEND_BUFFER_BYTES
   #isScavenger = false
@@ -143,6 +146,7 @@ export class SenderDriver implements Paced {
     this.#hasBeenFull ||= isFull
     if (!this.#isScavenger) this.#fitSendBuffer()
     if (now - this.#statusAt >= STATUS_MS) this.#tellStatus(now)
+    else if (socket.counters.sentBytes > this.#toldBytes * (1 + STATUS_SHARE)) this.#tellSent()
     if (isFull) return now + this.#fullMs()
     return isMore ? now : Math.max(machine.nextDeadline(), now + this.#stepMs())
   }
@@ -154,7 +158,12 @@ export class SenderDriver implements Paced {
     this.#hasBeenFull = false
     this.#statusBytes = sentBytes
     this.#statusAt = now
-    this.#owner.onEvent({ type: 'sent', status: this.#machine!.status(), sentBytes })
+    this.#tellSent()
+  }
+
+  #tellSent(): void {
+    this.#toldBytes = this.#data!.socket.counters.sentBytes
+    this.#owner.onEvent({ type: 'sent', status: this.#machine!.status(), sentBytes: this.#toldBytes })
   }
 
   #fitSendBuffer(): void {
