@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { DeliveryInfo, Receipt } from '../agent/deliveries/delivery-info.ts'
-import { receiptLines, warningLines } from './delivery-view.ts'
+import { receiptLines, stateText, warningLines } from './delivery-view.ts'
 
 test('what was left out of a delivery is a line each, without what a terminal would act on', () => {
   const delivery = { warnings: ['/srv/a\u001b[2J was left out: it is a pipe.', '3 more were left out.'] } as unknown as DeliveryInfo
   assert.equal(warningLines(delivery), 'polycast: /srv/a?[2J was left out: it is a pipe.\npolycast: 3 more were left out.\n')
   assert.equal(warningLines({} as unknown as DeliveryInfo), '')
+})
+
+test('an order that was given up as forgotten is not shown as cancelled by somebody', () => {
+  const shown = (code: string): string => stateText({ state: 'cancelled', error: { code } } as DeliveryInfo)
+  assert.deepEqual([shown('delivery-forgotten'), shown('cancelled')], ['forgotten', 'cancelled'])
 })
 
 const receiptLine = receiptLines(false)

@@ -188,6 +188,11 @@ export function warningLines({ warnings = [] }: DeliveryInfo): string {
   return warnings.map((warning) => `polycast: ${printable(warning)}\n`).join('')
 }
 
+/** A delivery's state for a person. The API calls a forgotten order `cancelled`, although nobody may have cancelled it. */
+export function stateText({ state, error }: DeliveryInfo): string {
+  return state === 'cancelled' && error?.code === 'delivery-forgotten' ? 'forgotten' : state
+}
+
 /** The end of a delivery in a line or two. */
 export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
   const { members, totalBytes = 0, sentBytes, createdAt, endedAt, leftOut } = delivery

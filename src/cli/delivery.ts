@@ -2,7 +2,7 @@
 import type { DeliveryMember, TransferInfo } from '../agent/deliveries/delivery-info.ts'
 import { Context } from './context.ts'
 import type { CommonOptions } from './context.ts'
-import { noticeLine, receiptLines, rolloutLine, summary, warningLines } from './delivery-view.ts'
+import { noticeLine, receiptLines, rolloutLine, stateText, summary, warningLines } from './delivery-view.ts'
 import { explain } from './failure.ts'
 import { formatBytes, formatDuration, formatTable, formatTime, printable } from './readable.ts'
 import { percent } from './live-lines.ts'
@@ -18,7 +18,7 @@ export async function listDeliveries(options: CommonOptions & { readonly here?: 
   else {
     const rows = deliveries.map((delivery) => [
       delivery.id,
-      delivery.state,
+      stateText(delivery),
       `${delivery.members.filter(({ receipt }) => receipt?.status === 'done').length}/${delivery.members.length}`,
       delivery.totalBytes === undefined ? '' : formatBytes(delivery.totalBytes),
       formatTime(delivery.createdAt),
@@ -70,7 +70,7 @@ export async function showDelivery(given: string | undefined, options: CommonOpt
   const limit = delivery.rateBytesPerSec === undefined ? '' : `, at most ${formatBytes(delivery.rateBytesPerSec)}/s from each machine`
   const what = delivery.undoes === undefined ? delivery.source : `undo of ${delivery.undoes}`
   const driver = delivery.driver === undefined ? '' : `; ${delivery.driver} has taken it over from ${delivery.origin}`
-  context.print(`${printable(what)} to ${printable(delivery.selector)}: ${delivery.state}${limit}${printable(driver)}\n`)
+  context.print(`${printable(what)} to ${printable(delivery.selector)}: ${stateText(delivery)}${limit}${printable(driver)}\n`)
   if (delivery.endedAt === undefined) context.print(rolloutLine(delivery.rollout))
   // Members that lack the content come first, because the user looks for them.
   const isDone = ({ receipt }: DeliveryMember): number => (receipt?.status === 'done' ? 1 : 0)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import test from 'node:test'
 import type { DeliveryInfo } from './delivery-info.ts'
-import { until } from '../base/testing/test-time.ts'
+import { passUntil, until } from '../base/testing/test-time.ts'
 import { Bed, failsWith } from './testing/test-bed.ts'
 import { ReleaseBed } from './testing/release-bed.ts'
 
@@ -89,4 +89,19 @@ test('a latecomer that restarts while it fetches gets it, and so does one that c
   await bed.start('web1', { role: 'web' })
   await bed.start('web3', { role: 'web' })
   await bed.shown('seed1', id, ({ members }) => members.some(({ name, receipt }) => name === 'web3' && receipt?.status === 'done'))
+})
+
+test('a cancelled standing order is not done because its last member was', async (t) => {
+  const bed = await Bed.open(t, ['ci', 'web1'])
+  const delivery = await bed.of('ci').send({ source: await bed.file('f', Buffer.from('v1')), selector: 'role=web', standing: true })
+  await bed.shown('ci', delivery.id, has('web1'))
+  let release: (() => void) | undefined
+  bed.cluster.outputGate = () => new Promise((resolve) => (release = resolve))
+  await bed.start('web2', { role: 'web' })
+  await passUntil(bed.clock, () => release !== undefined)
+  delivery.cancel('enough')
+  release!()
+  await delivery.ended
+  const { state, members } = delivery.info()
+  assert.deepEqual([state, ...members.map(({ receipt }) => receipt?.status)], ['cancelled', 'done', 'done'])
 })

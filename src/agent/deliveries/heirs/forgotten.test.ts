@@ -66,6 +66,8 @@ test('an origin that has missed a cancel ends the order', async (t) => {
   await bed.start('ci')
   await bed.start('web2', { role: 'web' })
   await bed.shown('ci', 'd1', hasEnded)
+  const { state, error } = bed.of('ci').list()[0]!
+  assert.deepEqual([state, error?.code], ['cancelled', 'delivery-forgotten'])
   assert.ok(bed.logged.some((line) => line.includes('may have ended while this node was away')))
   await wait(bed, 60_000)
   await assert.rejects(bed.delivered('web2', 'f'), { code: 'ENOENT' })

@@ -241,10 +241,13 @@ export class Outbound {
     throw fail('cancel-unconfirmed', { id, names: lead.voters.filter((name) => !told.includes(name)).join(', ') })
   }
 
-  /** Ends it with an error for all members that have no receipt. */
+  /**
+   * Ends it with an error for all members that have no receipt. A standing order that has served its first members counts as cancelled. By
+   * its receipts it would be `done`, although later members get nothing.
+   */
   giveUp(error: PolycastError): Promise<void> {
     this.#endReading(error)
-    return this.#stop((receiver) => this.#receiptFor(receiver, 'failed', error), false, error)
+    return this.#stop((receiver) => this.#receiptFor(receiver, 'failed', error), this.#order.standing === 'through', error)
   }
 
   /** Sets the notice that is shown with the delivery. */
@@ -522,7 +525,8 @@ export class Outbound {
     const [, { by }] = await Promise.all([this.#parts.recalls.ended(this.#order), this.#parts.copies.flush(this.id)])
     this.#toldOfEnd = by
     for (const receiver of open) receiver.receipt = this.#order.members[receiver.name] ?? receiver.receipt
-    if (open.some(({ receipt }) => receipt?.status === 'done')) {
+    // Late receipts may complete a delivery, but not a standing order that was stopped.
+    if (open.some(({ receipt }) => receipt?.status === 'done') && !(isCancelled && this.#order.standing !== undefined)) {
       const rest = partialError(this.#order)
       await this.#recordEnd(isCancelled && rest !== undefined, rest && (error ?? rest), this.#order.untold)
     }
