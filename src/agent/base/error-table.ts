@@ -68,7 +68,7 @@ export const ERRORS = {
   },
   'source-unsupported': {
     message: 'No kind of source knows {url}: {reason}.',
-    advice: 'Use an http:, https:, s3: or file: URL, a path, or a content id.',
+    advice: 'Use an http:, https:, s3: or file: URL, an absolute path, or a content id.',
     status: 400,
     exitCode: 2,
     isRetryable: false,

@@ -57,3 +57,7 @@ test('an s3: URL keeps its key as it is, and is recorded without its keys', () =
   assert.deepEqual(['s3://b', 's3://b/', 's3://b/p/', 's3://b/p', 'https://h/'].map(isS3Prefix), [true, true, true, false, false])
   assert.throws(() => parseGetSource('s3://id:hunter2/x@b/k'), { code: 'source-unsupported', message: /^(?!.*hunter2)/ })
 })
+
+test('a relative path is refused with the advice to make it absolute', () => {
+  assert.throws(() => parseSendSource('build/app'), { code: 'source-unsupported', message: /must be absolute/, advice: /absolute path/ })
+})

@@ -56,7 +56,8 @@ export function parseGetSource(text: string, headers: Record<string, string> = {
  */
 export function parseSendSource(text: string, headers: Record<string, string> = {}, key?: string, s3?: S3Access): SourceName {
   if (isAbsolute(text)) return { kind: 'path', path: resolve(text) }
-  return parseGetSource(text, headers, key, s3)
+  if (isContentId(text) || hasScheme(text)) return parseGetSource(text, headers, key, s3)
+  throw fail('source-unsupported', { url: printable(text), reason: 'it is neither a URL nor a content id, and a path must be absolute' })
 }
 
 /** The key of a URL. URLs with the same key are one source. */
