@@ -3,14 +3,14 @@ import { appendFileSync } from 'node:fs'
 import { mkdir, readFile, rm, rmdir, stat } from 'node:fs/promises'
 import { createServer, type Server } from 'node:net'
 import { basename, dirname, join } from 'node:path'
+import { errorCode, isRecord } from '../core/lib/unknown-values.ts'
 import type { OutputHost } from '../outputs/job.ts'
 import type { OutputSource } from '../outputs/output-source.ts'
 import { writeOutput } from '../outputs/output.ts'
 import type { Change } from './draft.ts'
-import { EngineFailure, errnoOf } from './setup-failure.ts'
+import { EngineFailure } from './setup-failure.ts'
 import type { Machine } from './machine.ts'
 import { NO_RECORD, RECORD_DIRECTORY, type FileRecord, type SetupRecord } from './change-record.ts'
-import { isRecord } from './toml.ts'
 
 const RECORD_FILE = 'record.json'
 /** This file lists the temporary files that a killed process may have left beside its targets. */
@@ -61,7 +61,7 @@ export class Store {
     await new Promise<void>((resolve, reject) => {
       const server = createServer()
       server.once('error', (error) => {
-        if (errnoOf(error) !== 'EADDRINUSE') resolve() // this system has no abstract sockets
+        if (errorCode(error) !== 'EADDRINUSE') resolve() // this system has no abstract sockets
         else reject(new EngineFailure({ code: 'engine-setup-busy', params: { path: this.directory } }, error))
       })
       server.listen({ path: `\0polycast-engines-${dev}-${ino}` }, () => {
@@ -147,7 +147,7 @@ export class Store {
   async #removeEmpty(directory: string): Promise<void> {
     await rmdir(this.#machine.at(directory)).catch((error: unknown) => {
       // The user has put other files into it, or removed it.
-      if (!['ENOTEMPTY', 'EEXIST', 'ENOENT', 'ENOTDIR', 'EBUSY'].includes(errnoOf(error) ?? '')) throw error
+      if (!['ENOTEMPTY', 'EEXIST', 'ENOENT', 'ENOTDIR', 'EBUSY'].includes(errorCode(error) ?? '')) throw error
     })
   }
 

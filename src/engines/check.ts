@@ -1,10 +1,10 @@
 /** Tells whether each engine asks the mirror. It reads the engine's files as the engine does, and can try a real pull. */
 import { execFile } from 'node:child_process'
 import { get } from 'node:http'
+import { errorCode } from '../core/lib/unknown-values.ts'
 import { Draft } from './draft.ts'
 import type { Action, Engine } from './engine.ts'
 import { engineNames, findEngine } from './engines.ts'
-import { errnoOf } from './setup-failure.ts'
 import { ALL } from './hosts-files.ts'
 import type { Machine } from './machine.ts'
 import { COMMON_REGISTRIES, DEFAULT_MIRROR, parseImage, parseMirror, type Image, type Mirror } from './image-names.ts'
@@ -99,7 +99,7 @@ export function whyNoMirror({ url }: Mirror): Promise<string | undefined> {
     })
     call.on('timeout', () => call.destroy(new Error(`no answer within ${ANSWER_MS / 1000} s`)))
     call.on('error', (error) =>
-      resolve(errnoOf(error) === 'ECONNREFUSED' ? 'connection refused: no agent runs, or it has no mirror' : error.message),
+      resolve(errorCode(error) === 'ECONNREFUSED' ? 'connection refused: no agent runs, or it has no mirror' : error.message),
     )
   })
 }

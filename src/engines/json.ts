@@ -2,9 +2,10 @@
  * JSON with the offsets of its parts. It uses the YAML parser, since JSON is a subset of YAML, after checking that the text is strict JSON.
  */
 import { isMap, isPair, isScalar, isSeq, parseDocument, type Pair, type YAMLSeq } from 'yaml'
+import { isRecord } from '../core/lib/unknown-values.ts'
 import type { Edit } from './edit.ts'
 import { unreadable } from './setup-failure.ts'
-import { isRecord, quoted } from './toml.ts'
+import { quoted } from './toml.ts'
 
 export class Json {
   readonly text: string

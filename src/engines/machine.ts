@@ -6,7 +6,8 @@ import { execFile } from 'node:child_process'
 import { readlinkSync, statSync, type Stats } from 'node:fs'
 import { readFile, readdir, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { errnoOf, unreadable } from './setup-failure.ts'
+import { errorCode } from '../core/lib/unknown-values.ts'
+import { unreadable } from './setup-failure.ts'
 
 /** No configuration file of an engine comes near to this size. */
 const MAX_CONFIG_BYTES = 4 * 1024 * 1024
@@ -84,7 +85,7 @@ export class Machine {
       if (found.size > MAX_CONFIG_BYTES) throw unreadable(path, `it is larger than ${MAX_CONFIG_BYTES / 1024 / 1024} MiB`)
       return await readFile(real)
     } catch (error) {
-      const errno = errnoOf(error)
+      const errno = errorCode(error)
       if (errno === 'ENOENT' || errno === 'ENOTDIR') return undefined
       throw errno === undefined ? error : unreadable(path, errno, error)
     }
@@ -95,7 +96,7 @@ export class Machine {
     try {
       return (await readdir(this.at(path))).toSorted()
     } catch (error) {
-      const errno = errnoOf(error)
+      const errno = errorCode(error)
       if (errno === 'ENOENT' || errno === 'ENOTDIR') return []
       throw errno === undefined ? error : unreadable(path, errno, error)
     }

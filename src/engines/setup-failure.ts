@@ -24,8 +24,3 @@ export class EngineFailure extends Error {
 export function unreadable(path: string, reason: string, cause?: unknown): EngineFailure {
   return new EngineFailure({ code: 'engine-config-unreadable', params: { path, reason } }, cause)
 }
-
-/** The errno name of an error of node:fs, such as `ENOENT`. */
-export function errnoOf(error: unknown): string | undefined {
-  return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : undefined
-}

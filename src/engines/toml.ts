@@ -1,6 +1,7 @@
 /** TOML with the offsets of its parts, so that entries can be inserted without changing the rest of a file. */
 import type { AST } from 'toml-eslint-parser'
 import { getStaticTOMLValue, ParseError, parseTOML } from 'toml-eslint-parser'
+import { isRecord } from '../core/lib/unknown-values.ts'
 import { unreadable } from './setup-failure.ts'
 import type { Edit } from './edit.ts'
 
@@ -101,10 +102,6 @@ export class Toml {
 /** A text in quotes, as TOML, JSON and YAML all understand it. */
 export function quoted(text: string): string {
   return JSON.stringify(text)
-}
-
-export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 function parse(path: string, text: string): AST.TOMLProgram {

@@ -2,6 +2,7 @@
  * The failures of an output. The caller owns the error table and words the message. This room only names the table's row with its
  * parameters, or the path at which a system call failed.
  */
+import { errorCode } from '../core/lib/unknown-values.ts'
 
 /** Rows of the table of errors that outputs name, with their params. */
 export type Refusal =
@@ -53,5 +54,5 @@ export async function about<T>(path: string, work: () => Promise<T>): Promise<T>
 /** The errno name of a node:fs error, such as `ENOENT`, even if it is wrapped in an `OutputFailure`. */
 export function errnoName(error: unknown): string | undefined {
   if (error instanceof OutputFailure && error.refusal === undefined) return errnoName(error.cause)
-  return error instanceof Error && 'code' in error && typeof error.code === 'string' && 'syscall' in error ? error.code : undefined
+  return error instanceof Error && 'syscall' in error ? errorCode(error) : undefined
 }

@@ -1,5 +1,6 @@
 /** Turns the operating system's error numbers into errors of the table, and into words. */
-import { asPolycastError, fail, isPolycastError, isRecord, PolycastError } from './errors.ts'
+import { isRecord } from '../../core/lib/unknown-values.ts'
+import { asPolycastError, fail, isPolycastError, PolycastError } from './errors.ts'
 
 /** The operation that failed. It decides which error an errno becomes. */
 export type ErrnoContext =

@@ -2,6 +2,7 @@
  * The error of a failed operation: `PolycastError`, made by `fail` from a row of error-table.ts, and its form in the API and between nodes.
  * Bugs are not errors of this kind (`assert` in core/lib), nor are broken or hostile peers (`WireError` in core/wire).
  */
+import { isRecord } from '../../core/lib/unknown-values.ts'
 import { formatBytes, formatDuration } from '../../core/lib/quantities.ts'
 import { ERRORS } from './error-table.ts'
 import type { ErrorCode, ErrorRow } from './error-table.ts'
@@ -125,9 +126,4 @@ function fill(template: string, params: Readonly<Record<string, string | number>
 
 function clean(text: string): string {
   return text.slice(0, MAX_REMOTE_TEXT).replace(/\p{Cc}/gu, ' ')
-}
-
-/** True for any object. */
-export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null
 }

@@ -6,10 +6,11 @@
  */
 import { mkdir, readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { errorCode } from '../../core/lib/unknown-values.ts'
 import type { LogFunction } from '../base/coded-log.ts'
 import { explainError, fromErrno } from '../base/errno.ts'
 import { tagsProblem } from '../membership/member.ts'
-import { errnoName, replaceFile } from '../store/files.ts'
+import { replaceFile } from '../store/files.ts'
 
 type Tags = Readonly<Record<string, string>>
 
@@ -54,7 +55,7 @@ export class OwnTags {
         })
       tags.#settle()
     } catch (error) {
-      if (errnoName(error) !== 'ENOENT')
+      if (errorCode(error) !== 'ENOENT')
         log('warn', 'the tags that commands have set cannot be read, and are lost: set them again', {
           logCode: 'tags-unreadable',
           file,

@@ -8,6 +8,7 @@
 import * as fs from 'node:fs'
 import { dirname } from 'node:path'
 import { randomBytes } from 'node:crypto'
+import { errorCode } from '../../core/lib/unknown-values.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import { Pace } from './disk-pace.ts'
 
@@ -104,7 +105,7 @@ export async function syncDirectory(path: string): Promise<void> {
   try {
     await syncFile(fd)
   } catch (error) {
-    if (!NO_DIRECTORY_SYNC.has(errnoName(error))) throw error
+    if (!NO_DIRECTORY_SYNC.has(errorCode(error))) throw error
   } finally {
     await closeFile(fd)
   }
@@ -175,11 +176,6 @@ export async function cloneFile(from: string, to: string): Promise<boolean> {
 /** Eight random hexadecimal digits for the name of a temporary file. */
 export function randomName(): string {
   return randomBytes(4).toString('hex')
-}
-
-/** The errno name of an error of node:fs, such as `ENOENT`. */
-export function errnoName(error: unknown): string | undefined {
-  return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : undefined
 }
 
 /** The rest of `buffers` after their first `count` bytes. */

@@ -4,8 +4,9 @@
  */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
+import { errorCode } from '../../core/lib/unknown-values.ts'
 import { isPolycastError } from '../base/errors.ts'
-import { closeFile, errnoName, openFile, randomName } from './files.ts'
+import { closeFile, openFile, randomName } from './files.ts'
 import { CONTENT_NAME, TRASH_NAME } from './garbage.ts'
 import type { FileStamp, JournalState } from './journal.ts'
 import type { ContentHost } from './content-host.ts'
@@ -38,7 +39,7 @@ export async function findContents(directory: string, state: JournalState, host:
       if (stamp instanceof Error) throw stamp
       found.contents.push(findOne(path, id, stamp, state, host))
     } catch (error) {
-      if (!isPolycastError(error, 'content-damaged') && errnoName(error) !== 'ENOENT') {
+      if (!isPolycastError(error, 'content-damaged') && errorCode(error) !== 'ENOENT') {
         found.failures.push({ id, error })
         continue
       }
@@ -74,7 +75,7 @@ async function stampOrError(directory: string): Promise<FileStamp | Error> {
     return await readStamp(path)
   } catch (error) {
     // A crash came right after the data file was renamed to a delivered file. The bytes are found there.
-    if (errnoName(error) !== 'ENOENT' || !fs.existsSync(join(directory, 'places'))) return error as Error
+    if (errorCode(error) !== 'ENOENT' || !fs.existsSync(join(directory, 'places'))) return error as Error
   }
   try {
     await closeFile(await openFile(path, 'wx'))

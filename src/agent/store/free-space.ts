@@ -1,11 +1,11 @@
 /** Room on the disks of this machine. */
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
+import { errorCode } from '../../core/lib/unknown-values.ts'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
 import { noRoom } from '../base/errors.ts'
 import { fromErrno } from '../base/errno.ts'
 import { nativePath } from '../../outputs/native-path.ts'
-import { errnoName } from './files.ts'
 
 /** The space that this user may write to on a disk. Infinity on a file system that does not report it. */
 export interface DiskSpace {
@@ -26,7 +26,7 @@ export async function diskSpace(path: string): Promise<DiskSpace> {
     return { freeBytes: bavail * blockBytes, totalBytes: (blocks - (bfree - bavail)) * blockBytes, sizeBytes: blocks * blockBytes }
   } catch (error) {
     const parent = dirname(path)
-    if (errnoName(error) !== 'ENOENT' || parent === path) throw error
+    if (errorCode(error) !== 'ENOENT' || parent === path) throw error
     return diskSpace(parent)
   }
 }
@@ -70,7 +70,7 @@ async function deviceOf(path: string): Promise<number> {
     return (await fs.promises.stat(nativePath(path))).dev
   } catch (error) {
     const parent = dirname(path)
-    if (errnoName(error) !== 'ENOENT' || parent === path) throw error
+    if (errorCode(error) !== 'ENOENT' || parent === path) throw error
     return deviceOf(parent)
   }
 }

@@ -10,8 +10,9 @@
  */
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
+import { errorCode } from '../../core/lib/unknown-values.ts'
 import { nativePath } from '../../outputs/native-path.ts'
-import { cloneFile, closeFile, errnoName, hasOtherNames, openFile, shortenFile, syncDirectory, syncFile } from './files.ts'
+import { cloneFile, closeFile, hasOtherNames, openFile, shortenFile, syncDirectory, syncFile } from './files.ts'
 import { freeBytes, isSameDisk } from './free-space.ts'
 import type { OutputSource } from './store-output.ts'
 import { isWhole, lookAt, lookOf, Placement, realPathIn, savePlacements, type PlacedFile } from './placement.ts'
@@ -77,7 +78,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
       } catch (error) {
         fs.fchmodSync(fd, before.mode & 0o777)
         await savePlacements(this.#places, [])
-        if (errnoName(error) === 'EXDEV') return false // two mounts of one disk
+        if (errorCode(error) === 'EXDEV') return false // two mounts of one disk
         throw error
       }
     } finally {
@@ -161,7 +162,7 @@ async function moveFile(from: string, to: string, replaces: boolean): Promise<vo
       await fs.promises.link(from, nativePath(to)) // unlike rename, fails when somebody made the name meanwhile
       return await fs.promises.unlink(from)
     } catch (error) {
-      if (errnoName(error) === 'EEXIST' || errnoName(error) === 'EXDEV') throw error
+      if (errorCode(error) === 'EEXIST' || errorCode(error) === 'EXDEV') throw error
       // A file system without hard links.
     }
   }

@@ -12,10 +12,11 @@
  */
 import * as fs from 'node:fs'
 import { dirname } from 'node:path'
+import { errorCode, isRecord } from '../../core/lib/unknown-values.ts'
 import { fail } from '../base/errors.ts'
 import { fromErrno } from '../base/errno.ts'
 import type { ImageUse } from './eviction-order.ts'
-import { closeFile, errnoName, openFile, randomName, syncDirectory, syncFile, writeFully } from './files.ts'
+import { closeFile, openFile, randomName, syncDirectory, syncFile, writeFully } from './files.ts'
 import { decodeRecords, encodeRecord } from './file-framing.ts'
 
 /** Identifies the bytes of a data file without reading them. Any write to the file changes one of the two fields. */
@@ -249,14 +250,14 @@ export class Journal {
 }
 
 function throwUnlessFull(error: unknown): void {
-  if (errnoName(error) !== 'ENOSPC' && errnoName(error) !== 'EDQUOT') throw error
+  if (errorCode(error) !== 'ENOSPC' && errorCode(error) !== 'EDQUOT') throw error
 }
 
 function readIfThere(path: string): Buffer {
   try {
     return fs.readFileSync(path)
   } catch (error) {
-    if (errnoName(error) === 'ENOENT') return Buffer.alloc(0)
+    if (errorCode(error) === 'ENOENT') return Buffer.alloc(0)
     throw fromErrno(error, { doing: 'data-dir', path })
   }
 }
@@ -329,8 +330,4 @@ function parseStamp(value: unknown): FileStamp | undefined {
 
 function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -22,8 +22,8 @@ import * as fs from 'node:fs'
 import { createHash, randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { errorCode } from '../../core/lib/unknown-values.ts'
 import { fail } from '../base/errors.ts'
-import { errnoName } from './files.ts'
 
 /** The holder of a lock, in enough detail to tell whether it still runs. */
 interface Holder {
@@ -117,7 +117,7 @@ async function beat(path: string, self: Holder): Promise<boolean> {
     return true
   } catch (error) {
     // Another error of the disk says nothing about the lock; the store's own writes will report it.
-    return errnoName(error) !== 'ENOENT'
+    return errorCode(error) !== 'ENOENT'
   } finally {
     await file?.close().catch(() => undefined)
   }
@@ -159,8 +159,8 @@ function publish(directory: string, path: string, self: Holder, how: 'new' | 'in
   } catch (error) {
     if (how === 'instead') throw error
     // Over a network, the reply to a successful link may be lost. The retry then finds the name taken (open(2), O_EXCL).
-    if (errnoName(error) === 'EEXIST') return fs.statSync(aside).nlink === 2
-    if (!NO_LINKS.has(errnoName(error))) throw error
+    if (errorCode(error) === 'EEXIST') return fs.statSync(aside).nlink === 2
+    if (!NO_LINKS.has(errorCode(error))) throw error
     return createWithoutLinks(path, self)
   } finally {
     fs.rmSync(aside, { force: true })
@@ -172,7 +172,7 @@ function createWithoutLinks(path: string, self: Holder): boolean {
     writeSynced(path, textOf(self), 'wx')
     return true
   } catch (error) {
-    if (errnoName(error) === 'EEXIST') return false
+    if (errorCode(error) === 'EEXIST') return false
     throw error
   }
 }
@@ -189,7 +189,7 @@ function writeAside(aside: string, directory: string, self: Holder): void {
   try {
     writeSynced(aside, text)
   } catch (error) {
-    if (errnoName(error) !== 'ENOSPC' && errnoName(error) !== 'EDQUOT') throw error
+    if (errorCode(error) !== 'ENOSPC' && errorCode(error) !== 'EDQUOT') throw error
     fs.rmSync(join(directory, RESERVE), { force: true })
     writeSynced(aside, text)
   }
@@ -252,7 +252,7 @@ function isProcess(holder: Holder): boolean {
   try {
     process.kill(holder.pid, 0)
   } catch (error) {
-    if (errnoName(error) === 'ESRCH') return false
+    if (errorCode(error) === 'ESRCH') return false
     // EPERM: a process of another user has that id; its start time says whether it is the holder.
   }
   const stat = readStat(holder.pid)
@@ -303,7 +303,7 @@ function readBytes(path: string): Buffer | undefined {
   try {
     return fs.readFileSync(path)
   } catch (error) {
-    if (errnoName(error) === 'ENOENT') return undefined
+    if (errorCode(error) === 'ENOENT') return undefined
     throw error
   }
 }
@@ -347,7 +347,7 @@ function touchedAt(path: string): { readonly at: bigint; readonly agoMs: number 
     const { mtimeNs, mtimeMs } = fs.fstatSync(fd, { bigint: true })
     return { at: mtimeNs, agoMs: Date.now() - Number(mtimeMs) }
   } catch (error) {
-    if (errnoName(error) === 'ENOENT') return undefined
+    if (errorCode(error) === 'ENOENT') return undefined
     throw error
   } finally {
     if (fd !== undefined) fs.closeSync(fd)

@@ -11,10 +11,11 @@
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { errorCode } from '../../core/lib/unknown-values.ts'
 import { nativePath, realPath } from '../../outputs/native-path.ts'
 import type { SourceFile } from '../sources/source-file.ts'
 import type { DataFile } from './data-file.ts'
-import { closeFile, errnoName, openFile, readFully, replaceFile } from './files.ts'
+import { closeFile, openFile, readFully, replaceFile } from './files.ts'
 import { heldFiles } from './held-files.ts'
 import { encodeRecord } from './file-framing.ts'
 import { readSideFile } from './side-file.ts'
@@ -225,7 +226,7 @@ async function readPart(file: PlacedFile, buffer: Uint8Array, position: number):
   try {
     return await readFully(fd, buffer, position)
   } catch (error) {
-    if (errnoName(error) === undefined) throw error
+    if (errorCode(error) === undefined) throw error
     return 0 // a bad sector, or a network disk that went away
   } finally {
     if (fd !== file.fd) await closeFile(fd)

@@ -7,8 +7,9 @@
  * record, and overwrites the remains of an interrupted or failed one.
  */
 import * as fs from 'node:fs'
+import { errorCode } from '../../core/lib/unknown-values.ts'
 import { fromErrno } from '../base/errno.ts'
-import { closeFile, errnoName, openFile, replaceFile, syncFile, writeFully } from './files.ts'
+import { closeFile, openFile, replaceFile, syncFile, writeFully } from './files.ts'
 import { decodeRecords, encodeRecord } from './file-framing.ts'
 
 const READ_WRITE_CREATE = fs.constants.O_RDWR | fs.constants.O_CREAT
@@ -19,7 +20,7 @@ export function readSideFile(path: string): { bodies: Uint8Array[]; validBytes: 
   try {
     file = fs.readFileSync(path)
   } catch (error) {
-    if (errnoName(error) === 'ENOENT') return { bodies: [], validBytes: 0 }
+    if (errorCode(error) === 'ENOENT') return { bodies: [], validBytes: 0 }
     throw error
   }
   const records = decodeRecords(file)

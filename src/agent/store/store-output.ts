@@ -4,6 +4,7 @@
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { errorCode } from '../../core/lib/unknown-values.ts'
 import { namesIn } from '../../outputs/directory.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import type { OutputHost } from '../../outputs/job.ts'
@@ -11,7 +12,6 @@ import { writeOutput as write, type OutputOptions, type Written } from '../../ou
 import type { OutputSource } from '../../outputs/output-source.ts'
 import { removeTree } from '../../outputs/removal.ts'
 import { wordedFailure } from '../base/output-failure.ts'
-import { errnoName } from './files.ts'
 
 export type { OutputSource } from '../../outputs/output-source.ts'
 export type { OutputOptions, Written } from '../../outputs/output.ts'
@@ -54,7 +54,7 @@ async function isThere(path: string): Promise<boolean> {
     await fs.promises.lstat(nativePath(path))
     return true
   } catch (error) {
-    if (errnoName(error) === 'ENOENT') return false
+    if (errorCode(error) === 'ENOENT') return false
     throw error
   }
 }

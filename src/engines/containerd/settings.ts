@@ -10,9 +10,10 @@
  *    list for the name of one directory, and so finds no file. In 2.2 such a list is the default.
  */
 import { dirname, isAbsolute, join } from 'node:path'
+import { isRecord } from '../../core/lib/unknown-values.ts'
 import type { Draft } from '../draft.ts'
 import { isAtLeast } from '../machine.ts'
-import { isRecord, Toml } from '../toml.ts'
+import { Toml } from '../toml.ts'
 
 const OLD_PLUGIN = 'io.containerd.grpc.v1.cri'
 const NEW_PLUGIN = 'io.containerd.cri.v1.images'

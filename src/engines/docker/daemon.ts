@@ -1,6 +1,6 @@
 /** Asks a running docker daemon, over its socket, which settings it uses. */
 import { request } from 'node:http'
-import { isRecord } from '../toml.ts'
+import { isRecord } from '../../core/lib/unknown-values.ts'
 
 const ANSWER_MS = 5000
 const MAX_ANSWER_BYTES = 4 * 1024 * 1024

@@ -6,6 +6,7 @@
  *    daemon/hosts.go, since 28). A registry's settings in daemon.json (mirrors, insecure) count only while its hosts file names no other
  *    host. So a hosts file that is created here repeats them.
  */
+import { isRecord } from '../../core/lib/unknown-values.ts'
 import { Draft } from '../draft.ts'
 import { serviceCommand, staleSince, type Action, type Engine, type Hints, type PullCommand, type Way, type Wish } from '../engine.ts'
 import { unreadable } from '../setup-failure.ts'
@@ -13,7 +14,6 @@ import { ALL, mirrorsFor, planHosts, type Further } from '../hosts-files.ts'
 import { Json } from '../json.ts'
 import { flagValues, isAtLeast, versionIn, type Machine, type Process } from '../machine.ts'
 import { COMMON_REGISTRIES, DOCKER_HUB, isLocalHost, type Image } from '../image-names.ts'
-import { isRecord } from '../toml.ts'
 import { askDaemon, type DaemonInfo } from './daemon.ts'
 
 const SOCKET = '/run/docker.sock'

@@ -3,12 +3,12 @@
  * pkg/agent/containerd/config.go). A registry gets a file of its own if it has endpoints or is in `configs`. All others use that of `*`.
  */
 import { parse } from 'yaml'
+import { isRecord } from '../../core/lib/unknown-values.ts'
 import type { Draft } from '../draft.ts'
 import { serviceCommand, staleSince, type Action, type Engine, type Hints, type PullCommand, type Way, type Wish } from '../engine.ts'
 import { ALL } from '../hosts-files.ts'
 import { flagValues, type Machine, type Process } from '../machine.ts'
 import { isLocalHost, type Image } from '../image-names.ts'
-import { isRecord } from '../toml.ts'
 import { addEndpoints, readRegistries, type Registries } from './registries-yaml.ts'
 
 const SOCKET = 'unix:///run/k3s/containerd/containerd.sock'

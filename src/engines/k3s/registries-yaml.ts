@@ -1,9 +1,10 @@
 /** `registries.yaml` of k3s and RKE2: mirrors by registry, each a list of addresses. Like every file, it is changed by text edits. */
 import { isDeepStrictEqual } from 'node:util'
 import { isMap, isPair, isScalar, isSeq, parseDocument, type Node, type Pair, type YAMLMap } from 'yaml'
+import { isRecord } from '../../core/lib/unknown-values.ts'
 import { apply, fromTheEnd, type Edit } from '../edit.ts'
 import { unreadable } from '../setup-failure.ts'
-import { isRecord, quoted } from '../toml.ts'
+import { quoted } from '../toml.ts'
 
 /** The parts of the file that matter here. */
 export interface Registries {

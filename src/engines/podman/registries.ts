@@ -4,8 +4,9 @@
  * For each prefix the last file counts, and within it the first table. That table hides the whole table of an earlier file, so a registry
  * that has a table gets its mirror in there. If several prefixes fit an image, the longest counts.
  */
+import { isRecord } from '../../core/lib/unknown-values.ts'
 import type { Draft } from '../draft.ts'
-import { isRecord, Toml, type Table } from '../toml.ts'
+import { Toml, type Table } from '../toml.ts'
 
 /** `[[registry]]` with its mirrors. */
 export interface Registry {
