@@ -53,7 +53,8 @@ export class BytesOnlyContent implements ContentView {
     this.#isGrowing = options.sourceBytesPerSec !== undefined
     this.#isSealed = !this.#isGrowing
     this.knownChunks = isOrigin && !this.#isGrowing ? this.chunks : 0
-    this.runChunks = runChunksFor(options.contentBytes, options.chunkBytes, options.peers.length)
+    // Only the origin knows the number of peers. The others learn the length of a run from their plan.
+    this.runChunks = runChunksFor(options.contentBytes, options.chunkBytes, isOrigin ? options.peers.length : undefined)
   }
 
   get isComplete(): boolean {

@@ -24,7 +24,6 @@ import type { SwarmWorld } from './swarm-world.ts'
 export type Behaviour = 'honest' | 'liar' | 'silent' | 'wrong-bytes'
 
 const WRONG_ONE_IN = 8
-/** Chunks that a source brings at a time: a segment of the manifest. */
 const SEGMENT_CHUNKS = 8
 
 export class SwarmHost implements HostHandler, SwarmLinksOwner {
@@ -69,7 +68,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   }
 
   #newPeer(now: number): SwarmPeer {
-    const { peerLimits } = this.world.options
+    const { peerLimits, searchMs } = this.world.options
     const have = new Bitfield(this.content.knownChunks)
     for (const [first, count] of this.disk.ranges()) have.setRange(first, count)
     return new SwarmPeer(
@@ -79,7 +78,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
         zone: this.zone,
         content: this.content,
         isOrigin: this.isOrigin,
-        canReuse: false,
+        canReuse: searchMs !== undefined && !this.isOrigin,
         random: this.#random,
         ...(peerLimits === undefined ? {} : { limits: peerLimits }),
       },
@@ -142,9 +141,9 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
 
   /** At the origin of a growing content: takes chunks from the source, one segment at a time. */
   #feed(now: number): void {
-    const { sourceBytesPerSec } = this.world.options
+    const { sourceBytesPerSec, segmentChunks = SEGMENT_CHUNKS } = this.world.options
     const { content } = this
-    const count = Math.min(SEGMENT_CHUNKS, content.chunks - content.knownChunks)
+    const count = Math.min(segmentChunks, content.chunks - content.knownChunks)
     if (sourceBytesPerSec === undefined || count === 0) return
     const firstChunk = content.knownChunks
     this.#later(now + (content.rangeBytes(firstChunk, count) / sourceBytesPerSec) * 1000, (later) => {
@@ -258,6 +257,9 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
         this.world.misbehaviours.push({ by: this.index, who: indexOf(output.id), at: now, reason: output.reason })
         return this.links.end(indexOf(output.id), output.reason)
       case 'reuse':
+        return this.#later(now + this.world.options.searchMs!(this.index - 1), (later) =>
+          this.peer.handle({ type: 'reused', upTo: output.upTo }, later),
+        )
       case 'closed':
         return
     }

@@ -12,6 +12,10 @@ export interface SwarmWorldOptions extends NetworkOptions, ContentOptions {
   readonly peers: readonly HostOptions[]
   /** When each peer joins, ms; 0 for all unless given. */
   readonly joinAt?: (peer: number) => number
+  /** How long a peer searches its disk for new entries, ms; it does not search unless given. It never finds any. */
+  readonly searchMs?: (peer: number) => number
+  /** Chunks that a source brings at a time, as one segment of the manifest; 8 unless given. */
+  readonly segmentChunks?: number
   /** How each peer behaves; all honest unless given. */
   readonly behaviour?: (peer: number) => Behaviour
   /** Which peers the run waits for; all of them unless given. */
