@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Random } from '../core/lib/random.ts'
 import { RIGHT_BYTES, WRONG_BYTES } from './bytes-only-content.ts'
 import { SwarmWorld, type SwarmWorldOptions } from './swarm-world.ts'
 
@@ -115,4 +116,24 @@ test('what a machine must not do is noticed', () => {
     noticed(() => swarm.checks.sample()),
     /bytes sent/,
   )
+})
+
+test('a small content reaches peers that join one after the other without a pause', () => {
+  for (let seed = 0; seed < 16; seed++) {
+    const random = new Random(`small ${seed}`)
+    const spreadMs = random.pick([20, 100, 400])
+    const sourceBytesPerSec = random.pick([RATE / 4, 16 * RATE])
+    const joins = Array.from({ length: 3 + random.below(14) }, () => random.float() * spreadMs)
+    const swarm = world({
+      seed,
+      peers: joins.map(() => LINK),
+      joinAt: (peer) => joins[peer]!,
+      sourceBytesPerSec,
+      segmentChunks: random.pick([3, 8, 32]),
+      ...(seed % 2 === 0 ? {} : { searchMs: (peer: number) => 5 * (peer % 4) }),
+    })
+    const boundMs = Math.max(spreadMs + ((4 * MIB) / RATE) * 1000, ((4 * MIB) / sourceBytesPerSec) * 1000)
+    swarm.run(boundMs + 400)
+    assert.deepEqual(swarm.checks.violations, [], `seed ${seed}`)
+  }
 })

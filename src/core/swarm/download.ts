@@ -15,6 +15,7 @@ import { Lateness } from './lateness.ts'
 import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
 import { Requests } from './requests.ts'
+import { WithheldRuns } from './withheld-runs.ts'
 
 /** The services that downloads need from the peer machine. */
 export interface DownloadHost {
@@ -43,8 +44,7 @@ export class Downloads {
   readonly #host: DownloadHost
   readonly #requests: Requests
   readonly #lateness: Lateness
-  /** Runs that their parent will not send: it withheld them, or this peer cancelled them there. */
-  readonly #withheld: Set<number> = new Set()
+  readonly #withheld: WithheldRuns
   /** Chunks that a reader on this node needs next. */
   #wanted: Ranges = []
   /** For each neighbour, the requested runs that were cancelled because a hold began. */
@@ -64,6 +64,7 @@ export class Downloads {
       (neighbour) => host.tell(neighbour),
     )
     this.#lateness = new Lateness(state, now)
+    this.#withheld = new WithheldRuns(state)
     this.#ratedAt = now
   }
 
@@ -74,31 +75,28 @@ export class Downloads {
 
   // ---- events ----
 
-  /** Forgets all state about runs, for example because the run size is about to change. */
+  /** Cancels all requests and forgets the late runs, for example because the run size is about to change. */
   reset(): void {
     this.#requests.reset()
     this.#lateness.reset()
-    this.#withheld.clear()
     this.#takenBack.clear()
+  }
+
+  /** Fewer chunks are wanted. Requests for the skipped ones would count as unanswered. */
+  skipped(now: number): void {
+    this.reset()
+    this.#withheld.renew(now)
   }
 
   /** A new plan has arrived. `last` are the parents of the previous one. */
   planned(last: readonly (string | undefined)[], now: number): void {
     const changed = this.#state.parents.map((parent, stripe) => parent !== last[stripe])
     this.#lateness.planned(changed, now)
-    for (const run of this.#withheld) if (changed[this.#state.stripeOf(run)]) this.#withheld.delete(run)
+    this.#withheld.renew(now)
   }
 
-  withheld(from: string, ranges: Ranges, now: number): void {
-    const { runChunks, availability, parents, content } = this.#state
-    for (let i = 0; i < ranges.length; i += 2) {
-      const end = Math.min(ranges[i]! + ranges[i + 1]!, content.knownChunks + runChunks)
-      for (let run = Math.floor(ranges[i]! / runChunks); run * runChunks < end; run++) {
-        if (parents[this.#state.stripeOf(run)] !== from || run * runChunks < this.#state.wantedFrom) continue
-        this.#withheld.add(run)
-        availability.markSeen(run, now)
-      }
-    }
+  withheld(from: Neighbour, ranges: Ranges, now: number): void {
+    this.#withheld.add(from, ranges, now)
   }
 
   /** A neighbour said that it lacks a run that was requested from it. */
@@ -158,19 +156,20 @@ export class Downloads {
   /** The hold has ended. Parents are not to blame for the runs that they did not send during it. */
   released(now: number): void {
     this.#lateness.released(now)
-    // A neighbour counts a cancelled run as served and would never send it, even as a parent. `lost` undoes that.
+    // A neighbour counts a cancelled run as served and would never send it, even as a parent.
     for (const [id, runs] of this.#takenBack) {
       const missing = runs.filter((run) => !this.#state.hasRun(run))
-      if (missing.length > 0 && this.#state.neighbours.has(id)) {
-        this.#state.send(id, { type: 'lost', ranges: this.#state.rangesOf([...new Set(missing)]) })
-      }
+      const neighbour = this.#state.neighbours.get(id)
+      if (missing.length > 0 && neighbour !== undefined) this.#state.undoCancel(neighbour, [...new Set(missing)])
     }
     this.#takenBack.clear()
+    this.#withheld.renew(now)
     this.pickSoon(now)
   }
 
   /** The search on this node's own disk has advanced, so more runs may be requested. */
   cleared(now: number): void {
+    this.#withheld.grew(now)
     if (this.#state.neighbours.size > 0 && this.#hasUncovered()) this.pickSoon(now)
   }
 
@@ -349,9 +348,7 @@ export class Downloads {
   cancelAsked(parent: Neighbour, mask: number): void {
     const state = this.#state
     const runs = [...this.#requests.runs()].filter((run) => (mask >>> state.stripeOf(run)) & 1)
-    if (runs.length === 0) return
-    for (const run of runs) this.#withheld.add(run)
-    state.send(parent.id, { type: 'cancel', ranges: state.rangesOf(runs) })
+    if (runs.length > 0) this.#withheld.cancel(parent, runs)
   }
 
   /** Requests runs from a neighbour, and cancels them at the parents that would push them. */
@@ -371,12 +368,11 @@ export class Downloads {
       }
       const parent = state.parentOf(state.stripeOf(run))
       if (parent === undefined || parent === neighbour || this.#withheld.has(run)) continue
-      this.#withheld.add(run)
       const list = covered.get(parent)
-      if (list === undefined) covered.set(parent, [from, end - from])
-      else list.push(from, end - from)
+      if (list === undefined) covered.set(parent, [run])
+      else list.push(run)
     }
     if (ranges.length > 0) state.send(neighbour.id, { type: 'request', ranges })
-    for (const [parent, list] of covered) state.send(parent.id, { type: 'cancel', ranges: list })
+    for (const [parent, list] of covered) this.#withheld.cancel(parent, list)
   }
 }

@@ -4,6 +4,7 @@
  * The record only keeps data and small sums. The parts of the peer machine make the decisions.
  */
 import { Bitfield } from '../lib/bitfield.ts'
+import type { Ranges } from './ranges.ts'
 
 /** A subscription as the neighbour stated it, in its own geometry. */
 export interface Subscription {
@@ -12,6 +13,8 @@ export interface Subscription {
   readonly mask: number
 }
 
+/** Limit for the chunk indices that a neighbour may name while the content's end is unknown. */
+export const MAX_CHUNKS: number = 4 * 1024 * 1024
 const START_WINDOW_BYTES = 256 * 1024
 const MIN_WINDOW_BYTES = 64 * 1024
 const MAX_WINDOW_BYTES = 16 * 1024 * 1024
@@ -58,6 +61,8 @@ export class Neighbour {
 
   /** The mask that we last subscribed with. */
   mask = 0
+  /** Chunks that it does not push to us: it has withheld them, or we have cancelled them there. */
+  readonly leftOut: Bitfield = new Bitfield(0)
   /** When it was first seen to have a run that it should and may push, ms. */
   owesSince: number = Infinity
   /** It left a request unanswered for long, until another peer brought the run. */
@@ -100,6 +105,15 @@ export class Neighbour {
   grow(chunks: number): void {
     if (chunks > this.announced.length) this.announced.grow(chunks)
     if (chunks > this.served.length) this.served.grow(chunks)
+  }
+
+  /** Adds chunks to `leftOut`. Their manifest entries need not be known yet. */
+  leaveOut(ranges: Ranges): void {
+    for (let i = 0; i < ranges.length && ranges[i]! < MAX_CHUNKS; i += 2) {
+      const end = Math.min(ranges[i]! + ranges[i + 1]!, MAX_CHUNKS)
+      if (end > this.leftOut.length) this.leftOut.grow(end)
+      this.leftOut.setRange(ranges[i]!, end - ranges[i]!)
+    }
   }
 
   /**

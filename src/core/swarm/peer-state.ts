@@ -64,6 +64,22 @@ export class PeerState {
     this.#outputs.push({ type: 'send', to, message })
   }
 
+  /** Tells a neighbour not to send these runs. It will not push them either, even if it becomes their parent later. */
+  cancel(neighbour: Neighbour, runs: readonly number[]): void {
+    const ranges = this.rangesOf(runs)
+    neighbour.leaveOut(ranges)
+    this.send(neighbour.id, { type: 'cancel', ranges })
+  }
+
+  /** Lets a neighbour push cancelled runs again. */
+  undoCancel({ id, leftOut }: Neighbour, runs: readonly number[]): void {
+    for (const run of runs) {
+      const end = Math.min((run + 1) * this.runChunks, leftOut.length)
+      for (let chunk = run * this.runChunks; chunk < end; chunk++) leftOut.clear(chunk)
+    }
+    this.send(id, { type: 'lost', ranges: this.rangesOf(runs) })
+  }
+
   /** There is something to send to a neighbour. */
   offer(neighbour: Neighbour): void {
     if (neighbour.isOffered) return

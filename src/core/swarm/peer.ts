@@ -25,14 +25,12 @@ import type { PlanMessage, SwarmMessage } from './frames.ts'
 import type { Ranges } from './ranges.ts'
 import { HandOut } from './hand-out.ts'
 import { ManifestExchange } from './manifest-exchange.ts'
-import type { Neighbour, Subscription } from './neighbour.ts'
+import { MAX_CHUNKS, type Neighbour, type Subscription } from './neighbour.ts'
 import { Neighbourhood } from './neighbourhood.ts'
 import { PeerState } from './peer-state.ts'
 import type { PeerInput, PeerLimits, PeerOptions, PeerOutput, PeerStatus } from './peer-types.ts'
 import { noteAsked, noteServed, pushFresh, takeNext, type ChunkRange } from './upload.ts'
 
-/** Limit for the chunk indices that a neighbour may announce while the content's end is unknown. */
-const MAX_CHUNKS = 4 * 1024 * 1024
 /** On slow links the tick interval grows by at most this factor. */
 const MAX_TICK_TIMES = 10
 
@@ -153,7 +151,7 @@ export class SwarmPeer {
       case 'wanted':
         return this.#downloads.want(input.ranges, now)
       case 'skip':
-        return this.#skip(input.toChunk)
+        return this.#skip(input.toChunk, now)
       case 'handed-out':
         return this.#handOut?.elsewhere(input.firstChunk, input.count)
       case 'tracker':
@@ -311,7 +309,7 @@ export class SwarmPeer {
         neighbour.clearTo = message.to
         return this.#state.offer(neighbour)
       case 'withheld':
-        this.#downloads.withheld(neighbour.id, message.ranges, now)
+        this.#downloads.withheld(neighbour, message.ranges, now)
         return this.#downloads.pickSoon(now)
       case 'manifest': {
         const error = this.#manifest.accept(message.part)
@@ -536,11 +534,10 @@ export class SwarmPeer {
     this.#downloads.cleared(now)
   }
 
-  #skip(toChunk: number): void {
+  #skip(toChunk: number, now: number): void {
     if (toChunk <= this.wantedFrom) return
     this.#state.wantedFrom = toChunk
-    // Requests for skipped runs would count as unanswered.
-    this.#downloads.reset()
+    this.#downloads.skipped(now)
     for (const neighbour of this.#state.neighbours.values()) this.#tellSkipped(neighbour)
   }
 

@@ -61,7 +61,7 @@ export class Requests {
     this.#asked.clear()
     for (const neighbour of this.#state.neighbours.values()) {
       if (neighbour.outstanding.size === 0) continue
-      this.#state.send(neighbour.id, { type: 'cancel', ranges: this.#state.rangesOf([...neighbour.outstanding.keys()]) })
+      this.#state.cancel(neighbour, [...neighbour.outstanding.keys()])
       neighbour.outstanding.clear()
       neighbour.outstandingBytes = 0
       neighbour.triedWith = -1
@@ -164,7 +164,7 @@ export class Requests {
     }
     if (overdue.length === 0) return false
     for (const run of overdue) this.#forget(neighbour, run)
-    state.send(neighbour.id, { type: 'cancel', ranges: state.rangesOf(overdue) })
+    state.cancel(neighbour, overdue)
     if (!isSilent) return false
     neighbour.snub(now, timeoutMs)
     const most = isUnproven(neighbour) ? state.limits.maxStrikesUnproven : state.limits.maxStrikes
