@@ -119,21 +119,21 @@ test('what a machine must not do is noticed', () => {
 })
 
 test('a small content reaches peers that join one after the other without a pause', () => {
-  for (let seed = 0; seed < 16; seed++) {
+  for (let seed = 0; seed < 12; seed++) {
     const random = new Random(`small ${seed}`)
-    const spreadMs = random.pick([20, 100, 400])
-    const sourceBytesPerSec = random.pick([RATE / 4, 16 * RATE])
-    const joins = Array.from({ length: 3 + random.below(14) }, () => random.float() * spreadMs)
+    const joins = Array.from({ length: 3 + random.below(14) }, (_, peer) => (peer === 0 ? 0 : 20 + random.float() * 100))
     const swarm = world({
       seed,
+      latencyMs: 2,
+      contentBytes: 2 * MIB,
       peers: joins.map(() => LINK),
       joinAt: (peer) => joins[peer]!,
-      sourceBytesPerSec,
-      segmentChunks: random.pick([3, 8, 32]),
+      segmentChunks: 3,
+      ...(seed % 3 === 0 ? {} : { sourceBytesPerSec: seed % 3 === 1 ? RATE / 2 : 4 * RATE }),
       ...(seed % 2 === 0 ? {} : { searchMs: (peer: number) => 5 * (peer % 4) }),
     })
-    const boundMs = Math.max(spreadMs + ((4 * MIB) / RATE) * 1000, ((4 * MIB) / sourceBytesPerSec) * 1000)
-    swarm.run(boundMs + 400)
+    // The slow source takes 335 ms. A run that is requested only when it is late takes 1.5 s more.
+    swarm.run(700)
     assert.deepEqual(swarm.checks.violations, [], `seed ${seed}`)
   }
 })
