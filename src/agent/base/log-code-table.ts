@@ -405,6 +405,12 @@ export const LOG_CODES = {
     advice: 'Mend the cause in the field reason, and send again. Members that have the content cost no data.',
     page: 'docs/operating/deliveries.md',
   },
+  'delivery-refused-here': {
+    level: 'warn',
+    meaning: 'This node has refused a delivery before it fetched anything, for example because it cannot write the destination.',
+    advice: 'polycast explain with the value of the field code says what to do. Then send again.',
+    page: 'docs/operating/deliveries.md#refused-deliveries',
+  },
   'delivery-source-failed': {
     level: 'warn',
     meaning: 'A delivery has ended, because its source could not be read.',

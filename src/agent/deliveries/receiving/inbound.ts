@@ -37,6 +37,9 @@ const RECEIPT_GIVE_UP_MS = 7 * 24 * 3_600_000
 /** The most cancels that are remembered because they arrived before their offer. */
 const MAX_EARLY_ENDS = 1_000
 
+/** Refusals that are no fault of this node: the offer comes again, or is no longer wanted. */
+const PASSING_REFUSALS: ReadonlySet<string> = new Set(['overloaded', 'shutting-down', 'cancelled', 'delivery-moved'])
+
 /** The deliveries that this node receives. */
 export class Inbounds {
   readonly #parts: Parts & InboundRunParts
@@ -56,7 +59,9 @@ export class Inbounds {
   constructor(parts: Parts) {
     this.#parts = { ...parts, woken: () => this.#woken.signal }
     for (const method of ['delivery.offer', 'delivery.place', 'delivery.roll'])
-      parts.calls.handle(method, offerParams, (params, from) => this.#serveOffer(params, from))
+      parts.calls.handle(method, offerParams, (params, from) =>
+        this.#serveOffer(params, from).catch((error: unknown) => this.#refuse(params, from, error)),
+      )
     parts.calls.handle('delivery.ask', askParams, (params, from) => Promise.resolve(this.#serveAsk(params, from)))
     parts.calls.handle('delivery.cancel', cancelParams, (params, from) => this.#serveCancel(params, from))
     this.#unwatch = parts.calls.onChange((member) => {
@@ -176,6 +181,17 @@ export class Inbounds {
     this.#start(record, false)
     await written
     return { state: 'running' }
+  }
+
+  /** Logs the refusal of an offer and throws it on, so that a node's own log and metrics show that it takes no deliveries. */
+  #refuse({ id }: OfferParams, from: Caller, error: unknown): never {
+    const { code, message } = asPolycastError(error)
+    if (!PASSING_REFUSALS.has(code))
+      this.#parts.log.warn(
+        { logCode: 'delivery-refused-here', delivery: id, from: from.name, code, reason: message },
+        'a delivery was refused here',
+      )
+    throw error
   }
 
   /** Whether an offer replaces one that this node has taken before. */
