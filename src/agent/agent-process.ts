@@ -11,6 +11,7 @@ import type { PolycastError } from './base/errors.ts'
 import type { Agent } from './agent.ts'
 import { startGossipThread } from './gossip/gossip-thread.ts'
 import { LogOutput } from './monitoring/log-output.ts'
+import { LogTally } from './monitoring/log-tally.ts'
 import { createLogger, setLogLevel } from './monitoring/log.ts'
 import type { Logger } from './monitoring/log.ts'
 import { LogRing } from './serf-rpc/log-tap.ts'
@@ -50,12 +51,14 @@ export async function runAgent(options: RunOptions): Promise<number> {
   const gossipThread = startGossipThread()
   const { startAgent } = await import('./agent.ts')
   const logRing = new LogRing()
+  const logTally = new LogTally()
   const output = new LogOutput((lines) => log.warn({ logCode: 'log-lines-lost', lines }, 'lines of this log could not be written'))
   const log = createLogger({
     level: config.logLevel,
     format: config.logFormat,
     node: config.name,
     destination: output,
+    tally: logTally,
     // Only Serf's monitor reads the ring, so lines are kept only if Serf's RPC is on.
     ...(config.serfRpc === '' ? {} : { onLine: (json: string) => logRing.onJson(json) }),
   })
@@ -81,6 +84,7 @@ export async function runAgent(options: RunOptions): Promise<number> {
     version: options.version,
     log,
     logRing,
+    logTally,
     onFatal: ended.fail,
     onLeave: ended.leave,
   })

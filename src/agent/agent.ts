@@ -43,6 +43,7 @@ import type { ImageService } from './images/start-images.ts'
 import { LiveService } from './live/live-service.ts'
 import { logFunctionOf, roomLogger } from './monitoring/log.ts'
 import type { Logger } from './monitoring/log.ts'
+import type { LogTally } from './monitoring/log-tally.ts'
 import { isSeedBy } from './membership/member.ts'
 import type { Member } from './membership/member.ts'
 import { LazyMetrics } from './monitoring/lazy-metrics.ts'
@@ -74,6 +75,8 @@ export interface AgentOptions {
   readonly log: Logger
   /** The last lines of the log, for Serf's monitor. */
   readonly logRing: LogRing
+  /** The counts of the log's codes, for the metrics. */
+  readonly logTally: LogTally
   /** Called when the node cannot go on. The owner must then stop it. */
   readonly onFatal: (error: PolycastError) => void
   /** Called when a client tells the node to leave. The owner must then stop it. */
@@ -462,6 +465,8 @@ class RunningAgent implements Agent {
       observer: {
         receipt: ({ status, error }) => {
           this.#metrics.count(({ receipts }) => receipts.inc({ result: status === 'done' ? 'done' : (error?.code ?? status) }))
+          const isCalledOff = error?.code === 'cancelled' || error?.code === 'delivery-superseded'
+          if (status !== 'done' && status !== 'left' && !isCalledOff) this.#metrics.count(({ failedReceipts }) => failedReceipts.inc())
         },
         ended: ({ state, createdAt, endedAt = createdAt }) => {
           this.#metrics.count((metrics) => {
@@ -639,9 +644,21 @@ class RunningAgent implements Agent {
     metrics.applyStats((await this.#live?.stats()) ?? {})
     const rpc = Object.entries(this.#serfRpc?.counters ?? {})
     metrics.applyStats(Object.fromEntries(rpc.map(([name, value]) => [`rpc.${name}`, value])))
+    const members = this.#gossip?.members() ?? []
     for (const status of ['alive', 'suspect', 'dead', 'left'] as const) {
-      metrics.members.set({ status }, this.#gossip?.members().filter((member) => member.status === status).length ?? 0)
+      const some = members.filter((member) => member.status === status)
+      metrics.members.set({ status }, some.length)
+      metrics.seeds.set({ status }, some.filter((member) => member.isSeed).length)
     }
+    for (const [reason, count] of Object.entries(deliveries.held())) metrics.deliveriesHeld.set({ reason }, count)
+    metrics.applyLogCodes(this.#options.logTally.codes())
+    metrics.certificateExpiry.set((this.#access?.expiresAt ?? 0) / 1000)
+    const { diskSpace } = await import('./store/free-space.ts')
+    // A disk that cannot be asked must not take the other metrics with it. The store logs its own failures.
+    const disk = await diskSpace(this.#config.dataDirectory).catch(() => undefined)
+    const isKnown = disk !== undefined && Number.isFinite(disk.totalBytes)
+    metrics.diskFreeBytes.set(isKnown ? disk.freeBytes : 0)
+    metrics.diskSizeBytes.set(isKnown ? disk.totalBytes : 0)
     return { text: await metrics.render(), contentType: metrics.contentType }
   }
 

@@ -2,6 +2,7 @@
  * Access control at one node of a secured cluster. It holds all parts that depend on certificates, so that they switch to new ones
  * together.
  */
+import { X509Certificate } from 'node:crypto'
 import type { SecureContext } from 'node:tls'
 import type { TrustMaterial } from '../certificates/material.ts'
 import { PeerCheck } from '../certificates/peer-check.ts'
@@ -13,11 +14,18 @@ export class AgentAccess {
   readonly api: ApiAccess
   readonly orders: OrderGuard
   #context: SecureContext
+  #certificate: string
 
   constructor(dataDirectory: string, material: TrustMaterial, options: OrderGuardOptions) {
     this.api = new ApiAccess(dataDirectory, material, options.now)
     this.orders = new OrderGuard(material, options)
     this.#context = new PeerCheck(material).context()
+    this.#certificate = material.certificate
+  }
+
+  /** The end of this node's certificate, in ms since 1970. */
+  get expiresAt(): number {
+    return Date.parse(new X509Certificate(this.#certificate).validTo)
   }
 
   /** The TLS context with which the API answers other machines. */
@@ -27,6 +35,7 @@ export class AgentAccess {
   use(material: TrustMaterial): void {
     this.api.use(material)
     this.orders.use(material)
+    this.#certificate = material.certificate
     this.#context = new PeerCheck(material).context()
   }
 }

@@ -53,6 +53,7 @@ import { WriteOrder } from './ledger/write-order.ts'
 import { Orders } from './sending/orders.ts'
 import type { SendOrder } from './sending/orders.ts'
 import { Outbounds } from './sending/outbounds.ts'
+import type { HeldDeliveries } from './sending/outbounds.ts'
 import type { Delivery } from './sending/outbounds.ts'
 
 /** The parts that are read from the disk, or needed for that, before the service is made. */
@@ -315,6 +316,10 @@ export class Deliveries {
     gets: { running: number; done: number; failed: number }
   } {
     return { outbound: this.#outbounds.size, inbound: this.#inbounds.size, ended: this.#outbounds.ended, gets: this.#gets.stats() }
+  }
+
+  held(): HeldDeliveries {
+    return this.#outbounds.held()
   }
 
   /** Stops all work without cancelling it. It resumes at the next start. */

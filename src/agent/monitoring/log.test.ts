@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { fail } from '../base/errors.ts'
 import { createLogger, roomLogger, setLogLevel } from './log.ts'
 import { scrub, scrubText } from './log-scrub.ts'
+import { LogTally } from './log-tally.ts'
 import type { LogOptions, Logger } from './log.ts'
 
 const WARNING = { logCode: 'udp-blocked' } as const
@@ -40,6 +41,25 @@ test('another level counts for all that were made of the logger', () => {
   setLogLevel(log, 'error')
   room.warn(WARNING, 'no')
   assert.equal(lines.length, 2)
+})
+
+test('warnings and errors are counted by their codes, also where the level hides them', () => {
+  let now = 0
+  const tally = new LogTally(() => now)
+  const { log, lines } = capture({ level: 'silent', tally })
+  const room = roomLogger(log, 'store')
+  room.warn(WARNING, 'hidden')
+  room.error(FAULT, 'hidden')
+  now = 1000
+  setLogLevel(log, 'debug')
+  room.warn(WARNING, 'shown')
+  room.debug(WARNING, 'shown, and not a warning')
+  now = 1500
+  assert.equal(lines.length, 2)
+  assert.deepEqual(tally.codes(), [
+    { level: 'warn', code: 'udp-blocked', lines: 2, ageMs: 500 },
+    { level: 'error', code: 'polycast-fault', lines: 1, ageMs: 1500 },
+  ])
 })
 
 test('text lines have the same, with errors and without control characters', () => {

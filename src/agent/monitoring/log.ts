@@ -8,6 +8,7 @@
 import { pino } from 'pino'
 import type { CodedFields, CodedLog, LogFunction } from '../base/coded-log.ts'
 import { scrub, scrubText } from './log-scrub.ts'
+import type { LogTally } from './log-tally.ts'
 
 /** The rooms that log, each with a child of its own. */
 export type LogRoom =
@@ -43,13 +44,16 @@ export interface LogOptions {
   readonly destination: { write(line: string): void }
   /** Called with each line, as JSON. */
   readonly onLine?: (json: string) => void
+  /** Counts each warning and error, even below the level, so that alerts do not depend on the option log-level. */
+  readonly tally?: LogTally
 }
 
 /** Makes the root logger of a process or of a worker thread. */
 export function createLogger(options: LogOptions): Logger {
   const lines = options.destination
   const sink = options.format === 'text' ? { write: (line: string) => lines.write(toText(line)) } : lines
-  const { onLine } = options
+  const { onLine, tally } = options
+  const family: Family = { level: options.level, children: [] }
   const destination =
     onLine === undefined
       ? sink
@@ -61,7 +65,7 @@ export function createLogger(options: LogOptions): Logger {
         }
   const root: Logger = pino(
     {
-      level: options.level,
+      level: heardLevel(options.level),
       base: options.node === undefined ? {} : { node: options.node },
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: {
@@ -69,8 +73,11 @@ export function createLogger(options: LogOptions): Logger {
         log: (fields) => scrub(fields) as Record<string, unknown>,
       },
       hooks: {
-        logMethod(given, method) {
+        logMethod(given, method, level) {
           const [first, ...rest] = given as unknown[]
+          const { logCode } = Object(first) as { logCode?: string }
+          if (logCode !== undefined && level >= numberOf('warn')) tally?.count(pino.levels.labels[level]!, logCode)
+          if (level < numberOf(family.level)) return
           // For a bare error, pino would log the message without scrubbing it.
           if (first instanceof Error)
             Reflect.apply(method, this, [{ err: first }, scrubText(typeof rest[0] === 'string' ? rest[0] : first.message)])
@@ -90,21 +97,36 @@ export function createLogger(options: LogOptions): Logger {
   Object.defineProperty(root, 'child', {
     value: function scrubbedChild(this: Logger, bindings: object, childOptions?: object): Logger {
       const child = Reflect.apply(makeChild, this, [scrub(bindings), childOptions])
-      children.push(child)
+      family.children.push(child)
       return child
     },
   })
-  const children: Logger[] = []
-  CHILDREN.set(root, children)
+  FAMILIES.set(root, family)
   return root
 }
 
-/** The children of each root logger. A child copies the level when it is created, so a change must be applied to each. */
-const CHILDREN: WeakMap<Logger, Logger[]> = new WeakMap()
+/** The level of a root logger, and its descendants. A child copies pino's level when it is created, so a change must be applied to each. */
+interface Family {
+  level: LogOptions['level']
+  readonly children: Logger[]
+}
+
+const FAMILIES: WeakMap<Logger, Family> = new WeakMap()
 
 /** Changes the level of a root logger and of all its descendants. */
 export function setLogLevel(root: Logger, level: LogOptions['level']): void {
-  for (const logger of [root, ...(CHILDREN.get(root) ?? [])]) logger.level = level
+  const family = FAMILIES.get(root)!
+  family.level = level
+  for (const logger of [root, ...family.children]) logger.level = heardLevel(level)
+}
+
+/** The level that pino gets. It is never above warn, because pino calls no hook for a line below its level. */
+function heardLevel(level: LogOptions['level']): LogOptions['level'] {
+  return numberOf(level) > numberOf('warn') ? 'warn' : level
+}
+
+function numberOf(level: LogOptions['level']): number {
+  return pino.levels.values[level] ?? Infinity
 }
 
 /** Creates the child logger of a room. */

@@ -8,6 +8,7 @@
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import type { CounterConfiguration } from 'prom-client'
 import { ERRORS } from '../base/error-table.ts'
+import type { TalliedCode } from './log-tally.ts'
 
 /** One row of the table. */
 export interface MetricRow {
@@ -73,11 +74,35 @@ export const METRICS = {
     labels: ['code'],
     values: 'codes',
   },
+  logLines: {
+    name: 'polycast_log_lines_total',
+    type: 'counter',
+    help: 'Warnings and errors by their log code, even those that the option log-level hides. A code has no series before its first line.',
+    labels: ['level', 'code'],
+  },
+  logAge: {
+    name: 'polycast_log_last_line_age_seconds',
+    type: 'gauge',
+    help: 'Time since the last warning or error with a log code. Unlike a rate of the counter, it shows a first line too.',
+    labels: ['level', 'code'],
+  },
+  certificateExpiry: {
+    name: 'polycast_certificate_expiry_timestamp_seconds',
+    type: 'gauge',
+    help: 'When the certificate of this node expires, in seconds since 1970; 0 in a cluster that is not secured.',
+    labels: [],
+  },
 
   members: {
     name: 'polycast_members',
     type: 'gauge',
     help: 'Members that this node knows, itself included, by status.',
+    labels: ['status'],
+  },
+  seeds: {
+    name: 'polycast_seeds',
+    type: 'gauge',
+    help: 'Seeds that this node knows, by status; a part of polycast_members.',
     labels: ['status'],
   },
   memberChanges: {
@@ -425,6 +450,18 @@ export const METRICS = {
     labels: [],
     stat: 'store.quotaBytes',
   },
+  diskFreeBytes: {
+    name: 'polycast_disk_free_bytes',
+    type: 'gauge',
+    help: 'Bytes that the agent may still write to the disk of its data directory.',
+    labels: [],
+  },
+  diskSizeBytes: {
+    name: 'polycast_disk_size_bytes',
+    type: 'gauge',
+    help: 'Size of the disk of the data directory, without the room that is reserved for root; 0 if it is not known.',
+    labels: [],
+  },
   storeReusedBytes: {
     name: 'polycast_store_reused_bytes_total',
     type: 'counter',
@@ -489,6 +526,12 @@ export const METRICS = {
     help: 'Deliveries ordered at this node that are running.',
     labels: [],
   },
+  deliveriesHeld: {
+    name: 'polycast_deliveries_held',
+    type: 'gauge',
+    help: 'Deliveries that stand still, by reason: paused for failures or by an operator, a step is unconfirmed, or no-driver. Each heir counts one without a driver.',
+    labels: ['reason'],
+  },
   deliverySeconds: {
     name: 'polycast_delivery_duration_seconds',
     type: 'histogram',
@@ -502,6 +545,12 @@ export const METRICS = {
     help: 'Receipts of members for deliveries ordered at this node, by result: done or the error code.',
     labels: ['result'],
     values: 'receipts',
+  },
+  failedReceipts: {
+    name: 'polycast_failed_receipts_total',
+    type: 'counter',
+    help: 'Receipts that report a failure, as one series. Those of cancelled or superseded deliveries, and of members that have left, do not count.',
+    labels: [],
   },
 
   mirrorBytes: {
@@ -680,6 +729,8 @@ export type Metrics = { readonly [Name in MetricName]: MetricOf<(typeof METRICS)
   readonly contentType: string
   /** Copies values from a part's statistics. Counters are set, never added to. Keys without a metric are ignored. */
   applyStats(stats: Readonly<Record<string, number>>): void
+  /** Copies the counts of the log's codes. */
+  applyLogCodes(codes: readonly TalliedCode[]): void
 }
 
 /** The row of one metric. */
@@ -717,6 +768,13 @@ export function createMetrics(build: { readonly version: string }): Metrics {
         if (value === undefined || !Number.isFinite(value)) continue
         if (metric instanceof Gauge) metric.set(value)
         else if (metric instanceof Counter) setCounter(metric, value)
+      }
+    },
+    applyLogCodes(codes: readonly TalliedCode[]): void {
+      made.logLines.reset()
+      for (const { level, code, lines, ageMs } of codes) {
+        made.logLines.inc({ level, code }, lines)
+        made.logAge.set({ level, code }, Math.floor(ageMs / 1000))
       }
     },
   })

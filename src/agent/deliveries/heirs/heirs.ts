@@ -90,6 +90,11 @@ export class Heirs {
     for (const subject of records.subjects('delivery')) if (records.isPinned(subject)) this.look(idOf(subject)!)
   }
 
+  /** The number of orders that nobody drives, as far as this node knows. */
+  get withoutDriver(): number {
+    return [...this.#watches.values()].filter(({ hindrance }) => hindrance !== undefined).length
+  }
+
   /** Why nobody drives an order, as far as this node knows. */
   hindranceOf(id: string): string | undefined {
     return this.#watches.get(id)?.hindrance

@@ -69,6 +69,7 @@ test('three seeds parted 2 and 1: it goes on at one side, and has one history af
   const cutOff = await bed.of('seed1').cluster.show(id)
   assert.deepEqual([cutOff.state, site.versions], ['running', 'v1 v1 -'])
   assert.match(cutOff.notice ?? '', /no answer comes from seed\d, seed\d/)
+  assert.equal(bed.of('seed1').held().unconfirmed, 1)
   bed.cluster.part()
   const info = await bed.shown('seed1', id, ({ state }) => state === 'partial')
   await passMinutes(bed, 1)
@@ -115,8 +116,10 @@ test('two seeds, and the driver dies: it waits, says what to do, and goes on by 
     new RegExp(`no answer comes from seed1.*polycast deliveries resume ${id}`),
   )
   assert.equal(site.versions, 'v1 - -')
+  assert.equal(bed.of('seed2').held()['no-driver'], 1)
   await bed.of('web2').cluster.command(id, 'resume')
   await bed.shown('web2', id, ({ state }) => state === 'done')
+  assert.equal(bed.of('seed2').held()['no-driver'], 0)
   assert.deepEqual(site.runs, IN_TURN)
 })
 

@@ -39,6 +39,9 @@ export interface Delivery {
   cancel(reason: string): void
 }
 
+/** Deliveries that stand still: paused for failures or by an operator, with a step that waits for voters, or without a driver. */
+export type HeldDeliveries = Record<'failures' | 'operator' | 'unconfirmed' | 'no-driver', number>
+
 /** All that a new order starts with. */
 interface Beginning {
   /** Ends with the delivery. */
@@ -129,6 +132,16 @@ export class Outbounds {
   /** The orders that run here. */
   running(): OrderRecord[] {
     return [...this.#parts.catalog.orders.values()].filter(({ id }) => this.#running.has(id))
+  }
+
+  /** Counts the deliveries that stand still. */
+  held(): HeldDeliveries {
+    const held = { failures: 0, operator: 0, unconfirmed: 0, 'no-driver': this.cluster.heirs.withoutDriver }
+    for (const { id, rollout } of this.running()) {
+      const reason = this.#running.get(id)?.isHeldUp === true ? 'unconfirmed' : rollout?.pausedBy
+      if (reason !== undefined) held[reason]++
+    }
+    return held
   }
 
   /** A delivery that this node drives, or knows the end of. */
