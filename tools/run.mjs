@@ -22,6 +22,7 @@ const PEER_COMMANDS = {
   'avahi-publish': 'avahi-utils',
   'dbus-daemon': 'dbus-daemon',
   etcd: 'etcd-server',
+  promtool: 'prometheus',
   skopeo: 'skopeo',
   containerd: 'containerd',
   dockerd: 'docker.io',

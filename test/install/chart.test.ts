@@ -7,6 +7,7 @@ import { parse } from 'yaml'
 import { runProgram } from '../../tools/packaging/run-program.ts'
 import { Cluster, runCli } from '../cluster.ts'
 import { assertFollowsSchema } from '../kubernetes-schemas.ts'
+import { DASHBOARD_FILE, RULES_FILE } from '../prometheus.ts'
 import { CHART, HELM, render, WITH_HELM } from './testing/pods.ts'
 import { succeed } from './testing/sender.ts'
 import { VERSION } from './testing/versions.ts'
@@ -55,6 +56,16 @@ test('options among the values reach agents and seeds as they were written', WIT
   const join = ['polycast-seeds.p.svc']
   assert.deepEqual(await optionsOf('agents.yaml'), [false, '20GiB', join])
   assert.deepEqual(await optionsOf('seeds.yaml'), [true, '80%', join])
+})
+
+test('the chart hands the alert rules and the dashboard on unchanged', WITH_HELM, async () => {
+  const manifests = await render('monitoring={"podMonitor":true,"rules":true,"dashboard":true,"labels":{"release":"kps"}}')
+  const labelled = manifests.filter(({ metadata }) => JSON.stringify(metadata).includes('"release":"kps"'))
+  const [monitor, rules, dashboard] = ['PodMonitor', 'PrometheusRule', 'ConfigMap'].map((kind) => labelled.find((one) => one.kind === kind))
+  assert.match(JSON.stringify(monitor), /"port":"metrics".*"replacement":"polycast\/p\/polycast"/)
+  assert.deepEqual(rules?.spec, parse(readFileSync(RULES_FILE, 'utf8')))
+  assert.deepEqual(dashboard?.data, { 'polycast.json': readFileSync(DASHBOARD_FILE, 'utf8') })
+  assertFollowsSchema(dashboard)
 })
 
 test('wrong values are refused by name', WITH_HELM, async () => {

@@ -32,6 +32,16 @@ metricsPort: 7951
 podAnnotations: {}
 podLabels: {}
 
+# For the Prometheus Operator and Grafana: docs/operating/monitoring.md.
+monitoring:
+  podMonitor: false
+  # The alert rules. They cover all releases that a Prometheus scrapes.
+  rules: false
+  # A ConfigMap with the label grafana_dashboard.
+  dashboard: false
+  # Labels of these three, by which Prometheus and Grafana select them.
+  labels: {}
+
 agents:
   # Options of agents only. kubelet removes images when a disk is 85 % full, whoever has filled it.
   config:

@@ -1,4 +1,4 @@
-/** Counts the warnings and errors of an agent by their codes, for the metrics. It has at most one entry for each row of the codes' table. */
+/** Counts an agent's warnings and errors by their codes, for the metrics. The table of codes limits its size. */
 
 /** The lines of one code. */
 export interface TalliedCode {
