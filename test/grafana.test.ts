@@ -7,7 +7,7 @@ import { digestOf, MockRegistry } from '#src/agent/images/testing/mock-registry.
 import { METRICS, type MetricRow } from '#src/agent/monitoring/metrics.js'
 import { Cluster, MIB, sampleBytes, until, type Agent } from './cluster.ts'
 import { askMirror, get } from './mirror-client.ts'
-import { DASHBOARD_FILE, Prometheus, promtool, rules, WITH_PROMETHEUS } from './prometheus.ts'
+import { DASHBOARD_FILE, Prometheus, promtool, rules, WITH_PROMETHEUS, type Sample } from './prometheus.ts'
 import { SecuredCluster } from './secured-directory.ts'
 
 interface Panel {
@@ -30,7 +30,7 @@ const expressions = [...targets, ...rules()].map(({ expr }) => expr)
 const VARIABLES: Readonly<Record<string, string>> = {
   $job: 'polycast',
   $instance: '.*',
-  $__rate_interval: '1m',
+  $__rate_interval: '10m',
   $__range: '1h',
   $__range_s: '3600',
 }
@@ -96,14 +96,13 @@ test('Prometheus and three agents', WITH_PROMETHEUS, async (all) => {
   const [s, a, b] = agents as [Agent, Agent, Agent]
   const addressOf = (agent: Agent): string => String(agent.logged('listening for monitoring')[0]?.['address'])
   const prometheus = await Prometheus.open(all, agents.map(addressOf))
-  const valueOf = async (query: string): Promise<number> => Number((await prometheus.query(query))[0]?.value[1])
   const layer = sampleBytes('layer', MIB)
   registry.push('team/app', 'v1', [layer])
   const pull = async (agent: Agent): Promise<void> => {
     for (const part of ['manifests/v1', `blobs/${digestOf(layer)}`]) await get(agent, `/v2/team/app/${part}`)
   }
   // A rate needs a sample from before the events.
-  await until('all agents are scraped', async () => (await valueOf('sum(up)')) === 3)
+  await prometheus.scraped(agents.length)
 
   // At b a directory is in the way of the file.
   await cluster.file('data-b/files/app.bin/mine', Buffer.from('x'))
@@ -112,15 +111,18 @@ test('Prometheus and three agents', WITH_PROMETHEUS, async (all) => {
   await registry.close()
   await (await askMirror(a, '/v2/team/other/manifests/v1')).arrayBuffer()
   await s.api('POST', '/v1/topics/news', 'hello')
-  const scrapes = await valueOf('max(count_over_time(up[1h]))')
-  await until('all agents are scraped twice more', async () => (await valueOf('min(count_over_time(up[1h]))')) > scrapes + 2)
+  // The rate of a new series needs two samples.
+  await prometheus.scraped(agents.length)
+  const time = await prometheus.scraped(agents.length)
+  const ask = (query: string): Promise<Sample[]> => prometheus.query(query, time)
+  const valueOf = async (query: string): Promise<number> => Number((await ask(query))[0]?.value[1])
 
   await all.test('promtool accepts the metrics', async () => {
     for (const agent of agents) assert.equal(promtool(['check', 'metrics'], await agent.metrics()), '')
   })
 
   await all.test('the metrics tell of the failed node, the seed, the certificates and the disks', async () => {
-    const [failed, ...others] = await prometheus.query('polycast_log_lines_total{level="warn",code="delivery-refused-here"}')
+    const [failed, ...others] = await ask('polycast_log_lines_total{level="warn",code="delivery-refused-here"}')
     assert.deepEqual([failed?.metric['instance'], failed?.value[1], others], [addressOf(b), '1', []])
     assert.equal(b.logged('a delivery was refused here')[0]?.['logCode'], 'delivery-refused-here')
     assert.equal(await valueOf('sum(polycast_failed_receipts_total)'), 1)
@@ -131,23 +133,23 @@ test('Prometheus and three agents', WITH_PROMETHEUS, async (all) => {
 
   await all.test('each rule is valid, and its selectors find series', async () => {
     for (const { expr } of rules()) {
-      await prometheus.query(expr)
+      await ask(expr)
       // The first test holds the log codes against their table.
       for (const { text } of selectorsOf(expr).filter(({ name }) => !name.startsWith('polycast_log_')))
-        assert.notDeepEqual(await prometheus.query(text), [], text)
+        assert.notDeepEqual(await ask(text), [], text)
     }
   })
 
   await all.test('each variable and each panel gets an answer, with the labels of its legend', async () => {
     const silent = targets.find(({ panel }) => panel.title === 'Silent nodes')!
     const answers = async ({ expr, legendFormat = '', panel }: (typeof targets)[number]): Promise<void> => {
-      const samples = await prometheus.query(filled(expr))
+      const samples = await ask(filled(expr))
       assert.notDeepEqual(samples, [], `${panel.title}: ${expr}`)
       for (const label of legendFormat.match(/(?<=\{\{)\w+/g) ?? []) assert.ok(label in samples[0]!.metric, `${panel.title}: ${label}`)
     }
     for (const { query } of dashboard.templating.list.filter(({ type }) => type === 'query')) {
       const [, selector = '', label = ''] = /^label_values\((.*), (\w+)\)$/.exec(filled(query)) ?? []
-      assert.ok(label in (await prometheus.query(selector))[0]!.metric, query)
+      assert.ok(label in (await ask(selector))[0]!.metric, query)
     }
     for (const target of targets) if (target !== silent) await answers(target)
     await b.end('SIGKILL')

@@ -54,11 +54,11 @@ export class Prometheus {
     this.url = `http://${address}`
   }
 
-  /** Starts a server that scrapes these addresses as the job `polycast`, twice a second. */
+  /** Starts a server that scrapes these addresses as the job `polycast`, once a second. */
   static async open(t: Pick<TestContext, 'after'>, targets: readonly string[]): Promise<Prometheus> {
     const directory = await mkdtemp(path.join(tmpdir(), 'polycast-prometheus-'))
     const config = path.join(directory, 'prometheus.yml')
-    const job = { job_name: 'polycast', scrape_interval: '500ms', static_configs: [{ targets }] }
+    const job = { job_name: 'polycast', scrape_interval: '1s', static_configs: [{ targets }] }
     await writeFile(config, JSON.stringify({ scrape_configs: [job], rule_files: [RULES_FILE] }))
     const args = [`--config.file=${config}`, `--storage.tsdb.path=${directory}/data`, '--web.listen-address=127.0.0.1:0']
     const child = spawn('prometheus', args, { stdio: ['ignore', 'ignore', 'pipe'] })
@@ -80,9 +80,27 @@ export class Prometheus {
     return new Prometheus(address()!)
   }
 
-  /** The present result of an expression, which must be valid. */
-  async query(query: string): Promise<Sample[]> {
-    const response = await fetch(`${this.url}/api/v1/query`, { method: 'POST', body: new URLSearchParams({ query }) })
+  /**
+   * Waits until `count` targets were all scraped after this call, and returns that time in seconds. Queries at that time have a fixed
+   * result. Those of the present do not: on a busy machine a scrape times out, and its series vanish until the next one.
+   */
+  async scraped(count: number): Promise<number> {
+    const since = Date.now() / 1000
+    let time = 0
+    await until(`${count} targets are scraped`, async () => {
+      // No scrape from before the oldest of the last ones is still under way.
+      time = Number((await this.query('min(timestamp(up))'))[0]?.value[1] ?? 0)
+      return time > since && (await this.query(`up == 1 and timestamp(up) > ${since}`, time)).length === count
+    })
+    return time
+  }
+
+  /** The result of an expression, which must be valid, at a time in seconds. */
+  async query(query: string, time: number = Date.now() / 1000): Promise<Sample[]> {
+    const response = await fetch(`${this.url}/api/v1/query`, {
+      method: 'POST',
+      body: new URLSearchParams({ query, time: time.toFixed(3) }),
+    })
     const text = await response.text()
     assert.equal(response.status, 200, `${query}: ${text}`)
     return (JSON.parse(text) as { data: { result: Sample[] } }).data.result
