@@ -69,15 +69,13 @@ export async function joinByToken(addresses: readonly string[], options: SecureO
 async function configOf({ data, config: file }: SecureOptions) {
   const { loadConfig } = await import('../agent/config/load.ts')
   const { config, origins } = await loadConfig({
-    // The file may name addresses beyond loopback already. They are refused until the node is secured, and this command secures it.
-    flags: { insecure: 'true', ...(data === undefined ? {} : { data }) },
+    flags: data === undefined ? {} : { data },
     environment: process.env,
+    isSecuring: true,
     ...(file === undefined ? {} : { file }),
   })
-  // Until `init` has run, `bind` has the default of an unsecured agent, which is loopback.
-  const bind = origins.bind.source === 'default' ? '0.0.0.0' : config.bind
   return {
-    config: { ...config, bind },
+    config,
     isAddressGiven: origins.advertise.source !== 'default',
     isNameGiven: origins.name.source !== 'default',
   }

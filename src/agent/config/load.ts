@@ -22,8 +22,10 @@ export async function loadConfig(given: {
   readonly file?: string
   readonly flags: Readonly<Record<string, RawValue>>
   readonly environment: Readonly<Record<string, string | undefined>>
+  /** Gives the configuration that the agent will have once it is secured: for the commands that secure it. */
+  readonly isSecuring?: boolean
 }): Promise<ResolvedConfig> {
-  const host = hostFacts(given.environment)
+  const host = { ...hostFacts(given.environment), ...(given.isSecuring === true ? { isSecured: () => true } : {}) }
   const path = given.file ?? given.environment['POLYCAST_CONFIG']
   const common = { environment: given.environment, flags: given.flags, host }
   if (path === undefined || path === '') return resolveConfig(common)
