@@ -13,6 +13,8 @@ test('a text is the same however it was saved', () => {
     Buffer.from(TEXT.replaceAll('\n', '\r')),
     wide,
     Buffer.from(wide).swap16(),
+    wide.subarray(2),
+    Buffer.from(wide.subarray(2)).swap16(),
   ]
   for (const bytes of saved) assert.equal(textOf(bytes), TEXT)
   assert.equal(textOf(new Uint8Array(0)), '')
@@ -21,4 +23,6 @@ test('a text is the same however it was saved', () => {
 test('the line is named that is no UTF-8', () => {
   assert.throws(() => textOf(Buffer.from('a\nb\ncity: Z\xfcrich\nc\n', 'latin1')), /^Error: line 3 is not UTF-8: save the file as UTF-8$/)
   assert.throws(() => textOf(Buffer.from('Z\xfcrich', 'latin1')), /line 1 /)
+  assert.throws(() => textOf(Buffer.from('\uFEFFa\nbc', 'utf16le').subarray(0, -1)), /line 2 ends in the middle of a character/)
+  assert.throws(() => textOf(Uint8Array.of(0xff, 0xfe, 0, 0, 0x61, 0, 0, 0)), /UTF-32/)
 })

@@ -3,10 +3,12 @@
  * The exceptions are unquoted `null` and `~`, which mean the same as nothing behind the colon.
  */
 
-import { LineCounter, isCollection, isMap, isScalar, isSeq, parseAllDocuments } from 'yaml'
+import { LineCounter, isCollection, isMap, isScalar, isSeq, parseAllDocuments, visit } from 'yaml'
 import type { Document, Node, YAMLMap } from 'yaml'
 import { fail } from '../base/errors.ts'
 import type { RawValue } from './option-kinds.ts'
+import { findNul, findSlip, slipInValue, withoutInvisibles } from './typing-slips.ts'
+import type { Slip } from './typing-slips.ts'
 
 /** One key of the file and the line that it is on, counted from 1. */
 export interface FileEntry {
@@ -20,17 +22,32 @@ export function readConfigText(path: string, text: string): FileEntry[] {
   const lines = new LineCounter()
   // The library's check for unique keys is quadratic and takes a minute on the largest file. `requireUnique` does it instead.
   const options = { uniqueKeys: false, lineCounter: lines, prettyErrors: false }
-  // Web pages and word processors turn spaces into non-breaking ones. YAML does not accept those around keys.
-  const plain = text.replaceAll(/^[ \u00A0]+|(?<=[:-])[ \u00A0]+/gm, (spaces) => ' '.repeat(spaces.length))
+  const plain = withoutInvisibles(text)
+  const report = (slip: Slip | undefined): void => {
+    if (slip !== undefined) throw unreadable(path, `line ${slip.line}: ${slip.reason}`)
+  }
+  report(findNul(plain))
   const documents = [...parseAllDocuments(plain, { schema: 'failsafe', customTags: ['null'], ...options })]
   const refuse = (at: Node | number | null | undefined, reason: string): Error =>
     unreadable(path, `line ${lines.linePos((typeof at === 'number' ? at : at?.range?.[0]) ?? 0).line}: ${reason}`)
   const error = documents.flatMap((document) => document.errors)[0]
-  if (error !== undefined) throw refuse(error.pos[0], /call stack/.test(error.message) ? 'it is nested too deeply' : error.message)
+  if (error !== undefined) {
+    report(findSlip(plain))
+    throw refuse(error.pos[0], /call stack/.test(error.message) ? 'it is nested too deeply' : error.message)
+  }
   const [document, another] = documents.filter(({ contents }) => contents !== null && !(isScalar(contents) && contents.value === null))
   if (document === undefined) return []
   if (another !== undefined) throw refuse(another.contents, 'a second document begins (---), but all options are to be in one')
-  if (!isMap(document.contents)) throw unreadable(path, 'it is to be a map of options, one "key: value" per line')
+  if (!isMap(document.contents)) {
+    report(findSlip(plain))
+    throw refuse(document.contents, 'the file is to be a map of options, one "option: value" per line')
+  }
+  visit(document, {
+    Scalar(_, scalar) {
+      const reason = scalar.type === 'PLAIN' ? slipInValue(plain.slice(scalar.range?.[0], scalar.range?.[1])) : undefined
+      if (reason !== undefined) throw refuse(scalar, reason)
+    },
+  })
   requireUnique(document.contents, refuse)
   return document.contents.items.map(({ key, value }) => {
     if (!isScalar(key) || typeof key.value !== 'string') throw refuse(key, 'the key of an option is a single text')

@@ -1,5 +1,38 @@
 /** Suggests the key that a user probably meant, by edit distance. A swap of two neighbours counts as one edit. */
 
+const MAX_SUGGESTIONS = 3
+
+/** A key without its case and the marks between its words: `GossipPort`, `gossip_port` and `--gossip-port` are one key. */
+export function lettersOf(key: string): string {
+  return key.toLowerCase().replaceAll(/[-_. ]/g, '')
+}
+
+/** The known keys that `key` was probably meant to be: a mistyped one, or else those that share most of its words. */
+export function nearestKeys(key: string, known: readonly string[]): string[] {
+  const letters = lettersOf(key)
+  const mistyped = nearest(letters, known.map(lettersOf))
+  const words = wordsOf(key)
+  const shares = known.map((one) => {
+    const own = wordsOf(one)
+    const shared = own.filter((word) => words.includes(word)).length
+    return shared === 0 ? 0 : shared / Math.max(own.length, words.length)
+  })
+  const best = Math.max(0.5, ...shares)
+  const related = known.filter((_, index) => shares[index] === best).slice(0, MAX_SUGGESTIONS)
+  // In a short key two edits lead to a different word: port is no mistyped join.
+  const isUnrivalled = related.length === 0 || related.some((one) => lettersOf(one) === mistyped)
+  const isClear = mistyped !== undefined && (isUnrivalled || 4 * editDistance(letters, mistyped) <= letters.length)
+  return isClear ? known.filter((one) => lettersOf(one) === mistyped).slice(0, 1) : related
+}
+
+function wordsOf(key: string): string[] {
+  const words = key
+    .replaceAll(/(?<=[a-z])(?=[A-Z])/g, '-')
+    .toLowerCase()
+    .split(/[-_. ]+/)
+  return words.filter((word) => word !== '' && word !== 'polycast')
+}
+
 /** The candidate nearest to `word`, or undefined where none is near enough to be worth naming. */
 export function nearest(word: string, candidates: Iterable<string>): string | undefined {
   let best: string | undefined

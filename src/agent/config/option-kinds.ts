@@ -74,16 +74,14 @@ function readerOf(row: OptionRow, start: PathStart): Read<unknown> {
     case 'duration':
       return number(row, parseDuration, formatDuration)
     case 'boolean':
-      return then(text, (given) => {
-        if (/^(true|yes|on|1)$/i.test(given)) return true
-        if (/^(false|no|off|0)$/i.test(given)) return false
-        return new Refusal('it takes true or false')
-      })
+      return then(text, (given) => truthOf(given) ?? new Refusal('it takes true or false'))
     case 'choice': {
       const { choices = [] } = row
-      return then(text, (given) =>
-        choices.includes(given.toLowerCase()) ? given.toLowerCase() : new Refusal(`it takes one of ${choices.join(', ')}`),
-      )
+      return then(text, (given) => {
+        const truth = truthOf(given)
+        const word = truth === undefined ? given.toLowerCase() : truth ? 'on' : 'off'
+        return choices.includes(word) ? word : new Refusal(`it takes one of ${choices.join(', ')}`)
+      })
     }
     case 'ip':
       return then(text, (given) => (isIP(given) === 0 ? new Refusal(addressProblem(given)) : given))
@@ -136,6 +134,11 @@ export function formatValue(row: OptionRow, value: unknown): RawValue {
   }
   if (typeof value === 'string' || typeof value === 'boolean') return String(value)
   return value as RawValue
+}
+
+function truthOf(word: string): boolean | undefined {
+  if (/^(true|yes|y|on|enabled?|1)$/i.test(word)) return true
+  return /^(false|no|n|off|disabled?|0)$/i.test(word) ? false : undefined
 }
 
 /** Passes the result of `first` to `next`, unless it is a refusal. */

@@ -12,7 +12,7 @@ import { isSeedBy, tagsProblem } from '../membership/member.ts'
 import { isHookVariable } from '../releases/hook-spec.ts'
 import { formatAddress, isLoopback, isUnspecified, parseListenAddress } from '../base/addresses.ts'
 import { formatValue, readValue, Refusal, withoutUser } from './option-kinds.ts'
-import { nearest } from './nearest.ts'
+import { lettersOf, nearestKeys } from './nearest.ts'
 import { OPTION_NAMES, RESERVED_ENVIRONMENT, environmentName, flagName, optionRow } from './options.ts'
 import type { PolycastError } from '../base/errors.ts'
 import type { FileEntry } from './file.ts'
@@ -88,9 +88,9 @@ function gather(sources: ConfigSources): Map<OptionName, Given> {
   if (sources.file !== undefined) {
     const { path, entries } = sources.file
     const byKey = new Map(OPTION_NAMES.flatMap((name) => [optionRow(name).key, flagName(optionRow(name))].map((key) => [key, name])))
+    const byLetters = new Map([...byKey].map(([key, name]) => [lettersOf(key), name]))
     for (const { key, value, line } of entries) {
-      // Case and underscores are tolerated: Dest_Root is dest-roots.
-      const name = byKey.get(key.toLowerCase().replaceAll('_', '-'))
+      const name = byLetters.get(lettersOf(key))
       const where = `${path}:${line}`
       if (name === undefined) throw unknown(key, where, byKey.keys())
       const before = given.get(name)
@@ -130,11 +130,11 @@ function isServiceLink(variable: string, value: string): boolean {
 }
 
 function unknown(key: string, where: string, known: Iterable<string>): PolycastError {
-  const near = nearest(key, known)
+  const near = nearestKeys(key, [...known])
   return fail('config-unknown', {
     key,
     where,
-    hint: near === undefined ? 'polycast agent --help lists the options.' : `Did you mean ${near}?`,
+    hint: near.length === 0 ? 'polycast agent --help lists the options.' : `Did you mean ${near.join(' or ')}?`,
   })
 }
 
