@@ -3,29 +3,31 @@
  *
  * The pages come entirely from the tables in the code: to change a page, change its table. A new page is a line in `PAGES`.
  */
-import { EventEmitter } from 'node:events'
 import { mkdir, readFile, readdir, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import type { Argument, Command } from 'commander'
+import type { Command } from 'commander'
 import { flagText } from '#src/agent/config/flags.js'
-import { formatValue } from '#src/agent/config/option-kinds.js'
 import type { OptionRow } from '#src/agent/config/option.js'
-import { environmentName, OPTION_NAMES, optionRow, RESERVED_ENVIRONMENT } from '#src/agent/config/options.js'
+import { OPTION_NAMES, optionRow, RESERVED_ENVIRONMENT } from '#src/agent/config/options.js'
 import { ERRORS, type ErrorRow } from '#src/agent/base/error-table.js'
 import { LOG_CODES, type LogCodeRow } from '#src/agent/base/log-code-table.js'
 import { openapiReference } from '#src/agent/http/openapi.js'
 import { BUCKETS, METRICS, type MetricRow } from '#src/agent/monitoring/metrics.js'
 import { createProgram } from '#src/cli/program.js'
+import { manPage } from './man-page.ts'
+import { factsOf, nameOf, notesOf, ownOptions, sentence, usageOf, withSubcommands } from './reference-words.ts'
 
 const FOLDER = path.resolve(import.meta.dirname, '../../docs/reference')
 
-const PAGES: Readonly<Record<string, () => string | Promise<string>>> = {
+/** Each is given the page's present text. */
+const PAGES: Readonly<Record<string, (former: string | undefined) => string | Promise<string>>> = {
   'cli.md': cliPage,
   'configuration.md': configurationPage,
   'errors.md': errorsPage,
   'log-codes.md': logCodesPage,
   'metrics.md': metricsPage,
   'openapi.json': openapiReference,
+  'polycast.1': manPage,
 }
 
 const NOTE = 'Generated from the code by `npm run docs`: changes here are lost.'
@@ -40,50 +42,17 @@ async function cliPage(): Promise<string> {
   ].join('\n\n')
 }
 
-/** A command that only gathers others, and so has no options, is no entry of its own. */
-function withSubcommands(command: Command): readonly Command[] {
-  if (command.commands.length === 0) return [command]
-  return command.options.length > 0 ? [command, ...command.commands] : command.commands
-}
-
 function commandText(command: Command): string {
-  const isInTable = (long: string | undefined): boolean =>
-    command.name() === 'agent' &&
-    OPTION_NAMES.some((name) =>
-      flagText(optionRow(name))
-        .split(/[ ,]/)
-        .includes(long ?? ''),
-    )
-  const options = command.options.filter(({ long, hidden }) => !hidden && !isInTable(long))
-  const { parent } = command
-  const parents = parent === null || parent.parent === null ? [] : [parent.name()]
-  const usage = ['polycast', ...parents, command.name(), ...command.registeredArguments.map(argumentText), '[options]'].join(' ')
+  const options = ownOptions(command)
   const more = options.length < command.options.length ? '\n\nAnd a flag for each option of [configuration.md](configuration.md).' : ''
   const rows = options.map(({ flags, description, mandatory }) => `| \`${flags}\` | ${description}${mandatory ? ' (required)' : ''} |`)
   return [
-    `## ${[...parents, command.name()].join(' ')}`,
-    `\`${usage}\``,
+    `## ${nameOf(command)}`,
+    `\`${usageOf(command)}\``,
     `${sentence(command.description())}${more}`,
     ['| option | |', '| --- | --- |', ...rows].join('\n'),
     ...notesOf(command),
   ].join('\n\n')
-}
-
-/** The text of `--help` after the options: exit codes, mostly. */
-function notesOf(command: Command): string[] {
-  const notes: string[] = []
-  if (command instanceof EventEmitter)
-    command.emit('afterHelp', { error: false, command, write: (text: string) => notes.push(text.trim()) })
-  return notes
-}
-
-function argumentText(argument: Argument): string {
-  const name = argument.name() + (argument.variadic ? '...' : '')
-  return argument.required ? `<${name}>` : `[${name}]`
-}
-
-function sentence(text: string): string {
-  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
 }
 
 function configurationPage(): string {
@@ -101,35 +70,8 @@ function configurationPage(): string {
 }
 
 function optionText(row: OptionRow): string {
-  const facts = [
-    `flag \`${flagText(row)}\``,
-    `environment \`${environmentName(row)}\``,
-    `${kindText(row)}${boundsText(row)}`,
-    `default ${defaultText(row)}`,
-    ...(row.isLive === true ? ['taken by a running agent on SIGHUP'] : []),
-  ]
+  const facts = [`flag \`${flagText(row)}\``, ...factsOf(row)]
   return `### ${row.key}\n\n${row.doc}\n\n${facts.join(' · ')}`
-}
-
-function kindText({ kind, choices = [] }: OptionRow): string {
-  if (kind === 'choice') return `one of ${choices.join(', ')}`
-  return kind === 'space' ? 'a share of the disk, or bytes' : kind
-}
-
-function boundsText(row: OptionRow): string {
-  const show = (bound: number): string => formatValue(row, bound) as string
-  const none = row.zeroIsNone === true ? ', or 0' : ''
-  if (row.min !== undefined && row.max !== undefined) return ` from ${show(row.min)} to ${show(row.max)}${none}`
-  if (row.min !== undefined) return ` from ${show(row.min)}${none}`
-  if (row.max !== undefined) return ` up to ${show(row.max)}${none}`
-  return ''
-}
-
-function defaultText(row: OptionRow): string {
-  if (typeof row.default === 'object' && 'computed' in row.default && typeof row.default.computed === 'string') return row.default.computed
-  const value = formatValue(row, row.default)
-  if (typeof value === 'string') return `\`${value}\``
-  return Object.keys(value).length === 0 ? 'none' : `\`${JSON.stringify(value)}\``
 }
 
 function errorsPage(): string {
@@ -182,11 +124,11 @@ async function main(isCheck: boolean): Promise<number> {
   const stale: string[] = []
   for (const [name, render] of Object.entries(PAGES)) {
     const file = path.join(FOLDER, name)
-    const wanted = `${await render()}\n`
     const found = await readFile(file, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return undefined
       throw error
     })
+    const wanted = `${await render(found)}\n`
     if (found === wanted) continue
     stale.push(name)
     if (!isCheck) await writeFile(file, wanted)

@@ -37,6 +37,8 @@ const PLAYERS = { ffmpeg: 'ffmpeg', mpv: 'mpv', cvlc: 'vlc-bin vlc-plugin-base',
 const COMPRESSORS = { pigz: 'pigz', 'libdeflate-gzip': 'libdeflate-tools', zstd: 'zstd', 'ctr-remote': 'stargz-snapshotter' }
 /** These make an empty Debian and the base of the image, and run the executable for the other processor. */
 const PACKAGING = { mmdebstrap: 'mmdebstrap', 'qemu-aarch64': 'qemu-user' }
+/** Shells that complete the command, and formatters of its manual page. */
+const SHELLS = { zsh: 'zsh', fish: 'fish', man: 'man-db', groff: 'groff-base', mandoc: 'mandoc' }
 /** Commands that come from conda-forge, and their packages. Debian has no helm, and no S3 server that runs without a cluster of Ceph. */
 const CONDA_COMMANDS = { minio: 'minio-server', helm: 'kubernetes-helm' }
 /** Commands of the testbed. */
@@ -123,6 +125,7 @@ function installDebianPackages() {
   const wanted = {
     ...COMPRESSORS,
     ...PACKAGING,
+    ...SHELLS,
     ...(mayHaveServices ? { ...PEER_COMMANDS, ...PLAYERS } : {}),
     ...TESTBED_COMMANDS,
   }

@@ -3,10 +3,11 @@
  * A command's code is loaded when it runs, so that `polycast get` starts without the agent's modules.
  */
 import { readFileSync } from 'node:fs'
-import { Command } from 'commander'
+import { Argument, Command } from 'commander'
 import { collect, common, SELECTOR_HELP, verbose } from './command.ts'
 import type { Exit } from './command.ts'
 import { addDeliveries, BATCH_HELP, MAX_FAILED_HELP } from './program-deliveries.ts'
+import type { Shell } from './completion/completion.ts'
 import type { CommonOptions } from './context.ts'
 import { addCatalog, addNames } from './program-catalog.ts'
 import { addCluster, addMessages } from './program-gossip.ts'
@@ -40,6 +41,7 @@ export async function createProgram(exit: Exit, withAgent: boolean): Promise<Com
   addTrust(program, exit)
   addExplain(program, exit)
   addSim(program, exit)
+  addCompletion(program, exit)
   const agent = program.command('agent').description('run a node in the foreground')
   if (withAgent) {
     const { addAgent } = await import('./agent-command.ts')
@@ -199,6 +201,24 @@ function addExplain(program: Command, exit: Exit): void {
     .option('--json', 'one JSON document')
     .action(async (code: string, options: object) => {
       exit(await (await import('./explain.ts')).explainCode(code, options))
+    })
+}
+
+function addCompletion(program: Command, exit: Exit): void {
+  program
+    .command('completion')
+    .description('print the script by which a shell completes commands and flags')
+    .addArgument(new Argument('<shell>', 'the shell').choices(['bash', 'zsh', 'fish']))
+    .addHelpText(
+      'after',
+      '\nThe deb installs all three. Otherwise add one line to the start-up file of your shell.' +
+        '\nIn `~/.bashrc`: `source <(polycast completion bash)`' +
+        '\nIn `~/.zshrc`: `source <(polycast completion zsh)`' +
+        '\nIn `~/.config/fish/config.fish`: `polycast completion fish | source`',
+    )
+    .action(async (shell: Shell) => {
+      const { completionScript } = await import('./completion/completion.ts')
+      process.stdout.write(await completionScript(shell, await createProgram(exit, true)))
     })
 }
 

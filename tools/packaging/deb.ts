@@ -2,6 +2,9 @@
 import { createHash } from 'node:crypto'
 import { readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
+import { gzipSync } from 'node:zlib'
+import { completionScript } from '#src/cli/completion/completion.js'
+import { createProgram } from '#src/cli/program.js'
 import { installExecutable, type Executable } from './executable.ts'
 import { filesBelow, putFile } from './file-tree.ts'
 import { runProgram } from './run-program.ts'
@@ -19,6 +22,12 @@ export interface Output {
 const CONFIGURATION = 'etc/polycast/agent.yaml'
 /** Files of deploy/debian, by their place in the package. */
 const FILES = { [CONFIGURATION]: 'agent.yaml', 'lib/systemd/system/polycast.service': 'polycast.service' }
+/** The places where Debian's shells look for completions. */
+const COMPLETIONS = [
+  ['bash', 'usr/share/bash-completion/completions/polycast'],
+  ['zsh', 'usr/share/zsh/vendor-completions/_polycast'],
+  ['fish', 'usr/share/fish/vendor_completions.d/polycast.fish'],
+] as const
 const SCRIPTS = ['postinst', 'prerm', 'postrm']
 
 /** Builds the package, and returns its path. */
@@ -27,6 +36,7 @@ export async function buildDeb(root: string, executable: Executable, { out, scra
   const source = (name: string): Promise<string> => readFile(path.join(root, 'deploy/debian', name), 'utf8')
   await installExecutable(executable, tree)
   for (const [place, name] of Object.entries(FILES)) await putFile(path.join(tree, place), await source(name))
+  await installHelp(root, tree)
   let sums = ''
   let installedKiB = 0
   for (const name of await filesBelow(tree)) {
@@ -47,4 +57,12 @@ export async function buildDeb(root: string, executable: Executable, { out, scra
   await runProgram('dpkg-deb', ['--root-owner-group', isQuick ? '-Znone' : '-Zxz', '--build', tree, file])
   await rm(tree, { recursive: true })
   return file
+}
+
+/** Adds the manual page and the completions. */
+async function installHelp(root: string, tree: string): Promise<void> {
+  const page = await readFile(path.join(root, 'docs/reference/polycast.1'))
+  await putFile(path.join(tree, 'usr/share/man/man1/polycast.1.gz'), gzipSync(page, { level: 9 }))
+  const program = await createProgram(() => undefined, true)
+  for (const [shell, place] of COMPLETIONS) await putFile(path.join(tree, place), await completionScript(shell, program))
 }

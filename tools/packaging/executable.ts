@@ -62,7 +62,9 @@ async function installArm64Blake3(folder: string): Promise<void> {
 /** Writes the executable of a staged package to `file`. */
 export async function buildExecutable(root: string, staged: string, dependencies: Dependencies, file: string): Promise<Executable> {
   const { folder, architecture } = dependencies
-  const own = (await filesBelow(staged)).filter((name) => /^(?:dist\/|package\.json$)/.test(name) && !/\.(?:d\.ts|map)$/.test(name))
+  const own = (await filesBelow(staged)).filter(
+    (name) => /^(?:dist\/|deploy\/|package\.json$)/.test(name) && !/\.(?:d\.ts|map)$/.test(name),
+  )
   const installed = (await filesBelow(folder)).filter((name) => name.startsWith('node_modules/'))
   const needed = installed.filter((name) => /\.(?:[cm]?js|json|node)$/.test(name) && !/musl|\/(?:test|benchmarks?|examples?)\//.test(name))
   const addons = needed.filter((name) => name.endsWith('.node')).map((name) => path.join(folder, name))
