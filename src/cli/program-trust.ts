@@ -1,4 +1,5 @@
 /** The commands of a secured cluster: names, flags, help. `join` is in program-gossip.ts, since unsecured clusters use it too. */
+import { Option } from 'commander'
 import type { Command } from 'commander'
 import { collect, common, SELECTOR_HELP } from './command.ts'
 import type { Exit } from './command.ts'
@@ -9,6 +10,29 @@ export function ownFiles(command: Command): Command {
     .option('--data <dir>', 'the data directory of the agent')
     .option('--config <file>', 'configuration file of the agent (POLYCAST_CONFIG)')
     .option('--name <name>', 'the name of this machine in the cluster; by default its host name')
+}
+
+/** `up`. */
+export function addUp(program: Command, exit: Exit): void {
+  ownFiles(
+    program.command('up').description('begin a secured cluster or join the one on this network, and start the agent: the first command'),
+  )
+    .option('--token <token>', 'join with this token from polycast up or token create; - reads it from standard input')
+    .option('--join <addresses>', 'join at these seeds, and do not look on the network: HOST or HOST:PORT, with commas between them')
+    .addOption(new Option('--new', 'begin a cluster, even if the network has one').conflicts(['token', 'join']))
+    .addOption(new Option('--address <host>', 'where the others find a new cluster: HOST or HOST:PORT').conflicts(['token', 'join']))
+    .option('--service', 'install the service of systemd if there is none, and enable it; takes root')
+    .option('--no-service', 'run the agent in the background, until the next boot')
+    .option('--json', 'JSON: one document, and no questions')
+    .addHelpText(
+      'after',
+      '\nIt asks only on a terminal: for a token if it finds a cluster, and whether to install the service.' +
+        '\nWithout a terminal it fails where it needs a token, and installs no service. It changes nothing if an agent runs already.' +
+        '\nExit code: 0 an agent runs, 3 it has joined but sees no other member.',
+    )
+    .action(async (options: object) => {
+      exit(await (await import('./up.ts')).up(options))
+    })
 }
 
 /** `init`, `token`, `revoke`, `ca`. */

@@ -13,7 +13,7 @@ import { addCatalog, addNames } from './program-catalog.ts'
 import { addCluster, addMessages } from './program-gossip.ts'
 import { addImages } from './program-image.ts'
 import { addStreams, addTopics } from './program-live.ts'
-import { addTrust } from './program-trust.ts'
+import { addTrust, addUp } from './program-trust.ts'
 import type { SimOptions } from './sim.ts'
 
 /** The program, ready to parse; `withAgent` adds the flags of `agent`, which need the table of its options. */
@@ -26,6 +26,7 @@ export async function createProgram(exit: Exit, withAgent: boolean): Promise<Com
     .showHelpAfterError('(see --help)')
     .configureHelp({ sortSubcommands: false })
     .enablePositionalOptions()
+  addUp(program, exit)
   addGet(program, exit)
   addSend(program, exit)
   addContent(program, exit)

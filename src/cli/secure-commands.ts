@@ -15,15 +15,14 @@ const DEFAULT_SWARM_PORT = 7947
 
 /** Runs `init`. The last line is the command for all other machines. */
 export async function init(options: SecureOptions & { readonly address?: string }): Promise<number> {
-  const [{ beginCluster, invite, joinLine }, { Issuer }, { ownPlace }, { makeApiToken }] = await Promise.all([
+  const [{ beginCluster, invite, joinLine }, { Issuer }, { ownPlaces }, { makeApiToken }] = await Promise.all([
     import('../agent/trust/secure-node.ts'),
     import('../agent/certificates/issuer.ts'),
     import('../agent/trust/own-place.ts'),
     import('../agent/access/api-token.ts'),
   ])
   const { config, isAddressGiven } = await configOf(options)
-  const place = ownPlace(config, isAddressGiven, options.address)
-  if (place === undefined) throw await failure('usage', { reason: `--address ${options.address} is neither HOST nor HOST:PORT.` })
+  const [place] = ownPlaces(config, isAddressGiven, options.address)
   await beginCluster(config.dataDirectory, options.name ?? config.name, place)
   await makeApiToken(config.dataDirectory)
   const { token, expiresAt } = await invite(new Issuer(config.dataDirectory), { role: 'node' })

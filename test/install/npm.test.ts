@@ -97,6 +97,8 @@ for (const [index, version] of NPM_VERSIONS.entries()) {
     )
     await globally('install', other.specs[0]!)
     assert.match(await runProgram(command, ['agent', '--print-config']), /^name: /m)
+    for (const file of ['share/man/man1/polycast.1', 'lib/node_modules/polycast/deploy/debian/polycast.service'])
+      assert.ok(existsSync(path.join(prefix, file)), file)
   })
 
   test(`npm ${version} is told to use a tag where it would install a branch globally, and leave no command`, async () => {

@@ -110,6 +110,43 @@ test('the executable on an empty Debian, for a user without a home and with /tmp
   await sender.assertKept('first')
 })
 
+test('polycast up on an empty Debian: for a user, and as a service that replaces no file', ON_DEBIAN, async (t) => {
+  await built.executable(VERSION)
+  const machine = await EmptyDebian.boot(t, built.out)
+  if (machine === undefined) return
+  const [unit, configuration] = ['/etc/systemd/system/polycast.service', '/etc/polycast/agent.yaml']
+  const show = (): Promise<string> => machine.must('systemctl show -p MainPID,ActiveState,UnitFileState polycast')
+  await machine.must(`install /mnt/polycast-${VERSION} /usr/local/bin/polycast; install -d -o nobody /srv/home`)
+  const asNobody = 'setpriv --reuid=nobody --regid=nogroup --clear-groups env HOME=/srv/home polycast up'
+
+  assert.match((await machine.run(`${asNobody} --service`)).stderr, /it takes root/)
+  assert.match(
+    (await machine.run(`install /usr/local/bin/polycast /root; chmod 700 /root; /root/polycast up --service`)).stderr,
+    /could not run \/root/,
+  )
+  const [, stop] = /until: (kill \d+)/.exec(await machine.must(`${asNobody} --new`)) ?? []
+  await machine.must(`${stop}; while [ -e /srv/home/.local/state/polycast/lock ]; do sleep 0.1; done`)
+
+  await putFile(machine.at(configuration), 'name: mine\n')
+  const asked = await machine.must(`umask 077; echo | script -qec 'polycast up --new' /dev/null`)
+  assert.match(asked, /Install a service[^]*mine is the first machine[^]*runs as the service/)
+  assert.equal(readFileSync(machine.at(configuration), 'utf8'), 'name: mine\n')
+  const shipped = readFileSync(path.join(ROOT, 'deploy/debian/polycast.service'), 'utf8')
+  assert.equal(readFileSync(machine.at(unit), 'utf8'), shipped.replace('/usr/bin/polycast', '"/usr/local/bin/polycast"'))
+  await machine.must('polycast send /etc/passwd --to all --here; cmp /etc/passwd /var/lib/polycast/files/passwd')
+
+  const running = await show()
+  assert.match(running, /=active[^]*=enabled/)
+  assert.match(await machine.must('polycast up --service'), /runs here already, as the service/)
+  assert.match(await machine.must(asNobody), /An agent of another user runs here/)
+  assert.equal(await show(), running)
+
+  await machine.must(`systemctl disable --now polycast; echo '# mine' >> ${unit}; systemctl daemon-reload`)
+  assert.match((await machine.run('polycast up --no-service')).stderr, /belongs to the service/)
+  await machine.must(`polycast up; grep -q '# mine' ${unit}`)
+  assert.match(await show(), /=active[^]*=disabled/)
+})
+
 test('the deb on an empty Debian, under its systemd', ON_DEBIAN, async (t) => {
   const [first, next] = [await built.deb(VERSION), await built.deb(NEXT_VERSION)].map((file) => `/mnt/${path.basename(file)}`)
   const machine = await EmptyDebian.boot(t, built.out)
@@ -129,8 +166,10 @@ test('the deb on an empty Debian, under its systemd', ON_DEBIAN, async (t) => {
   const { sender, join } = await firstMachine(t, machine, '/srv/app')
   const settings = 'dest-roots: [/srv/app]\\nhooks: ["note=mktemp && touch /srv/app/hooked && ! touch /opt/open/hooked"]\\n'
   await machine.must(
-    `install -d -o polycast /srv/app /opt/open; printf '${settings}' >> ${configuration}; ${join}; systemctl restart polycast`,
+    `install -d -o polycast /srv/app /opt/open; printf '${settings}' >> ${configuration}; ${join.replace('join', 'up --join')}`,
   )
+  await machine.must('test ! -e /etc/systemd/system/polycast.service; bash -c ". /usr/share/bash-completion/completions/polycast"')
+  await machine.must('gzip -t /usr/share/man/man1/polycast.1.gz; cd /usr/share; test -s zsh/*/_polycast -a -s fish/*/polycast.fish')
   await sender.sees(VERSION)
   await sender.deliver('first')
   await machine.must('mkdir /tmp/site; echo x > /tmp/site/x; polycast send /tmp/site --to name=m --here --release --dest site --then note')

@@ -200,6 +200,11 @@ export const ROOMS: readonly Room[] = [
     "the steps of a start: the data directory's owner, own tags, files with secrets, the service manager",
     'monitoring membership store deliveries config',
   ),
+  agentRoom(
+    'setup',
+    '`polycast up`: finds a cluster, secures the machine, and starts its agent as a service or in the background',
+    'certificates store multicast access config trust http',
+  ),
   {
     folder: 'src/agent',
     about: '`agent.ts` puts one node together, and `agent-process.ts` runs it as a process',

@@ -102,13 +102,13 @@ export function gossipSettings(
     tombstoneTimeoutMs: config.tombstoneTimeoutMs,
     multicast: config.multicast ? { port: config.multicastPort, ttl: config.multicastTtl } : undefined,
     cluster: config.cluster,
-    discovery: discoveryOf(config),
+    discovery: discoveryOf(config, isSecured && config.isSeed ? swarmPort : undefined),
   }
 }
 
 /** A node that is reached from this machine alone has nobody to find. */
-function discoveryOf(config: AgentConfig): DiscoverySettings | undefined {
+function discoveryOf(config: AgentConfig, joinPort: number | undefined): DiscoverySettings | undefined {
   const { isDiscovering: isOn, discoveryPort: beaconPort, serfDiscover } = config
   if (isLoopback(config.bind) || (!isOn && serfDiscover === '')) return undefined
-  return { isOn, beaconPort, serfName: serfDiscover === '' ? undefined : serfDiscover }
+  return { isOn, beaconPort, joinPort, serfName: serfDiscover === '' ? undefined : serfDiscover }
 }

@@ -197,7 +197,12 @@ async function isStepBack(files: TrustFiles, certificate: string): Promise<boole
 
 /** The command that joins another machine. The seeds form one word, so that scripts always find the token at the same position. */
 export function joinLine(places: readonly SwarmPlace[], token: string): string {
-  return `polycast join ${places.map(({ host, port }) => formatAddress(host, port)).join(',')} --token ${token}`
+  return `polycast join ${placesText(places)} --token ${token}`
+}
+
+/** The addresses of seeds, with commas between them. */
+export function placesText(places: readonly SwarmPlace[]): string {
+  return places.map(({ host, port }) => formatAddress(host, port)).join(',')
 }
 
 function nameOf({ certificate }: TrustMaterial): string {

@@ -33,6 +33,8 @@ export interface DiscoverySettings {
   readonly beaconPort: number
   /** The name given to Serf agents as `-discover`; undefined if Serf agents are not looked for. */
   readonly serfName: string | undefined
+  /** On a seed of a secured cluster: the port at which it admits machines. It is announced for `polycast up`. */
+  readonly joinPort?: number | undefined
 }
 
 export interface DiscoveryOptions {
@@ -159,7 +161,8 @@ export class Discovery {
     const services: OfferedService[] = []
     if (settings.isOn) {
       const endpoints = addresses.map((address) => ({ address, port }))
-      services.push({ type: POLYCAST_SERVICE, instance: name, port, txt: describeNode(node, endpoints, identity) })
+      const txt = [...describeNode(node, endpoints, identity), ...(settings.joinPort === undefined ? [] : [`join=${settings.joinPort}`])]
+      services.push({ type: POLYCAST_SERVICE, instance: name, port, txt })
     }
     if (settings.serfName !== undefined) {
       services.push({ type: serfType(settings.serfName), instance: node, port, txt: [`Serf '${settings.serfName}' cluster`] })

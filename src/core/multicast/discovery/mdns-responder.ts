@@ -249,7 +249,8 @@ export class MdnsResponder {
 
   #announce(now: number): void {
     this.#hasAnnounced = true
-    this.#multicast(this.records, [], now)
+    // A host that only browses has nothing to announce.
+    if (this.records.length > 0) this.#multicast(this.records, [], now)
     this.#timers.set('announce', now + (ANNOUNCE_PAUSES_MS[this.#announcementsSent] ?? Infinity))
     this.#announcementsSent++
   }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { utf8Encode } from '../../lib/bytes.ts'
 import type { FoundService } from './mdns-browser.ts'
-import { describeNode, readNode, type ClusterIdentity } from './membership-proof.ts'
+import { describeNode, readNode, readOutside, type ClusterIdentity } from './membership-proof.ts'
 import { toyKey } from './testing/toy-key.ts'
 
 const V4 = { address: Uint8Array.of(10, 0, 0, 1), port: 7946 }
@@ -27,6 +27,14 @@ test('another name, another key, and a key or none are told apart', () => {
   assert.equal(readNode(serviceOf(texts), { ...keyed, key: toyKey('b') }), 'another key')
   assert.equal(readNode(serviceOf(texts), plain), 'another key')
   assert.equal(readNode(serviceOf(describeNode('n1', [V4], plain)), keyed), 'another key')
+})
+
+test('a machine without the key learns whether a cluster is secured, and where it admits machines', () => {
+  const secured = describeNode('n1', [V4], { ...keyed, isNameless: true })
+  assert.deepEqual(readOutside(serviceOf([...secured, 'join=7947'])), { isSecured: true, joinPort: 7947 })
+  for (const port of ['', '0', '65536', '1.5', 'x']) assert.equal(readOutside(serviceOf([...secured, `join=${port}`]))?.joinPort, undefined)
+  for (const identity of [plain, keyed]) assert.equal(readOutside(serviceOf(describeNode('n1', [V4], identity)))?.isSecured, false)
+  assert.equal(readOutside(serviceOf(['txtvers=2'])), undefined)
 })
 
 test('names that are not to be heard are known to members alone', () => {

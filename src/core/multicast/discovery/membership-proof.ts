@@ -75,12 +75,7 @@ export function readNode(
   { txt, port, addresses }: FoundService,
   { cluster, key, isNameless = false }: ClusterIdentity,
 ): Discovered | Stranger {
-  const values = new Map<string, string>()
-  for (const bytes of txt) {
-    const [, name, value] = /^([^=]+)=(.*)$/s.exec(utf8Decode(bytes) ?? '') ?? []
-    // RFC 6763 §6.4: keys ignore case, and the first of several equal keys counts.
-    if (name !== undefined && !values.has(name.toLowerCase())) values.set(name.toLowerCase(), value!)
-  }
+  const values = valuesOf(txt)
   const spoken = values.get('node') ?? ''
   if (values.get('txtvers') !== String(DISCOVERY_VERSION) || spoken === '' || spoken.length > MAX_NODE_BYTES || port === 0)
     return 'not understood'
@@ -100,8 +95,36 @@ export function readNode(
   return proved.length === 0 ? 'another key' : { node, endpoints: proved }
 }
 
+/** The facts about an agent that a machine without its cluster's key can read. Nothing proves them. */
+export interface Outside {
+  readonly isSecured: boolean
+  /** The port at which a seed admits machines. */
+  readonly joinPort: number | undefined
+}
+
+/** Undefined if the service is not understood. */
+export function readOutside({ txt }: FoundService): Outside | undefined {
+  const values = valuesOf(txt)
+  if (values.get('txtvers') !== String(DISCOVERY_VERSION)) return undefined
+  const port = Number(values.get('join'))
+  return {
+    isSecured: (values.has('p4') || values.has('p6')) && fromHex(values.get('cluster') ?? '')?.length === PROOF_BYTES,
+    joinPort: Number.isInteger(port) && port > 0 && port <= 0xffff ? port : undefined,
+  }
+}
+
 export function isSameEndpoint(a: DiscoveredEndpoint, b: DiscoveredEndpoint): boolean {
   return a.port === b.port && equalBytes(a.address, b.address)
+}
+
+function valuesOf(txt: readonly Uint8Array[]): Map<string, string> {
+  const values = new Map<string, string>()
+  for (const bytes of txt) {
+    const [, name, value] = /^([^=]+)=(.*)$/s.exec(utf8Decode(bytes) ?? '') ?? []
+    // RFC 6763 §6.4: keys ignore case, and the first of several equal keys counts.
+    if (name !== undefined && !values.has(name.toLowerCase())) values.set(name.toLowerCase(), value!)
+  }
+  return values
 }
 
 function proofName({ address }: DiscoveredEndpoint): string {

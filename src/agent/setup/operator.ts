@@ -1,0 +1,24 @@
+/** The person or script that runs `polycast up`: the flags that were given, and the means to talk. */
+
+/** The flags. Each answers a question in advance. */
+export interface UpWish {
+  readonly data?: string
+  readonly config?: string
+  readonly name?: string
+  /** Begin a cluster, whatever the network has. */
+  readonly new?: boolean
+  /** Addresses of seeds, with commas between them. */
+  readonly join?: string
+  readonly token?: string
+  readonly address?: string
+  readonly service?: boolean
+}
+
+export interface Operator {
+  /** Shows a line. */
+  readonly tell: (line: string) => void
+  /** Undefined without a terminal. Rejects once `signal` has aborted. */
+  readonly ask: ((question: string) => Promise<string>) | undefined
+  /** Aborts at Ctrl-C. */
+  readonly signal: AbortSignal
+}
