@@ -2,8 +2,8 @@
 # After a change: systemctl reload polycast. The log names the options that need a restart.
 #
 # The agent listens on loopback until this machine is a member of a secured cluster:
-#   on the first machine    polycast init && systemctl restart polycast
-#   on each other machine   the line that init prints, then systemctl restart polycast
+#   on the first machine    sudo polycast up
+#   on each other machine   the line that it prints
 
 # Deliveries choose their machines by tags: polycast send FILE --to role=web
 #tags: { role: web, zone: eu }
