@@ -32,7 +32,7 @@ async function openLan(t: TestContext, prefix: string, hosts: number) {
     data,
     run,
     up,
-    async upJson(host: number, ...flags: string[]): Promise<UpResult> {
+    upJson: async (host: number, ...flags: string[]): Promise<UpResult> => {
       const { code, stdout, stderr } = await up(host, '--json', ...flags)
       assert.equal(code, 0, stdout + stderr)
       return JSON.parse(stdout) as UpResult

@@ -70,6 +70,7 @@ test('a slip that cannot be mended is named with its line and its cause', async 
     ['# mine\nname:a\nseed: true', /line 2: a space is missing/],
     ['name: a\nquota 1G', /line 2: a colon is missing/],
     ['name: a\n\n seed: true', /line 3: it is indented, but/],
+    ['```yaml\nname: a\n```', /line 1: it is a fence of Markdown/],
     ['[agent]\nname: a', /line 1: .*no \[sections\]/],
     ['name: a\n; mine\nseed: true', /line 2: a comment begins with #/],
     ['tags:\n  a: b\n\tc: d', /line 3: it is indented by a tab/],

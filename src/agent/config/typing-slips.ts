@@ -29,6 +29,7 @@ export function findNul(text: string): Slip | undefined {
 
 const SLIPS: readonly (readonly [RegExp, string])[] = [
   [/^ *\t\s*[^\s#]/, 'it is indented by a tab, and other lines by spaces: use spaces in all'],
+  [/^```/, 'it is a fence of Markdown, copied with the text: remove the lines with ```'],
   [/^\s*(?:;|\/\/)/, 'a comment begins with #'],
   [/^\[[\w .-]+\]\s*$/, 'the file has no [sections]: remove the line'],
   [/^(?:export )?[\w-]+\s*=/, 'write "option: value", with a colon in place of the equals sign'],

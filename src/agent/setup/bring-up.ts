@@ -20,8 +20,8 @@ import { ownPlaces } from '../trust/own-place.ts'
 import { beginCluster, invite, joinCluster, placesText } from '../trust/secure-node.ts'
 import { logFileIn, startInBackground } from './background-agent.ts'
 import { chooseCluster, placesIn, type ClusterChoice } from './cluster-choice.ts'
-import { apiOf, checkPorts, countMembers, findAgent, whileLocked, type LocalAgent } from './local-agent.ts'
-import { checkFitness, checkOwner, examineMachine, type Machine } from './machine.ts'
+import { apiOf, checkPorts, countMembers, findAgent, isReady, whileLocked, type LocalAgent } from './local-agent.ts'
+import { checkFitness, checkOwner, examineMachine, type Machine } from './machine-state.ts'
 import type { Operator, UpWish } from './operator.ts'
 import { installService, SERVICE_CONFIG, startService } from './systemd-unit.ts'
 
@@ -182,7 +182,7 @@ function runInBackground({ settings, config }: Machine, { signal }: Operator): P
 async function untilReady(config: AgentConfig, signal: AbortSignal, log: string): Promise<AgentInfo> {
   for (const endsAt = performance.now() + MAX_START_MS; performance.now() < endsAt; await pause(awakeClock, POLL_MS, signal)) {
     signal.throwIfAborted()
-    const agent = await findAgent(config)
+    const agent = (await isReady(config)) ? await findAgent(config) : undefined
     if (agent?.isSecured === true && agent.info !== undefined) return agent.info
   }
   throw fail('agent-not-started', { reason: `it does not answer at ${apiOf(config)}`, log })
@@ -191,8 +191,9 @@ async function untilReady(config: AgentConfig, signal: AbortSignal, log: string)
 /** Waits until the agent sees another member, and returns the number of members. */
 async function meetMembers(config: AgentConfig, signal: AbortSignal): Promise<number> {
   for (const endsAt = performance.now() + MAX_MEETING_MS; ; await pause(awakeClock, POLL_MS, signal)) {
+    signal.throwIfAborted()
     const members = await countMembers(config)
-    if (members > 1 || signal.aborted || performance.now() > endsAt) return members
+    if (members > 1 || performance.now() > endsAt) return members
   }
 }
 

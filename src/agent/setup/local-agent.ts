@@ -37,6 +37,11 @@ export async function findAgent(config: AgentConfig): Promise<LocalAgent | undef
   return info === undefined ? undefined : { isSecured: false, info }
 }
 
+/** The API answers before the start is over, and the start may still fail. */
+export async function isReady(config: AgentConfig): Promise<boolean> {
+  return (await request<{ status: string }>(config, '/readyz', false))?.status === 'ready'
+}
+
 /** The number of live members that the agent knows, itself included. 0 if it does not answer. */
 export async function countMembers(config: AgentConfig): Promise<number> {
   return (await request<MemberList>(config, '/v1/members', true))?.members?.filter(({ status }) => status === 'alive').length ?? 0
@@ -83,7 +88,7 @@ async function request<T>(config: AgentConfig, path: string, hasToken: boolean):
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       get(apiOf(config) + path, { headers, agent: false, signal: AbortSignal.timeout(ANSWER_MS) }, resolve).on('error', reject)
     })
-    return ((await json(response)) ?? undefined) as Partial<T> | undefined
+    return (await json(response)) ?? undefined
   } catch {
     return undefined // No agent is there, or none of this data directory. `checkPorts` reports any other program.
   }

@@ -1,4 +1,4 @@
-/** Lists the agents on this machine's networks, of any cluster, for a machine that is in none yet. It asks by DNS-SD and announces nothing. */
+/** Lists the agents of all clusters on this machine's networks, for `polycast up`. It asks by DNS-SD and announces nothing. */
 import { randomBytes } from 'node:crypto'
 import { Random } from '../../../core/lib/random.ts'
 import { POLYCAST_SERVICE, readOutside, type Outside } from '../../../core/multicast/discovery/membership-proof.ts'
