@@ -112,7 +112,8 @@ export class HaveFile {
   }
 }
 
-function encodeRanges(ranges: [number, number][]): Uint8Array {
+/** The body of a record that claims these ranges. There must be at least one. */
+export function encodeRanges(ranges: [number, number][]): Uint8Array {
   ranges.sort((a, b) => a[0] - b[0])
   const writer = new Writer(8 * ranges.length)
   let [first, count] = ranges[0] as [number, number]

@@ -131,6 +131,12 @@ export function readJournal(path: string): JournalState {
   }
 }
 
+/** A whole journal of this version's format with these records. */
+export function encodeJournal(records: readonly JournalRecord[]): Buffer {
+  const all: JournalRecord[] = [{ t: 'store', version: STORE_VERSION }, ...records]
+  return Buffer.concat(all.map((record) => encodeRecord(Buffer.from(JSON.stringify(record)))))
+}
+
 interface Append {
   readonly bytes: Uint8Array
   readonly isDurable: boolean
@@ -225,8 +231,7 @@ export class Journal {
   }
 
   async #rewrite(): Promise<void> {
-    const records: JournalRecord[] = [{ t: 'store', version: STORE_VERSION }, ...this.#snapshot()]
-    const bytes = Buffer.concat(records.map((record) => encodeRecord(Buffer.from(JSON.stringify(record)))))
+    const bytes = encodeJournal(this.#snapshot())
     const aside = `${this.#path}.new-${randomName()}`
     let fd = -1
     try {

@@ -47,6 +47,16 @@ export function readManifest(
   checks: ManifestChecks,
 ): { manifest: Manifest; label: ContentLabel | undefined; validBytes: number } | undefined {
   const { bodies, validBytes } = readSideFile(path)
+  const found = decodeManifest(bodies, id, checks)
+  return found && { ...found, validBytes }
+}
+
+/** As `readManifest`, from the bodies of the file's records. */
+export function decodeManifest(
+  bodies: readonly Uint8Array[],
+  id: string,
+  checks: ManifestChecks,
+): { manifest: Manifest; label: ContentLabel | undefined } | undefined {
   const [first, ...rest] = bodies
   const manifest = first === undefined ? undefined : begin(first, checks)
   if (manifest === undefined || toHex(manifest.swarmId) !== id) return undefined
@@ -55,7 +65,7 @@ export function readManifest(
     if (body[0] === INFO) label = parseLabel(body.subarray(1))
     else add(manifest, body)
   }
-  return { manifest, label, validBytes }
+  return { manifest, label }
 }
 
 /** The writing side of a `manifest` file: saves new parts of its manifest. */

@@ -14,7 +14,6 @@ import { basename, dirname, join } from 'node:path'
 import { errorCode } from '../../core/lib/unknown-values.ts'
 import { nativePath, realPath } from '../../outputs/native-path.ts'
 import type { SourceFile } from '../sources/source-file.ts'
-import type { DataFile } from './data-file.ts'
 import { closeFile, openFile, readFully, replaceFile } from './files.ts'
 import { heldFiles } from './held-files.ts'
 import { encodeRecord } from './file-framing.ts'
@@ -106,7 +105,7 @@ export class Placement {
 }
 
 /** Reads a content whose first bytes are in the store and the rest at a placement. */
-export function placedBytes(own: DataFile, placement: Placement): ByteSource {
+export function placedBytes(own: ByteSource, placement: Placement): ByteSource {
   return {
     async read(buffer, position) {
       const ownBytes = Math.min(buffer.length, Math.max(0, placement.start - position))
@@ -185,8 +184,13 @@ export function lookOf({ size, ino, mtimeNs }: fs.BigIntStats): FileLook {
 
 /** Reads the complete placements in a side file. Empty if the file does not exist. Throws errno errors. */
 export function readPlacements(path: string, totalBytes: number): Placement[] {
+  return decodePlacements(readSideFile(path).bodies, totalBytes)
+}
+
+/** As `readPlacements`, from the bodies of the file's records. */
+export function decodePlacements(bodies: readonly Uint8Array[], totalBytes: number): Placement[] {
   const files: PlacedFile[][] = []
-  for (const body of readSideFile(path).bodies) {
+  for (const body of bodies) {
     const record = JSON.parse(Buffer.from(body).toString('utf8')) as { at: number; files: Row[] }
     const placed = (files[record.at] ??= [])
     for (const [offset, bytes, name, size, inode, mtimeNs] of record.files)
