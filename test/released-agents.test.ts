@@ -4,7 +4,9 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, symlinkSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { Cluster, hashOf, MIB, receiptOf, sampleBytes, sha256, until } from './cluster.ts'
+import { isDeepStrictEqual } from 'node:util'
+import type { DeliveryList } from '#src/agent/http/api.js'
+import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from './cluster.ts'
 
 const RELEASE = 'fa99943'
 const ROOT = path.join(import.meta.dirname, '../..')
@@ -56,4 +58,37 @@ test('old and new agents deliver to each other, and share events, state and depa
       async () => (await agent.members()).filter(({ status }) => status === 'left').length === 2,
     )
   }
+
+  await t.test(
+    "a directory of that version is backed up, restored and opened whole by today's agent, and the way back is open",
+    async () => {
+      await upgradeByBackup(cluster, old1!, new1!, main)
+    },
+  )
 })
+
+async function upgradeByBackup(cluster: Cluster, old: Agent, other: Agent, oldMain: string): Promise<void> {
+  const { name } = old
+  const stateOf = async (agent: Agent): Promise<string[]> => [
+    ...(await agent.contents()).map(({ id, state, pinned }) => `${id} ${state} ${pinned}`).toSorted(),
+    ...(await agent.api<DeliveryList>('GET', '/v1/deliveries')).deliveries.map(
+      ({ id, state, members }) => `${id} ${state} ${members.length}`,
+    ),
+  ]
+  const received = (await old.contents()).find((one) => one.name === 'new1.bin')!
+  await old.api('PUT', `/v1/contents/${received.id}/pin`)
+  const before = await stateOf(old)
+  assert.match(before.join(), /complete true.*done 3/)
+  const [file, dataDirectory] = [path.join(cluster.directory, 'old.tar.gz'), path.join(cluster.directory, 'restored')]
+  assert.equal((await runCli('backup', file, '--data', old.dataDirectory, '--contents', 'all')).code, 0)
+  await old.end('SIGKILL')
+  assert.equal((await runCli('restore', file, '--data', dataDirectory)).code, 0)
+  for (const start of [{}, { main: oldMain }]) {
+    const agent = await cluster.start(name, { ...start, dataDirectory, address: old.address, join: [other] })
+    await until('it has all that the old agent had', async () => isDeepStrictEqual(await stateOf(agent), before))
+    await until('it is a member again', async () => (await other.members()).some((one) => one.name === name && one.status === 'alive'))
+    const data = await fetch(`http://${agent.http}/v1/contents/${received.id}/data`)
+    assert.equal(sha256(Buffer.from(await data.arrayBuffer())), sha256(sampleBytes('new1', 6 * MIB)))
+    await agent.end('SIGTERM')
+  }
+}

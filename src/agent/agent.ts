@@ -53,6 +53,7 @@ import { OwnDirectory } from './startup/own-directory.ts'
 import type { OwnTags } from './startup/own-tags.ts'
 import { ReachRelay } from './data-plane/reach-relay.ts'
 import { ShellHooks } from './releases/hooks.ts'
+import { refuseUnfinishedRestore } from './startup/restore-mark.ts'
 import { tellOpenSecrets } from './startup/secret-files.ts'
 import type { TrustMaterial } from './certificates/material.ts'
 import { identityOf } from './certificates/peer-check.ts'
@@ -109,7 +110,10 @@ const MEETING_MS = 3_000
 /** The first pause after a failed attempt to join, ms. */
 const JOIN_RETRY_MS = 500
 
-/** Starts a node. Errors: data-dir-locked, data-dir-unusable, address-in-use, address-unusable, dest-not-writable, name-conflict. */
+/**
+ * Starts a node. Errors: data-dir-locked, data-dir-unusable, restore-unfinished, address-in-use, address-unusable, dest-not-writable,
+ * name-conflict.
+ */
 export async function startAgent(options: AgentOptions): Promise<Agent> {
   const agent = new RunningAgent(options)
   try {
@@ -201,6 +205,7 @@ class RunningAgent implements Agent {
 
   async start(): Promise<void> {
     const config = this.#config
+    refuseUnfinishedRestore(config.dataDirectory)
     await tellOpenSecrets(config, this.#log('agent'))
     const directory = await OwnDirectory.look(config, this.#log('agent'))
     this.#ownTags = directory.tags

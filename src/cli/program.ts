@@ -14,6 +14,7 @@ import { addCluster, addMessages } from './program-gossip.ts'
 import { addImages } from './program-image.ts'
 import { addStreams, addTopics } from './program-live.ts'
 import { addTrust, addUp } from './program-trust.ts'
+import { addUpkeep } from './program-upkeep.ts'
 import type { SimOptions } from './sim.ts'
 
 /** The program, ready to parse; `withAgent` adds the flags of `agent`, which need the table of its options. */
@@ -41,6 +42,7 @@ export async function createProgram(exit: Exit, withAgent: boolean): Promise<Com
   addStreams(program, exit)
   addTrust(program, exit)
   addExplain(program, exit)
+  addUpkeep(program, exit)
   addSim(program, exit)
   addCompletion(program, exit)
   const agent = program.command('agent').description('run a node in the foreground')

@@ -1,4 +1,5 @@
 /** `polycast init` and `polycast join … --token`: make this machine a member of a secured cluster, before its agent runs. */
+import type { AgentConfig } from '../agent/config/options.ts'
 import { failure } from './failure.ts'
 import { formatTime } from './readable.ts'
 import { readInput } from './input.ts'
@@ -11,7 +12,8 @@ export interface SecureOptions {
   readonly json?: boolean
 }
 
-const DEFAULT_SWARM_PORT = 7947
+/** The port for deliveries of an address that names none. */
+export const DEFAULT_SWARM_PORT = 7947
 
 /** Runs `init`. The last line is the command for all other machines. */
 export async function init(options: SecureOptions & { readonly address?: string }): Promise<number> {
@@ -65,7 +67,11 @@ export async function joinByToken(addresses: readonly string[], options: SecureO
   return 0
 }
 
-async function configOf({ data, config: file }: SecureOptions) {
+/** The agent's configuration, for commands that work on its files. Errors: those of the configuration. */
+export async function configOf({
+  data,
+  config: file,
+}: SecureOptions): Promise<{ config: AgentConfig; isAddressGiven: boolean; isNameGiven: boolean }> {
   const { loadConfig } = await import('../agent/config/load.ts')
   const { config, origins } = await loadConfig({
     flags: data === undefined ? {} : { data },

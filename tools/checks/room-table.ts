@@ -205,6 +205,12 @@ export const ROOMS: readonly Room[] = [
     '`polycast up`: finds a cluster, secures the machine, and starts its agent as a service or in the background',
     'certificates store multicast access config trust http',
   ),
+  agentRoom('archives', 'writes and reads tar.gz as a stream'),
+  agentRoom(
+    'backup',
+    '`polycast backup` and `restore`, which work on a data directory without its agent (docs/operating/backup.md)',
+    'certificates store data-plane records deliveries catalog trust chains startup archives',
+  ),
   {
     folder: 'src/agent',
     about: '`agent.ts` puts one node together, and `agent-process.ts` runs it as a process',

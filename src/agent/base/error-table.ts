@@ -250,6 +250,60 @@ export const ERRORS = {
     isRetryable: false,
   },
 
+  // Backups of a data directory.
+  'backup-empty': {
+    message: 'There is nothing to back up in {path}: no agent has used it.',
+    advice:
+      "Name the agent's data directory with --data, or its configuration with --config. Run the command as root or as the agent's user.",
+    status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'backup-invalid': {
+    message: '{file} cannot be restored: {reason}.',
+    advice: 'Nothing was changed. Take a whole file that polycast backup has written; polycast restore FILE --check tries one.',
+    status: 400,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'backup-newer': {
+    message: '{file} was written by Polycast {version}, in a format that this version does not know.',
+    advice: 'Nothing was changed. Restore it with that version or a later one, or take a backup from before the upgrade.',
+    status: 400,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'restore-not-empty': {
+    message: 'The data directory {path} is not empty: it holds {entries}.',
+    advice: 'Nothing was changed. Stop its agent and move these entries away, or name another directory with --data.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'restore-unfinished': {
+    message: 'A restore into the data directory {path} is running, or was interrupted.',
+    advice: 'Wait for its end, or run polycast restore again: it clears away the remains of the last one.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'restore-unconfirmed': {
+    message: 'The backup is that of a seed, and it is not known who was revoked since ({reason}).',
+    advice:
+      'Nothing was changed. Name a running member that you trust with --ask HOST. If no member is left, give --alone and repeat each later revocation.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+  'restore-twin': {
+    message: 'The backup is that of {name}, which still runs at {address}.',
+    advice:
+      'Nothing was changed. Two nodes must not have one identity: stop that agent first. A further machine joins with a token of its own.',
+    status: 409,
+    exitCode: 1,
+    isRetryable: false,
+  },
+
   // Destinations: where a delivery's file or directory goes on a member.
   'dest-not-writable': {
     message: 'The destination {path} cannot be written: {reason}.',

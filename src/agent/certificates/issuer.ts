@@ -111,6 +111,19 @@ export class Issuer {
   /** Renews a member's certificate, even an expired one. Errors: those of `PeerCheck`, certificate-lapsed, not-a-seed. */
   async renew(shown: X509Certificate, address: string): Promise<Enrolment> {
     const authority = await this.authority()
+    const grant = { publicKey: shown.publicKey, owner: await this.#memberOf(shown), addresses: [address] }
+    return this.#enrolment(authority, grant, isDue(shown, authority.certificate, this.#now()))
+  }
+
+  /** The state as this member knows it, for a seed that is being restored. Any member can answer. Errors: as `renew`. */
+  async stateFor(shown: X509Certificate): Promise<ClusterState> {
+    const { name, role } = await this.#memberOf(shown)
+    if (role !== 'seed') throw fail('not-a-seed', { name })
+    return readState(this.files)
+  }
+
+  /** The owner of a member's certificate, which may have expired. */
+  async #memberOf(shown: X509Certificate): Promise<Omit<Identity, 'serial'>> {
     const now = this.#now()
     const until = Date.parse(shown.validTo)
     const identity = new PeerCheck(await this.#material()).examine(shown, Math.min(now, until))
@@ -118,8 +131,7 @@ export class Issuer {
     const { serial: _serial, ...owner } = identity
     if (owner.role !== 'node' && owner.role !== 'seed') throw fail('certificate-foreign', { name: owner.name })
     if (now > until + LATE_MS) throw fail('certificate-lapsed', { name: owner.name, until: new Date(until).toISOString() })
-    const grant = { publicKey: shown.publicKey, owner, addresses: [address] }
-    return this.#enrolment(authority, grant, isDue(shown, authority.certificate, now))
+    return owner
   }
 
   /** Issues the certificate of an access token. */

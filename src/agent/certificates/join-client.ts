@@ -9,13 +9,14 @@ import { formatAddress } from '../base/addresses.ts'
 import { deserialiseError, fail, isPolycastError } from '../base/errors.ts'
 import { explainError } from '../base/errno.ts'
 import { CLOCK_TOLERANCE_MS, issue, makeAuthority } from './certificates.ts'
+import type { ClusterState } from './cluster-state.ts'
 import type { Enrolment } from './issuer.ts'
 import { CONVERSATION_MS, JOIN_PROTOCOL } from './join-protocol.ts'
 import type { EnrolmentAnswer, EnrolmentRequest, Greeting } from './join-protocol.ts'
 import { authorityHash } from './join-token.ts'
 import type { JoinToken } from './join-token.ts'
 import { jsonLine, jsonLines } from './json-lines.ts'
-import type { TrustMaterial } from './material.ts'
+import type { Identity, TrustMaterial } from './material.ts'
 import { PeerCheck } from './peer-check.ts'
 
 /** Large enough for a state with thousands of revocations. */
@@ -48,7 +49,7 @@ export async function requestJoin(
   const { name, key, certificate = ownWord(applicant) } = applicant
   let authority = ''
   const context = new PeerCheck({ authorities: [], certificate, key, revoked: [] }).context()
-  const enrolment = await converse(place, context, (greeting, seed) => {
+  const { enrolment } = await converse<{ enrolment: Enrolment }>(place, context, (greeting, seed) => {
     authority = greeting.authorities.find((pem) => authorityHash(pem) === hash) ?? ''
     if (authority === '') throw fail('join-token-foreign', { address: formatAddress(place.host, place.port) })
     checkSeed(place, seed, greeting, { authorities: [authority], certificate: '', key: '', revoked: [] })
@@ -58,11 +59,27 @@ export async function requestJoin(
 }
 
 /** Fetches the cluster's present state, and a new certificate if one is due. Errors: as above, and those of `PeerCheck`. */
-export function requestRenewal(place: SwarmPlace, material: TrustMaterial): Promise<Enrolment> {
-  return converse(place, new PeerCheck(material).context(), (greeting, seed) => {
+export async function requestRenewal(place: SwarmPlace, material: TrustMaterial): Promise<Enrolment> {
+  const { enrolment } = await converse<{ enrolment: Enrolment }>(place, new PeerCheck(material).context(), (greeting, seed) => {
     checkSeed(place, seed, greeting, material)
     return { type: 'renew' }
   })
+  return enrolment
+}
+
+/** Asks any member for the state that it knows. Only a seed may ask, and the answer is not signed. Errors: as `requestRenewal`. */
+export async function requestState(place: SwarmPlace, material: TrustMaterial): Promise<{ state: ClusterState; member: Identity }> {
+  let member!: Identity
+  const { state } = await converse<{ state: ClusterState }>(place, new PeerCheck(material).context(), (greeting, shown) => {
+    // While the only seed is away, the certificates of members expire. They still prove who the member is.
+    const now = Math.min(greeting.now, Date.parse(shown?.validTo ?? '') || greeting.now)
+    const identity = new PeerCheck(material).examine(shown, now)
+    if (identity instanceof Error) throw identity
+    if (identity.role !== 'node' && identity.role !== 'seed') throw fail('certificate-foreign', { name: identity.name })
+    member = identity
+    return { type: 'state' }
+  })
+  return { state, member }
 }
 
 /**
@@ -91,11 +108,11 @@ function checkSeed({ host, port }: SwarmPlace, seed: X509Certificate | undefined
   if (identity.role !== 'seed') throw fail('not-a-seed', { name: identity.name })
 }
 
-async function converse(
+async function converse<Answer extends EnrolmentAnswer>(
   { host, port }: SwarmPlace,
   secureContext: SecureContext,
   ask: (greeting: Greeting, seed: X509Certificate | undefined) => EnrolmentRequest,
-): Promise<Enrolment> {
+): Promise<Answer> {
   const unreachable = (reason: string, cause?: unknown): Error =>
     fail('seed-unreachable', { address: formatAddress(host, port), reason }, cause)
   const socket = connect({ host, port, secureContext, ALPNProtocols: [JOIN_PROTOCOL], rejectUnauthorized: false })
@@ -112,7 +129,7 @@ async function converse(
     const answer = (await lines.next()).value as EnrolmentAnswer | undefined
     if (answer === undefined) throw unreachable('it has ended the connection')
     if ('error' in answer) throw deserialiseError(answer.error)
-    return answer.enrolment
+    return answer as Answer
   } catch (error) {
     if (isPolycastError(error)) throw error
     if (error instanceof Error && 'code' in error && error.code === 'ERR_SSL_WRONG_VERSION_NUMBER')

@@ -8,8 +8,11 @@
  *
  * The TLS handshake proves that the machine owns the key that gets certified. The machine sends its request only after two checks: the
  * authority named by its token has issued the seed's certificate, and the seed's clock is close to its own.
+ *
+ * Every member also answers a third request: a seed that is being restored from a backup asks for the state of the cluster.
  */
 import type { ErrorBody } from '../base/errors.ts'
+import type { ClusterState } from './cluster-state.ts'
 import type { Enrolment } from './issuer.ts'
 
 /** The name of the protocol (ALPN). */
@@ -25,9 +28,12 @@ export interface Greeting {
   readonly authorities: readonly string[]
 }
 
-export type EnrolmentRequest = { readonly type: 'join'; readonly secret: string; readonly name: string } | { readonly type: 'renew' }
+export type EnrolmentRequest =
+  | { readonly type: 'join'; readonly secret: string; readonly name: string }
+  | { readonly type: 'renew' }
+  | { readonly type: 'state' }
 
-export type EnrolmentAnswer = { readonly enrolment: Enrolment } | { readonly error: ErrorBody }
+export type EnrolmentAnswer = { readonly enrolment: Enrolment } | { readonly state: ClusterState } | { readonly error: ErrorBody }
 
 /** The timeout for the whole conversation. */
 export const CONVERSATION_MS = 5000

@@ -1,7 +1,7 @@
 /** A seed's side of the conversation in which machines get their certificates (join-protocol.ts). */
 import type { TLSSocket } from 'node:tls'
 import { fail, serialiseError } from '../base/errors.ts'
-import type { Admit, Enrolment, Issuer } from './issuer.ts'
+import type { Admit, Issuer } from './issuer.ts'
 import { CONVERSATION_MS } from './join-protocol.ts'
 import type { EnrolmentAnswer, Greeting } from './join-protocol.ts'
 import { jsonLine, jsonLines } from './json-lines.ts'
@@ -21,14 +21,14 @@ export async function serveJoin(socket: TLSSocket, issuer: Issuer, admit: Admit,
   try {
     const greeting: Greeting = { now: now(), authorities: await issuer.authorities() }
     socket.write(jsonLine(greeting))
-    answer = { enrolment: await enrol(socket, issuer, admit) }
+    answer = await answerRequest(socket, issuer, admit)
   } catch (error) {
     answer = { error: serialiseError(error) }
   }
   socket.end(jsonLine(answer))
 }
 
-async function enrol(socket: TLSSocket, issuer: Issuer, admit: Admit): Promise<Enrolment> {
+async function answerRequest(socket: TLSSocket, issuer: Issuer, admit: Admit): Promise<EnrolmentAnswer> {
   const certificate = socket.getPeerX509Certificate()
   const address = (socket.remoteAddress ?? '').replace(/^::ffff:/, '')
   const request = await jsonLines(socket, MAX_REQUEST_CHARACTERS)
@@ -39,9 +39,10 @@ async function enrol(socket: TLSSocket, issuer: Issuer, admit: Admit): Promise<E
     )
   if (certificate === undefined || certificate.publicKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1')
     throw fail('bad-request', { reason: 'whoever asks for a certificate shows one with a key on P-256' })
-  if (request?.['type'] === 'renew') return issuer.renew(certificate, address)
+  if (request?.['type'] === 'renew') return { enrolment: await issuer.renew(certificate, address) }
+  if (request?.['type'] === 'state') return { state: await issuer.stateFor(certificate) }
   const { type, secret, name } = request ?? {}
   if (type !== 'join' || typeof secret !== 'string' || typeof name !== 'string')
     throw fail('bad-request', { reason: 'it asks neither to join nor to renew a certificate' })
-  return issuer.join({ secret, wish: name, shown: certificate, address }, admit)
+  return { enrolment: await issuer.join({ secret, wish: name, shown: certificate, address }, admit) }
 }

@@ -22,7 +22,8 @@ const CUT_TO = 0.9
 /** A line of the log ends after records of this size, so that the longest record still fits behind them. */
 const LINE_BYTES = 1024 * 1024
 
-type Line =
+/** One line of the log. */
+export type RecordLine =
   | { t: 'put'; subject: string; records: HeldRecord[] }
   | { t: 'drop'; subject: string }
   | { t: 'floor'; kind: string; stamp: number }
@@ -61,7 +62,7 @@ export class RecordStore {
   /** Opens or creates the log at a path. Errors: data-dir-unusable, no-space. */
   static async open(path: string, maxBytes: (kind: string) => number = (kind) => kindNamed(kind).maxBytes): Promise<RecordStore> {
     const store = new RecordStore(maxBytes)
-    store.#log = await RecordLog.open(path, (line) => store.#replay(line as Line))
+    store.#log = await RecordLog.open(path, (line) => store.#replay(line as RecordLine))
     store.#log.keepShort(() => store.#lines(), store.#bytes)
     return store
   }
@@ -184,7 +185,7 @@ export class RecordStore {
     if (floor > 0) await this.#write({ t: 'floor', kind, stamp: floor })
   }
 
-  #write(line: Line): Promise<void> {
+  #write(line: RecordLine): Promise<void> {
     this.#replay(line)
     return this.#log.append(line).catch((error: unknown) => {
       if (line.t === 'put') this.#unwritten.add(line.subject)
@@ -192,7 +193,7 @@ export class RecordStore {
     })
   }
 
-  #replay(line: Line): void {
+  #replay(line: RecordLine): void {
     if (line.t === 'put') for (const record of line.records) this.#set(line.subject, record)
     else if (line.t === 'drop') this.#delete(line.subject)
     else if (line.t === 'floor') {
@@ -238,7 +239,7 @@ export class RecordStore {
     shelf.bytes += bytes
   }
 
-  *#lines(): Generator<Line> {
+  *#lines(): Generator<RecordLine> {
     for (const [kind, { floor, subjects }] of this.#shelves) {
       if (floor > 0) yield { t: 'floor', kind, stamp: floor }
       for (const [subject, held] of subjects) yield* linesOf(subject, [...held.records.values()])
@@ -254,7 +255,7 @@ export function addSums(a: number, b: number): number {
   return (a + b + SUM_RANGE) % SUM_RANGE
 }
 
-function* linesOf(subject: string, all: Iterable<HeldRecord>): Generator<Line> {
+function* linesOf(subject: string, all: Iterable<HeldRecord>): Generator<RecordLine> {
   let records: HeldRecord[] = []
   let bytes = 0
   for (const record of all) {

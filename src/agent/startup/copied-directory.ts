@@ -41,15 +41,24 @@ export async function describeOwner(directory: string, node: string): Promise<Ow
  * directory.
  */
 export async function findOriginal(directory: string, self: Owner): Promise<string | undefined> {
-  let owner: Partial<Owner> | null
-  try {
-    owner = JSON.parse(await readFile(ownerFile(directory), 'utf8')) as Partial<Owner> | null
-  } catch {
-    return undefined // the first start, or the first with a version that records the owner
-  }
+  const owner = await readOwner(directory)
   if (typeof owner?.node !== 'string' || owner.node === self.node) return undefined
   const differs = (key: 'machine' | 'inode'): boolean => (owner[key] ?? '') !== '' && self[key] !== '' && owner[key] !== self[key]
   return differs('machine') || differs('inode') ? owner.node : undefined
+}
+
+/** The name of the node that used the directory last, if that is recorded. */
+export async function lastOwner(directory: string): Promise<string | undefined> {
+  const node = (await readOwner(directory))?.node
+  return typeof node === 'string' ? node : undefined
+}
+
+async function readOwner(directory: string): Promise<Partial<Owner> | null> {
+  try {
+    return JSON.parse(await readFile(ownerFile(directory), 'utf8')) as Partial<Owner> | null
+  } catch {
+    return null // the first start, or the first with a version that records the owner
+  }
 }
 
 /** Records this node as the owner. The directory must be locked. Errors: data-dir-unusable, no-space. */

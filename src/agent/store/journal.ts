@@ -96,7 +96,9 @@ export function readJournal(path: string): JournalState {
         if (record.version > STORE_VERSION) {
           throw fail('data-dir-unusable', {
             path: dirname(path),
-            reason: `it was written by a later version of Polycast (format ${record.version})`,
+            reason:
+              `it was written by a later version of Polycast (format ${record.version}; this version reads up to ${STORE_VERSION}). ` +
+              'Install the later version again, or restore a backup from before the upgrade into an empty directory',
           })
         }
         break

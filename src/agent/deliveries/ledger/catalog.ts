@@ -274,6 +274,12 @@ export class Catalog implements KnownContents {
     await Promise.all([...recordsOf(order)].map((record) => this.record(record)))
   }
 
+  /** Forgets the received deliveries whose end their origin does not know, so a new offer begins afresh. No write may be under way. */
+  async forgetOpenInbounds(): Promise<void> {
+    for (const { id, isAcknowledged } of [...this.inbounds.values()]) if (!isAcknowledged) this.#state.inbounds.delete(id)
+    await this.#log.rewrite(this.#state.records())
+  }
+
   /** Tells one listener of each change to an order, with the member that it is about. */
   onOrderChange(listener: (id: string, member?: string) => void): void {
     this.#onOrderChange = listener
