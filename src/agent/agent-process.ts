@@ -10,10 +10,12 @@ import { explainError } from './base/errno.ts'
 import type { PolycastError } from './base/errors.ts'
 import type { Agent } from './agent.ts'
 import { startGossipThread } from './gossip/gossip-thread.ts'
+import type { SupportData } from './http/api.ts'
 import { LogOutput } from './monitoring/log-output.ts'
 import { LogTally } from './monitoring/log-tally.ts'
 import { createLogger, setLogLevel } from './monitoring/log.ts'
 import type { Logger } from './monitoring/log.ts'
+import { RecentLines } from './monitoring/recent-lines.ts'
 import { LogRing } from './serf-rpc/log-tap.ts'
 import { ServiceManager } from './startup/service-manager.ts'
 
@@ -52,6 +54,7 @@ export async function runAgent(options: RunOptions): Promise<number> {
   const { startAgent } = await import('./agent.ts')
   const logRing = new LogRing()
   const logTally = new LogTally()
+  const recentLines = new RecentLines()
   const output = new LogOutput((lines) => log.warn({ logCode: 'log-lines-lost', lines }, 'lines of this log could not be written'))
   const log = createLogger({
     level: config.logLevel,
@@ -59,8 +62,11 @@ export async function runAgent(options: RunOptions): Promise<number> {
     node: config.name,
     destination: output,
     tally: logTally,
-    // Only Serf's monitor reads the ring, so lines are kept only if Serf's RPC is on.
-    ...(config.serfRpc === '' ? {} : { onLine: (json: string) => logRing.onJson(json) }),
+    onLine: (json) => {
+      recentLines.add(json)
+      // Only Serf's monitor reads the ring, so lines are kept there only if Serf's RPC is on.
+      if (config.serfRpc !== '') logRing.onJson(json)
+    },
   })
   const manager = new ServiceManager({
     environment: process.env,
@@ -77,6 +83,7 @@ export async function runAgent(options: RunOptions): Promise<number> {
       { logCode: 'name-is-localhost' },
       'this machine is called localhost, as many are, and so is this node; the option name gives it another name',
     )
+  let running = resolved
   const agent = await startAgent({
     config,
     gossipThread,
@@ -85,6 +92,7 @@ export async function runAgent(options: RunOptions): Promise<number> {
     log,
     logRing,
     logTally,
+    support: () => supportData(running, recentLines.all),
     onFatal: ended.fail,
     onLeave: ended.leave,
   })
@@ -93,7 +101,6 @@ export async function runAgent(options: RunOptions): Promise<number> {
   log.info({ ...agent.info.addresses, data: config.dataDirectory, version: options.version }, 'ready')
   manager.ready()
   manager.keepAlive()
-  let running = resolved
   hangups.follow(async () => {
     manager.reloading()
     reopen(output, log)
@@ -110,6 +117,11 @@ export async function runAgent(options: RunOptions): Promise<number> {
   if (typeof why === 'string') return 0
   process.stderr.write(`polycast: ${why.message}\n  ${why.advice}\n`)
   return why.exitCode
+}
+
+async function supportData(resolved: ResolvedConfig, lines: readonly string[]): Promise<SupportData> {
+  const [{ safeConfig }, { safeLog }] = await Promise.all([import('./support/safe-config.ts'), import('./support/safe-log.ts')])
+  return { config: safeConfig(resolved), log: safeLog(lines).split('\n').slice(0, -1) }
 }
 
 const DRAIN_POLL_MS = 100

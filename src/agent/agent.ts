@@ -35,7 +35,7 @@ import { parseHandler } from './gossip/handlers/handler-spec.ts'
 import { asMember } from './gossip/gossip-member.ts'
 import { EventHandlers } from './gossip/handlers/handlers.ts'
 import { runScript } from './base/script.ts'
-import type { AgentInfo, Readiness } from './http/api.ts'
+import type { AgentInfo, Readiness, SupportData } from './http/api.ts'
 import { startHttpServer } from './http/api-server.ts'
 import type { HttpServer, HttpServerOptions } from './http/api-server.ts'
 import { startImages } from './images/start-images.ts'
@@ -78,6 +78,8 @@ export interface AgentOptions {
   readonly logRing: LogRing
   /** The counts of the log's codes, for the metrics. */
   readonly logTally: LogTally
+  /** Gives the configuration and the last lines of the log, without secrets. */
+  readonly support: () => Promise<SupportData>
   /** Called when the node cannot go on. The owner must then stop it. */
   readonly onFatal: (error: PolycastError) => void
   /** Called when a client tells the node to leave. The owner must then stop it. */
@@ -561,6 +563,7 @@ class RunningAgent implements Agent {
         leave: this.#options.onLeave,
         agent: () => this.info,
         readiness: () => this.#readiness,
+        support: this.#options.support,
         acquainted: () => this.#acquainted,
         doctor: (target) => this.#doctor!.examine(target),
         rates: () => ({ upload: this.#config.uploadRateBytesPerSec, download: this.#config.downloadRateBytesPerSec }),

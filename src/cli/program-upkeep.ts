@@ -1,11 +1,20 @@
 /** The commands that look after one machine's agent: names, flags, help. */
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { collect } from './command.ts'
+import { collect, common } from './command.ts'
 import type { Exit } from './command.ts'
 
-/** `backup`, `restore`. */
+/** `support`, `backup`, `restore`. */
 export function addUpkeep(program: Command, exit: Exit): void {
+  const summary = "collect logs, versions, the doctor's report and the configuration in one archive, without secrets; - is standard output"
+  dataFlags(common(program.command('support [file]').description(summary)))
+    .option('--log <file>', 'also take the end of this log; - is standard input; may be repeated', collect)
+    .option('--unit <name>', "the agent's unit in systemd (polycast)")
+    .option('--timeout <time>', 'leave out the parts that take longer (20s)')
+    .action(async (file: string | undefined, options: object) => {
+      const { support } = await import('./support-command.ts')
+      exit(await support(file, options))
+    })
   const contents = new Option('--contents <which>', 'essential means the pinned and named ones, and the history of topics')
   dataFlags(program.command('backup <file>').description("save this machine's data directory, with its secrets; - is standard output"))
     .addOption(contents.choices(['essential', 'all', 'none']).default('essential'))

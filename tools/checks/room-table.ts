@@ -211,6 +211,11 @@ export const ROOMS: readonly Room[] = [
     '`polycast backup` and `restore`, which work on a data directory without its agent (docs/operating/backup.md)',
     'certificates store data-plane records deliveries catalog trust chains startup archives',
   ),
+  agentRoom(
+    'support',
+    '`polycast support`: collects logs, configuration and reports, and frees them of secrets (docs/operating/support.md)',
+    'monitoring certificates store deliveries config http',
+  ),
   {
     folder: 'src/agent',
     about: '`agent.ts` puts one node together, and `agent-process.ts` runs it as a process',

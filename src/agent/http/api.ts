@@ -92,6 +92,14 @@ export interface RatesChange {
   download?: string
 }
 
+/** The parts of `polycast support` that only the running agent has. Both are free of secrets. */
+export interface SupportData {
+  /** The effective configuration, as YAML. */
+  config: string
+  /** The last lines of the log, oldest first. */
+  log: string[]
+}
+
 export interface Readiness {
   status: 'ready' | 'not-ready'
   /** Why the node is not ready. */

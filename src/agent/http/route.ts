@@ -12,7 +12,7 @@ import type { Gossip } from '../gossip/gossip.ts'
 import type { Images } from '../images/images.ts'
 import type { Live } from '../live/live-service.ts'
 import type { TrustOffice } from '../trust/trust-office.ts'
-import type { AgentInfo, Rates, Readiness } from './api.ts'
+import type { AgentInfo, Rates, Readiness, SupportData } from './api.ts'
 import type { PlayRules } from './play-door.ts'
 
 /** The parts of the agent that the API shows. */
@@ -32,6 +32,7 @@ export interface ApiParts {
   leave(): void
   agent(): AgentInfo
   readiness(): Readiness
+  support(): Promise<SupportData>
   /** Resolves when the members are known, or nobody answers for a while after a start. */
   acquainted(): Promise<void>
   /** Examines a member or an address, or this node and its members. */

@@ -4,7 +4,7 @@ import { optionRow, type OptionName } from '../config/options.ts'
 import { fail } from '../base/errors.ts'
 import { json, route } from './route.ts'
 import type { Route } from './route.ts'
-import { agentInfo, health, rates, ratesChange, readiness } from './schemas.ts'
+import { agentInfo, health, rates, ratesChange, readiness, supportData } from './schemas.ts'
 
 /** The rows for the node, the checks and the document. */
 export const NODE_ROUTES: readonly Route[] = [
@@ -50,6 +50,17 @@ export const NODE_ROUTES: readonly Route[] = [
       await parts.setRates(changed)
       return { status: 200, json: changed }
     },
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/support',
+    operationId: 'showSupportData',
+    role: 'admin',
+    tag: 'operation',
+    summary: "This node's configuration and the last lines of its log, without secrets",
+    responses: { 200: json('Both, as polycast support puts them into its archive.', supportData) },
+    errors: [],
+    handle: async ({ parts }) => ({ status: 200, json: await parts.support() }),
   }),
   route({
     method: 'GET',

@@ -37,6 +37,7 @@ import type {
   Rates,
   RatesChange,
   Readiness,
+  SupportData,
   VerifyResult,
 } from './api.ts'
 
@@ -532,6 +533,12 @@ export const ratesChange: z.ZodType<RatesChange> = named<RatesChange>()(
   'RatesChange',
   'Rates as their options take them, such as 20mbit, 10MB or 0; an absent one stays unchanged.',
   z.strictObject({ upload: optional(text), download: optional(text) }),
+)
+
+export const supportData: z.ZodType<SupportData> = named<SupportData>()(
+  'SupportData',
+  'The configuration and the log of a node, without secrets.',
+  z.object({ config: text.describe('YAML'), log: z.array(text).describe('the last lines, oldest first') }),
 )
 
 export const readiness: z.ZodType<Readiness> = named<Readiness>()(

@@ -101,6 +101,13 @@ export async function lockDirectory(directory: string, onLost: () => void, times
   }
 }
 
+/** The id of the process that has a directory's lock, if it runs and this process can see it. Changes nothing. Throws errno errors. */
+export function findHolder(directory: string): number | undefined {
+  const holder = readHolder(join(directory, 'lock'))
+  const self = describeSelf(directory)
+  return holder?.bootId === self.bootId && holder.pidNamespace === self.pidNamespace && isProcess(holder) ? holder.pid : undefined
+}
+
 /**
  * Rewrites the lock file unchanged, and returns whether it is still this opener's. A write gets its time from the file system, which
  * matters because the clocks of two machines may differ. It goes to the descriptor that was read, because another file may have taken the

@@ -111,6 +111,7 @@ export class TestApi {
         rates: () => api.rates,
         setRates: async (rates) => void (api.rates = rates),
         readiness: () => (api.isReady ? { status: 'ready' } : { status: 'not-ready', reason: 'the test says so' }),
+        support: () => Promise.resolve({ config: 'name: n1\n', log: [] }),
         acquainted: () => api.acquainted,
         metrics: () => Promise.resolve({ text: '# metrics\n', contentType: 'text/plain; version=0.0.4' }),
         openapi: () => Promise.resolve(openapiReference()),
