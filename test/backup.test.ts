@@ -6,6 +6,9 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync 
 import path from 'node:path'
 import { test } from 'node:test'
 import type { BackupSummary } from '#src/agent/backup/make-backup.js'
+import { parseAddress } from '#src/agent/base/addresses.js'
+import { requestState } from '#src/agent/certificates/join-client.js'
+import { readMaterial } from '#src/agent/certificates/read-material.js'
 import type { NewToken } from '#src/agent/trust/trust-office.js'
 import { Cluster, hashOf, MAIN, MIB, nextAddress, receiptOf, runCli, sampleBytes, sha256, until, watchCli } from './cluster.ts'
 import type { Agent, CliResult } from './cluster.ts'
@@ -155,7 +158,7 @@ test('the only seed of a secured cluster comes back, and all that was withdrawn 
   assert.match((await restore('twin')).stderr, /is that of s, which still runs/)
 
   await s.api('DELETE', `/v1/tokens/${withdrawn.id}`)
-  await succeeded(s.cli('revoke', 'stolen'))
+  await s.api('POST', '/v1/revocations', { name: 'stolen' })
   await loseDisk(s)
   assert.match((await restore('s')).stderr, /not known who was revoked since.*\n.*--ask/)
   assert.deepEqual(readdirSync(data('s')), [])
@@ -167,10 +170,19 @@ test('the only seed of a secured cluster comes back, and all that was withdrawn 
     (await fetch(`http://${s.http}/v1/members`, { headers: { authorization: `Bearer ${one.token}` } })).status
   assert.deepEqual([await statusWith(kept), await statusWith(withdrawn)], [200, 401])
   assert.match((await join('stolen', token)).stderr, /it was removed, or no seed/)
-  await succeeded(join('n2', (await s.api<NewToken>('POST', '/v1/tokens', {})).token))
+  const askedBy = async (name: string, member: Agent): Promise<unknown> =>
+    requestState(parseAddress(member.swarm, 0)!, (await readMaterial(data(name)))!)
+  await assert.rejects(askedBy('stolen', s), { code: 'certificate-revoked' })
+  await assert.rejects(askedBy('n1', s), { code: 'not-a-seed' })
+  await succeeded(join('s2', (await s.api<NewToken>('POST', '/v1/tokens', { role: 'seed' })).token))
   const sent = await s.send(await cluster.file('app', Buffer.from('app')), { selector: 'name=n1', dest: 'app' })
   assert.equal(receiptOf(sent, 'n1').status, 'done')
 
-  await succeeded(s.cli('ca', 'rotate'))
+  await s.api('POST', '/v1/authorities', {})
   assert.match((await restore('old', '--ask', n1.swarm)).stderr, /the authority was replaced after the backup/)
+  const s2 = await cluster.start('s2')
+  const keyOf = (name: string): string => readFileSync(path.join(data(name), 'trust', 'authority.key'), 'utf8')
+  await until('the second seed has the new key', () => keyOf('s2') === keyOf('s'))
+  await succeeded(restore('old', '--ask', s2.swarm))
+  assert.equal(keyOf('old'), keyOf('s'))
 })

@@ -73,8 +73,9 @@ test('an archive for support', async (t) => {
   ]
   const support = (...args: string[]): Promise<CliResult> => {
     const options = { cwd: cluster.directory, env: { ...process.env, ...environment } }
-    return watchCli(spawn(process.execPath, [MAIN, 'support', '--api', agent.http, ...args], { ...options, stdio: ['ignore', 'pipe', 'pipe'] }))
-      .result
+    return watchCli(
+      spawn(process.execPath, [MAIN, 'support', '--api', agent.http, ...args], { ...options, stdio: ['ignore', 'pipe', 'pipe'] }),
+    ).result
   }
   /** Runs the command and searches all of its archive. Gives its output, and a reader of the archive's files. */
   const collect = async (...args: string[]): Promise<{ said: string; file: string; read: (name: string) => string }> => {
@@ -82,7 +83,11 @@ test('an archive for support', async (t) => {
     assert.equal(code, 0, stderr)
     const file = inside(/^Wrote (\S+),/.exec(said)![1]!)
     const all = execFileSync('gzip', ['-dc', file]).toString() + said
-    for (const secret of secrets) assert.ok(!all.includes(secret), all.split('\n').find((line) => line.includes(secret)))
+    for (const secret of secrets)
+      assert.ok(
+        !all.includes(secret),
+        all.split('\n').find((line) => line.includes(secret)),
+      )
     return { said, file, read: (name) => execFileSync('tar', ['-xzOf', file, '--wildcards', `*/${name}`]).toString() }
   }
 
@@ -92,7 +97,8 @@ test('an archive for support', async (t) => {
     assert.equal(statSync(file).mode & 0o777, 0o600)
     assert.ok(said.endsWith(read('README.txt')))
     assert.match(read('config.yaml'), /running agent[^]*role: web[^]*user:deploy=\[left out\][^]*restart=\[left out\]/)
-    for (const name of ['log-agent.txt', 'log-journal.txt', 'log-file.txt']) assert.match(read(name), /"ready"[^]*an event handler failed/, name)
+    for (const name of ['log-agent.txt', 'log-journal.txt', 'log-file.txt'])
+      assert.match(read(name), /"ready"[^]*an event handler failed/, name)
     assert.match(read('deliveries.json'), /hook-failed/)
     assert.match(read('doctor.json'), /"examined"/)
     assert.match(read('metrics.txt'), /^polycast_members\{status="alive"\} 1$/m)

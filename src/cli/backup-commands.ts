@@ -28,6 +28,12 @@ interface RestoreOptions extends SecureOptions {
 const EXIT_INCOMPLETE = 3
 /** The JSON has all of them. */
 const MAX_NAMED = 10
+/** The table's advice for these errors is meant for a running agent. */
+const OWN_ADVICE: Readonly<Record<string, string>> = {
+  'no-space': 'Nothing was changed. Free space there, and run the command again.',
+  cancelled: 'Nothing was changed.',
+  'data-dir-unusable': "Nothing was changed. This command must run as root or as the agent's user; --data names the directory.",
+}
 
 /** Runs `backup`. */
 export async function backup(file: string, options: BackupOptions): Promise<number> {
@@ -37,8 +43,12 @@ export async function backup(file: string, options: BackupOptions): Promise<numb
   let summary!: BackupSummary
   const made = makeBackup({ directory, contents: options.contents ?? 'essential', version: version() }, (ended) => (summary = ended))
   const pieces = interruptible(made)
-  if (file === '-') await pipeline(pieces, process.stdout, { end: false })
-  else await writePrivate(await absolutePath(file), pieces, options.overwrite === true)
+  try {
+    if (file === '-') await pipeline(pieces, process.stdout, { end: false })
+    else await writePrivate(await absolutePath(file), pieces, options.overwrite === true)
+  } catch (error) {
+    throw await withOwnAdvice(error)
+  }
   const text = options.json === true ? `${JSON.stringify({ file, directory, ...summary })}\n` : backupText(file, directory, summary)
   process[file === '-' ? 'stderr' : 'stdout'].write(text)
   return summary.incomplete.length === 0 ? 0 : EXIT_INCOMPLETE
@@ -64,14 +74,16 @@ export async function restore(file: string, options: RestoreOptions): Promise<nu
     process.stdout.write(options.json === true ? `${JSON.stringify({ directory, ...restored })}\n` : restoreText(directory, restored))
     return 0
   } catch (error) {
-    const { body } = await asFailure(error)
-    // The table's advice is for a running agent.
-    if (body.code === 'no-space')
-      throw new Failure({ ...body, advice: 'Nothing was changed. Free space there, and run the command again.' })
-    throw error
+    throw await withOwnAdvice(error)
   } finally {
     input.destroy()
   }
+}
+
+async function withOwnAdvice(error: unknown): Promise<unknown> {
+  const { body } = await asFailure(error)
+  const advice = OWN_ADVICE[body.code]
+  return advice === undefined ? error : new Failure({ ...body, advice })
 }
 
 async function* piecesOf(input: Readable, file: string): AsyncGenerator<Buffer> {

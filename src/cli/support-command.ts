@@ -39,7 +39,9 @@ export async function support(given: string | undefined, options: SupportOptions
   const parts = await collect(options, timeoutMs)
   const { fileOf, packArchive } = await import('../agent/archives/tar-gzip.ts')
   const listing = listingOf(parts)
-  const files = [{ name: 'README.txt', text: listing }, ...parts].flatMap((one) => ('text' in one ? fileOf(`${folder}/${one.name}`, one.text) : []))
+  const files = [{ name: 'README.txt', text: listing }, ...parts].flatMap((one) =>
+    'text' in one ? fileOf(`${folder}/${one.name}`, one.text) : [],
+  )
   if (path === undefined) await pipeline(packArchive(files), process.stdout, { end: false })
   else await writePrivate(path, packArchive(files), false)
   const collected = parts.flatMap((one) => ('text' in one ? one.name : []))

@@ -78,7 +78,8 @@ export async function collectSupport(order: SupportOrder): Promise<SupportPart[]
     part('config.yaml', 'each option with its origin', () =>
       inside.then(
         ({ config }) => `# The configuration of the running agent.\n${config}`,
-        async () => `# The agent gave no configuration. This one is from the files and the environment of the command.\n${safeConfig(await local)}`,
+        async () =>
+          `# The agent gave no configuration. This one is from the files and the environment of the command.\n${safeConfig(await local)}`,
       ),
     ),
     part('data-directory.json', "entries, free space, the certificate's dates, the agent's process", async () =>

@@ -14,7 +14,10 @@ function linesIn(format: 'json' | 'text'): string[] {
   const log = createLogger({ level: 'info', format, node: 'n1', destination: { write: (line) => (text += line) } })
   log.info({ script: 'deploy --pass MARKER', output: 'a "b" reason=MARKER\nMARKER', exitCode: 7 }, 'an event handler failed')
   log.info({ later: { reason: 'a} reason=MARKER', list: ['MARKER'] }, word: 'MARKER' }, 'a field of a later version')
-  log.info({ address: '[fd00::1]:7946', source: 'https://store.example/app.tar?odd=MARKER', member: 'web1' }, 'publishing https://h/a?x=MARKER failed')
+  log.info(
+    { address: '[fd00::1]:7946', source: 'https://store.example/app.tar?odd=MARKER', member: 'web1' },
+    'publishing https://h/a?x=MARKER failed',
+  )
   log.info({ reason: faultyHook.message }, 'the configuration is faulty')
   log.fatal({ logCode: 'agent-failed', err: faultyHook }, 'stopping')
   return text.split('\n')

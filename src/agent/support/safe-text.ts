@@ -46,7 +46,8 @@ function safeWord(word: string): string {
   const start = scheme < 0 ? 0 : scheme + 3
   const at = word.lastIndexOf('@')
   // An image's digest and a package's scope have an @ too.
-  const hasUser = at >= start && !word.startsWith('@sha256:', at) && (scheme >= 0 || word.slice(0, at).includes(':')) && word[at - 1] !== '/'
+  const hasUser =
+    at >= start && !word.startsWith('@sha256:', at) && (scheme >= 0 || word.slice(0, at).includes(':')) && word[at - 1] !== '/'
   const query = word.slice(start).search(scheme < 0 ? /\?./ : /[?#]./) + start
   if (query >= start && hasUser && query < at) return `${word.slice(0, start)}…`
   const rest = query < start ? word : `${word.slice(0, query)}?…`
