@@ -4,8 +4,10 @@ import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
+import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import type { BackupSummary } from '#src/agent/backup/make-backup.js'
+import { restoreBackup } from '#src/agent/backup/restore-backup.js'
 import { parseAddress } from '#src/agent/base/addresses.js'
 import { requestState } from '#src/agent/certificates/join-client.js'
 import { readMaterial } from '#src/agent/certificates/read-material.js'
@@ -19,6 +21,12 @@ async function succeeded(command: Promise<CliResult>): Promise<string> {
   const { code, stdout, stderr } = await command
   assert.equal(code, 0, stderr)
   return stdout
+}
+
+/** A restore without a process of its own, which is quicker. */
+function restoreHere(file: string, directory: string, member?: Agent): Promise<unknown> {
+  const ask = member === undefined ? [] : [parseAddress(member.swarm, 0)!]
+  return restoreBackup({ directory, source: { file, bytes: Readable.from([readFileSync(file)]) }, ask, isAlone: false })
 }
 
 /** The directory itself stays, as a mount point would, and so keeps its inode. */
@@ -61,7 +69,7 @@ test('a node comes back from its backup', async (t) => {
   await t.test('while the node lives, its directory is refused, and so is a twin', async () => {
     assert.match((await runCli('restore', file, '--data', s.dataDirectory)).stderr, /is in use by another agent/)
     const dataDirectory = path.join(cluster.directory, 'twin')
-    await succeeded(runCli('restore', file, '--data', dataDirectory))
+    await restoreHere(file, dataDirectory)
     const twin = await cluster.start('s', { dataDirectory, join: [n1] }).catch(() => undefined)
     await until('the twin has ended', () => twin?.isRunning !== true)
     assert.equal((await s.delivery(wanted.id)).state, 'running')
@@ -154,15 +162,14 @@ test('the only seed of a secured cluster comes back, and all that was withdrawn 
   )) as [NewToken, NewToken]
   const file = path.join(cluster.directory, 's.tar.gz')
   assert.match(await succeeded(runCli('backup', file, '--data', data('s'))), /holds the authority's key/)
-  const restore = (into: string, ...flags: string[]): Promise<CliResult> => runCli('restore', file, '--data', data(into), ...flags)
-  assert.match((await restore('twin')).stderr, /is that of s, which still runs/)
+  await assert.rejects(restoreHere(file, data('twin')), /is that of s, which still runs/)
 
   await s.api('DELETE', `/v1/tokens/${withdrawn.id}`)
   await s.api('POST', '/v1/revocations', { name: 'stolen' })
   await loseDisk(s)
-  assert.match((await restore('s')).stderr, /not known who was revoked since.*\n.*--ask/)
+  await assert.rejects(restoreHere(file, data('s')), { code: 'restore-unconfirmed', advice: /--ask/ })
   assert.deepEqual(readdirSync(data('s')), [])
-  assert.match(await succeeded(restore('s', '--ask', n1.swarm)), /Asked n1\. Revoked since the backup: withdrawn, stolen\./)
+  assert.match(await succeeded(runCli('restore', file, '--data', data('s'), '--ask', n1.swarm)), /Asked n1\. Revoked since the backup: withdrawn, stolen\./)
   await s.start()
   await cluster.acquainted(s, n1)
 
@@ -179,10 +186,10 @@ test('the only seed of a secured cluster comes back, and all that was withdrawn 
   assert.equal(receiptOf(sent, 'n1').status, 'done')
 
   await s.api('POST', '/v1/authorities', {})
-  assert.match((await restore('old', '--ask', n1.swarm)).stderr, /the authority was replaced after the backup/)
+  await assert.rejects(restoreHere(file, data('old'), n1), /the authority was replaced after the backup/)
   const s2 = await cluster.start('s2')
   const keyOf = (name: string): string => readFileSync(path.join(data(name), 'trust', 'authority.key'), 'utf8')
   await until('the second seed has the new key', () => keyOf('s2') === keyOf('s'))
-  await succeeded(restore('old', '--ask', s2.swarm))
+  await restoreHere(file, data('old'), s2)
   assert.equal(keyOf('old'), keyOf('s'))
 })

@@ -47,7 +47,7 @@ export async function cutState(directory: string): Promise<Map<string, HeldFile>
   throw fail('data-dir-unusable', { path: directory, reason: 'its files change without a pause; try again, or stop the agent first' })
 }
 
-/** Opens a regular file for reading. Undefined if there is none. A link is refused, because root may run this. Errors: data-dir-unusable. */
+/** Opens a regular file; undefined if there is none. A link is refused, because root may run this. Errors: data-dir-unusable. */
 export function holdFile(path: string): HeldFile | undefined {
   let fd: number
   try {

@@ -1,4 +1,4 @@
-/** The last lines of the log, for `polycast support`. The agent's standard error may go where that command cannot read, as in a container. */
+/** The last lines of the log, for `polycast support`. In a container that command cannot read the agent's standard error. */
 
 /** Beyond this size the oldest lines go. It holds some thousand usual lines. */
 const MAX_CHARACTERS = 512 * 1024

@@ -1,4 +1,4 @@
-/** Facts of this machine and of a data directory that explain common faults. No file with a secret is opened, and no environment is read. */
+/** Facts of this machine and of a data directory that explain common faults. No file with a secret is opened. */
 import { X509Certificate } from 'node:crypto'
 import { lstat, readdir, readFile, statfs } from 'node:fs/promises'
 import * as os from 'node:os'
