@@ -169,7 +169,10 @@ test('the only seed of a secured cluster comes back, and all that was withdrawn 
   await loseDisk(s)
   await assert.rejects(restoreHere(file, data('s')), { code: 'restore-unconfirmed', advice: /--ask/ })
   assert.deepEqual(readdirSync(data('s')), [])
-  assert.match(await succeeded(runCli('restore', file, '--data', data('s'), '--ask', n1.swarm)), /Asked n1\. Revoked since the backup: withdrawn, stolen\./)
+  assert.match(
+    await succeeded(runCli('restore', file, '--data', data('s'), '--ask', n1.swarm)),
+    /Asked n1\. Revoked since the backup: withdrawn, stolen\./,
+  )
   await s.start()
   await cluster.acquainted(s, n1)
 

@@ -214,7 +214,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'support',
     '`polycast support`: collects logs, configuration and reports, and frees them of secrets (docs/operating/support.md)',
-    'monitoring certificates store deliveries config http',
+    'monitoring certificates store deliveries config http setup',
   ),
   {
     folder: 'src/agent',

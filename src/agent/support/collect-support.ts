@@ -12,6 +12,7 @@ import { loadConfig } from '../config/load.ts'
 import type { ResolvedConfig } from '../config/resolve.ts'
 import type { DeliveryInfo } from '../deliveries/delivery-info.ts'
 import type { AgentInfo, DeliveryList, MemberList, SupportData } from '../http/api.ts'
+import { SERVICE_CONFIG } from '../setup/systemd-unit.ts'
 import { fileLines, findLogFile, journalLines, streamLines } from './log-places.ts'
 import { directoryFacts, systemFacts } from './machine-facts.ts'
 import { safeConfig, safeTags } from './safe-config.ts'
@@ -35,8 +36,6 @@ export interface SupportOrder {
 /** One file of the archive: its text, or the reason why it is missing. */
 export type SupportPart = { readonly name: string; readonly about: string } & ({ readonly text: string } | { readonly reason: string })
 
-/** The deb's configuration, which its unit names. */
-const PACKAGED_CONFIG = '/etc/polycast/agent.yaml'
 const MAX_DELIVERIES = 100
 const MAX_FAILURES = 20
 
@@ -102,8 +101,8 @@ export async function collectSupport(order: SupportOrder): Promise<SupportPart[]
 }
 
 function localConfig({ data, config }: SupportOrder): Promise<ResolvedConfig> {
-  const isPackaged = data === undefined && process.env['POLYCAST_CONFIG'] === undefined && existsSync(PACKAGED_CONFIG)
-  const file = config ?? (isPackaged ? PACKAGED_CONFIG : undefined)
+  const isPackaged = data === undefined && process.env['POLYCAST_CONFIG'] === undefined && existsSync(SERVICE_CONFIG)
+  const file = config ?? (isPackaged ? SERVICE_CONFIG : undefined)
   return loadConfig({ flags: data === undefined ? {} : { data }, environment: process.env, ...(file === undefined ? {} : { file }) })
 }
 
