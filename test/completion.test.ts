@@ -78,7 +78,7 @@ test('fish completes', needs('script', 'fish'), async (t) => {
 })
 
 const ROOT = path.join(import.meta.dirname, '../..')
-const PAGE = path.join(ROOT, (JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as { man: string }).man)
+const PAGE = path.join(ROOT, (JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as { man: [string] }).man[0])
 
 test('man shows each command and each option, without a warning', needs('man', 'groff'), async () => {
   const { stdout, stderr } = spawnSync('man', ['--warnings=w', '-l', PAGE], { env: { ...env, MANWIDTH: '80' }, encoding: 'utf8' })
