@@ -21,7 +21,10 @@ export async function examineMachine(wish: UpWish): Promise<Machine> {
   const file = wish.config ?? (process.env['POLYCAST_CONFIG'] || undefined)
   const isOwn = wish.data !== undefined || variables.length > 0 || (file !== undefined && resolve(file) !== SERVICE_CONFIG)
   const service: Service = isOwn
-    ? { state: 'impossible', reason: `it takes its options from ${SERVICE_CONFIG}, and not from --data, --config or POLYCAST_ variables` }
+    ? {
+        state: 'impossible',
+        reason: `a service takes its options from ${SERVICE_CONFIG}, and not from --data, --config or POLYCAST_ variables`,
+      }
     : await findService()
   if (service.state === 'impossible' && wish.service === true) throw fail('service-impossible', { reason: service.reason })
   const settings = (service.state === 'impossible' ? undefined : service.settings) ?? ownSettings(wish.data, file, isOwn)

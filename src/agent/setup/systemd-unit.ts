@@ -32,7 +32,7 @@ export type Service =
 export async function findService(): Promise<Service> {
   // The test of sd_booted(3).
   if (!existsSync('/run/systemd/system')) return { state: 'impossible', reason: 'systemd does not run on this machine' }
-  if (process.getuid?.() !== 0) return { state: 'impossible', reason: 'it takes root: sudo polycast up' }
+  if (process.getuid?.() !== 0) return { state: 'impossible', reason: 'a service takes root' }
   const wanted = 'LoadState,UnitFileState,MainPID,ExecStart,Environment,EnvironmentFiles,User,WorkingDirectory'
   let shown: string
   try {
@@ -48,9 +48,12 @@ export async function findService(): Promise<Service> {
       pid: Number(property('MainPID')),
       isEnabled: property('UnitFileState') === 'enabled',
     }
-  if (property('LoadState') !== 'not-found') return { state: 'impossible', reason: `systemd has its unit as ${property('LoadState')}` }
+  if (property('LoadState') !== 'not-found') return { state: 'impossible', reason: `systemd has ${UNIT} as ${property('LoadState')}` }
   if (!(await canOthersRun()))
-    return { state: 'impossible', reason: `its user could not run ${ownCommand().join(' ')}; install Polycast where all users can` }
+    return {
+      state: 'impossible',
+      reason: `the user of a service could not run ${ownCommand().join(' ')}; install Polycast where all users can`,
+    }
   const args = existsSync(SERVICE_CONFIG) ? ['--config', SERVICE_CONFIG] : []
   return { state: 'absent', settings: { args, environment: variablesIn(valueIn(await shipped(UNIT), 'Environment')) } }
 }
