@@ -106,7 +106,9 @@ export async function runCli(...args: string[]): Promise<CliResult> {
 }
 
 function launch(launcher: readonly string[], args: readonly string[], main: string = MAIN): AgentProcess {
-  const [command = '', ...rest] = [...launcher, process.execPath, '--max-old-space-size=512', main, ...args]
+  // With a flag of V8, Node compiles its own modules anew at each start. So only agents get the limit.
+  const limit = args[0] === 'agent' ? ['--max-old-space-size=512'] : []
+  const [command = '', ...rest] = [...launcher, process.execPath, ...limit, main, ...args]
   return spawn(command, rest, { stdio: ['ignore', 'pipe', 'pipe'] })
 }
 

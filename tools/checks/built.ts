@@ -1,8 +1,9 @@
 /** Checks that run a built program of the project and go by its exit code. */
 import { existsSync } from 'node:fs'
 import path from 'node:path'
-import { runChild } from './child.ts'
+import { runChild, type ChildResult } from './child.ts'
 import { addResults, notRun, verdict, type Context, type PartResult } from './part.ts'
+import { inTurn } from './turns.ts'
 
 /** The longest that one program may take, in milliseconds. */
 const PROGRAM_LIMIT_MS = 10 * 60_000
@@ -23,7 +24,7 @@ export async function checkSimulator(context: Context): Promise<PartResult> {
   return addResults(await Promise.all(halves.map((names) => runProgram(context, 'dist/sim/main.js', ['check', ...names]))))
 }
 
-/** Scenarios with failures, loss and chance in them that take a second each. */
+/** Scenarios with failures, loss and chance in them. */
 const TRACED_SCENARIOS = [
   'swarm/loss',
   'swarm/crashes',
@@ -34,33 +35,28 @@ const TRACED_SCENARIOS = [
   'multicast/bursts-100',
 ]
 
-/** The simulator's runs are the same, event for event, on this Node and on another one. */
+/** Another Node gives the committed figures too. They include the hash of the trace, so its runs are the same, event for event. */
 export async function checkSameTraces(context: Context, otherNode: string): Promise<PartResult> {
-  const here = await tracesOf(context, process.execPath)
-  const there = await tracesOf(context, otherNode)
-  const isSame = here.length === TRACED_SCENARIOS.length && here.join() === there.join()
-  const what = `traces of ${TRACED_SCENARIOS.join(', ')}`
+  const { output } = await runNode(context, otherNode, [path.join(context.root, 'dist/sim/main.js'), 'check', ...TRACED_SCENARIOS])
+  const isSame = output.split('\n').includes(`${TRACED_SCENARIOS.length} passed, 0 failed`)
   process.stdout.write(
-    `  ${isSame ? 'the same' : 'FAILED: different'} ${what}: ${here.join(' ')}${isSame ? '' : ` here, ${there.join(' ')} there`}\n`,
+    isSame ? `  the same traces of ${TRACED_SCENARIOS.join(', ')}\n` : `  FAILED: other traces on a newer Node\n${output}`,
   )
   return verdict(isSame)
-}
-
-async function tracesOf(context: Context, node: string): Promise<string[]> {
-  const limitMs = Math.min(PROGRAM_LIMIT_MS, Math.max(1, context.deadline - performance.now()))
-  const child = await runChild(node, [path.join(context.root, 'dist/sim/main.js'), 'run', ...TRACED_SCENARIOS], {
-    cwd: context.root,
-    limitMs,
-  })
-  return [...child.output.matchAll(/ trace ([0-9a-f]+)/g)].map((match) => match[1]!)
 }
 
 async function runProgram(context: Context, file: string, args: readonly string[]): Promise<PartResult> {
   const script = path.join(context.root, file)
   if (!existsSync(script)) return notRun(`${file} does not exist yet`)
-  const limitMs = Math.min(PROGRAM_LIMIT_MS, Math.max(1, context.deadline - performance.now()))
-  const child = await runChild(process.execPath, [script, ...args], { cwd: context.root, limitMs })
+  const child = await runNode(context, process.execPath, [script, ...args])
   if (child.output !== '') process.stdout.write(`${child.output.trimEnd()}\n`)
   if (child.isOverLimit) process.stdout.write(`  ${file} not over after ${Math.round(child.ms / 1000)} s and killed\n`)
   return verdict(child.status === 0)
+}
+
+function runNode(context: Context, node: string, args: readonly string[]): Promise<ChildResult> {
+  return inTurn(() => {
+    const limitMs = Math.min(PROGRAM_LIMIT_MS, Math.max(1, context.deadline - performance.now()))
+    return runChild(node, args, { cwd: context.root, limitMs })
+  })
 }

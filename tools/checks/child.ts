@@ -6,7 +6,8 @@ import { spawn } from 'node:child_process'
 
 export interface ChildOptions {
   readonly cwd: string
-  readonly env?: Readonly<Record<string, string>>
+  /** Changes to the variables of this process; undefined removes one. */
+  readonly env?: Readonly<Record<string, string | undefined>>
   readonly limitMs: number
 }
 

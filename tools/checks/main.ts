@@ -4,6 +4,7 @@
  */
 import { checkDocs, checkSameTraces, checkSimulator } from './built.ts'
 import { killChildren } from './child.ts'
+import { isPatient, longestFirst } from './file-order.ts'
 import { NEWER_NODES, newerNode } from './newer-node.ts'
 import { addResults, notRun, verdict, type Context, type Part, type PartResult } from './part.ts'
 import { checkComments, checkFormat, checkImports, checkLinks, checkLint, checkUnused } from './static.ts'
@@ -12,9 +13,6 @@ import { whyNoTestbed } from './testbed.ts'
 
 /** The time for all checks together, in milliseconds: twice what they take, so that a slow machine still gets a result. */
 const TOTAL_LIMIT_MS = 80 * 60_000
-
-/** Files of process tests that run at a time. They wait much, so three keep two cores busy. */
-const PROCESSES_AT_ONCE = 3
 
 const SLOWEST_SHOWN = 8
 
@@ -44,10 +42,8 @@ const STATIC: Lane = [
   { name: 'links', title: 'links and paths in the docs', run: async (context) => checkLinks(context) },
   { name: 'docs', title: 'generated docs', run: checkDocs },
 ]
-const IN_ONE_PROCESS: Lane = [
-  { name: 'pure', title: 'tests beside the code', run: runPureTests },
-  { name: 'sim', title: 'simulator figures', run: checkSimulator },
-]
+const SIMULATED: Lane = [{ name: 'sim', title: 'simulator figures', run: checkSimulator }]
+const PURE: Lane = [{ name: 'pure', title: 'tests beside the code', run: runPureTests }]
 const ON_NEWER_NODES: Lane = [
   {
     name: 'newer',
@@ -59,8 +55,8 @@ const WITH_PROCESSES: Lane = [
   { name: 'process', title: 'tests with real processes', run: runProcessTests },
   { name: 'testbed', title: 'tests on hosts in network namespaces', run: runTestbedTests },
 ]
-/** Stages run one after the other. The lanes of a stage run side by side, for each of them mostly uses one core. */
-const STAGES: readonly (readonly Lane[])[] = [[STATIC], [IN_ONE_PROCESS, ON_NEWER_NODES], [WITH_PROCESSES]]
+/** Stages run one after the other. The lanes of a stage run side by side, and their programs take turns (turns.ts). */
+const STAGES: readonly (readonly Lane[])[] = [[STATIC], [SIMULATED, PURE, ON_NEWER_NODES], [WITH_PROCESSES]]
 const PARTS: readonly Part[] = STAGES.flat(2)
 
 /** Runs the parts asked for, or all; @returns the exit code: 0 only when nothing failed. */
@@ -128,40 +124,38 @@ async function pureTests(context: Context): Promise<string[]> {
 }
 
 async function runProcessTests(context: Context): Promise<PartResult> {
-  return await runEach(context, await findTestFiles(context, 'test', [TESTBED_FOLDER]), PROCESSES_AT_ONCE)
+  return await runEach(context, longestFirst(await findTestFiles(context, 'test', [TESTBED_FOLDER])))
 }
 
 async function runTestbedTests(context: Context): Promise<PartResult> {
   const files = (await findTestFiles(context, 'test')).filter((file) => file.startsWith(`${TESTBED_FOLDER}/`))
   const reason = await whyNoTestbed(context)
   if (reason !== undefined) return { passed: 0, failed: 0, skipped: Math.max(1, files.length), notRun: reason }
-  return await runEach(context, files, 1)
+  const results = [await runEach(context, longestFirst(files.filter(isPatient)))]
+  for (const file of files.filter((one) => !isPatient(one))) results.push(await runEach(context, [file]))
+  return addResults(results)
 }
 
 async function runOnNewerNodes(context: Context): Promise<PartResult> {
-  const results: PartResult[] = []
-  for (const version of NEWER_NODES.others) {
-    results.push(await withNode(context, version, (node) => runProcessTest(context, START_TEST, node)))
-  }
-  results.push(
-    await withNode(context, NEWER_NODES.main, async (node) =>
-      addResults([
-        await runProcessTest(context, START_TEST, node),
-        await runProcessTest(context, DELIVERY_TEST, node),
-        // Backwards, so that it does not run the same file at the same time as the part `pure`.
-        await runPure(context, (await pureTests(context)).toReversed(), node),
-        await checkSameTraces(context, node),
-      ]),
-    ),
-  )
-  return addResults(results)
+  const main = withNode(context, NEWER_NODES.main, async (node) => {
+    const runs = [
+      runProcessTest(context, START_TEST, node),
+      runProcessTest(context, DELIVERY_TEST, node),
+      checkSameTraces(context, node),
+      runPure(context, await pureTests(context), node),
+    ]
+    return addResults(await Promise.all(runs))
+  })
+  const others = NEWER_NODES.others.map((version) => withNode(context, version, (node) => runProcessTest(context, START_TEST, node)))
+  return addResults(await Promise.all([main, ...others]))
 }
 
 async function withNode(context: Context, version: string, run: (node: string) => Promise<PartResult>): Promise<PartResult> {
   const node = await newerNode(context, version)
   if ('reason' in node) return notRun(node.reason)
-  process.stdout.write(`  on Node ${version}:\n`)
-  return await run(node.binary)
+  const result = await run(node.binary)
+  process.stdout.write(`  on Node ${version}: ${result.passed} passed${result.failed > 0 ? `, ${result.failed} FAILED` : ''}\n`)
+  return result
 }
 
 async function runProcessTest(context: Context, file: string, node: string): Promise<PartResult> {
@@ -169,7 +163,6 @@ async function runProcessTest(context: Context, file: string, node: string): Pro
   return await runEach(
     context,
     files.filter((one) => one === file),
-    1,
     node,
   )
 }

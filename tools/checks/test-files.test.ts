@@ -42,14 +42,14 @@ for (const { name, source, expected } of cases) {
   test(`${name} is counted, in a process of its own and beside others`, async (t) => {
     const context = await project(t, { one: source })
     const files = await findTestFiles(context, 'test')
-    assert.deepEqual(counts(await runEach(context, files, 1)), expected)
+    assert.deepEqual(counts(await runEach(context, files)), expected)
     assert.deepEqual(counts(await runPure(context, files)), expected)
   })
 }
 
 test('a test that this machine cannot run is said, one that is left out for another reason is only counted', async (t) => {
   const source = "test('a', { skip: 'NOT RUN: no kernel' }, () => {}); test('b', { skip: 'later' }, () => {})"
-  const result = await runEach(await project(t, { one: source }), ['test/one.test.ts'], 1)
+  const result = await runEach(await project(t, { one: source }), ['test/one.test.ts'])
   assert.deepEqual(counts(result), [0, 0, 2])
   assert.equal(result.notRun, 'a (no kernel)')
 })
@@ -61,18 +61,18 @@ test('a file that does not load is one failure and the files after it run', asyn
 
 test('a process that dies after its tests have passed is a failure', async (t) => {
   const context = await project(t, { a: "test('a', () => {}); process.on('exit', () => { process.exitCode = 7 })" })
-  assert.deepEqual(counts(await runEach(context, await findTestFiles(context, 'test'), 1)), [1, 1, 0])
+  assert.deepEqual(counts(await runEach(context, await findTestFiles(context, 'test'))), [1, 1, 0])
 })
 
 test('a file that never ends is killed at the deadline and is a failure', async (t) => {
   const context = await project(t, { a: "test('a', () => {}); setInterval(() => {}, 1000)" }, { deadline: performance.now() + 1000 })
-  const result = await runEach(context, await findTestFiles(context, 'test'), 1)
+  const result = await runEach(context, await findTestFiles(context, 'test'))
   assert.equal(result.failed, 1)
 })
 
 test('a file whose turn comes after the deadline is a failure and said', async (t) => {
   const context = await project(t, { a: "test('a', () => {})" }, { deadline: 0 })
-  const result = await runEach(context, await findTestFiles(context, 'test'), 1)
+  const result = await runEach(context, await findTestFiles(context, 'test'))
   assert.equal(result.failed, 1)
   assert.match(result.notRun ?? '', /used up/)
 })
@@ -80,7 +80,7 @@ test('a file whose turn comes after the deadline is a failure and said', async (
 test('a process that a test leaves behind is a failure', async (t) => {
   const source = "import { spawn } from 'node:child_process'\ntest('a', () => { spawn('sleep', ['60'], { stdio: 'ignore' }).unref() })"
   const context = await project(t, { a: source })
-  assert.deepEqual(counts(await runEach(context, await findTestFiles(context, 'test'), 1)), [1, 1, 0])
+  assert.deepEqual(counts(await runEach(context, await findTestFiles(context, 'test'))), [1, 1, 0])
 })
 
 test('a compiled test whose source is gone does not run', async (t) => {

@@ -3,18 +3,19 @@
  * whose output is still in dist/ does not run.
  */
 import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises'
-import { availableParallelism, tmpdir } from 'node:os'
+import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { runChild, type ChildResult } from './child.ts'
 import type { Context, PartResult } from './part.ts'
 import { addResults } from './part.ts'
 import type { TestRecord } from './reporter.ts'
+import { inTurn } from './turns.ts'
 
-/** The longest that one test file may take, in milliseconds; tests that go on for as long as they are told have that beside it. */
-const FILE_LIMIT_MS = 10 * 60_000 + 1000 * Number(process.env['TEST_SECONDS'] ?? 0)
+/** The longest that one process of tests may take, in milliseconds; tests that go on for as long as they are told have that beside it. */
+const PROCESS_LIMIT_MS = 10 * 60_000 + 1000 * Number(process.env['TEST_SECONDS'] ?? 0)
 
-/** The same for all pure tests together: some 8 minutes of one core's time, on a machine that may have other work. */
-const PURE_LIMIT_MS = 25 * 60_000
+/** Only these tests reach a registry. */
+const INSTALL_FOLDER = 'test/install/'
 
 /** Begins a test's reason for being skipped where the machine lacks something: that is said again at the end of all checks. */
 const NOT_RUN = 'NOT RUN: '
@@ -33,33 +34,31 @@ export async function findTestFiles(context: Context, folder: string, without: r
     .toSorted()
 }
 
-/** Runs files in one process. */
+/** Runs rooms side by side, each in one process. A process for each file would cost more than most files do. */
 export async function runPure(context: Context, files: readonly string[], node: string = process.execPath): Promise<PartResult> {
   if (files.length === 0) return nothingToRun(context)
-  const runner = path.join(import.meta.dirname, 'pure.js')
-  const args = files.map((file) => compiled(context, file))
-  return await runTests(context, { node, script: runner, args, label: 'the pure tests', limitMs: PURE_LIMIT_MS })
+  const script = path.join(import.meta.dirname, 'pure.js')
+  const runs = [...new Set(files.map(roomOf))].map((room) => {
+    const args = files.filter((file) => roomOf(file) === room).map((file) => compiled(context, file))
+    return inTurn(() => runTests(context, { node, script, args, label: `the tests of ${room}` }))
+  })
+  return addResults(await Promise.all(runs))
 }
 
-/** Runs files each in a process of its own, `atOnce` at a time, and at most one more than there are cores. */
-export async function runEach(
-  context: Context,
-  files: readonly string[],
-  atOnce: number,
-  node: string = process.execPath,
-): Promise<PartResult> {
+/** The file's folder, to the depth of `src/agent/store`. */
+function roomOf(file: string): string {
+  return path.dirname(file).split('/').slice(0, 3).join('/')
+}
+
+/** Runs files side by side, each in a process of its own. They begin in the order given. */
+export async function runEach(context: Context, files: readonly string[], node: string = process.execPath): Promise<PartResult> {
   if (files.length === 0) return nothingToRun(context)
-  const waiting = [...files]
-  const results: PartResult[] = []
-  const worker = async (): Promise<void> => {
-    for (let file = waiting.shift(); file !== undefined; file = waiting.shift()) {
-      const result = await runTests(context, { node, script: compiled(context, file), args: [], label: file, limitMs: FILE_LIMIT_MS })
-      process.stdout.write(`  ${file}: ${result.passed} passed${result.failed > 0 ? `, ${result.failed} FAILED` : ''}\n`)
-      results.push(result)
-    }
-  }
-  await Promise.all(Array.from({ length: Math.min(atOnce, availableParallelism() + 1) }, worker))
-  return addResults(results)
+  const runs = files.map(async (file) => {
+    const result = await inTurn(() => runTests(context, { node, script: compiled(context, file), args: [], label: file }))
+    process.stdout.write(`  ${file}: ${result.passed} passed${result.failed > 0 ? `, ${result.failed} FAILED` : ''}\n`)
+    return result
+  })
+  return addResults(await Promise.all(runs))
 }
 
 function nothingToRun(context: Context): PartResult {
@@ -77,7 +76,6 @@ interface TestRun {
   readonly args: readonly string[]
   /** How the run is called in a complaint. */
   readonly label: string
-  readonly limitMs: number
 }
 
 async function runTests(context: Context, run: TestRun): Promise<PartResult> {
@@ -93,7 +91,9 @@ async function runTests(context: Context, run: TestRun): Promise<PartResult> {
     const flags = ['--enable-source-maps', `--test-reporter=${reporter}`, `--test-reporter-destination=${records}`]
     const child = await runChild(run.node, [...flags, run.script, ...run.args], {
       cwd: context.root,
-      limitMs: Math.min(run.limitMs, remainingMs),
+      // With this variable every start of Node 20 parses all certificates, and tests start Node thousands of times.
+      env: run.label.startsWith(INSTALL_FOLDER) ? {} : { NODE_EXTRA_CA_CERTS: undefined },
+      limitMs: Math.min(PROCESS_LIMIT_MS, remainingMs),
     })
     return summarise(context, run, child, await readRecords(records))
   } finally {
