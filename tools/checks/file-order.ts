@@ -18,9 +18,7 @@ const LONGEST = [
  * Files of the testbed that mostly wait for a state, and count neither bytes nor packets. All others run alone, because an agent that
  * lacks the CPU loses datagrams and answers probes late. No two of these files may use the same prefix for a LAN.
  */
-const PATIENT = ['addresses', 'discovery', 'doctor', 'partition', 'reach', 'secured', 'serf'].map(
-  (name) => `test/testbed/${name}`,
-)
+const PATIENT = ['addresses', 'discovery', 'doctor', 'partition', 'reach', 'secured', 'serf'].map((name) => `test/testbed/${name}`)
 
 /** The same files with the longest ones first. */
 export function longestFirst(files: readonly string[]): string[] {

@@ -5,7 +5,7 @@
 import { checkDocs, checkSameTraces, checkSimulator } from './built.ts'
 import { killChildren } from './child.ts'
 import { isPatient, longestFirst } from './file-order.ts'
-import { NEWER_NODES, newerNode } from './newer-node.ts'
+import { isRepeated, NEWER_NODES, newerNode } from './newer-node.ts'
 import { addResults, notRun, verdict, type Context, type Part, type PartResult } from './part.ts'
 import { checkComments, checkFormat, checkImports, checkLinks, checkLint, checkUnused } from './static.ts'
 import { findTestFiles, runEach, runPure } from './test-files.ts'
@@ -47,7 +47,7 @@ const PURE: Lane = [{ name: 'pure', title: 'tests beside the code', run: runPure
 const ON_NEWER_NODES: Lane = [
   {
     name: 'newer',
-    title: 'starts on newer Nodes; on one of them also the pure tests, a delivery and some simulated swarms',
+    title: 'starts on newer Nodes; on one of them also most pure tests, a delivery and some simulated swarms',
     run: runOnNewerNodes,
   },
 ]
@@ -142,7 +142,7 @@ async function runOnNewerNodes(context: Context): Promise<PartResult> {
       runProcessTest(context, START_TEST, node),
       runProcessTest(context, DELIVERY_TEST, node),
       checkSameTraces(context, node),
-      runPure(context, await pureTests(context), node),
+      runPure(context, (await pureTests(context)).filter(isRepeated), node),
     ]
     return addResults(await Promise.all(runs))
   })

@@ -11,7 +11,23 @@ import type { Context } from './part.ts'
 /** Pinned, so that a run today and a run next month are the same: the one that runs most tests, and those that show that agents start. */
 export const NEWER_NODES = { main: '24.24.0', others: ['22.24.0', '26.15.0'] } as const
 
+/**
+ * Long pure tests that a newer Node does not repeat. These machines and the simulator use nothing of Node, and traces are compared there.
+ * The store's recovery tries thousands of damaged files, with the same calls as the store's other tests.
+ */
+const NOT_REPEATED = [
+  'src/sim/',
+  'src/core/swarm/',
+  ...['broadcast', 'serf', 'state', 'swim'].map((name) => `src/core/gossip/${name}/`),
+  'src/agent/store/recovery.test.ts',
+]
+
 const INSTALL_LIMIT_MS = 3 * 60_000
+
+/** Whether a file of pure tests also runs on a newer Node. */
+export function isRepeated(file: string): boolean {
+  return !NOT_REPEATED.some((start) => file.startsWith(start))
+}
 
 /** @returns the binary's path, or why there is none. */
 export async function newerNode(context: Context, version: string): Promise<{ readonly binary: string } | { readonly reason: string }> {
