@@ -67,6 +67,19 @@ function partOf(kind: 'segment' | 'seal', index: number, isRight: boolean = true
 /** Shorter times than in production, so that scripts are short. A script may set its own. */
 const SCRIPT_LIMITS = { minLateMs: 400, originGraceMs: 500, originHelpMs: 3000, markMs: 2000, forgottenMs: 3000, maxQuietMs: 10_000 }
 
+test('a receiver that has everything is woken rarely, until it loses a chunk', () => {
+  const have = new Bitfield(8)
+  have.setRange(0, 8)
+  const content = new ScriptedContent(1, 8, true, 16384)
+  const options = { id: 'me', address: 'me:1', zone: '', content, isOrigin: false, canReuse: false, random: new Random('rest') }
+  const peer = new SwarmPeer(options, have, 0)
+  let wakeUps = 0
+  for (; peer.nextDeadline() <= 60_000; wakeUps++) peer.handleTimeout(peer.nextDeadline())
+  assert.ok(wakeUps < 50, `${wakeUps} wake-ups in a minute`)
+  peer.handle({ type: 'lost', firstChunk: 2, count: 1 }, 60_000)
+  assert.ok(peer.nextDeadline() <= 60_000 + DEFAULT_PEER_LIMITS.tickMs)
+})
+
 class Player {
   readonly transcript: string[] = []
   readonly #content: ScriptedContent

@@ -33,6 +33,9 @@ import { noteAsked, noteServed, pushFresh, takeNext, type ChunkRange } from './u
 
 /** On slow links the tick interval grows by at most this factor. */
 const MAX_TICK_TIMES = 10
+/** A complete receiver rests after this long without an input. Its timers then run only once in `REST_MS`. */
+const QUIET_MS = 1000
+const REST_MS = 5000
 
 export class SwarmPeer {
   readonly options: PeerOptions
@@ -53,6 +56,9 @@ export class SwarmPeer {
   #lastProgressAt: number
   /** It is known where the last run ends. */
   #isEndKnown = false
+  #lastInputAt: number
+  /** No timer runs before this. */
+  #restsUntil = -Infinity
 
   constructor(options: PeerOptions, have: Bitfield, now: number) {
     this.options = options
@@ -64,6 +70,7 @@ export class SwarmPeer {
     this.#manifest = new ManifestExchange(state, (neighbour, at) => this.#subscribe(neighbour, at), now)
     this.#handOut = options.isOrigin ? new HandOut(state) : undefined
     this.#lastProgressAt = now
+    this.#lastInputAt = now
     for (const [first, count] of have.ranges()) this.#haveBytes += state.content.rangeBytes(first, count)
     state.timers.set('tick', now + state.limits.tickMs)
     this.#grow(now)
@@ -123,10 +130,12 @@ export class SwarmPeer {
 
   /** The earliest timer, ms; Infinity for none. */
   nextDeadline(): number {
-    return this.#state.timers.earliest()
+    return Math.max(this.#state.timers.earliest(), this.#restsUntil)
   }
 
   handle(input: PeerInput, now: number): void {
+    this.#lastInputAt = now
+    this.#restsUntil = -Infinity
     switch (input.type) {
       case 'message':
         return this.#message(input.from, input.message, now)
@@ -164,6 +173,7 @@ export class SwarmPeer {
       const name = this.#state.timers.takeDue(now)
       switch (name) {
         case undefined:
+          if (this.#mayRest(now)) this.#restsUntil = now + REST_MS
           return
         case 'tick':
           this.#tick(now)
@@ -576,5 +586,12 @@ export class SwarmPeer {
     }
     if (!this.isDone) this.#manifest.tick(now)
     this.#downloads.tick(now)
+  }
+
+  /** A node stays in each swarm for a minute after the end, and may be in hundreds. Their timers must not keep it busy. */
+  #mayRest(now: number): boolean {
+    if (!this.isDone || this.options.isOrigin || now - this.#lastInputAt < QUIET_MS) return false
+    for (const neighbour of this.#state.neighbours.values()) if (neighbour.outstanding.size > 0 || neighbour.hasFresh()) return false
+    return true
   }
 }
