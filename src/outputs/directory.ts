@@ -5,7 +5,6 @@
  * In path strings, lone surrogates stand for bytes that are not UTF-8 (core/lib/path-bytes.ts).
  */
 import * as fs from 'node:fs'
-import type { FileHandle } from 'node:fs/promises'
 import { dirname, join, sep } from 'node:path'
 import { pathFromBytes } from '../core/lib/path-bytes.ts'
 import { errnoName, notWritable, OutputFailure } from './failures.ts'
@@ -22,11 +21,12 @@ export type NativePath = string | Buffer
 export class Directory {
   /** Its real path at the time it was opened. */
   readonly real: string
-  readonly #handle: FileHandle | undefined
+  /** Undefined without /proc. It is -1 after `close`, so that no path leads to a file that has got the number since. */
+  #fd: number | undefined
 
-  private constructor(real: string, handle: FileHandle | undefined) {
+  private constructor(real: string, fd: number | undefined) {
     this.real = real
-    this.#handle = handle
+    this.#fd = fd
   }
 
   /** Opens a directory; links on the way are followed. Rejects with errno errors. */
@@ -40,11 +40,14 @@ export class Directory {
         throw Object.assign(new Error('not a directory'), { code: 'ENOTDIR' })
       return new Directory(await realPath(pathFromBytes(Buffer.from(path))), undefined)
     }
-    const handle = await fs.promises.open(path, O_PATH | O_DIRECTORY | flags)
+    const fd = await new Promise<number>((resolve, reject) => {
+      fs.open(path, O_PATH | O_DIRECTORY | flags, (error, opened) => (error === null ? resolve(opened) : reject(error)))
+    })
     try {
-      return new Directory(await readLink(`/proc/self/fd/${handle.fd}`), handle)
+      // The kernel answers this from memory, so it is not worth a call of the thread pool. Neither is closing a descriptor of O_PATH.
+      return new Directory(pathFromBytes(fs.readlinkSync(`/proc/self/fd/${fd}`, { encoding: 'buffer' })), fd)
     } catch (error) {
-      await handle.close()
+      fs.closeSync(fd)
       throw error
     }
   }
@@ -66,7 +69,7 @@ export class Directory {
 
   /** Like `at`, but always a string. */
   textAt(name: string): string {
-    return join(this.#handle === undefined ? this.real : `/proc/self/fd/${this.#handle.fd}`, name)
+    return join(this.#fd === undefined ? this.real : `/proc/self/fd/${this.#fd}`, name)
   }
 
   /** Makes all creations, renames and removals in the directory durable. */
@@ -84,8 +87,13 @@ export class Directory {
     }
   }
 
-  async close(): Promise<void> {
-    await this.#handle?.close()
+  close(): Promise<void> {
+    const fd = this.#fd
+    if (fd !== undefined && fd >= 0) {
+      this.#fd = -1
+      fs.closeSync(fd)
+    }
+    return Promise.resolve()
   }
 }
 
