@@ -228,7 +228,11 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     for (let outputs = this.peer.drain(); outputs.length > 0; outputs = this.peer.drain()) {
       for (const output of outputs) this.#carryOut(output, now)
     }
-    if (this.tracker !== undefined) for (const plan of this.tracker.drain()) this.links.send(indexOf(plan.to), plan.message)
+    if (this.tracker === undefined) return
+    for (const { to, message } of this.tracker.drain()) {
+      this.links.send(indexOf(to), message)
+      this.peer.handle({ type: 'planned', to, plan: message }, now)
+    }
   }
 
   #carryOut(output: PeerOutput, now: number): void {

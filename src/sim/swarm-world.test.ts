@@ -118,7 +118,7 @@ test('what a machine must not do is noticed', () => {
   )
 })
 
-test('a small content reaches peers that join one after the other without a pause', () => {
+test('a small content reaches peers that join one after the other without a pause, and the origin sends it once', () => {
   for (let seed = 0; seed < 12; seed++) {
     const random = new Random(`small ${seed}`)
     const joins = Array.from({ length: 3 + random.below(14) }, (_, peer) => (peer === 0 ? 0 : 20 + random.float() * 100))
@@ -135,5 +135,7 @@ test('a small content reaches peers that join one after the other without a paus
     // The slow source takes 335 ms. A run that is requested only when it is late takes 1.5 s more.
     swarm.run(700)
     assert.deepEqual(swarm.checks.violations, [], `seed ${seed}`)
+    const copies = swarm.network.hosts[0]!.sentBytes / (2 * MIB)
+    assert.ok(copies <= 1.02, `seed ${seed}: ${copies} copies`)
   }
 })

@@ -482,7 +482,7 @@ export class Session {
     switch (output.type) {
       case 'plan':
         this.#tracked.get(output.to)?.send(this.swarmId, output.message)
-        return
+        return this.peer.handle({ type: 'planned', to: output.to, plan: output.message }, this.#host.now())
       case 'send':
         this.#links.get(output.to)?.send(this.swarmId, output.message)
         // With a `close` the machine forgets the neighbour. Its next message makes it a neighbour again.

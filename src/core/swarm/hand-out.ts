@@ -7,6 +7,7 @@
  * peers.
  */
 import { Bitfield } from '../lib/bitfield.ts'
+import type { PlanMessage } from './frames.ts'
 import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
 import { splitRanges } from './ranges.ts'
@@ -96,6 +97,16 @@ export class HandOut {
     if (this.#releasedBelow >= this.#released.length || !this.#released.has(this.#releasedBelow)) return
     this.#releasedBelow = this.#released.nextClear(this.#releasedBelow)
     for (const neighbour of this.#state.neighbours.values()) if (neighbour.subscription !== undefined) this.#state.offer(neighbour)
+  }
+
+  /**
+   * A plan is on its way to a peer, and may take stripes away from the origin. Those are stopped at once. The plan waits behind a window of
+   * data, and until the peer answers it, the origin would send the same runs to it and to its successor.
+   */
+  planned(to: string, { parents, peers }: PlanMessage): void {
+    let mask = 0
+    parents.forEach((parent, stripe) => (mask |= peers[parent]?.id === this.#state.options.id ? 1 << stripe : 0))
+    this.#state.neighbours.get(to)?.narrow(mask)
   }
 
   /** Withholds from a new neighbour the chunks that were handed out before it came, if their receivers are still there to relay them. */

@@ -127,6 +127,15 @@ export class Neighbour {
     this.#dropFresh(now)
   }
 
+  /** Stops pushing the stripes that are not in `mask`, until it subscribes again. The scan finds the waiting chunks of the others. */
+  narrow(mask: number): void {
+    const { subscription } = this
+    if (subscription === undefined || (subscription.mask & ~mask) === 0) return
+    this.subscription = { ...subscription, mask: (subscription.mask & mask) >>> 0 }
+    for (let at = this.freshHead; at < this.fresh.length; at += 2) this.leaveToScan(this.fresh[at]!, this.fresh[at + 1]!)
+    this.#dropFresh(this.freshSince)
+  }
+
   hasFresh(): boolean {
     return this.freshHead < this.fresh.length
   }

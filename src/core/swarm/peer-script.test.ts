@@ -134,6 +134,7 @@ class Player {
     const ranges = parseRanges(event.split(' ').slice(1))
     if (subject === 'wait') return
     if (subject === 'plan') return this.#handle({ type: 'message', from: 'o', message: this.#plan(event.split(' ').slice(1)) })
+    if (subject === 'planned') return this.#handle({ type: 'planned', to: verb, plan: this.#plan(rest) })
     if (subject === 'tracker') return this.#handle({ type: 'tracker', isUp: verb === 'up' })
     if (subject === 'stored' || subject === 'lost') return this.#handle({ type: subject, firstChunk: ranges[0]!, count: ranges[1]! })
     if (subject === 'handed-out') return this.#handle({ type: subject, firstChunk: ranges[0]!, count: ranges[1]! })

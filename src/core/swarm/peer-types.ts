@@ -1,7 +1,7 @@
 /** The inputs, outputs and options of a `SwarmPeer`. */
 import type { Random } from '../lib/random.ts'
 import type { ContentView } from './content-view.ts'
-import type { SwarmMessage } from './frames.ts'
+import type { PlanMessage, SwarmMessage } from './frames.ts'
 import type { Ranges } from './ranges.ts'
 
 export type PeerInput =
@@ -37,6 +37,8 @@ export type PeerInput =
   | { readonly type: 'skip'; readonly toChunk: number }
   /** At the origin: another route carries these chunks to peers that relay them, so they need not be handed out to the trees. */
   | { readonly type: 'handed-out'; readonly firstChunk: number; readonly count: number }
+  /** The tracker on this node has sent a plan to the peer `to`. Stripes for which it names another parent are no longer pushed there. */
+  | { readonly type: 'planned'; readonly to: string; readonly plan: PlanMessage }
   /** Whether the tracker is reachable; at first it counts as up. Without it, neighbours tell each other about peers. */
   | { readonly type: 'tracker'; readonly isUp: boolean }
 

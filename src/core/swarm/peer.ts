@@ -163,6 +163,8 @@ export class SwarmPeer {
         return this.#skip(input.toChunk, now)
       case 'handed-out':
         return this.#handOut?.elsewhere(input.firstChunk, input.count)
+      case 'planned':
+        return this.#handOut?.planned(input.to, input.plan)
       case 'tracker':
         return this.#trackerChanged(input.isUp, now)
     }
