@@ -6,6 +6,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import type { DeliveryList } from '#src/agent/http/api.js'
+import type { WhyReport } from '#src/agent/why/why-report.js'
 import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from './cluster.ts'
 
 const RELEASE = 'fa99943'
@@ -50,6 +51,17 @@ test('old and new agents deliver to each other, and share events, state and depa
       (await reader.cli('state', 'get', sender.name)).stdout.includes(`by-${sender.name}`),
     )
   }
+
+  const why = await new2!.api<WhyReport>('GET', '/v1/why?subject=new1.bin')
+  assert.deepEqual(
+    why.gaps,
+    [
+      { member: 'old1', reason: 'outdated' },
+      { member: 'old2', reason: 'outdated' },
+    ],
+    JSON.stringify(why),
+  )
+  assert.match((await runCli('why', '--api', old1!.http)).stderr, /This agent is of an older version/)
 
   await Promise.all([old2!.end('SIGTERM'), new2!.end('SIGTERM')])
   for (const agent of [old1!, new1!]) {

@@ -62,6 +62,7 @@ import { readMaterial } from './certificates/read-material.ts'
 import type { Tokens } from './trust/tokens.ts'
 import type { TrustKeeper } from './trust/trust-keeper.ts'
 import type { TrustOffice } from './trust/trust-office.ts'
+import { WhyService, type WhyParts } from './why/why-service.ts'
 import { dataPlaneSettings, gossipSettings, s3Settings } from './config/worker-settings.ts'
 
 /** The inputs of `startAgent`. */
@@ -162,6 +163,7 @@ class RunningAgent implements Agent {
   #monitoring: HttpServer | undefined
   #live: LiveService | undefined
   #board: BoardService | undefined
+  #why: WhyService | undefined
   #play: { readonly host: string; readonly server: HttpServer } | undefined
   #reachRelay: ReachRelay | undefined
   #readiness: Readiness = { status: 'not-ready', reason: 'it is starting' }
@@ -232,7 +234,8 @@ class RunningAgent implements Agent {
     const deliveries = await this.#openDeliveries(dataPlane, gossip, relay)
     this.#images = await this.#startImages(dataPlane, gossip, deliveries)
     this.#live = this.#createLive(dataPlane, gossip, deliveries)
-    this.#board = this.#createBoard(dataPlane, deliveries)
+    this.#board = new BoardService(this.#observedParts(dataPlane, deliveries))
+    this.#why = new WhyService(this.#observedParts(dataPlane, deliveries))
     this.#http = await this.#startHttp(dataPlane, gossip, deliveries, { host: config.httpBind, port: config.httpPort })
     await this.#startMonitoring(dataPlane, gossip, deliveries)
     await this.#startPlay(dataPlane, gossip, deliveries)
@@ -525,9 +528,10 @@ class RunningAgent implements Agent {
     return new LiveService(dataPlane, { ...node, dataDirectory, topicKeepMs, keepBytes, boot: systemUptime.boot })
   }
 
-  #createBoard(dataPlane: DataPlane, deliveries: Deliveries): BoardService {
+  /** The parts that the board and `polycast why` read. */
+  #observedParts(dataPlane: DataPlane, deliveries: Deliveries): WhyParts {
     const lazyParts = { images: () => this.#images!.images(), live: () => this.#live!.open() }
-    return new BoardService({ version: this.#options.version, clock: systemClock, dataPlane, deliveries, ...lazyParts })
+    return { version: this.#options.version, clock: systemClock, dataPlane, deliveries, ...lazyParts }
   }
 
   async #startPlay(dataPlane: DataPlane, gossip: GossipClient, deliveries: Deliveries): Promise<void> {
@@ -557,6 +561,7 @@ class RunningAgent implements Agent {
         deliveries,
         catalog: { node: deliveries, clock: systemClock, decisions: this.#decisions, lacksSeedRole: this.#lacksSeedRole },
         board: this.#board!,
+        why: this.#why!,
         images: () => this.#images!.images(),
         live: () => this.#live!.open(),
         trust: () => this.#trustOffice(gossip, dataPlane.swarmPort),

@@ -1,5 +1,5 @@
-/** The commands about deliveries that were ordered: `polycast deliveries` and `polycast undo`. */
-import type { Command } from 'commander'
+/** The commands about deliveries that were ordered: `polycast deliveries`, `undo` and `why`. */
+import { Option, type Command } from 'commander'
 import { common, verbose } from './command.ts'
 import type { Exit } from './command.ts'
 
@@ -51,6 +51,16 @@ export function addDeliveries(program: Command, exit: Exit): void {
     })
   addUndo(deliveries, exit)
   addUndo(program, exit)
+  addWhy(program, exit)
+}
+
+function addWhy(program: Command, exit: Exit): void {
+  common(program.command('why [subject]').description('tell what limited a delivery, a member or an image, and what to change'))
+    .addOption(new Option('--kind <kind>', 'the kind of the subject, where its name fits several').choices(['delivery', 'member', 'image']))
+    .addHelpText('after', "\nThe subject is a delivery's id or name, a member or an image. Without one, the last delivery is meant.")
+    .action(async (subject: string | undefined, options: object) => {
+      exit(await (await import('./why-command.ts')).why(subject, options))
+    })
 }
 
 function addUndo(parent: Command, exit: Exit): void {

@@ -1,17 +1,11 @@
 /** Numbers and tables as people read them. */
-import { formatBytes, formatDuration } from '../core/lib/quantities.ts'
+import { formatBytes, formatDuration, formatLinkRate } from '../core/lib/quantities.ts'
 
-export { formatBytes, formatDuration }
+export { formatBytes, formatDuration, formatLinkRate }
 
 /** `30.5 MiB/s`; nothing where there was no time to measure. */
 export function formatRate(bytes: number, ms: number): string {
   return ms < 1 ? '' : `${formatBytes((bytes * 1000) / ms)}/s`
-}
-
-/** `4.2 Mbit/s`, as links are sold. */
-export function formatLinkRate(bytesPerSec: number): string {
-  const mbits = (bytesPerSec * 8) / 1e6
-  return `${mbits >= 99.95 ? mbits.toFixed(0) : mbits.toFixed(mbits < 0.95 ? 2 : 1)} Mbit/s`
 }
 
 /** `2026-01-31 23:59:59`, in this machine's time zone. */

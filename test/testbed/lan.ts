@@ -118,6 +118,11 @@ export class Lan {
     return run('nsenter', `--net=/run/netns/${this.namespace('sw')}`, ...command)
   }
 
+  /** Runs a command on the router that `routed` has made. Its interfaces are lan1 and lan2. */
+  onRouter(...command: readonly string[]): string {
+    return run('nsenter', `--net=/run/netns/${this.namespace('router')}`, ...command)
+  }
+
   namespace(name: string): string {
     return `tb-${this.prefix}-${name}`
   }

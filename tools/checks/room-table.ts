@@ -190,10 +190,15 @@ export const ROOMS: readonly Room[] = [
     'membership data-plane calls contents deliveries images chains topics streams',
   ),
   agentRoom(
+    'why',
+    '`polycast why`: gathers the measurements of members; `judging/`: pure functions that name the cause (docs/operating/why.md)',
+    'network data-plane calls doctor deliveries images board',
+  ),
+  agentRoom(
     'http',
     'the HTTP API and its OpenAPI document; the read-only address for players and browsers',
     'serving membership certificates sources store multicast gossip data-plane doctor access contents releases deliveries catalog ' +
-      'config trust images chains topics streams live board',
+      'config trust images chains topics streams live board why',
   ),
   agentRoom(
     'startup',

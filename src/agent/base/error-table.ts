@@ -748,6 +748,14 @@ export const ERRORS = {
   },
 
   // Deliveries and transfers.
+  'subject-not-found': {
+    message: 'There is no {subject}.',
+    advice:
+      'See polycast deliveries ls, polycast members and polycast image ls. An image is known by its last transfers, until the agents restart.',
+    status: 404,
+    exitCode: 1,
+    isRetryable: false,
+  },
   'delivery-not-found': {
     message: 'There is no delivery {id}.',
     advice:

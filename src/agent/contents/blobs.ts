@@ -149,6 +149,12 @@ export class Blobs implements BlobSupply {
     return (await this.#held(parseDigest(digest).text))?.id
   }
 
+  /** The ids of this node's contents of a blob: the whole one, and those that are still partial. */
+  async contentsOf(digest: string): Promise<string[]> {
+    const whole = await this.held(digest)
+    return [...(whole === undefined ? [] : [whole]), ...this.#register.parts(digest)]
+  }
+
   /** Call this after `closing` has aborted. */
   async close(): Promise<void> {
     this.#leftovers.close()

@@ -8,6 +8,7 @@ import type { StoredContent } from '../store/contract.ts'
 import type { Link } from './link.ts'
 import { RelayCache } from './relay-cache.ts'
 import { Payload, Slab } from './slabs.ts'
+import { Stopwatch } from './stopwatch.ts'
 
 const RELAY_CACHE_BYTES = 4 * 1024 * 1024
 const MAX_READS_PER_LINK = 4
@@ -17,6 +18,8 @@ const MAX_UNWRITTEN_BYTES = 4 * 1024 * 1024
 export class ContentIo {
   /** Bytes taken from other contents on this disk. */
   reusedBytes = 0
+  /** Runs while the disk is far behind, and during the last sync. */
+  readonly behind: Stopwatch = new Stopwatch()
   readonly #stored: StoredContent
   readonly #fail: (error: unknown) => void
   /** Told after chunks were written. */
@@ -31,6 +34,7 @@ export class ContentIo {
   readonly #writes: Set<Promise<void>> = new Set()
   /** Called when no more writes are pending. */
   #allWritten: (() => void) | undefined
+  #isFinishing = false
   #isReusing = false
   #reuseUpTo = 0
   #isEnded = false
@@ -71,6 +75,7 @@ export class ContentIo {
     const bytes = payload.bytes.length
     if (this.#writeNow(firstChunk, count, payload)) return
     this.#unwrittenBytes += bytes
+    if (this.#unwrittenBytes > MAX_UNWRITTEN_BYTES) this.behind.start()
     this.#writing(this.#stored.write(firstChunk, count, [payload.bytes])).then(
       () => {
         this.#cache.written(firstChunk)
@@ -111,8 +116,10 @@ export class ContentIo {
 
   /** Resolves once every chunk is written, synced and recorded. */
   async finish(): Promise<void> {
+    this.#isFinishing = true
+    this.behind.start()
     if (this.#unwrittenBytes > 0) await new Promise<void>((resolve) => (this.#allWritten = resolve))
-    await this.#stored.finish()
+    await this.#stored.finish().finally(() => this.behind.stop())
   }
 
   /**
@@ -198,6 +205,7 @@ export class ContentIo {
   }
 
   #resume(): void {
+    if (!this.#isFinishing) this.behind.stop()
     for (const readOn of this.#held.values()) readOn()
     this.#held.clear()
     for (const goOn of this.#waiting.splice(0)) goOn()

@@ -119,6 +119,7 @@ export class DataNode {
       options,
       calls: this.calls.onLinks,
       uploadLimit: this.#uploadLimit,
+      downloadLimit: this.#downloadLimit,
       multicast: this.#multicast,
       zone: () => this.#zone,
       linkTo: (name) => this.#links.byName(name),
@@ -129,6 +130,7 @@ export class DataNode {
       settings: options.source,
       downloadLimit: this.#downloadLimit,
       begin: (stored, receivers) => sessions.open(stored, true, [], { receivers }),
+      readsFrom: (session, source) => sessions.meters.readsFrom(session, source),
       bringing: (stored) => sessions.bringing(stored),
       isGiven: (swarmId) => sessions.get(swarmId) !== undefined,
     })

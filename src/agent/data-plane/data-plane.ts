@@ -5,6 +5,7 @@
 
 import type { OutputRequest, OutputResult } from './output-request.ts'
 import type { ListedPrefix } from './prefix-source.ts'
+import type { TransferFacts } from './transfer-facts.ts'
 import type { ContentInfo } from '../store/content-info.ts'
 
 /** All that a node needs in order to fetch a content. It holds no credential of the source. */
@@ -235,6 +236,8 @@ export interface ContentOperations {
   underWay(): Promise<SwarmUnderWay[]>
   /** This node's part in a swarm that runs, or in one of the last that have ended. */
   swarmDetail(swarmId: string): Promise<SwarmDetail | undefined>
+  /** The measurements of the last transfers since this node started, and of the running ones. */
+  transferFacts(): Promise<TransferFacts[]>
   /** Finds by content id, growing id, or a unique prefix of at least 8 hex digits. */
   content(id: string): Promise<ContentInfo | undefined>
   pin(id: string): Promise<void>

@@ -66,6 +66,9 @@ export class Link implements LinkOutlet {
   heardAt: number
   sentBytes = 0
   receivedBytes = 0
+  /** Bytes of chunks that the other side has acknowledged, and the time during which some were under way, ms. */
+  acknowledgedBytes = 0
+  busyMs = 0
   readonly #options: LinkOptions
   readonly #machine: LinkMachine
   readonly #channels: LinkChannels = new LinkChannels()
@@ -196,6 +199,11 @@ export class Link implements LinkOutlet {
 
   // ---- out ----
 
+  /** Chunks were sent that are not acknowledged yet. */
+  get isSending(): boolean {
+    return !this.#machine.window.isEmpty
+  }
+
   /** Whether more data may be sent now; if not, `onRoom` follows. */
   hasRoom(): boolean {
     return !this.isClosed && this.#machine.window.hasRoom(this.#options.now())
@@ -289,6 +297,8 @@ export class Link implements LinkOutlet {
   }
 
   onAcknowledged(bytes: number, busyMs: number, now: number): void {
+    this.acknowledgedBytes += bytes
+    this.busyMs += busyMs
     this.#options.rates.acknowledged(this.name, bytes, busyMs, now)
   }
 

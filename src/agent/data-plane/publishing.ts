@@ -19,6 +19,7 @@ import { ingest, type IngestStream } from './ingest.ts'
 import type { ListedPrefix } from './prefix-source.ts'
 import type { RateLimit } from './rate-limit.ts'
 import type { Session } from './session.ts'
+import { SourceMeter } from './source-meter.ts'
 import { openTree, TREE_MEDIA_TYPE } from './tree-source.ts'
 import type { WorkerOptions } from './data-plane-protocol.ts'
 
@@ -34,6 +35,8 @@ export interface PublishingHost {
   readonly store: () => Store
   /** Begins to give the content to others, about `receivers` of them. */
   readonly begin: (stored: StoredContent, receivers: number | undefined) => Session
+  /** Names the meter of the source that a session's content is read from. */
+  readonly readsFrom: (session: Session, source: SourceMeter) => void
   /** The session that brings a content here, where one does. */
   readonly bringing: (stored: StoredContent) => Session | undefined
   /** Whether somebody is given the content by this id. */
@@ -106,6 +109,7 @@ export class Publishing {
     onBegun: (content: BegunContent) => void,
   ): Promise<Awaited<PublishedContent['sealed']> | undefined> {
     const abort = new AbortController()
+    const meter = new SourceMeter()
     const opening = this.#open(input, held, abort.signal, isForImages === true)
     opening.catch(() => abort.abort())
     const opened = await opening
@@ -120,8 +124,12 @@ export class Publishing {
       throw fail('source-failed', { url: location, reason })
     }
     const begun = version?.()
-    const named = { ...stream, name: name ?? stream.name, isForImages }
-    const ingesting = ingest(named, this.#host.store(), (stored) => this.#host.begin(stored, receivers))
+    const named = { ...stream, name: name ?? stream.name, isForImages, chunks: meter.measure(stream.chunks) }
+    const ingesting = ingest(named, this.#host.store(), (stored) => {
+      const session = this.#host.begin(stored, receivers)
+      this.#host.readsFrom(session, meter)
+      return session
+    })
     // The source holds files or a connection until it is read.
     ingesting.catch(() => abort.abort())
     const { stored, header, sealed } = await ingesting

@@ -1,5 +1,7 @@
 /** A token bucket: so many bytes a second, with a tenth of a second's worth of burst; a rate of 0 limits nothing. */
 export class RateLimit {
+  /** The time that all bytes so far need at the rates that held for them, ms. */
+  spentMs = 0
   #bytesPerSec: number
   readonly #now: () => number
   #tokens: number
@@ -36,7 +38,9 @@ export class RateLimit {
 
   /** Counts bytes. The bucket may go into debt, which `waitMs` then makes the sender wait for. */
   take(bytes: number): void {
-    if (this.#bytesPerSec > 0) this.#tokens -= bytes
+    if (this.#bytesPerSec === 0) return
+    this.#tokens -= bytes
+    this.spentMs += (1000 * bytes) / this.#bytesPerSec
   }
 
   /** Counts bytes and resolves when the rate allows more. */

@@ -55,6 +55,8 @@ export interface SessionHost {
   peerDropped(name: string, swarmId: string, reason: string): void
   /** Tells the tracker at the other end of a link that the peer `name` sent wrong bytes. */
   accuse(tracker: Link, swarmId: string, name: string): void
+  /** The session begins or ceases to use a link. */
+  linkChanged(session: Session, link: Link): void
   sessionEnded(session: Session): void
 }
 
@@ -99,6 +101,8 @@ export class Session {
   tracker: SwarmTracker | undefined
   /** Bytes of chunks sent to peers, and all bytes sent by multicast. */
   sentBytes = 0
+  /** When every chunk was here and durable, by the host's clock. */
+  finishedAt: number | undefined
   readonly peerBytes: PeerBytes = new PeerBytes()
   readonly multicast: ContentMulticast | undefined
   /** The local readers of the content while it arrives. */
@@ -127,7 +131,6 @@ export class Session {
   readonly #heldFrom: { multicast: number; supplied: number } = { multicast: Infinity, supplied: Infinity }
   readonly #waiters: Set<Waiter> = new Set()
   #error: PolycastError | undefined
-  #isFinished = false
   /** Chunks below this were looked for on this node's disk. */
   #searchedTo = 0
   /** Chunks that are still to be looked for there. */
@@ -194,12 +197,27 @@ export class Session {
 
   /** Every chunk is here and durable. */
   get isFinished(): boolean {
-    return this.#isFinished
+    return this.finishedAt !== undefined
+  }
+
+  /** The links to its neighbours. */
+  get links(): Iterable<Link> {
+    return this.#links.values()
+  }
+
+  /** The tracker that it is connected to. */
+  get trackerName(): string | undefined {
+    return this.#contact.link?.name
+  }
+
+  /** The time that it has waited for the disk, ms. */
+  get diskMs(): number {
+    return this.#io.behind.ms
   }
 
   /** Chunks have come that the disk has not written or synced yet. */
   get isWaitingForDisk(): boolean {
-    return this.#io.unwrittenBytes > 0 || (this.#isFinishing && !this.#isFinished)
+    return this.#io.unwrittenBytes > 0 || (this.#isFinishing && !this.isFinished)
   }
 
   /** Somebody here waits for the content, or another node gets it from this one. */
@@ -261,7 +279,7 @@ export class Session {
 
   /** Whether the last local user has cancelled and none has come since. The rest of the content is then not fetched. */
   isGivenUp(now: number): boolean {
-    return !this.isOrigin && !this.#isFinished && now - this.#givenUpAt >= GIVEN_UP_MS
+    return !this.isOrigin && !this.isFinished && now - this.#givenUpAt >= GIVEN_UP_MS
   }
 
   /**
@@ -269,7 +287,7 @@ export class Session {
    */
   completed(signal?: AbortSignal): Promise<void> {
     if (this.#error !== undefined) return Promise.reject(this.#error)
-    if (this.#isFinished) return Promise.resolve()
+    if (this.isFinished) return Promise.resolve()
     let waiter: Waiter
     const whole = new Promise<void>((resolve, reject) => this.#waiters.add((waiter = { resolve, reject })))
     return unlessAborted(whole, signal).finally(() => this.#waiters.delete(waiter))
@@ -426,7 +444,7 @@ export class Session {
   }
 
   fail(error: PolycastError): void {
-    if (this.#error !== undefined || this.#isFinished) return
+    if (this.#error !== undefined || this.isFinished) return
     this.#error = error
     this.end(JSON.stringify(serialiseError(error)))
   }
@@ -657,7 +675,7 @@ export class Session {
     } catch (error) {
       return this.fail(asPolycastError(error))
     }
-    this.#isFinished = true
+    this.finishedAt = this.#host.now()
     this.#idleSince = this.#host.now()
     for (const waiter of this.#waiters) waiter.resolve()
     this.#waiters.clear()
@@ -683,6 +701,7 @@ export class Session {
   #neighbour(link: Link, now: number): void {
     if (this.#links.has(link.name) || link.isClosed) return
     this.#links.set(link.name, link)
+    this.#host.linkChanged(this, link)
     this.peer.handle({ type: 'neighbour-up', id: link.name }, now)
   }
 
@@ -720,12 +739,13 @@ export class Session {
   }
 
   #closed(link: Link, reason: string, now: number): void {
+    this.#host.linkChanged(this, link)
     this.#untrack(link, now)
     if (this.#links.delete(link.name)) this.peer.handle({ type: 'neighbour-down', id: link.name }, now)
     link.forget(this.swarmId)
     if (this.#contact.link === link) {
       const error = errorIn(reason)
-      if (error !== undefined && !this.#isFinished) return this.fail(error)
+      if (error !== undefined && !this.isFinished) return this.fail(error)
       this.#contact.lost()
     }
     this.flush()
@@ -748,7 +768,7 @@ export class Session {
   }
 
   #trackerDown(): void {
-    if (this.#isFinished) this.#contact.end()
+    if (this.isFinished) this.#contact.end()
     this.#driver.handle({ type: 'tracker', isUp: false })
   }
 }

@@ -11,6 +11,7 @@ import { manifestOf } from './heads.ts'
 import type { OutputRequest, OutputResult } from './output-request.ts'
 import type { Publishing } from './publishing.ts'
 import type { SwarmSessions } from './swarm-sessions.ts'
+import type { TransferFacts } from './transfer-facts.ts'
 
 export interface StoreOperationsHost {
   readonly sessions: SwarmSessions
@@ -48,6 +49,10 @@ export class StoreOperations implements ContentOperations {
 
   async swarmDetail(swarmId: string): Promise<SwarmDetail | undefined> {
     return this.#host.sessions.detail(swarmId)
+  }
+
+  async transferFacts(): Promise<TransferFacts[]> {
+    return this.#host.sessions.meters.facts()
   }
 
   pin(id: string): Promise<void> {
@@ -90,12 +95,15 @@ export class StoreOperations implements ContentOperations {
   async output(contentId: string, dest: string, request: OutputRequest): Promise<OutputResult> {
     const stored = this.#store.find(contentId)
     if (stored === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })
-    return stored.output(dest, request).catch((error: unknown) => {
+    const begunAt = performance.now()
+    const result = await stored.output(dest, request).catch((error: unknown) => {
       // The machine's files that held the content may have changed, and the store may have a second copy.
       const other = isPolycastError(error, 'content-damaged') ? this.#store.find(contentId) : stored
       if (other === undefined || other === stored) throw error
       return other.output(dest, request)
     })
+    this.#host.sessions.meters.placed(stored.id, performance.now() - begunAt)
+    return result
   }
 
   async remove(id: string, options: { force?: boolean } = {}): Promise<void> {

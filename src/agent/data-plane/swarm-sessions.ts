@@ -17,6 +17,7 @@ import type { RateLimit } from './rate-limit.ts'
 import { Session, type SessionHost } from './session.ts'
 import type { Slab } from './slabs.ts'
 import { SwarmDetails } from './swarm-details.ts'
+import { TransferMeters } from './transfer-meters.ts'
 import { UnderWay } from './under-way.ts'
 import type { WorkerOptions } from './data-plane-protocol.ts'
 
@@ -24,6 +25,7 @@ export interface SwarmSessionsHost {
   readonly options: WorkerOptions
   /** For all contents together. */
   readonly uploadLimit: RateLimit
+  readonly downloadLimit: RateLimit
   /** Undefined if multicast is turned off. */
   readonly multicast: MulticastPart | undefined
   readonly calls: Calls
@@ -72,6 +74,7 @@ const now = (): number => performance.now()
 
 export class SwarmSessions {
   readonly pump: Pump
+  readonly meters: TransferMeters
   readonly #host: SwarmSessionsHost
   readonly #sessions: Map<string, Session> = new Map()
   /** Contents that a peer has opened and that are being looked up, with the messages that came meanwhile. */
@@ -94,6 +97,8 @@ export class SwarmSessions {
   constructor(host: SwarmSessionsHost) {
     this.#host = host
     this.pump = new Pump(host.uploadLimit, now)
+    const { options, uploadLimit, downloadLimit, multicast } = host
+    this.meters = new TransferMeters({ name: options.name, uploadLimit, downloadLimit, multicast }, now)
   }
 
   get(swarmId: string): Session | undefined {
@@ -125,7 +130,10 @@ export class SwarmSessions {
       return existing
     }
     const session = new Session({ host: this.#sessionHost(), swarmId, stored, isOrigin, trackers, multicastWaitMs, receivers })
-    if (!session.isEnded) this.#sessions.set(swarmId, session)
+    if (!session.isEnded) {
+      this.#sessions.set(swarmId, session)
+      this.meters.begin(session)
+    }
     this.#host.wake()
     this.pump.fillAll()
     return session
@@ -159,7 +167,9 @@ export class SwarmSessions {
   deliver(swarmId: string, bytesPerSec: number, signal: AbortSignal): Promise<void> {
     const delivery = this.#nextDelivery++
     this.#rates.begin(delivery, swarmId, bytesPerSec)
-    this.rateChanged(this.#sessions.get(swarmId))
+    const session = this.#sessions.get(swarmId)
+    if (session !== undefined) this.meters.begin(session)
+    this.rateChanged(session)
     return undoneAtAbort(signal, () => this.#endDelivery(delivery))
   }
 
@@ -262,6 +272,7 @@ export class SwarmSessions {
     for (const watch of this.#watches) this.#report(watch)
     for (const session of this.all()) {
       this.#underWay.note(session, now())
+      this.meters.tick(session)
       if (session.isGivenUp(now())) session.end('nobody here wants it any more')
       else if (session.isIdle(now())) session.end('nobody needed it for long')
     }
@@ -332,7 +343,9 @@ export class SwarmSessions {
         // An older tracker does not know the call, and any tracker may be gone. This node has dropped the peer either way.
         host.calls.call(tracker, ACCUSE_CALL, { swarmId, peer }, AbortSignal.timeout(ACCUSE_TIMEOUT_MS)).catch(() => undefined)
       },
+      linkChanged: (session, link) => this.meters.linkChanged(session, link),
       sessionEnded: (session) => {
+        this.meters.end(session)
         this.#sessions.delete(session.swarmId)
         this.#details.keep(session)
         this.#rates.forget(session.swarmId)

@@ -283,6 +283,11 @@ export class Deliveries {
     return (this.#catalog.inbounds.get(id) ?? this.#catalog.orders.get(id))?.ticket.swarmId
   }
 
+  /** As `Blobs.contentsOf`. */
+  contentsOfBlob(digest: string): Promise<string[]> {
+    return this.#blobs.contentsOf(digest)
+  }
+
   /** The contents that running deliveries still need here, even if no transfer is active at the moment. */
   neededContents(): string[] {
     const orders = this.#outbounds.running()

@@ -317,6 +317,7 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
     await api.ask('PUT', '/v1/rates', { body: { upload: '20mbit' } }),
     await api.ask('PUT', '/v1/rates', { body: { upload: '1' } }),
   ],
+  explainSpeed: async (api) => [await api.ask('GET', '/v1/why'), await api.ask('GET', '/v1/why?subject=none&kind=member')],
   showDashboard: async (api) => [await api.ask('GET', '/')],
   showDashboardFile: async (api) => [await api.ask('GET', '/dashboard/page.js'), await api.ask('GET', '/dashboard/none')],
   showBoard: async (api) => [await api.ask('GET', '/v1/board?delivery=d-1&node=n2'), await api.ask('GET', '/v1/board?node=')],

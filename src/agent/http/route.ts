@@ -13,6 +13,7 @@ import type { Images } from '../images/images.ts'
 import type { Live } from '../live/live-service.ts'
 import type { TrustOffice } from '../trust/trust-office.ts'
 import type { AgentInfo, Rates, Readiness, SupportData } from './api.ts'
+import type { WhyService } from '../why/why-service.ts'
 import type { PlayRules } from './play-door.ts'
 
 /** The parts of the agent that the API shows. */
@@ -22,6 +23,7 @@ export interface ApiParts {
   readonly deliveries: Deliveries
   readonly catalog: CatalogParts
   readonly board: Pick<BoardService, 'update'>
+  readonly why: Pick<WhyService, 'explain'>
   /** Loaded on first use. */
   images(): Promise<Pick<Images, 'views' | 'preheats'>>
   /** Topics and streams. Loaded on first use. */

@@ -11,10 +11,12 @@ import { ORDER_ROUTES } from './routes-orders.ts'
 import { STREAM_ROUTES } from './routes-streams.ts'
 import { TOPIC_ROUTES } from './routes-topics.ts'
 import { TRUST_ROUTES } from './routes-trust.ts'
+import { WHY_ROUTES } from './routes-why.ts'
 
 /** All routes, in the order of the document. */
 export const ROUTES: readonly Route[] = [
   ...ORDER_ROUTES,
+  ...WHY_ROUTES,
   ...CONTENT_ROUTES,
   ...CATALOG_ROUTES,
   ...IMAGE_ROUTES,

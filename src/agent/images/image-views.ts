@@ -48,6 +48,16 @@ export class ImageViews {
     throw fail('image-not-found', { name: reference, where: 'that was pulled through this node' })
   }
 
+  /** The digests of an image's blobs, also while an order still brings it. None if this node does not know the image. */
+  blobsOf(reference: string): string[] {
+    const named = parseImage(reference)
+    if (typeof named === 'string') return []
+    const { known } = this.#book
+    const resolved = known.reference(`${named.host}/${named.name}`, named.digest ?? named.tag ?? 'latest')
+    const digest = (known.pulls().findLast((pull) => isMeant(named, pull)) ?? resolved)?.digest ?? named.digest
+    return digest === undefined ? [] : this.#manifestsOf(digest).flatMap(({ content }) => content.blobs.map((blob) => blob.digest))
+  }
+
   async #detail(pull: Pull): Promise<ImageDetail> {
     const { repository: full, tag, digest, at } = pull
     const { host, name } = splitHost(full) ?? { host: '', name: full }

@@ -128,7 +128,10 @@ export function zoned(address: string, { name, scopeId }: NetworkInterface): str
 }
 
 /** Whether an address is in the interface's subnet. For an address with a zone, the zone alone decides. */
-export function isInSubnet(address: string, { name, address: own, prefixBits, scopeId }: InterfaceAddress): boolean {
+export function isInSubnet(
+  address: string,
+  { name, address: own, prefixBits, scopeId }: Pick<InterfaceAddress, 'name' | 'address' | 'prefixBits' | 'scopeId'>,
+): boolean {
   const [bare = '', zone] = address.split('%')
   if (zone !== undefined) return zone === name || zone === String(scopeId)
   const a = ipBytes(bare)

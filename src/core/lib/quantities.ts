@@ -23,3 +23,9 @@ export function formatDuration(ms: number): string {
   if (seconds < 3600) return `${Math.floor(seconds / 60)} min ${seconds % 60} s`
   return `${Math.floor(seconds / 3600)} h ${Math.floor((seconds % 3600) / 60)} min`
 }
+
+/** `4.2 Mbit/s`, as links are sold. */
+export function formatLinkRate(bytesPerSec: number): string {
+  const mbits = (bytesPerSec * 8) / 1e6
+  return `${mbits >= 99.95 ? mbits.toFixed(0) : mbits.toFixed(mbits < 0.95 ? 2 : 1)} Mbit/s`
+}

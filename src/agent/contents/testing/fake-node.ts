@@ -16,6 +16,7 @@ import type {
   Ticket,
   Transfer,
 } from '../../data-plane/data-plane.ts'
+import type { TransferFacts } from '../../data-plane/transfer-facts.ts'
 import type { ContentInfo } from '../../store/content-info.ts'
 import type { OutputRequest, OutputResult } from '../../data-plane/output-request.ts'
 import { deserialiseError, fail, serialiseError } from '../../base/errors.ts'
@@ -259,6 +260,10 @@ export class FakeNode implements DataPlane {
 
   /** The swarms that `underWay` reports; set by the test. */
   swarms: SwarmUnderWay[] = []
+
+  transferFacts(): Promise<TransferFacts[]> {
+    return Promise.resolve([])
+  }
 
   swarmDetail(): Promise<undefined> {
     return Promise.resolve(undefined)

@@ -39,6 +39,11 @@ const CASES: Record<string, (pair: PlanePair) => Promise<void>> = {
     await pair.b.output(contentId, join(pair.directory, 'out'), {})
     assert.deepEqual(await readFile(join(pair.directory, 'out')), bytes)
     assert.equal((await pair.b.fetch(ticket).done).receivedBytes, 0, 'a second fetch costs nothing')
+    const measured = (await pair.b.transferFacts()).filter((facts) => facts.contentId === contentId)
+    assert.ok(
+      measured.every((facts) => facts.isWhole && facts.origin === 'a' && facts.receivedBytes === BYTES),
+      'any facts are true',
+    )
   },
 
   async 'an output replaces a file only when it is told to, and never a directory'(pair) {

@@ -6,6 +6,7 @@ import { FakeGossip } from '../../gossip/testing/fake-gossip.ts'
 import type { LinkSpeed } from '../../doctor/report.ts'
 import { machineSpeeds } from '../../doctor/slow-links.ts'
 import type { AgentAccess } from '../../access/agent-access.ts'
+import { WhyService } from '../../why/why-service.ts'
 import { BoardService } from '../../board/board-service.ts'
 import { ImageNode } from '../../images/testing/image-bed.ts'
 import { MockRegistry } from '../../images/testing/mock-registry.ts'
@@ -72,6 +73,14 @@ export class TestApi {
     const { self } = node.membership
     let office: Promise<TrustOffice> | undefined
     const live = testLive(t, api.bed.of(name).calls, node.disk.directory)
+    const seen = {
+      version: '0',
+      clock: api.bed.clock,
+      dataPlane: node,
+      deliveries: api.bed.of(name),
+      images: () => images.service.images(),
+      live,
+    }
     api.#server = await startHttpServer({
       host: '127.0.0.1',
       port: 0,
@@ -81,14 +90,8 @@ export class TestApi {
         gossip: api.gossip,
         deliveries: api.bed.of(name),
         catalog: { node: api.bed.of(name), clock: api.bed.clock, decisions: undefined, lacksSeedRole: false },
-        board: new BoardService({
-          version: '0',
-          clock: api.bed.clock,
-          dataPlane: node,
-          deliveries: api.bed.of(name),
-          images: () => images.service.images(),
-          live,
-        }),
+        board: new BoardService(seen),
+        why: new WhyService(seen),
         images: () => images.service.images(),
         live,
         trust: () => (office ??= testOffice(node.disk.directory, api.gossip, api.bed.of(name).records)),

@@ -28,6 +28,7 @@ class FakeKernel {
       sendmmsg: (_descriptor, messages, count) => this.#send(messages, count),
       recvmmsg: () => assert.fail('nothing is read'),
       setOption: () => true,
+      getOption: () => undefined,
       errno: () => this.#errno,
       realTimeMs: () => assert.fail('nothing is read'),
       memory: (bytes) => {

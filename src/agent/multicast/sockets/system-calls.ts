@@ -18,6 +18,8 @@ export interface SystemCalls {
   recvmmsg(descriptor: number, messages: number, count: number, flags: number, timeout: number): number
   /** Sets a socket option, and returns whether that worked. */
   setOption(descriptor: number, level: number, option: number, value: number): boolean
+  /** The value of an option, valid until the next call; undefined if the system refuses. */
+  getOption(descriptor: number, level: number, option: number): DataView | undefined
   /** The errno of the last call. It must be read at once. */
   errno(): number
   /** The clock of the kernel's arrival times, in fractional ms since 1970. */
@@ -89,6 +91,8 @@ export function setWord(view: DataView, at: number, value: number): void {
 /** CLOCK_REALTIME of clock_gettime(2), and the size of what it fills in. */
 const REAL_TIME = 0
 const TIME_BYTES = 16
+/** A longer value of an option is cut off. */
+const MAX_OPTION_BYTES = 256
 
 /** A `struct timespec`: seconds and nanoseconds, 8 bytes each. */
 export function timeMs(view: DataView, at: number): number {
@@ -124,6 +128,7 @@ function callsOf(koffi: typeof Koffi): SystemCalls {
   const program = koffi.load(null)
   const address = 'uintptr_t'
   const setsockopt = program.func('setsockopt', 'int', ['int', 'int', 'int', address, 'uint'])
+  const getsockopt = program.func('getsockopt', 'int', ['int', 'int', 'int', address, address])
   const memory = (bytes: number): NativeMemory => {
     const buffer = new ArrayBuffer(bytes)
     return { bytes: Buffer.from(buffer), view: new DataView(buffer), address: Number(koffi.address(buffer)) }
@@ -131,12 +136,18 @@ function callsOf(koffi: typeof Koffi): SystemCalls {
   const clock = program.func('clock_gettime', 'int', ['int', address])
   const word = memory(8)
   const time = memory(TIME_BYTES)
+  const answer = memory(MAX_OPTION_BYTES)
   return {
     sendmmsg: program.func('sendmmsg', 'int', ['int', address, 'uint', 'int']) as SystemCalls['sendmmsg'],
     recvmmsg: program.func('recvmmsg', 'int', ['int', address, 'uint', 'int', address]) as SystemCalls['recvmmsg'],
     setOption: (descriptor, level, option, value) => {
       word.view.setInt32(0, value, true)
       return (setsockopt(descriptor, level, option, word.address, 4) as number) === 0
+    },
+    getOption: (descriptor, level, option) => {
+      word.view.setInt32(0, MAX_OPTION_BYTES, true)
+      const isGiven = (getsockopt(descriptor, level, option, answer.address, word.address) as number) === 0
+      return isGiven ? new DataView(answer.view.buffer, 0, word.view.getInt32(0, true)) : undefined
     },
     errno: () => koffi.errno(),
     realTimeMs: () => {

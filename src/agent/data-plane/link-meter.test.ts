@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import type { Socket } from 'node:net'
+import { test } from 'node:test'
+import { LinkMeter } from './link-meter.ts'
+
+test('a link counts from its first reading on, also where the count of packets wraps, and costs no call while it rests', () => {
+  const link = { name: 'n2', socket: {} as Socket, acknowledgedBytes: 5000, busyMs: 70, isSending: false }
+  let tcp = { packets: 2 ** 32 - 10, resentPackets: 7, busyMs: 60, minRttMs: 1, rttMs: 50 }
+  let calls = 0
+  const meter = new LinkMeter(() => (calls++, tcp))
+  meter.read(link)
+  meter.read(link)
+  assert.equal(calls, 1)
+  Object.assign(link, { acknowledgedBytes: 8000, busyMs: 100 })
+  tcp = { packets: 30, resentPackets: 9, busyMs: 80, minRttMs: 1, rttMs: 3 }
+  meter.read(link)
+  assert.deepEqual(meter.facts(new Map([['n3', { receivedBytes: 1 }]])), [
+    {
+      peer: 'n2',
+      receivedBytes: 0,
+      sentBytes: 3000,
+      busyMs: 30,
+      tcp: { packets: 40, resentPackets: 2, busyMs: 20, minRttMs: 1, rttMs: 3 },
+    },
+    { peer: 'n3', receivedBytes: 1, sentBytes: 0, busyMs: 0 },
+  ])
+})

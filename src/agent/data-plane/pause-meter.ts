@@ -1,0 +1,27 @@
+/** Adds up the long pauses between the arrivals of a transfer's bytes. It sees only a total, which it is shown now and then. */
+
+/** A shorter gap is the usual distance of two runs on a slow link, ms. */
+const MIN_PAUSE_MS = 1500
+
+export class PauseMeter {
+  #bytes = 0
+  /** The last reading that showed new bytes, and the time from then to the latest reading that showed none. */
+  #grownAt: number | undefined
+  #gapMs = 0
+  #endedMs = 0
+
+  /** The total so far, with a pause that has not ended. */
+  get ms(): number {
+    return this.#endedMs + (this.#gapMs >= MIN_PAUSE_MS ? this.#gapMs : 0)
+  }
+
+  /** `bytes` have come since the transfer began. The wait for the first ones is no pause. */
+  read(bytes: number, now: number): void {
+    if (bytes > this.#bytes) {
+      this.#endedMs = this.ms
+      this.#bytes = bytes
+      this.#grownAt = now
+    }
+    this.#gapMs = now - (this.#grownAt ?? now)
+  }
+}

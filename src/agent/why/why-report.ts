@@ -1,0 +1,63 @@
+/** The answer of `polycast why`, as the HTTP API has it. Plain data. docs/operating/why.md explains each cause. */
+
+export const CAUSES = [
+  'source',
+  'uplink',
+  'link',
+  'path',
+  'disk',
+  'cpu',
+  'loss',
+  'zone',
+  'rate-limit',
+  'hook',
+  'batches',
+  'failure',
+  'nothing',
+  'unknown',
+] as const
+
+export const SUBJECT_KINDS = ['delivery', 'member', 'image'] as const
+
+export interface WhyQuestion {
+  /** A delivery's id or name, a member or an image; by default the last delivery. */
+  readonly subject?: string | undefined
+  /** Needed only where a name fits several kinds. */
+  readonly kind?: (typeof SUBJECT_KINDS)[number] | undefined
+}
+
+export interface Verdict {
+  readonly cause: (typeof CAUSES)[number]
+  /** The member at which the cause lies. */
+  readonly member?: string
+  /** With the cause `path`: the other end. The cause lies at this member or at `member`. */
+  readonly sender?: string
+  readonly sentence: string
+  readonly evidence: readonly string[]
+  /** The numbers of the evidence, by names that end in their unit. */
+  readonly figures: Readonly<Record<string, number>>
+  readonly advice: string
+}
+
+export interface Subject {
+  readonly kind: (typeof SUBJECT_KINDS)[number]
+  readonly name: string
+  /** The id of the delivery that was judged; missing for an image that engines have pulled. */
+  readonly delivery?: string
+}
+
+/** A member that gave no measurements. `outdated`: its agent takes none; `silent`: it did not answer; `no-record`: it has none of this. */
+export interface Gap {
+  readonly member: string
+  readonly reason: 'outdated' | 'silent' | 'no-record'
+}
+
+export interface WhyReport extends Verdict {
+  readonly subject: Subject
+  readonly isRunning: boolean
+  /** One sentence on size, members and time. */
+  readonly summary: string
+  readonly gaps: readonly Gap[]
+  /** Sentences on failures, and on the limits of the evidence. */
+  readonly notes: readonly string[]
+}

@@ -1,0 +1,24 @@
+/** The part of `polycast why` that every agent runs. It loads the rest when a user or another node asks. */
+import type { BoardParts } from '../board/board-sources.ts'
+import { nothing } from '../calls/call-fields.ts'
+import type { Images } from '../images/images.ts'
+import type { WhyQuestion, WhyReport } from './why-report.ts'
+
+export interface WhyParts extends BoardParts {
+  images(): Promise<Pick<Images, 'preheats' | 'views'>>
+}
+
+export class WhyService {
+  readonly #parts: WhyParts
+
+  constructor(parts: WhyParts) {
+    this.#parts = parts
+    parts.deliveries.calls.handle('why.facts', nothing, async (question) => (await import('./own-facts.ts')).ownFacts(parts, question))
+  }
+
+  /** Errors: subject-not-found, member-unreachable. */
+  async explain(question: WhyQuestion): Promise<WhyReport> {
+    const [{ gather, sourcesOf }, { judge }] = await Promise.all([import('./gathering.ts'), import('./judging/judge.ts')])
+    return judge(await gather(sourcesOf(this.#parts), question))
+  }
+}
