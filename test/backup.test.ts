@@ -162,7 +162,7 @@ test('the only seed of a secured cluster comes back, and all that was withdrawn 
   )) as [NewToken, NewToken]
   const file = path.join(cluster.directory, 's.tar.gz')
   assert.match(await succeeded(runCli('backup', file, '--data', data('s'))), /holds the authority's key/)
-  await assert.rejects(restoreHere(file, data('twin')), /is that of s, which still runs/)
+  await assert.rejects(restoreHere(file, data('twin'), s), /is that of s, which still runs/)
 
   await s.api('DELETE', `/v1/tokens/${withdrawn.id}`)
   await s.api('POST', '/v1/revocations', { name: 'stolen' })
@@ -193,6 +193,8 @@ test('the only seed of a secured cluster comes back, and all that was withdrawn 
   const s2 = await cluster.start('s2')
   const keyOf = (name: string): string => readFileSync(path.join(data(name), 'trust', 'authority.key'), 'utf8')
   await until('the second seed has the new key', () => keyOf('s2') === keyOf('s'))
+  // The other seed is not asked unless the operator names it.
+  await assert.rejects(restoreHere(file, data('old')), { code: 'restore-unconfirmed', message: /no member was named/ })
   await restoreHere(file, data('old'), s2)
   assert.equal(keyOf('old'), keyOf('s'))
 })

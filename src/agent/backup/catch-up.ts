@@ -15,13 +15,12 @@ import { requestRenewal, requestState } from '../certificates/join-client.ts'
 import type { SwarmPlace } from '../certificates/join-client.ts'
 import { identityOf } from '../certificates/peer-check.ts'
 import { readMaterial } from '../certificates/read-material.ts'
-import { readSeedPlaces } from '../certificates/seed-places.ts'
 import { TrustFiles } from '../certificates/trust-files.ts'
 import { keepEnrolment } from '../trust/secure-node.ts'
 
 /** The nodes that know what has changed since the backup. */
 export interface Witnesses {
-  /** Members to ask. All of them must answer. Without any, the seeds that the backup knows are asked, and one answer is enough. */
+  /** Members to ask. All of them must answer. The operator names them, because a seed that the backup knows may have been revoked since. */
   readonly ask: readonly SwarmPlace[]
   /** The operator says that there is nobody to ask. */
   readonly isAlone: boolean
@@ -39,10 +38,9 @@ export async function catchUp(directory: string, { ask, isAlone }: Witnesses): P
   if (isAlone || !(await new Issuer(directory).isSeed())) return undefined
   const files = new TrustFiles(directory)
   const before = new Set((await readState(files)).revocations)
-  const seeds = (await readSeedPlaces(files)).map(({ host, swarmPort: port }) => ({ host, port }))
   const from: string[] = []
   const reasons: string[] = []
-  for (const place of ask.length > 0 ? ask : seeds) {
+  for (const place of ask) {
     try {
       from.push(await learnFrom(place, files))
     } catch (raw) {
@@ -52,8 +50,7 @@ export async function catchUp(directory: string, { ask, isAlone }: Witnesses): P
       reasons.push(`${formatAddress(place.host, place.port)}: ${reason}`)
     }
   }
-  if (from.length === 0 || (ask.length > 0 && reasons.length > 0))
-    throw fail('restore-unconfirmed', { reason: reasons.join('; ') || 'it knows no other seed' })
+  if (from.length === 0 || reasons.length > 0) throw fail('restore-unconfirmed', { reason: reasons.join('; ') || 'no member was named' })
   const added = (await readState(files)).revocations.filter((line) => !before.has(line))
   return { from, revoked: [...new Set(added.map((line) => line.split(' ')[1] ?? ''))] }
 }
