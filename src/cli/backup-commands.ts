@@ -1,4 +1,5 @@
 /** `polycast backup` and `polycast restore`. Both work on the data directory itself, and need no agent. */
+import { statSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { BackupHead, ContentChoice } from '../agent/backup/backup-layout.ts'
@@ -10,7 +11,7 @@ import { asFailure, Failure, failure } from './failure.ts'
 import { openInput, worded, writePrivate } from './private-file.ts'
 import { version } from './program.ts'
 import { count, formatBytes, formatTime, printable, shortId } from './readable.ts'
-import { configOf, DEFAULT_SWARM_PORT } from './secure-commands.ts'
+import { DEFAULT_SWARM_PORT } from './secure-commands.ts'
 import type { SecureOptions } from './secure-commands.ts'
 
 interface BackupOptions extends SecureOptions {
@@ -39,7 +40,7 @@ const OWN_ADVICE: Readonly<Record<string, string>> = {
 export async function backup(file: string, options: BackupOptions): Promise<number> {
   if (file === '-' && process.stdout.isTTY) throw await failure('usage', { reason: 'A backup is not written to a terminal.' })
   const { makeBackup } = await import('../agent/backup/make-backup.ts')
-  const directory = (await configOf(options)).config.dataDirectory
+  const directory = await directoryOf(options)
   let summary!: BackupSummary
   const made = makeBackup({ directory, contents: options.contents ?? 'essential', version: version() }, (ended) => (summary = ended))
   const pieces = interruptible(made)
@@ -69,7 +70,7 @@ export async function restore(file: string, options: RestoreOptions): Promise<nu
       return 0
     }
     const { restoreBackup } = await import('../agent/backup/restore-backup.ts')
-    const directory = (await configOf(options)).config.dataDirectory
+    const directory = await directoryOf(options)
     const restored = await restoreBackup({ directory, source, ask, isAlone: options.alone === true })
     process.stdout.write(options.json === true ? `${JSON.stringify({ directory, ...restored })}\n` : restoreText(directory, restored))
     return 0
@@ -78,6 +79,20 @@ export async function restore(file: string, options: RestoreOptions): Promise<nu
   } finally {
     input.destroy()
   }
+}
+
+/** The data directory that the command means. The service's user means the service's, although that is not this user's default. */
+async function directoryOf({ data, config: file }: SecureOptions): Promise<string> {
+  const [{ loadConfig }, { SYSTEM_DATA_DIRECTORY }] = await Promise.all([import('../agent/config/load.ts'), import('../agent/config/resolve.ts')])
+  const { config, origins } = await loadConfig({
+    // The agent may have been started with --insecure, and its file is then valid only with that flag.
+    flags: { insecure: 'true', ...(data === undefined ? {} : { data }) },
+    environment: process.env,
+    ...(file === undefined ? {} : { file }),
+  })
+  if (origins.dataDirectory.source !== 'default') return config.dataDirectory
+  const owner = statSync(SYSTEM_DATA_DIRECTORY, { throwIfNoEntry: false })?.uid
+  return owner !== undefined && owner === process.getuid?.() ? SYSTEM_DATA_DIRECTORY : config.dataDirectory
 }
 
 async function withOwnAdvice(error: unknown): Promise<unknown> {

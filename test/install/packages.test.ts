@@ -135,6 +135,9 @@ test('polycast up on an empty Debian: for a user, and as a service that replaces
   assert.equal(readFileSync(machine.at(unit), 'utf8'), shipped.replace('/usr/bin/polycast', '"/usr/local/bin/polycast"'))
   await machine.must('polycast send /etc/passwd --to all --here; cmp /etc/passwd /var/lib/polycast/files/passwd')
 
+  const asService = 'setpriv --reuid=polycast --regid=polycast --clear-groups env HOME=/var/lib/polycast polycast'
+  assert.match(await machine.must(`${asService} backup /tmp/mine.tar.gz`), /backup of mine in \/var\/lib\/polycast\.$/m)
+
   const running = await show()
   assert.match(running, /=active[^]*=enabled/)
   assert.match(await machine.must('polycast up --service'), /runs here already, as the service/)

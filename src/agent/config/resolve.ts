@@ -46,6 +46,9 @@ export interface ConfigSources {
   readonly host: HostFacts
 }
 
+/** The data directory of root, and of the service. */
+export const SYSTEM_DATA_DIRECTORY = '/var/lib/polycast'
+
 /** Which source a value came from, and the place in it: `default`, `/etc/polycast.yaml:3`, `POLYCAST_NAME`, `--name`. */
 export interface Origin {
   readonly source: 'default' | 'file' | 'environment' | 'flag'
@@ -167,7 +170,7 @@ function computeDefaults(values: Map<OptionName, unknown>, host: HostFacts): voi
   const setDefault = (name: OptionName, make: () => unknown): void => {
     if (values.get(name) === undefined) values.set(name, make())
   }
-  setDefault('dataDirectory', () => (host.isRoot ? '/var/lib/polycast' : join(host.stateDirectory, 'polycast')))
+  setDefault('dataDirectory', () => (host.isRoot ? SYSTEM_DATA_DIRECTORY : join(host.stateDirectory, 'polycast')))
   const dataDirectory = values.get('dataDirectory') as string
   const ownName = (): string => host.hostName.replace(/[^A-Za-z0-9._-]/g, '-').slice(0, 128) || 'node'
   setDefault('name', () => host.certifiedName?.(dataDirectory) ?? ownName())
