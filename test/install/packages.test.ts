@@ -127,7 +127,11 @@ test('polycast up on an empty Debian: for a user, and as a service that replaces
   const [, stop] = /until: (kill \d+)/.exec(await machine.must(`${asNobody} --new`)) ?? []
   await machine.must(`${stop}; while [ -e /srv/home/.local/state/polycast/lock ]; do sleep 0.1; done`)
 
+  await putFile(machine.at(configuration), 'data: /srv/data\n')
+  assert.match((await machine.run('polycast up --new --service')).stderr, /names the data directory \/srv\/data/)
   await putFile(machine.at(configuration), 'name: mine\n')
+  await machine.must('mkdir -p /var/lib/polycast/files; touch /var/lib/polycast/files/site')
+  assert.match((await machine.run('polycast up --new --service')).stderr, /also the delivered ones/)
   const asked = await machine.must(`umask 077; echo | script -qec 'polycast up --new' /dev/null`)
   assert.match(asked, /Install a service[^]*mine is the first machine[^]*runs as the service/)
   assert.equal(readFileSync(machine.at(configuration), 'utf8'), 'name: mine\n')

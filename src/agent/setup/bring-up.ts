@@ -4,7 +4,7 @@
  * It looks and asks first, and changes the machine only afterwards. Each change is whole or not made, so the command can be interrupted
  * and run again.
  */
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { makeApiToken } from '../access/api-token.ts'
 import { isLoopback, parseAddress } from '../base/addresses.ts'
@@ -117,12 +117,18 @@ async function isServiceWanted({ service, config }: Machine, wish: UpWish, { ask
     tell(`The agent runs without a service, because ${service.reason}.`)
     return false
   }
-  if (wish.service === true || service.state === 'installed') return true
+  if (service.state === 'installed') return true
+  const handOver = `would give ${config.dataDirectory} and all files in it to the user polycast`
+  if (wish.service === true) {
+    const delivered = join(config.dataDirectory, 'files')
+    if (!existsSync(delivered) || readdirSync(delivered).length === 0) return true
+    throw fail('service-impossible', { reason: `it ${handOver}, also the delivered ones; to agree, run polycast up on a terminal without --service` })
+  }
   if (ask === undefined) {
     tell('The agent runs without a service. --service would install one.')
     return false
   }
-  if (existsSync(config.dataDirectory)) tell(`A service would give ${config.dataDirectory} and all files in it to the user polycast.`)
+  if (existsSync(config.dataDirectory)) tell(`A service ${handOver}.`)
   for (;;) {
     const answer = (await ask('Install a service, so that the agent starts with this machine? [Y/n] ')).trim()
     if (/^(?:|y|yes|n|no)$/i.test(answer)) return !/^n/i.test(answer)

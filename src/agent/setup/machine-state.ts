@@ -25,7 +25,7 @@ export async function examineMachine(wish: UpWish): Promise<Machine> {
         state: 'impossible',
         reason: `a service takes its options from ${SERVICE_CONFIG}, and not from --data, --config or POLYCAST_ variables`,
       }
-    : await findService()
+    : await findFittingService()
   if (service.state === 'impossible' && wish.service === true) throw fail('service-impossible', { reason: service.reason })
   const settings = (service.state === 'impossible' ? undefined : service.settings) ?? ownSettings(wish.data, file, isOwn)
   const resolved = await configOf(settings)
@@ -52,6 +52,15 @@ export function checkFitness({ config, origins, service }: Machine, wish: UpWish
 export function checkOwner(path: string): void {
   if (process.getuid?.() === 0 && existsSync(path) && statSync(path).uid !== 0)
     throw fail('data-dir-unusable', { path, reason: 'it belongs to the service or to another user, and this agent would run as root' })
+}
+
+/** The unit names its data directory, which outranks that of the file. A new service would leave a member's directory behind. */
+async function findFittingService(): Promise<Service> {
+  const service = await findService()
+  if (service.state !== 'absent') return service
+  const [ofService, ofFile] = await Promise.all([configOf(service.settings), configOf({ ...service.settings, environment: {} })])
+  const [used, named] = [ofService.config.dataDirectory, ofFile.config.dataDirectory]
+  return used === named ? service : { state: 'impossible', reason: `${SERVICE_CONFIG} names the data directory ${named}, and the service's is ${used}` }
 }
 
 function ownSettings(data: string | undefined, given: string | undefined, isOwn: boolean): AgentSettings {
