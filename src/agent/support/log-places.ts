@@ -1,11 +1,12 @@
 /** Reads the end of a log from outside the agent: from journald, from a file, or from a pipe. Each reader keeps a bounded tail. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { createReadStream } from 'node:fs'
+import { createReadStream, existsSync } from 'node:fs'
 import { readlink, stat } from 'node:fs/promises'
 import { addAbortSignal } from 'node:stream'
 import type { Readable } from 'node:stream'
 import { errnoOf } from '../base/errno.ts'
+import { logFileIn } from '../setup/background-agent.ts'
 import { findHolder } from '../store/lock.ts'
 
 const MAX_LOG_BYTES = 4 * 1024 * 1024
@@ -48,8 +49,13 @@ export async function streamLines(stream: Readable, signal: AbortSignal): Promis
     .slice(isCut ? 1 : 0)
 }
 
-/** The file that the agent of a data directory logs to, if its standard error is a file that this user can see. */
+/** The file that the agent of a data directory logs to. That of `polycast up` is also found after the agent's end. */
 export async function findLogFile(directory: string): Promise<string | undefined> {
+  return (await standardErrorOf(directory)) ?? [logFileIn(directory)].find((path) => existsSync(path))
+}
+
+/** The standard error of the running agent, if it is a file that this user can see. */
+async function standardErrorOf(directory: string): Promise<string | undefined> {
   try {
     const pid = findHolder(directory)
     const path = pid === undefined ? undefined : await readlink(`/proc/${pid}/fd/2`)
