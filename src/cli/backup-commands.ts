@@ -83,7 +83,10 @@ export async function restore(file: string, options: RestoreOptions): Promise<nu
 
 /** The data directory that the command means. The service's user means the service's, although that is not this user's default. */
 async function directoryOf({ data, config: file }: SecureOptions): Promise<string> {
-  const [{ loadConfig }, { SYSTEM_DATA_DIRECTORY }] = await Promise.all([import('../agent/config/load.ts'), import('../agent/config/resolve.ts')])
+  const [{ loadConfig }, { SYSTEM_DATA_DIRECTORY }] = await Promise.all([
+    import('../agent/config/load.ts'),
+    import('../agent/config/resolve.ts'),
+  ])
   const { config, origins } = await loadConfig({
     // The agent may have been started with --insecure, and its file is then valid only with that flag.
     flags: { insecure: 'true', ...(data === undefined ? {} : { data }) },

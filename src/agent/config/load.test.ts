@@ -73,12 +73,17 @@ test('a slip that cannot be mended is named with its line and its cause', async 
     ['```yaml\nname: a\n```', /line 1: it is a fence of Markdown/],
     ['[agent]\nname: a', /line 1: .*no \[sections\]/],
     ['name: a\n; mine\nseed: true', /line 2: a comment begins with #/],
+    ['hooks:\n  - |\n    a=case $1 in x) true\n    ;;\n    esac\nquota 1G', /line 6: a colon is missing/],
     ['tags:\n  a: b\n\tc: d', /line 3: it is indented by a tab/],
     ['dest-roots:\n  - /a\n    - /b', /line 2: the next item of this list is indented more/],
     ['name: a\ndata: “/srv/data”', /line 2: .*typographic quotes/],
     [Buffer.concat([Buffer.from('name: a\n'), Buffer.from('seed: true\r\n', 'utf16le')]), /line 2: .*mix of two encodings/],
   ] as const)
     await assert.rejects(load(await writeConfig(t, content)), { code: 'config-unreadable', message })
+})
+
+test('a value may begin with an apostrophe', async (t) => {
+  assert.deepEqual(await load(await writeConfig(t, 'tags: { site: ’s-Hertogenbosch }')), await load(await writeConfig(t, 'tags: { site: "’s-Hertogenbosch" }')))
 })
 
 test('a mistyped option is explained by the nearest ones', async (t) => {

@@ -38,12 +38,18 @@ const SLIPS: readonly (readonly [RegExp, string])[] = [
 ]
 const WHOLE_OPTION = /^[\w-]+:\s+[^\s#[{|>&"']/
 const INDENTED_OPTION = /^\s+[\w-]+:(?:\s|$)/
+const BLOCK_START = /[:-]\s+[|>][\d+-]*\s*(?:#.*)?$/
 
 /** Finds the likely cause in a text that YAML has refused. The parser's own messages name its grammar, and often the line before. */
 export function findSlip(text: string): Slip | undefined {
   let before = ''
+  /** Lines that are indented more than this are the text of a block, such as the script of a hook. */
+  let blockDepth = Infinity
   for (const [index, line] of text.split('\n').entries()) {
     if (/^\s*(?:#|$)/.test(line)) continue
+    const depth = line.search(/[^ ]/)
+    if (depth > blockDepth) continue
+    blockDepth = BLOCK_START.test(line) ? depth : Infinity
     if (WHOLE_OPTION.test(before) && INDENTED_OPTION.test(line))
       return { line: index + 1, reason: 'it is indented, but an option begins at the start of its line' }
     const reason = SLIPS.find(([pattern]) => pattern.test(line))?.[1]
@@ -55,7 +61,7 @@ export function findSlip(text: string): Slip | undefined {
 
 /** Why an unquoted value is surely not meant as YAML reads it. `written` is its text in the file. */
 export function slipInValue(written: string): string | undefined {
-  if (/^[“”„‘’]/.test(written)) return 'the value is in typographic quotes: use " or \''
+  if (/^[“”„‘’].*[“”‘’]$/s.test(written)) return 'the value is in typographic quotes: use " or \''
   if (/\n\s*- /.test(written)) return 'the next item of this list is indented more than this one'
   return undefined
 }

@@ -122,7 +122,9 @@ async function isServiceWanted({ service, config }: Machine, wish: UpWish, { ask
   if (wish.service === true) {
     const delivered = join(config.dataDirectory, 'files')
     if (!existsSync(delivered) || readdirSync(delivered).length === 0) return true
-    throw fail('service-impossible', { reason: `it ${handOver}, also the delivered ones; to agree, run polycast up on a terminal without --service` })
+    throw fail('service-impossible', {
+      reason: `it ${handOver}, also the delivered ones; to agree, run polycast up on a terminal without --service`,
+    })
   }
   if (ask === undefined) {
     tell('The agent runs without a service. --service would install one.')

@@ -60,7 +60,9 @@ async function findFittingService(): Promise<Service> {
   if (service.state !== 'absent') return service
   const [ofService, ofFile] = await Promise.all([configOf(service.settings), configOf({ ...service.settings, environment: {} })])
   const [used, named] = [ofService.config.dataDirectory, ofFile.config.dataDirectory]
-  return used === named ? service : { state: 'impossible', reason: `${SERVICE_CONFIG} names the data directory ${named}, and the service's is ${used}` }
+  return used === named
+    ? service
+    : { state: 'impossible', reason: `${SERVICE_CONFIG} names the data directory ${named}, and the service's is ${used}` }
 }
 
 function ownSettings(data: string | undefined, given: string | undefined, isOwn: boolean): AgentSettings {
