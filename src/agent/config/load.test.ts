@@ -83,10 +83,7 @@ test('a slip that cannot be mended is named with its line and its cause', async 
 })
 
 test('a value may begin with an apostrophe', async (t) => {
-  assert.deepEqual(
-    await load(await writeConfig(t, 'tags: { site: ’s-Hertogenbosch }')),
-    await load(await writeConfig(t, 'tags: { site: "’s-Hertogenbosch" }')),
-  )
+  assert.match(JSON.stringify(await load(await writeConfig(t, 'tags: { site: ’s-Hertogenbosch }'))), /"site":"’s-Hertogenbosch"/)
 })
 
 test('a mistyped option is explained by the nearest ones', async (t) => {
