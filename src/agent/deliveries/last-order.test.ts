@@ -69,7 +69,8 @@ test('an order that arrives later, from a sender that was cut off, does not writ
     const old = await send(bed, 'n1', OLD, { selector: 'name=r,name=n2' })
     await pass(bed.clock, MINUTE)
     const later = await send(bed, 'n2', NEW)
-    await passUntil(bed.clock, () => later.info().state !== 'running')
+    // The clock stands still. If it ran while a slow disk writes, n1 would give r up.
+    await later.ended
     if (isRestarted) {
       for (const name of ['n1', 'r']) {
         bed.crash(name)
@@ -137,7 +138,7 @@ test('the same content is there, whichever order brought it', async (t) => {
   const old = await send(bed, 'n1', NEW, { selector: 'name=r,name=n2' })
   await pass(bed.clock, 1_000)
   const later = await send(bed, 'n2', NEW)
-  await passUntil(bed.clock, () => later.info().state !== 'running')
+  await later.ended
   bed.cluster.cuts.clear()
   await passUntil(bed.clock, () => old.info().members.some(({ name, receipt }) => name === 'r' && receipt?.status === 'done'))
   release()
