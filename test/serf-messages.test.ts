@@ -7,6 +7,8 @@ import { describe, test } from 'node:test'
 import { until } from './cluster.ts'
 import { MixedCluster, serfMissing, untilAcquainted, type Heard, type PolycastAgent, type SerfAgent } from './serf-agents.ts'
 
+/** Serf waits this long for each query. On a busy machine a handler takes more than a second. */
+const QUERY_MS = 6000
 const EVENTS_OF_EACH = 20
 /** The error of both kinds for an unencrypted stream. */
 const REFUSED = /encrypt/i
@@ -206,7 +208,7 @@ async function askBoth(
     if (kind === 'relay') return [`-relay-factor=${value}`]
     return value.split(',').flatMap((one) => (kind === 'node' ? [`-node=${one}`] : ['-tag', one]))
   })
-  const asked = JSON.parse(await serf.output('query', '-format=json', '-timeout=1s', ...flags, 'load', '5')) as {
+  const asked = JSON.parse(await serf.output('query', '-format=json', `-timeout=${QUERY_MS}ms`, ...flags, 'load', '5')) as {
     Acks: string[]
     Responses: Record<string, string>
   }
@@ -222,7 +224,7 @@ async function askBoth(
     {
       name: 'load',
       text: '5',
-      timeoutMs: 1000,
+      timeoutMs: QUERY_MS,
       ...(to.length === 0 ? {} : { to: to.join(',') }),
       ...(relay === undefined ? {} : { relayFactor: Number(relay) }),
     },
