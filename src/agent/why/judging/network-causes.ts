@@ -2,7 +2,7 @@
 import { formatDuration, formatLinkRate } from '../../../core/lib/quantities.ts'
 import type { Verdict } from '../why-report.ts'
 import { isBusy, linksOf, packetsOf, sideOf, type Packets } from './measured-links.ts'
-import type { Scene } from './scene.ts'
+import { suspectsOf, type Scene } from './scene.ts'
 import { bytesIn, percent, perSecond } from './shares.ts'
 import { sideEvidence } from './slow-end.ts'
 
@@ -24,11 +24,7 @@ const MIN_SURELY_FULL_SHARE = 0.6
 
 export function loss(scene: Scene): Verdict | undefined {
   const links = linksOf(scene.witnesses)
-  const sides = [
-    ...scene.laggards.map(({ name }) => ({ name, end: 'to' as const })),
-    ...scene.suppliers.map(({ name }) => ({ name, end: 'from' as const })),
-  ]
-  const lossy = sides.flatMap(({ name, end }) => {
+  const lossy = suspectsOf(scene).flatMap(({ name, end }) => {
     const own = links.filter((link) => link[end] === name)
     const losses = packetsOf(own)
     // Under heavy loss the links stall in turns, so their times add up. Only the kernel counts a stall that has not ended yet.

@@ -83,3 +83,8 @@ function slowestOf({ delivery, witnesses }: Evidence): string | undefined {
   // In a rolling delivery a receipt's time includes the wait for the member's turn.
   return delivery.rollout !== undefined && slowest?.state === 'ended' ? (measured[0] ?? slowest).name : slowest?.name
 }
+
+/** The ends of links that may have limited the transfer: the receiving ends of the laggards, then the sending ends of their suppliers. */
+export function suspectsOf({ laggards, suppliers }: Scene): { name: string; end: 'from' | 'to' }[] {
+  return [...laggards.map(({ name }) => ({ name, end: 'to' as const })), ...suppliers.map(({ name }) => ({ name, end: 'from' as const }))]
+}

@@ -8,7 +8,7 @@
 import { formatBytes, formatDuration, formatLinkRate } from '../../../core/lib/quantities.ts'
 import type { Verdict } from '../why-report.ts'
 import { isBusy, isHeld, isSlow, linksOf, packetsOf, sideOf, touches, type End, type MeasuredLink, type Side } from './measured-links.ts'
-import type { Scene } from './scene.ts'
+import { suspectsOf, type Scene } from './scene.ts'
 import { timeShare } from './shares.ts'
 
 /** Delayed acknowledgements alone lengthen a round trip by up to this, ms. */
@@ -22,9 +22,9 @@ const MAX_AVOIDED_QUEUE_SHARE = 0.25
 const MIN_SIMULTANEOUS_SHARE = 0.75
 
 export function slowEnd(scene: Scene): Verdict | undefined {
-  const { witnesses, laggards, suppliers, ms } = scene
+  const { witnesses, ms } = scene
   const links = linksOf(witnesses)
-  const sides = [...laggards.map(({ name }) => sideOf(links, name, 'to')), ...suppliers.map(({ name }) => sideOf(links, name, 'from'))]
+  const sides = suspectsOf(scene).map(({ name, end }) => sideOf(links, name, end))
   const side = sides.find((one) => isBusy(one, ms) && isSlow(one))
   if (side === undefined) return undefined
   const heldAt = ({ name, end }: Side): MeasuredLink[] => links.filter((link) => link[end] === name && isHeld(link, ms))
