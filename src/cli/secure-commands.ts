@@ -68,7 +68,7 @@ export async function joinByToken(addresses: readonly string[], options: SecureO
 }
 
 /** The agent's configuration, for commands that work on its files. Errors: those of the configuration. */
-export async function configOf({
+async function configOf({
   data,
   config: file,
 }: SecureOptions): Promise<{ config: AgentConfig; isAddressGiven: boolean; isNameGiven: boolean }> {
