@@ -33,7 +33,7 @@ const ACQUAINTANCE_MS = 5000
 const ACQUAINTANCE_MAX_MS = 1500
 const BUSY_SHARE = 0.9
 /** How many agents are started at the same time. If a machine starts hundreds at once, none is ready for minutes. */
-const STARTED_TOGETHER = 64
+export const STARTED_TOGETHER = 64
 /** Where the origin starts last, the others try to join it this often. That spreads their joins. */
 const JOIN_RETRY = '40s'
 const READY_LIMIT_MS = 240_000

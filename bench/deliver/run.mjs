@@ -22,6 +22,7 @@ import {
   readyOrder,
   round,
   startAgents,
+  STARTED_TOGETHER,
   touchMemory,
   warmUp,
   wrongCopies,
@@ -54,7 +55,13 @@ const n = Number(count)
 const bytes = parseBytes(size)
 const bitsPerSec = parseBits(rate)
 
-const up = [String(n), '--rate', rate, ...(n > 64 ? ['--no-arp'] : []), ...(values.loss === '0' ? [] : ['--loss', values.loss])]
+const up = [
+  String(n),
+  '--rate',
+  rate,
+  ...(n > STARTED_TOGETHER ? ['--no-arp'] : []),
+  ...(values.loss === '0' ? [] : ['--loss', values.loss]),
+]
 for (let rep = 0; rep < Number(values.reps); rep++) process.stdout.write(`${JSON.stringify(await onBed(up, values.dir, measure))}\n`)
 
 async function measure({ directory, processes: agents }) {
