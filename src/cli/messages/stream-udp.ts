@@ -4,15 +4,13 @@ import { once } from 'node:events'
 import { PassThrough, type Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TsCutter, type CutPiece } from '../../core/live/ts-cutter.ts'
-import { PACKET_BYTES } from '../../core/live/ts-packets.ts'
 import { failure } from '../client/failure.ts'
 import { RtpOrder } from './rtp-order.ts'
-import { parseUdpAddress, senderFilter, type UdpAddress } from './udp-address.ts'
+import { DATAGRAM_BYTES, parseUdpAddress, senderFilter, type UdpAddress } from './udp-address.ts'
 
 /** Takes a sentence for the user. */
 type Warn = (text: string) => void
 
-const DATAGRAM_BYTES = 7 * PACKET_BYTES
 /** Datagrams beyond this many waiting bytes are dropped, as the network would drop them. */
 const BUFFER_BYTES = 8 * 1024 * 1024
 /** Output runs a little faster than it plays, so it catches up with a source whose clock is quicker. */
@@ -105,6 +103,6 @@ async function* timedPieces(stream: AsyncIterable<Buffer>): AsyncGenerator<{ pac
 async function targetOf(address: string, use: 'input' | 'output', warn: Warn): Promise<UdpAddress & { socket: Socket }> {
   const target = parseUdpAddress(address, use)
   if (typeof target === 'string') throw await failure('usage', { reason: target })
-  if (target.ignored.length > 0) warn(`These parameters of ${address} have no effect here: ${target.ignored.join(', ')}.`)
+  if (target.warning !== undefined) warn(target.warning)
   return { ...target, socket: createSocket({ type: target.family === 'ipv6' ? 'udp6' : 'udp4', reuseAddr: true }) }
 }

@@ -12,10 +12,19 @@ test('senders are named as for ffmpeg and VLC, and others are kept out', () => {
   assert.deepEqual(passing('udp://@239.1.1.1:5000', '10.0.0.2'), ['10.0.0.2'])
 })
 
-test("ffmpeg's tuning is reported as ignored; an unknown parameter or an invalid sender is refused", () => {
-  assert.deepEqual(input('udp://239.1.1.1:5000?fifo_size=9&localaddr=10.0.0.5').ignored, ['fifo_size'])
-  assert.match(parseUdpAddress('udp://232.1.1.1:5000?source=10.0.0.1', 'input') as string, /unknown parameter source\./)
-  assert.match(parseUdpAddress('udp://232.1.1.1:5000?sources=10.0.0.1', 'output') as string, /unknown parameter sources/)
+test('any parameter is accepted, with a warning if the user may rely on it', () => {
+  const warningOf = (query: string, use: 'input' | 'output'): string | undefined => {
+    const address = parseUdpAddress(`udp://239.1.1.1:5000?${query}`, use)
+    return typeof address === 'string' ? assert.fail(address) : address.warning
+  }
+  for (const use of ['input', 'output'] as const) {
+    assert.equal(warningOf('pkt_size=1316&fifo_size=9&overrun_nonfatal=1&ttl=4&localaddr=10.0.0.5', use), undefined)
+    assert.match(warningOf('source=10.0.0.1&fifo_size=9&timeout=1', use)!, /no effect here: source, timeout\. .* takes localaddr/)
+  }
+  assert.match(warningOf('pkt_size=188&sources=camera', 'output')!, /no effect here: pkt_size, sources\./)
+})
+
+test('an invalid sender is refused', () => {
   for (const sender of ['', 'camera', '::1'])
     assert.match(parseUdpAddress(`udp://232.1.1.1:5000?sources=${sender}`, 'input') as string, /not an IPv4 address/)
 })
