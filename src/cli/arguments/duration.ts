@@ -1,6 +1,9 @@
 /** Times and rates on the command line. */
 import { failure } from '../client/failure.ts'
 
+/** A time that was read from another machine's clock may be this far ahead. */
+const MAX_AHEAD_MS = 2000
+
 /** Milliseconds from `90s`, `5m`, `1h`; a bare number is seconds. Errors: usage, with the name of the flag. */
 export function milliseconds(flag: string, text: string): Promise<number>
 export function milliseconds(flag: string, text: string | undefined): Promise<number | undefined>
@@ -20,8 +23,17 @@ export async function bytesPerSecond(flag: string, text: string): Promise<number
   throw await failure('usage', { reason: `${flag} ${text}: ${rate}.` })
 }
 
-/** Converts a time, or a duration before now, to the API's form. A time without a zone is local. Errors: usage, naming the flag. */
+/**
+ * Converts a time, or a duration before now, to the API's form. A time without a zone is local, and one in the future is refused.
+ * Errors: usage, naming the flag.
+ */
 export async function timeOrAgo(flag: string, text: string): Promise<string> {
   const at = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text.length === 10 ? `${text}T00:00` : text) : Number.NaN
+  if (at > Date.now() + MAX_AHEAD_MS) {
+    const times = `it is ${new Date(at).toISOString()}, and now is ${new Date().toISOString()}`
+    throw await failure('usage', {
+      reason: `${flag} ${text} is in the future: ${times}. A time without a zone is local; end it with Z for UTC.`,
+    })
+  }
   return Number.isNaN(at) ? `${await milliseconds(flag, text)}ms` : new Date(at).toISOString()
 }

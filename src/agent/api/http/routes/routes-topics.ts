@@ -191,7 +191,7 @@ async function subscribe({
   if (as !== undefined && caller.role !== 'admin' && caller.role !== 'live')
     throw fail('role-too-small', { name: caller.signer?.identity.name ?? '', role: caller.role, needed: 'admin' })
   const lastId = String(raw.headers['last-event-id'] ?? '')
-  const sinceAt = Date.now() - (since === undefined ? 0 : agoOf('since', since))
+  const sinceAt = Date.now() - (since === undefined ? 0 : agoOf('since', since, after !== undefined || lastId !== ''))
   const { topics } = await parts.live()
   const subscription = await topics.subscribe({
     patterns,
