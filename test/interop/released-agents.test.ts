@@ -1,9 +1,11 @@
 /** Real agents of the versions 0.1 and 0.2, built from the repository's history, in one cluster with agents of this version. */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { request, type IncomingMessage } from 'node:http'
 import path from 'node:path'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { SendOrder } from '#src/agent/deliveries/orders/sending/orders.js'
@@ -11,6 +13,7 @@ import type { ErrorBody } from '#src/agent/base/errors.js'
 import type { DeliveryList } from '#src/agent/api/http/api.js'
 import { MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import type { WhyReport } from '#src/agent/operations/why/why-report.js'
+import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 import { Minio, REGION, skipWithoutMinio } from './testing/minio.ts'
 
@@ -104,7 +107,7 @@ test('old and new agents deliver to each other, and share events, state and depa
   )
 })
 
-test('images are pulled in both directions with agents of version 0.2', { skip: skipWithout(VERSION_0_2) }, async (t) => {
+test('images and streams go in both directions with agents of version 0.2', { skip: skipWithout(VERSION_0_2) }, async (t) => {
   const cluster = await Cluster.open(t)
   const main = buildRelease(VERSION_0_2, path.join(cluster.directory, 'release'))
   const registry = await MockRegistry.start(t)
@@ -124,6 +127,10 @@ test('images are pulled in both directions with agents of version 0.2', { skip: 
   const { deliveries } = await agents[1]!.api<DeliveryList>('GET', '/v1/deliveries')
   assert.equal(deliveries.filter(({ isImage }) => isImage).length, 2)
   assert.equal((await agents[0]!.cli('deliveries', 'ls')).code, 0)
+
+  await t.test('a live stream is listed for HLS, and recorded byte for byte', async (streams) => {
+    await Promise.all([carryStream(streams, agents[0]!, agents[1]!), carryStream(streams, agents[1]!, agents[0]!)])
+  })
 })
 
 test('releases of version 0.2 are undone beside its agents, and after the upgrade', { skip: skipWithout(VERSION_0_2) }, async (t) => {
@@ -204,6 +211,25 @@ test('rules of a prefix hold beside agents of version 0.2', { skip: skipWithout(
     assert.deepEqual(await send(old, member, 'ignoring'), ['done', ['.polycastignore', 'a.log', 'index']])
   })
 })
+
+async function carryStream(t: TestContext, from: Agent, to: Agent): Promise<void> {
+  const name = `from-${from.name}`
+  const source = request(`http://${from.http}/v1/streams/${name}`, { method: 'PUT' })
+  const answered = once(source, 'response') as Promise<[IncomingMessage]>
+  const sent: Uint8Array[] = []
+  const feeding = setInterval(() => {
+    sent.push(sampleSound(25 * sent.length, 25))
+    source.write(sent.at(-1))
+  }, 100)
+  t.after(() => clearInterval(feeding))
+  const get = (file: string): Promise<Response> => fetch(`http://${to.http}/live/${file}`)
+  await until(`${to.name} lists ${name}`, async () => (await (await get(`${name}.m3u8`)).text()).includes('#EXTINF'))
+  const recording = await get(`${name}.ts?from=1h`)
+  clearInterval(feeding)
+  source.end()
+  assert.equal(sha256(Buffer.from(await recording.arrayBuffer())), sha256(Buffer.concat(sent)))
+  assert.equal((await answered)[0].resume().statusCode, 200)
+}
 
 async function upgradeByBackup(cluster: Cluster, old: Agent, other: Agent, oldMain: string): Promise<void> {
   const { name } = old
