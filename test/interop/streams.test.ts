@@ -22,6 +22,19 @@ async function runs(agent: Agent, name: string, pieces = 1): Promise<void> {
   })
 }
 
+/** The text of an HLS list, or of the error in its place. */
+async function listAt(agent: Agent, name: string): Promise<string> {
+  return (await fetch(`http://${agent.http}/live/${name}.m3u8`)).text()
+}
+
+/** Waits until an agent knows that no source of a stream is live. It must have heard of the last source before. */
+async function hasStopped(agent: Agent, name: string): Promise<void> {
+  await until(`${agent.name} knows that ${name} has stopped`, async () => {
+    const { streams } = await agent.api<StreamList>('GET', '/v1/streams')
+    return streams.every((one) => one.name !== name || one.state === 'ended')
+  })
+}
+
 function decodes(address: string): string {
   return `ffmpeg -v error -analyzeduration 1000000 -i ${address} -an -frames:v 30 -f framecrc - 2>&1 | grep -v '^#' | cut -c1-2 | uniq -c`
 }
@@ -72,6 +85,8 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
     assert.match(await refusal(t, b, `polycast stream send x http://${a.http}/none`, 1), /HTTP 404/)
     assert.match(await refusal(t, b, `polycast stream send 'a"b' ${video}`, 2), /not a valid stream name/)
     assert.match(await refusal(t, b, 'polycast stream play none', 1), /no live stream none/)
+    for (const command of ['stream play cam1 -o - --from', 'sub news --since'])
+      assert.match(await refusal(t, b, `polycast ${command} 2999-01-01`, 2), /2999-01-01 is in the future/)
   })
 
   await all.test('a programme is chosen by its number, and one that the source lacks is refused by the command and by HTTP', async (t) => {
@@ -95,28 +110,45 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
     assert.match(await refusal(t, b, script, 1), /standard output/)
   })
 
-  await all.test('Ctrl-C stops a source, says what that means for viewers, and leaves a recording', async (t) => {
+  await all.test('Ctrl-C stops a source, says what that means for viewers, and a recording waits with them', async (t) => {
     const sending = b.startCli('stream', 'send', 'brief', video)
     await runs(b, 'brief')
     sending.kill('SIGINT')
     const { code, stdout, stderr } = await sending.result
     assert.deepEqual([code, stdout, stderr], [130, '', 'brief is stopped. Its viewers wait 30 s for the next source.\n'])
-    await until('it has ended', async () => /^brief +b +ended/m.test(await shell(t, b, 'polycast stream ls')))
-    assert.ok(Number(await shell(t, b, 'polycast stream play brief --from 1h -o - | wc -c')) > 0)
+    await hasStopped(b, 'brief')
+    const recording = await fetch(`http://${b.http}/live/brief.ts?from=1h`)
+    await shell(t, b, `polycast stream send brief --final < <(cat ${video})`)
+    assert.ok((await recording.arrayBuffer()).byteLength > statSync(video).size)
+  })
+
+  await all.test('between sources at two nodes, any node begins a list and a recording, and neither lacks anything', async (t) => {
+    const clip = makeVideo(cluster.directory, 4)
+    await shell(t, b, `cat ${clip} | polycast stream send moving`)
+    for (const agent of [c, d]) {
+      await until('its last segment is listed', async () => (await listAt(agent, 'moving')).endsWith('moving~3.ts\n'))
+      await hasStopped(agent, 'moving')
+    }
+    const recording = await fetch(`http://${d.http}/live/moving.ts?from=1h`)
+    await shell(t, c, `cat ${clip} | polycast stream send moving --final`)
+    assert.equal((await recording.arrayBuffer()).byteLength, 2 * statSync(clip).size)
+    await until('its list has ended', async () => (await listAt(d, 'moving')).includes('ENDLIST'))
+    assert.match(await listAt(d, 'moving'), /moving~3\.ts\n#EXT-X-DISCONTINUITY\n.*\nmoving~4\.ts\n[^]*moving~7\.ts\n#EXT-X-ENDLIST/)
+    const last = await fetch(`http://${d.http}/live/moving~3.ts`)
+    assert.equal(picturesIn(await cluster.file('last.ts', Buffer.from(await last.arrayBuffer()))), 25)
   })
 
   await all.test('a recording has all packets of sources that followed each other at two nodes', async (t) => {
     const clip = makeVideo(cluster.directory, 2)
+    const bytesAt = async ({ http }: Agent): Promise<number> =>
+      (await (await fetch(`http://${http}/live/relay.ts?from=1h`)).arrayBuffer()).byteLength
     for (const [index, agent] of [b, c, b].entries()) {
       await shell(t, agent, `polycast stream send relay ${clip}`)
-      for (const other of [b, c, d])
-        await until('its end is known', async () => {
-          const relays = (await other.api<StreamList>('GET', '/v1/streams')).streams.filter(({ name }) => name === 'relay')
-          return relays.length === Math.min(2, index + 1) && relays.every(({ state }) => state === 'ended')
-        })
+      for (const other of [b, c, d]) {
+        await until('it is whole', async () => (await bytesAt(other)) === (index + 1) * statSync(clip).size)
+        await hasStopped(other, 'relay')
+      }
     }
-    const length = statSync(clip).size
-    await until('it is whole', async () => Number(await shell(t, d, 'polycast stream play relay --from 1h -o - | wc -c')) === 3 * length)
   })
 
   await all.test(
@@ -144,13 +176,18 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
     const player = startShell(t, d, `polycast stream play cam1 -o - > ${file('moved.ts')}`)
     await until('it plays', () => (statSync(file('moved.ts'), { throwIfNoEntry: false })?.size ?? 0) > 0)
     assert.match(await shell(t, d, 'polycast stream ls'), /^cam1 +a +live /m)
+    assert.match(await listAt(d, 'cam1'), /#EXTINF/)
     await a.end('SIGKILL')
     await until('its source waits', () => source.complained().includes('Waiting for it'))
     for (const agent of [b, d]) await until('a is known to be dead', async () => (await agent.members())[0]?.status === 'dead')
+    assert.match(await listAt(d, 'cam1'), /#EXTINF/)
     const next = makeVideo(cluster.directory, 5)
     await shell(t, b, `polycast stream send cam1 ${next}`)
     await outputOf(player)
     assert.deepEqual(readFileSync(file('moved.ts')).subarray(-5000), readFileSync(next).subarray(-5000))
+    await until('its list has ended', async () => (await listAt(d, 'cam1')).includes('ENDLIST'))
+    const [, last, first] = /~(\d+)\.ts\n#EXT-X-DISCONTINUITY\n.*\ncam1~(\d+)/.exec(await listAt(d, 'cam1')) ?? []
+    assert.equal(Number(first) - Number(last), 1, 'the numbers of segments go on')
     assert.match(await refusal(t, b, 'polycast stream play cam1 --from 1h -o -', 1), /may be at a, which is down/)
     await shell(t, b, `polycast stream play cam1 --from 1h --allow-gaps -o - | cmp - ${next}`)
   })

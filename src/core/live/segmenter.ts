@@ -43,20 +43,33 @@ const JITTER_MS = 100
 /** A source makes fewer segments than this between two of its heads. */
 const UNTOLD_SEGMENTS = 100
 
-/** The numbers that a new source begins with. If the last source's node was lost, they leave room for segments that it never told of. */
-export function numberingAfter(chains: readonly Predecessor[]): Numbering {
-  const told = chains
-    .filter(({ tip }) => tip.number > 0)
-    .map(({ isLive, tip, segments = { ...FIRST_NUMBERING, batch: 0 } }) => {
-      const untold = !isLive && segments.batch === tip.number ? 0 : Math.max(0, tip.number - segments.batch) + UNTOLD_SEGMENTS
-      return { number: segments.number + untold, breaks: segments.breaks + untold + 1, targetSeconds: segments.targetSeconds }
-    })
-  return told.toSorted((a, b) => b.number - a.number)[0] ?? FIRST_NUMBERING
+/** The chain of a stream's latest source. Each source begins with higher numbers than the head of the one before. */
+export function latestOf<T extends { readonly head: Predecessor }>(chains: readonly T[]): T | undefined {
+  return chains.toSorted((a, b) => highestFirst(toldBy(a.head), toldBy(b.head)))[0]
+}
+
+/** Whether a chain may have segments that its head does not count, as after the loss of its node. */
+export function hasUntoldSegments({ isLive, tip, segments }: Predecessor): boolean {
+  return segments !== undefined && (isLive || segments.batch !== tip.number)
+}
+
+/**
+ * The numbers that a new source begins with. `heard` has the next numbers by the pieces that nodes hold of the latest chain.
+ * If no node knows them, room is left for the untold segments. No list has the older segments then, so none shows the jump.
+ */
+export function numberingAfter(latest: Predecessor | undefined, heard: readonly Numbering[] = []): Numbering {
+  if (latest === undefined) return FIRST_NUMBERING
+  const told = toldBy(latest)
+  const { number, breaks, targetSeconds } = [told, ...heard].toSorted(highestFirst)[0]!
+  const untold = hasUntoldSegments(latest) && heard.length === 0 ? Math.max(0, latest.tip.number - told.batch) + UNTOLD_SEGMENTS : 0
+  return { number: number + untold, breaks: breaks + untold + 1, targetSeconds }
 }
 
 export class Segmenter {
   /** The numbers of the open segment, or of the next one. */
   next: Numbering
+  /** `pause` has ended a segment, so the next one need not begin with a key frame. */
+  isPaused = false
   #open: { readonly beginMs: number; readonly isStart: boolean } | undefined
   #lastMs = 0
   /** The longest step between two pieces of the open segment. */
@@ -73,9 +86,11 @@ export class Segmenter {
       this.#stepMs = Math.max(this.#stepMs, mediaMs - this.#lastMs)
       this.#lastMs = mediaMs
     }
-    if (open === undefined ? !isStart : !isBreak && !this.#isOver(mediaMs - open.beginMs, isStart, open.isStart)) return undefined
+    const isDue = open === undefined ? isStart || this.isPaused : isBreak || this.#isOver(mediaMs - open.beginMs, isStart, open.isStart)
+    if (!isDue) return undefined
     const ended = isBreak ? this.end() : this.#finish(mediaMs)
-    if (isBreak && ended !== undefined) this.next = { ...this.next, breaks: this.next.breaks + 1 }
+    if (isBreak && (ended !== undefined || this.isPaused)) this.next = { ...this.next, breaks: this.next.breaks + 1 }
+    this.isPaused = false
     this.#open = { beginMs: mediaMs, isStart }
     this.#lastMs = mediaMs
     this.#stepMs = 0
@@ -85,6 +100,12 @@ export class Segmenter {
   /** Ends the open segment after its last piece. */
   end(): SegmentMark | undefined {
     return this.#finish(this.#lastMs + this.#stepMs)
+  }
+
+  /** As `end`, for a stream that may go on. */
+  pause(): SegmentMark | undefined {
+    this.isPaused ||= this.#open !== undefined
+    return this.end()
   }
 
   #isOver(playedMs: number, isStart: boolean, beganAtStart: boolean): boolean {
@@ -102,4 +123,14 @@ export class Segmenter {
     // Only a still picture without sound lasts longer, and it cannot be cut.
     return { number, breaks, targetSeconds, durationMs: Math.min(playedMs, 1000 * targetSeconds + ROUNDING_MS) }
   }
+}
+
+/** Nodes number the stream of an older agent by themselves, never above its batches. */
+function toldBy({ tip, segments }: Predecessor): Handover {
+  const most = tip.number + UNTOLD_SEGMENTS
+  return segments ?? { number: most, breaks: most, targetSeconds: 0, batch: tip.number }
+}
+
+function highestFirst(a: Numbering, b: Numbering): number {
+  return b.number - a.number || b.breaks - a.breaks
 }

@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { decodeBatch, encodeBatch, type Batch, type Tip } from '../../../core/live/batch.ts'
 import type { Clear } from '../../../core/live/clears.ts'
 import type { PageStart, ValuesState } from '../../../core/live/last-values.ts'
-import type { Handover } from '../../../core/live/segmenter.ts'
+import type { Handover, Numbering } from '../../../core/live/segmenter.ts'
 import { streamProblem, topicProblem } from '../../../core/live/topic-names.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
 import { bytes as whole, nothing, ticket } from '../../cluster/calls/call-fields.ts'
@@ -41,6 +41,8 @@ export interface Head {
   readonly isLive: boolean
   /** A source is connected and is not live: it sends nothing, or waits for the name. */
   readonly waiting?: 'silent' | 'standby' | undefined
+  /** The stream's source has stopped without ending it, and viewers wait for the next one. */
+  readonly isAwaited?: true | undefined
   /** Readers that ask for the last messages get none below this sequence number. */
   readonly clearedBelow?: number
 }
@@ -128,6 +130,7 @@ export interface ChainFigures {
 const optional = z.exactOptional
 export const epoch: z.ZodString = z.string().regex(/^[0-9a-f]{20}$/)
 const tip = z.object({ number: whole, seq: whole, start: whole, time: whole })
+const numbering = z.object({ number: whole, breaks: whole, targetSeconds: whole })
 const parts = z.array(z.object({ ticket, firstBatch: optional(whole) })).max(4)
 const progress = { tip, now: z.number(), batches: z.array(z.string()) }
 
@@ -137,13 +140,14 @@ export const head: z.ZodType<Head> = z
     name: z.string(),
     epoch,
     before: optional(z.object({ epoch, seq: whole })),
-    segments: z.object({ number: whole, breaks: whole, targetSeconds: whole, batch: whole }).optional(),
+    segments: numbering.extend({ batch: whole }).optional(),
     bornAt: whole,
     keepMs: whole,
     tip,
     parts,
     isLive: z.boolean(),
     waiting: z.enum(['silent', 'standby']).optional(),
+    isAwaited: z.literal(true).optional(),
     clearedBelow: optional(whole),
   })
   .refine(({ kind, name }) => (kind === 'topic' ? topicProblem : streamProblem)(name) === undefined)
@@ -219,4 +223,9 @@ export const CHAIN_VALUES: NodeCall<ValuesParams, ValuesResult | null> = nodeCal
 export const CHAIN_CLEAR: NodeCall<ClearParams, unknown> = nodeCall('chain.clear', clearParams, nothing)
 export const CHAIN_READ: NodeCall<ReadParams, ReadResult | null> = nodeCall('chain.read', readParams, readResult)
 export const CHAIN_PUSH: NodeCall<PushParams, unknown> = nodeCall('chain.push', pushParams, nothing)
+export const CHAIN_SEGMENTS: NodeCall<{ epoch: string }, Numbering | null> = nodeCall(
+  'chain.segments',
+  z.object({ epoch }),
+  numbering.nullable(),
+)
 export const CHAIN_FIGURES: NodeCall<unknown, ChainFigures[]> = nodeCall('chain.figures', nothing, figuresResult)

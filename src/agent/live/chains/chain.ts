@@ -6,6 +6,7 @@ import type { LogCodeOf } from '../../base/coded-log.ts'
 import { laterTip, MAX_BATCH_BYTES, tipAfter, type Batch, type Tip } from '../../../core/live/batch.ts'
 import { clearedBelow } from '../../../core/live/clears.ts'
 import { decodePiece } from '../../../core/live/piece.ts'
+import type { Numbering } from '../../../core/live/segmenter.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import type { Calls, ServiceLog } from '../../cluster/calls/member-calls.ts'
@@ -53,7 +54,7 @@ export interface Stored {
 
 /** Bytes that each batch adds to an answer, for its head and the JSON around it. */
 const BATCH_OVERHEAD_BYTES = 64
-/** A key frame is looked for this many pieces back, which is about five minutes. */
+/** A key frame or a segment's end is looked for this many pieces back, which is about five minutes. */
 const MAX_GROUP_BATCHES = 3000
 
 export abstract class Chain {
@@ -137,6 +138,22 @@ export abstract class Chain {
       take(found)
       number = found.number + 1
     }
+  }
+
+  /** The numbers of a stream's next segment, by the pieces that are here; undefined if they do not tell. */
+  async nextSegment(): Promise<Numbering | undefined> {
+    const { head, tip } = this
+    // The batches that a reboot has lost may have ended segments.
+    if (head.segments === undefined || tip.number === 0 || tip.seq === head.before?.seq) return undefined
+    const oldest = Math.min(head.segments.batch, tip.number - 1)
+    let isWhole = tip.number - oldest <= MAX_GROUP_BATCHES
+    for (let number = tip.number - 1; number >= Math.max(oldest, tip.number - MAX_GROUP_BATCHES); number--) {
+      const batch = await this.held(number, 0)
+      const piece = batch?.number === number ? decodePiece(batch.body) : undefined
+      if (piece === undefined || isWireError(piece)) isWhole = false
+      else if (piece.ended !== undefined) return { ...piece.ended, number: piece.ended.number + 1 }
+    }
+    return isWhole ? head.segments : undefined
   }
 
   figures(): ChainFigures {

@@ -2,6 +2,7 @@
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { toHex } from '../../../core/lib/bytes.ts'
+import type { Numbering } from '../../../core/live/segmenter.ts'
 import { BusyInterval } from '../../base/time/busy-interval.ts'
 import { fail } from '../../base/errors.ts'
 import { Listeners } from '../../base/listeners.ts'
@@ -161,6 +162,11 @@ export class Chains {
     if (!('number' in where)) return { ...(await chain.serve(where)), open: chain.head.parts }
     const part = await chain.shareSealed(where.number)
     return { ...(await chain.serve(where)), ...(part && { part }) }
+  }
+
+  /** Answers `chain.segments`. */
+  async segments(epoch: string): Promise<Numbering | null> {
+    return (await this.#all.get(epoch)?.nextSegment()) ?? null
   }
 
   /** Answers `chain.push`. */

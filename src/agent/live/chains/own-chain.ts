@@ -159,7 +159,7 @@ export class OwnChain extends Chain {
   }
 
   /** Tells all nodes of the chain as it is now. */
-  announce(change: Partial<Pick<Head, 'parts' | 'isLive' | 'waiting' | 'keepMs' | 'clearedBelow'>> = {}): void {
+  announce(change: Partial<Pick<Head, 'parts' | 'isLive' | 'waiting' | 'isAwaited' | 'keepMs' | 'clearedBelow'>> = {}): void {
     if (this.#isClosed) return
     this.head = { ...this.head, ...change, tip: this.tip }
     this.#parts.record.keepMs = this.head.keepMs

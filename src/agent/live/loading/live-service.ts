@@ -53,6 +53,11 @@ export class LiveService {
       async (params) => (await chains()).clear(params),
     )
     calls.handleLazily(
+      'chain.segments',
+      async () => (await declared()).CHAIN_SEGMENTS,
+      async ({ epoch }) => (await chains()).segments(epoch),
+    )
+    calls.handleLazily(
       'chain.figures',
       async () => (await declared()).CHAIN_FIGURES,
       async () => (await chains()).figures(),

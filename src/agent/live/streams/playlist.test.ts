@@ -4,6 +4,7 @@ import type { Batch } from '../../../core/live/batch.ts'
 import type { Piece } from '../../../core/live/piece.ts'
 import { numberingAfter, Segmenter } from '../../../core/live/segmenter.ts'
 import { ManualClock } from '../../base/testing/manual-clock.ts'
+import { pass } from '../../base/testing/test-time.ts'
 import { Playlist } from './playlist.ts'
 import { Playlists } from './playlists.ts'
 
@@ -11,7 +12,7 @@ type Shown = readonly [Piece, Batch]
 
 /** Ten pieces a second, with key frames so many seconds apart. A negative distance begins with a break. */
 function streamOf(distances: readonly number[], isNumbered = true): Shown[] {
-  const segmenter = new Segmenter(numberingAfter([]))
+  const segmenter = new Segmenter(numberingAfter(undefined))
   const kinds = distances.flatMap((seconds) =>
     Array.from({ length: 10 * Math.abs(seconds) }, (_, at) => ({ isStart: at === 0, isBreak: at === 0 && seconds < 0 })),
   )
@@ -64,12 +65,6 @@ test('a node that begins later has the same list and the same segments', () => {
   assert.deepEqual(late.segment(19), early.segment(19) ?? 'missing')
 })
 
-test('the next source goes on with the numbers, and leaves room after a node that was lost', () => {
-  const head = { isLive: false, tip: { number: 90 }, segments: { number: 9, breaks: 2, targetSeconds: 4, batch: 90 } }
-  assert.deepEqual(numberingAfter([head]), { number: 9, breaks: 3, targetSeconds: 4 })
-  assert.deepEqual(numberingAfter([head, { ...head, isLive: true }]), { number: 109, breaks: 103, targetSeconds: 4 })
-})
-
 test('the first list and the first segment come without waiting where segments are kept', async () => {
   const [stream, clock] = [streamOf(each(8, 10)), new ManualClock()]
   const open = (): Playlists =>
@@ -83,6 +78,30 @@ test('the first list and the first segment come without waiting where segments a
     })
   assert.match(await open().text('cam', true, 'one'), /MEDIA-SEQUENCE:5\n[^]*cam~8.ts\n$/)
   assert.equal((await open().segment('cam', true, 5)).length, 81)
+})
+
+test('a player is told to try again if a stream has had no whole segment for half a minute', async () => {
+  const clock = new ManualClock()
+  const record = (_name: string, playlist: Playlist) => {
+    fill(playlist, streamOf([5])).caughtUp()
+    return { behindMs: 0, end: () => playlist.end() }
+  }
+  const refused = assert.rejects(new Playlists({ clock, time: clock, record }).text('cam', true, 'one'), { code: 'stream-not-ready' })
+  await pass(clock, 30_000)
+  await refused
+})
+
+test('a list that has fallen far behind is dropped, and one that has ended stays for its players', async () => {
+  const clock = new ManualClock()
+  const record = (name: string, playlist: Playlist) => {
+    fill(playlist, streamOf(each(1, 9))).caughtUp()
+    if (name === 'ended') playlist.end()
+    return { behindMs: 60_000, end: () => playlist.end() }
+  }
+  const playlists = new Playlists({ clock, time: clock, record })
+  for (const name of ['behind', 'ended']) await playlists.text(name, false, 'one')
+  playlists.sweep()
+  assert.deepEqual([playlists.has('behind'), playlists.has('ended')], [false, true])
 })
 
 test('a new list is ready once it has three segments and the older ones have all come', () => {

@@ -50,9 +50,9 @@ export class Playlists {
   }
 
   /** The text of a list. `player` is any stable name of the player. Errors: stream-not-ready, member-unreachable. */
-  async text(name: string, isLive: boolean, player: string): Promise<string> {
+  async text(name: string, isOn: boolean, player: string): Promise<string> {
     const { time } = this.#host
-    const playlist = await this.#open(name, isLive)
+    const playlist = await this.#open(name, isOn)
     await this.#until(playlist, READY_MS, () => playlist.isReady)
     if (playlist.isAskedTooSoon(player, time.now())) {
       const { newest } = playlist
@@ -64,8 +64,8 @@ export class Playlists {
   }
 
   /** The bytes of a segment, which another node may have listed. Errors: stream-not-found, member-unreachable. */
-  async segment(name: string, isLive: boolean, number: number): Promise<readonly Uint8Array[]> {
-    const playlist = await this.#open(name, isLive)
+  async segment(name: string, isOn: boolean, number: number): Promise<readonly Uint8Array[]> {
+    const playlist = await this.#open(name, isOn)
     const isDue = (): boolean => number > (playlist.newest ?? -1) && number <= (playlist.newest ?? number) + MAX_AHEAD
     await this.#until(playlist, HELD_MS, () => !isDue())
     const parts = playlist.segment(number)
@@ -76,7 +76,8 @@ export class Playlists {
   /** Called periodically. */
   sweep(): void {
     for (const [name, { playlist, recorder, askedAt }] of this.#entries) {
-      if (this.#host.time.now() - askedAt < IDLE_MS && (!playlist.hasCaughtUp || recorder.behindMs < IDLE_MS)) continue
+      const isBehind = playlist.hasCaughtUp && !playlist.isEnded && recorder.behindMs >= IDLE_MS
+      if (this.#host.time.now() - askedAt < IDLE_MS && !isBehind) continue
       this.#entries.delete(name)
       // A player that is held gets the list as it is: the stream has not ended.
       playlist.abandon()
@@ -84,10 +85,10 @@ export class Playlists {
     }
   }
 
-  /** The playlist of a stream, once it has the segments that are kept. */
-  async #open(name: string, isLive: boolean): Promise<Playlist> {
+  /** The playlist of a stream, once it has the segments that are kept. With `isOn` a playlist that has ended is replaced. */
+  async #open(name: string, isOn: boolean): Promise<Playlist> {
     const known = this.#entries.get(name)
-    let entry = known === undefined || (known.playlist.isEnded && isLive) ? this.#begin(name, FIRST_BACK_MS) : known
+    let entry = known === undefined || (known.playlist.isEnded && isOn) ? this.#begin(name, FIRST_BACK_MS) : known
     for (;;) {
       const { playlist } = entry
       entry.askedAt = this.#host.time.now()

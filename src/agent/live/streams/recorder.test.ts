@@ -4,11 +4,13 @@ import type { Batch } from '../../../core/live/batch.ts'
 import { encodePiece } from '../../../core/live/piece.ts'
 import { Listeners } from '../../base/listeners.ts'
 import { turns } from '../../base/testing/test-time.ts'
+import type { Head } from '../chains/chain-messages.ts'
 import type { Chains } from '../chains/chains.ts'
 import { Recorder } from './recorder.ts'
+import { SOURCE_MS } from './source-change.ts'
 
 /** An ended chain whose pieces are made at these times and hold them. A negative time is a break, and undefined a piece that is gone. */
-function chainOf(publisher: string, times: readonly (number | undefined)[]) {
+function chainOf(publisher: string, times: readonly (number | undefined)[], head: Partial<Head> = {}) {
   const batches = times.map((signed, number): Batch | undefined => {
     if (signed === undefined) return undefined
     const time = Math.abs(signed)
@@ -19,7 +21,7 @@ function chainOf(publisher: string, times: readonly (number | undefined)[]) {
   return {
     publisher,
     tip,
-    head: { epoch: publisher, isLive: false, tip, keepMs: 1000 },
+    head: { epoch: publisher, isLive: false, tip, keepMs: 1000, ...head },
     now: () => 100,
     watch: () => () => undefined,
     locate: () => Promise.resolve({ number: 0 }),
@@ -43,7 +45,6 @@ async function record(chains: readonly object[], mayLose = false, goneForMs: Rec
     screen: { isFull: false, show: ({ packets }) => seen.push(packets[0]), end: (error) => seen.push(error?.code ?? 'end') },
     backMs: 100,
     mayLose,
-    waitsForSource: false,
     onEnd: () => undefined,
   })
   recorder.resume()
@@ -67,4 +68,14 @@ test('a recording is refused if a node that is down may have a part of it, unles
   assert.deepEqual(await record(chains, true, { a: 50 }), [1, 2, 6, 'end'])
   assert.deepEqual(await record(chains, false, { a: 101 }), [1, 2, 6, 'end'], 'it went down before the start')
   assert.deepEqual(await record(chains, false, { standby: 50 }), [1, 2, 4, 5, 6, 'end'], 'it has had no source')
+})
+
+test('a recorder that begins between two sources waits for the next one, as long as other viewers do', async () => {
+  const segments = { number: 1, breaks: 0, targetSeconds: 1, batch: 2 }
+  const stopped = chainOf('a', [-1, 2], { segments, isAwaited: true })
+  assert.deepEqual(await record([stopped]), [1, 2])
+  assert.deepEqual(await record([stopped, chainOf('b', [-3], { segments: { ...segments, breaks: 1 } })]), [1, 2, 3, 'end'])
+  const lost = [chainOf('a', [-1, 2], { isLive: true })]
+  assert.deepEqual(await record(lost, true, { a: SOURCE_MS - 1 }), [])
+  assert.deepEqual(await record(lost, true, { a: SOURCE_MS }), ['end'])
 })

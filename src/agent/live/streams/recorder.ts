@@ -12,6 +12,7 @@ import type { Chain } from '../chains/chain.ts'
 import type { Listed } from '../chains/chain-directory.ts'
 import type { Chains } from '../chains/chains.ts'
 import { Cursor } from '../chains/cursor.ts'
+import { isAwaited } from './source-change.ts'
 import { chainOfStream, hasPieces, type Screen, type Watcher } from './viewer.ts'
 
 export interface RecorderOptions {
@@ -20,8 +21,6 @@ export interface RecorderOptions {
   readonly backMs: number
   /** It goes on after pieces that are gone, and waits for no chain that is out of reach. Otherwise it ends with an error. */
   readonly mayLose: boolean
-  /** It waits for the next source even if the stream is not live at its start. */
-  readonly waitsForSource: boolean
   readonly onEnd: () => void
 }
 
@@ -53,6 +52,8 @@ export class Recorder implements Watcher {
   #current: Reel | undefined
   #shownAt = -Infinity
   #hasSeenEnd = false
+  /** The stream has been live since the recorder's start. Then only the stream's end is the recording's end. */
+  #hasSeenLive: boolean
   #isAdvancing = false
   #isEnded = false
 
@@ -62,6 +63,7 @@ export class Recorder implements Watcher {
     this.#chains = chains
     this.#options = options
     this.#beginAt = time.now() - options.backMs
+    this.#hasSeenLive = this.#liveEpoch() !== undefined
     const changed = directory.heads.add(({ head, isGone }) => {
       if (head.kind !== 'stream' || head.name !== name) return
       const gone = isGone ? this.#reels.get(head.epoch) : undefined
@@ -78,7 +80,7 @@ export class Recorder implements Watcher {
   }
 
   get isStarved(): boolean {
-    return this.#current === undefined && this.#all().every((reel) => this.#isSettled(reel))
+    return this.#current === undefined && this.#liveEpoch() !== undefined && this.#all().every((reel) => this.#isSettled(reel))
   }
 
   /** The age of the last piece shown, if newer ones wait; else 0. */
@@ -89,9 +91,11 @@ export class Recorder implements Watcher {
 
   followSource(): boolean {
     if (this.#isEnded) return false
+    const isLive = this.#liveEpoch() !== undefined
+    this.#hasSeenLive ||= isLive
     this.#addReels()
     this.resume()
-    return this.#liveEpoch() !== undefined
+    return isLive
   }
 
   resume(): void {
@@ -206,7 +210,7 @@ export class Recorder implements Watcher {
     const [oldest] = reels.filter(({ next }) => next !== undefined).toSorted((a, b) => ageOf(b) - ageOf(a))
     if (oldest !== undefined) return oldest
     this.#options.screen.caughtUp?.()
-    const isOver = liveEpoch === undefined && (!this.#options.waitsForSource || current === undefined)
+    const isOver = liveEpoch === undefined && (!this.#hasSeenLive || current === undefined) && !isAwaited(this.#chains.host, this.name)
     if (isOver || (this.#hasSeenEnd && (isCurrentLive || liveEpoch === undefined))) this.end()
     return undefined
   }
@@ -242,7 +246,9 @@ export class Recorder implements Watcher {
     if (this.#isEnded) return
     reel.next = undefined
     reel.hasLost = false
-    if (!isFirst || (!piece.isEnd && (batch.isStart || piece.isBreak))) {
+    // The empty piece that ends a source's last segment is of no use once the next source has begun.
+    const isLate = reel !== this.#current && piece.packets.length === 0 && !piece.isEnd
+    if (isFirst ? !piece.isEnd && (batch.isStart || piece.isBreak) : !isLate) {
       this.#current = reel
       this.#shownAt = this.#chains.host.time.now() - (reel.chain.now() - batch.time)
       this.#hasSeenEnd = piece.isEnd

@@ -9,6 +9,7 @@ import { asPolycastError, fail } from '../../base/errors.ts'
 import { onAbort, unlessAborted } from '../../base/waiting.ts'
 import type { Chains } from '../chains/chains.ts'
 import type { OwnChain } from '../chains/own-chain.ts'
+import { SOURCE_MS } from './source-change.ts'
 import { feed } from './stream-source.ts'
 import { StreamWriter } from './stream-writer.ts'
 
@@ -43,8 +44,13 @@ interface Source {
   outrankedMs: number
 }
 
-/** How long viewers wait for the next source. */
-export const SOURCE_MS = 30_000
+/** A stream whose viewers wait for its next source. */
+interface Wait {
+  /** The pieces that end the stream if no source comes; undefined if its source has broken off, or another one has come. */
+  end: readonly CutPiece[] | undefined
+  readonly cancel: () => void
+}
+
 /** A source without pictures or sound for this long is not live. */
 export const SILENCE_MS = 10_000
 /** A source gives way after this time. A node that has just restarted may be listed as live for a moment. */
@@ -56,15 +62,17 @@ export class Sources {
   readonly #chains: Chains
   /** By the name of their stream. */
   readonly #sources: Map<string, Set<Source>> = new Map()
-  /** Cancels the end of a stream that waits for its next source. */
-  readonly #endings: Map<string, () => void> = new Map()
+  readonly #waits: Map<string, Wait> = new Map()
   readonly #writers: WeakMap<OwnChain, StreamWriter> = new WeakMap()
   #cancelCheck: (() => void) | undefined
+  #isClosed = false
 
   constructor(chains: Chains) {
     this.#chains = chains
     chains.host.directory.heads.add(({ head, isGone }) => {
-      if (head.kind === 'stream' && head.isLive && !isGone) this.#endings.get(head.name)?.()
+      const wait = head.kind === 'stream' && head.isLive && !isGone ? this.#waits.get(head.name) : undefined
+      // The wait itself goes on, or a third node might hear of its end before it hears of the new source.
+      if (wait !== undefined) wait.end = undefined
     })
   }
 
@@ -82,10 +90,11 @@ export class Sources {
       write: (pieces: readonly CutPiece[]) => this.#write(source, pieces),
       expect: (delayMs: number) => void (source.silentMs = Math.min(source.silentMs, -delayMs)),
     }
+    let end: Wait['end']
     try {
       const fed = await unlessAborted(feed(sink, bytes, options), signal)
       if (source.isLive && !options.mayResume) await this.#writerOf(source.chain).append(fed.end)
-      else if (source.hasBeenLive && !source.hasGap && this.#rivalOf(source) === undefined) this.#endLater(source.chain, fed.end)
+      else if (source.hasBeenLive && !source.hasGap && this.#rivalOf(source) === undefined) end = fed.end
       return fed.bytes
     } catch (error) {
       const { code, message: reason } = asPolycastError(error)
@@ -94,13 +103,14 @@ export class Sources {
     } finally {
       unlisten()
       source.ending.abort()
-      await this.#leave(source)
+      await this.#leave(source, end)
     }
   }
 
   close(): void {
+    this.#isClosed = true
     this.#cancelCheck?.()
-    for (const cancel of this.#endings.values()) cancel()
+    for (const { cancel } of this.#waits.values()) cancel()
     for (const source of this.#all()) source.ending.abort(fail('shutting-down', {}))
   }
 
@@ -116,7 +126,10 @@ export class Sources {
     return source
   }
 
-  async #leave(source: Source): Promise<void> {
+  async #leave(source: Source, end: Wait['end']): Promise<void> {
+    const writer = this.#writerOf(source.chain)
+    if (source.isLive) await writer.pause()
+    if (end !== undefined || (source.isLive && !writer.hasEnded)) this.#beginWait(source, end)
     const sources = this.#sources.get(source.name)!
     sources.delete(source)
     if (sources.size === 0) this.#sources.delete(source.name)
@@ -142,12 +155,18 @@ export class Sources {
       source.hasGap = true
       return this.#announce(source)
     }
-    const isBreak = this.#writerOf(source.chain).takeOver() || source.hasGap || all[first]!.isBreak
+    const writer = this.#writerOf(source.chain)
+    const numbering = await writer.handover()
+    // The source may have ended meanwhile, or another one may have been quicker.
+    if (source.ending.signal.aborted || this.#rivalOf(source) !== undefined) return this.#write(source, all)
+    if (numbering !== undefined) writer.takeOver(numbering)
+    const isBreak = numbering !== undefined || source.hasGap || all[first]!.isBreak
+    this.#waits.get(source.name)?.cancel()
     for (const other of this.#sources.get(source.name)!) other.hasGap ||= other.hasBeenLive
     Object.assign(source, { isLive: true, hasBeenLive: true, hasGap: false, outrankedMs: 0 })
     this.#announce(source)
     this.#chains.host.log.info({ stream: source.name }, 'a source is live')
-    await this.#writerOf(source.chain).append([{ ...all[first]!, isBreak }, ...all.slice(first + 1)])
+    await writer.append([{ ...all[first]!, isBreak }, ...all.slice(first + 1)])
   }
 
   /** The node of another live source of the name. Of several it is the first by name, which viewers follow. */
@@ -166,30 +185,36 @@ export class Sources {
     const live = sources.find(({ isLive }) => isLive)
     const isReady = sources.some((one) => one.options.isStandby && one.hasGap && one.silentMs < SILENCE_MS)
     const waiting = live !== undefined || sources.length === 0 ? undefined : isReady ? 'standby' : 'silent'
-    if (chain.head.isLive === (live !== undefined) && chain.head.waiting === waiting) return
-    chain.announce({ isLive: live !== undefined, waiting, keepMs: live?.options.keepMs ?? chain.head.keepMs })
+    const isAwaited = this.#waits.has(name) || undefined
+    const { head } = chain
+    if (head.isLive === (live !== undefined) && head.waiting === waiting && head.isAwaited === isAwaited) return
+    chain.announce({ isLive: live !== undefined, waiting, isAwaited, keepMs: live?.options.keepMs ?? head.keepMs })
   }
 
-  #endLater(chain: OwnChain, end: readonly CutPiece[]): void {
-    const { name } = chain.head
-    this.#endings.get(name)?.()
-    const { number } = chain.tip
-    const cancel = this.#chains.host.clock.schedule(SOURCE_MS, () => {
-      this.#endings.delete(name)
-      if (chain.tip.number !== number) return
+  /** The caller announces it. */
+  #beginWait(source: Source, end: Wait['end']): void {
+    const { name, chain } = source
+    if (this.#isClosed) return
+    this.#waits.get(name)?.cancel()
+    const cancelTimer = this.#chains.host.clock.schedule(SOURCE_MS, () => {
+      this.#waits.delete(name)
+      this.#announce(source)
+      if (wait.end === undefined) return
       const ended = this.#writerOf(chain)
-        .append(end)
+        .append(wait.end)
         .then(() => chain.rest())
       chain.note(ended, 'chain-not-written', 'the end of a stream was not written')
     })
-    this.#endings.set(name, () => {
-      cancel()
-      this.#endings.delete(name)
-    })
+    const cancel = (): void => {
+      cancelTimer()
+      this.#waits.delete(name)
+    }
+    const wait: Wait = { end, cancel }
+    this.#waits.set(name, wait)
   }
 
   #writerOf(chain: OwnChain): StreamWriter {
-    const writer = this.#writers.get(chain) ?? new StreamWriter(chain, this.#chains.host.directory)
+    const writer = this.#writers.get(chain) ?? new StreamWriter(chain, this.#chains.host)
     this.#writers.set(chain, writer)
     return writer
   }
@@ -213,6 +238,10 @@ export class Sources {
     source.silentMs += CHECK_MS
     if (source.silentMs < SILENCE_MS || source.isSilenceLogged) return
     source.isSilenceLogged = true
+    if (source.isLive) {
+      void this.#writerOf(source.chain).pause()
+      this.#beginWait(source, undefined)
+    }
     source.isLive = false
     this.#announce(source)
     this.#chains.host.log.warn({ logCode: 'stream-source-silent', stream: source.name }, 'a source sends no pictures and no sound')

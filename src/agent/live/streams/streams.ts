@@ -8,7 +8,8 @@ import { overview, type ChainInfo } from '../chains/overview.ts'
 import { fail } from '../../base/errors.ts'
 import { Playlists } from './playlists.ts'
 import { Recorder, type RecorderOptions } from './recorder.ts'
-import { SOURCE_MS, Sources, type SourceOptions } from './stream-sources.ts'
+import { isAwaited, SOURCE_MS } from './source-change.ts'
+import { Sources, type SourceOptions } from './stream-sources.ts'
 import { chainOfStream, Viewer, type Screen, type Watcher } from './viewer.ts'
 
 /** A stream whose source has ended. */
@@ -48,7 +49,7 @@ export class Streams {
     this.#playlists = new Playlists({
       clock: chains.host.clock,
       time: chains.host.time,
-      record: (name, screen, backMs) => this.#record(name, { screen, backMs, mayLose: true, waitsForSource: true }),
+      record: (name, screen, backMs) => this.#record(name, { screen, backMs, mayLose: true }),
     })
   }
 
@@ -69,21 +70,11 @@ export class Streams {
 
   /** The chain of a stream; with `mayHaveEnded` also a recording. Errors: stream-invalid, stream-not-found. */
   async find(name: string, mayHaveEnded: boolean): Promise<Listed> {
-    const { directory, clock } = this.#chains.host
-    checkName(name)
-    const look = (): Listed | undefined => {
-      const listed = chainOfStream(directory, name)
+    return this.#lookFor(name, () => {
+      const listed = chainOfStream(this.#chains.host.directory, name)
       // A new chain is announced a moment before it is live, and is no recording.
       return listed !== undefined && (listed.head.isLive || (mayHaveEnded && listed.head.tip.number > 0)) ? listed : undefined
-    }
-    if (look() === undefined) {
-      const found = new AbortController()
-      const unwatch = directory.heads.add(() => (look() === undefined ? undefined : found.abort()))
-      await pause(clock, GOSSIP_MS, found.signal).finally(unwatch)
-    }
-    const listed = look()
-    if (listed === undefined) throw fail('stream-not-found', { name })
-    return listed
+    })
   }
 
   /** Shows a stream from its newest key frame on. */
@@ -93,20 +84,20 @@ export class Streams {
 
   /** Shows every piece of a stream from `backMs` ago on; with `mayLose` only those that can be had. */
   record({ head }: Listed, screen: Screen, backMs: number, mayLose: boolean): Watcher {
-    return this.#record(head.name, { screen, backMs, mayLose, waitsForSource: head.isLive })
+    return this.#record(head.name, { screen, backMs, mayLose })
   }
 
   /** The text of a stream's playlist. Errors: those of `find` and `Playlists.text`. */
   async playlist(name: string, player: string): Promise<string> {
-    // Players keep their list while the source's node is down.
-    const listed = this.#playlists.has(name) ? chainOfStream(this.#chains.host.directory, name) : await this.find(name, false)
-    return this.#playlists.text(name, listed?.head.isLive === true, player)
+    // Players get the end of a list that they have played.
+    if (!this.#playlists.has(name)) await this.#lookFor(name, () => this.#isOn(name) || undefined)
+    return this.#playlists.text(name, this.#isOn(name), player)
   }
 
   /** Errors: those of `find` and `Playlists.segment`. */
   async segment(name: string, number: number): Promise<readonly Uint8Array[]> {
-    const isLive = !this.#playlists.has(name) && (await this.find(name, true)).head.isLive
-    return this.#playlists.segment(name, isLive, number)
+    if (!this.#playlists.has(name)) await this.find(name, true)
+    return this.#playlists.segment(name, this.#isOn(name), number)
   }
 
   /** The names of the streams that are live, in order. */
@@ -124,6 +115,26 @@ export class Streams {
     this.#sweeping.stop()
     this.#sources.close()
     for (const viewer of this.#viewers.keys()) viewer.end(fail('shutting-down', {}))
+  }
+
+  /** Whether a stream is live, or waits for its next source. */
+  #isOn(name: string): boolean {
+    const { host } = this.#chains
+    return chainOfStream(host.directory, name)?.head.isLive === true || isAwaited(host, name)
+  }
+
+  /** Gives gossip a moment if `look` finds nothing. Errors: stream-invalid, stream-not-found. */
+  async #lookFor<T>(name: string, look: () => T | undefined): Promise<T> {
+    const { directory, clock } = this.#chains.host
+    checkName(name)
+    if (look() === undefined) {
+      const heard = new AbortController()
+      const unwatch = directory.heads.add(() => (look() === undefined ? undefined : heard.abort()))
+      await pause(clock, GOSSIP_MS, heard.signal).finally(unwatch)
+    }
+    const found = look()
+    if (found === undefined) throw fail('stream-not-found', { name })
+    return found
   }
 
   #record(name: string, options: Omit<RecorderOptions, 'onEnd'>): Recorder {
