@@ -31,10 +31,12 @@ test('credentials of a URL become a header, those of a malformed one are not sho
     (parseGetSource('https://ann:x@h/', { Authorization: 'Bearer t' }) as { headers: Record<string, string> }).headers['authorization'],
     'Bearer t',
   )
-  assert.throws(
-    () => parseGetSource('https://ann:secret@h:99999/'),
-    (error) => error instanceof Error && !error.message.includes('secret'),
-  )
+  for (const malformed of ['https://ann:secret@h:99999/', 'ftp://ann:a/secret@h/', `ftp://ann:${'secret'.repeat(2000)}@h/`]) {
+    assert.throws(
+      () => parseGetSource(malformed),
+      (error) => error instanceof Error && !error.message.includes('secret'),
+    )
+  }
 })
 
 test('headers that HTTP does not allow are refused without being shown', () => {

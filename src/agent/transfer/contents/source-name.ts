@@ -157,8 +157,8 @@ function hasScheme(text: string): boolean {
 }
 
 function printable(text: string): string {
-  return text
-    .slice(0, 200)
-    .replaceAll(/\p{Cc}/gu, '?')
-    .replace(/\/\/[^/@]*@/, '//')
+  // A password may hold a bare slash or `@`, which is often the reason why its URL is refused.
+  const begin = text.indexOf('//') + 2
+  const bare = begin < 2 ? text : text.slice(0, begin) + text.slice(Math.max(begin, text.lastIndexOf('@') + 1))
+  return bare.slice(0, 200).replaceAll(/\p{Cc}/gu, '?')
 }
