@@ -15,6 +15,7 @@ import { MockRegistry } from '#src/agent/images/distribution/testing/mock-regist
 import type { WhyReport } from '#src/agent/operations/why/why-report.js'
 import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
+import { FtpServer } from '#src/agent/transfer/sources/ftp/testing/ftp-server.js'
 import { Minio, REGION, skipWithoutMinio } from './testing/minio.ts'
 
 const VERSION_0_1 = 'fa99943'
@@ -194,6 +195,14 @@ test('rules of a prefix hold beside agents of version 0.2', { skip: skipWithout(
     assert.deepEqual(await send(sender, member, 'plain', { s3: { ...s3, credentials }, fresh: true }), ['done', ['a.log', 'index']])
     const one = { source: 's3://web/plain/index', dest: 'site/', placing: {} }
     assert.deepEqual(await send(sender, member, 'plain', one), ['done', ['index', 'own.log']])
+  })
+
+  await t.test('an old seed is passed over for FTP, and still receives the file', async () => {
+    const server = await FtpServer.start()
+    t.after(() => server.close())
+    server.put('by-ftp', Buffer.from('by FTP'))
+    const order = { source: server.url('by-ftp').href, dest: 'site/', placing: {} }
+    assert.deepEqual(await send(sender, old, 'plain', order), ['done', ['by-ftp', 'own.log']])
   })
 
   await t.test('an old receiver refuses exclusions, limits and dry runs', async () => {

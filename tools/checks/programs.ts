@@ -21,7 +21,7 @@ const COMPRESSORS = { pigz: 'pigz', 'libdeflate-gzip': 'libdeflate-tools', zstd:
 const SHELLS = { zsh: 'zsh', fish: 'fish', man: 'man-db', groff: 'groff-base', mandoc: 'mandoc' }
 const ENGINES = { skopeo: 'skopeo', containerd: 'containerd', dockerd: 'docker.io', gpg: 'gnupg' }
 const PLAYERS = { ffmpeg: 'ffmpeg', mpv: 'mpv', cvlc: 'vlc-bin vlc-plugin-base', chromium: 'chromium' }
-const SERVERS = { serf: 'serf', etcd: 'etcd-server', promtool: 'prometheus', nginx: 'nginx-light' }
+const SERVERS = { serf: 'serf', etcd: 'etcd-server', promtool: 'prometheus', nginx: 'nginx-light', vsftpd: 'vsftpd' }
 const AVAHI = { 'avahi-daemon': 'avahi-daemon', 'avahi-browse': 'avahi-utils', 'dbus-daemon': 'dbus-daemon' }
 
 export const INTEROP_PROGRAMS: Programs = {

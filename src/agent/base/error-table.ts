@@ -48,13 +48,13 @@ export const ERRORS = {
     status: 409,
   },
   'source-not-found': {
-    message: 'The source {url} does not exist (HTTP {status}){?cause}.',
+    message: 'The source {url} does not exist ({?protocol}{status}){?cause}.',
     advice: 'Check the URL; open it with curl on the machine that downloads it.',
     status: 404,
   },
   'source-forbidden': {
-    message: 'The source {url} refused access (HTTP {status}){?cause}.',
-    advice: 'Pass its credentials with --header, for example --header "Authorization: Bearer TOKEN".',
+    message: 'The source {url} refused access ({?protocol}{status}){?cause}.',
+    advice: 'Pass its credentials with --header, for example --header "Authorization: Bearer TOKEN", or as USER:PASSWORD@ in its URL.',
     status: 403,
   },
   'source-failed': {
@@ -89,7 +89,7 @@ export const ERRORS = {
   },
   'source-unsupported': {
     message: 'The source {url} is not supported: {reason}.',
-    advice: 'Use an http:, https:, s3: or file: URL, an absolute path, or a content id.',
+    advice: 'Use an http:, https:, ftp:, ftps:, s3: or file: URL, an absolute path, or a content id.',
     status: 400,
     exitCode: 2,
   },

@@ -131,9 +131,12 @@ const WORDED: Readonly<Record<string, (value: number) => string>> = {
   timeoutMs: formatDuration,
 }
 
+/** The text of optional params that are left out, unless it is empty. */
+const LEFT_OUT: Readonly<Record<string, string>> = { protocol: 'HTTP ' }
+
 function fill(template: string, params: Readonly<Record<string, string | number>>): string {
   return template.replace(/\{(\??)(\w+)\}/g, (whole, optional: string, name: string) => {
-    const value = Object.hasOwn(params, name) ? params[name] : optional === '' ? whole : ''
+    const value = Object.hasOwn(params, name) ? params[name] : optional === '' ? whole : (LEFT_OUT[name] ?? '')
     return typeof value === 'number' ? (WORDED[name]?.(value) ?? String(value)) : String(value)
   })
 }

@@ -10,11 +10,12 @@
 import { within } from '../../base/waiting.ts'
 import { isConnectionRefused } from '../../base/errno.ts'
 import type { Caller, Ticket } from '../data-plane/data-plane.ts'
-import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import type { Callee } from '../../cluster/calls/member-calls.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { IGNORE_FILE } from '../../base/source-choice.ts'
 import type { Node } from '../../cluster/node/node.ts'
+import { isFtp } from '../sources/location.ts'
 import { CONTENT_OPEN, CONTENT_SEALED, MAX_AVOIDED } from './content-messages.ts'
 import type { OpenParams, OpenResult, SealedResult } from './content-messages.ts'
 import type { Publication, Publications, Sealed } from './publications.ts'
@@ -59,6 +60,8 @@ const OPEN_URL_TIMEOUT_MS = 3_600_000
 const OPEN_ID_TIMEOUT_MS = 5_000
 /** After so many members have failed to give a URL's content to one order, the source is read again. */
 const MAX_FAILED_HOLDERS = 4
+/** Every version begins the refusal of a scheme with these words. */
+const SEED_FETCHES = 'a seed fetches'
 const PROBE_TIMEOUT_MS = 5_000
 /** `content.sealed` answers after this time at the latest. */
 const SEALED_WAIT_MS = 12_000
@@ -107,8 +110,8 @@ export class Openings {
     }
     try {
       const opened = await this.#owners.ask(keyOf(source), CONTENT_OPEN, ask, ({ name }, error) => {
-        // An older owner knows no prefixes, or none with rules.
-        const isOlder = isS3(source.url) && isPolycastError(error, 'source-unsupported')
+        // An older owner knows no FTP, no prefixes, or none with rules.
+        const isOlder = isPolycastError(error, 'source-unsupported') && (isS3(source.url) || lacksFtp(source.url, error))
         if (!isOlder && !isNodeFault(error)) throw error
         avoid.add(name)
         if (isOlder) return
@@ -286,7 +289,7 @@ export class Openings {
     const { readings, time } = this.#parts
     const unsupported = (reason: string): Error => fail('source-unsupported', { url: loggable(url), reason })
     // Other nodes must not read this machine's files.
-    if (!/^(?:https?|s3):\/\//i.test(url)) throw unsupported('a seed fetches http:, https: and s3: for others, nothing else')
+    if (!/^(?:https?|ftps?|s3):\/\//i.test(url)) throw unsupported(`${SEED_FETCHES} http:, https:, ftp:, ftps: and s3: for others`)
     const { headers = {}, key, fresh: isFresh = false, staleIfError: mayBeStale = false, ageMs = 0, avoid, takesRules = false } = params
     const source: UrlSource = { kind: 'url', url, headers, key }
     const content = await readings.publish(source, { isFresh, mayBeStale, since: time.now() - ageMs }, this.#holderBeside(new Set(avoid)))
@@ -327,6 +330,11 @@ export class Openings {
     if (running !== undefined && closing.aborted) throw fail('shutting-down', {})
     return { state: running === undefined ? 'unknown' : 'running' }
   }
+}
+
+/** Whether an owner refuses the scheme of FTP. A refusal of the URL itself, such as that of a folder, is final. */
+function lacksFtp(url: string, { params }: PolycastError): boolean {
+  return isFtp(url) && String(params['reason']).startsWith(SEED_FETCHES)
 }
 
 function openedAt(provider: Callee, answer: OpenResult): Opened {

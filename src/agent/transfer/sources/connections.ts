@@ -90,17 +90,25 @@ export class Connections {
     for (const agent of Object.values(this.#agents)) agent.destroy()
   }
 
-  /** Makes a connection that is not part of the pool, for a caller that speaks HTTP itself and closes it. */
-  async connect(url: URL): Promise<Socket> {
+  /** The context for checking the source's certificate. */
+  authorities(): Promise<SecureContext> {
+    return this.#options.trust(this.#options.tls)
+  }
+
+  /**
+   * Makes a connection that is not part of the pool, for a caller that speaks the protocol itself and closes it.
+   * It goes through the proxy of `server`, so that the two connections of FTP take the same way.
+   */
+  async connect(url: URL, server: URL = url): Promise<Socket> {
     const { connectTimeoutMs, tls } = this.#options
     const late = new TransientError(`it could not be connected to within ${connectTimeoutMs / 1000} s`)
     const abort = new AbortController()
     const timer = setTimeout(() => abort.abort(late), connectTimeoutMs)
     const signal = AbortSignal.any([abort.signal, this.#closed.signal])
     try {
-      const proxy = proxyFor(url, this.#options.proxies)
+      const proxy = proxyFor(server, this.#options.proxies)
       // Loaded first, because TLS has to begin at once. A proxy may close the connection, and that would go unnoticed during a wait.
-      const authorities = url.protocol === 'https:' ? await this.#options.trust(tls) : undefined
+      const authorities = url.protocol === 'https:' ? await this.authorities() : undefined
       const socket = proxy === undefined ? await this.#dialSource(url, signal) : await this.#dialThrough(proxy, url, signal)
       if (authorities === undefined) return socket
       return await secure(socket, bareHost(url.hostname), authorities, signal, tls?.isVerified).catch((error: unknown) => {
@@ -144,7 +152,7 @@ export class Connections {
       const socket = proxy.kind === 'https' ? await secure(plain, proxy.host, await trust(), signal) : plain
       isReached = true
       if (isSocks(proxy)) await openSocks(socket, { host, port: portOf(url), user: proxy.user, password: proxy.password }, signal)
-      else if (url.protocol === 'https:') await openTunnel(socket, proxy, url, signal)
+      else if (url.protocol !== 'http:') await openTunnel(socket, proxy, url, signal)
       return socket
     } catch (error) {
       const told = toldFailure(error, `the proxy ${proxy.name} does not lead there: `)
@@ -182,8 +190,11 @@ function openTunnel(socket: Socket, proxy: Proxy, url: URL, signal: AbortSignal)
     request.on('error', (error) => reject(signal.aborted ? (signal.reason as Error) : error))
     request.once('connect', ({ statusCode = 0, statusMessage = '' }, _socket, head) => {
       const isOpen = statusCode >= 200 && statusCode < 300
-      // A TLS source waits for the client to speak first. So any early bytes are a page from the proxy.
-      if (isOpen && head.length === 0) return resolve()
+      // A TLS source waits for the client to speak first, so any early bytes are a page from the proxy. An FTP server greets at once.
+      if (isOpen && (head.length === 0 || url.protocol === 'ftp:')) {
+        if (head.length > 0) socket.unshift(head)
+        return resolve()
+      }
       socket.destroy()
       if (isOpen) return reject(new Error('it sends a page of its own instead'))
       const words = `${refusalOf(statusCode)} (HTTP ${statusCode} ${statusMessage.slice(0, 100)})`

@@ -112,5 +112,11 @@ export function bareHost(host: string): string {
 }
 
 export function portOf(url: URL): number {
-  return url.port === '' ? (url.protocol === 'https:' ? 443 : 80) : Number(url.port)
+  return url.port === '' ? (DEFAULT_PORTS[url.protocol] ?? 80) : Number(url.port)
+}
+
+const DEFAULT_PORTS: Readonly<Record<string, number>> = { 'https:': 443, 'ftp:': 21 }
+
+export function isFtp(url: string): boolean {
+  return /^ftps?:\/\//i.test(url)
 }

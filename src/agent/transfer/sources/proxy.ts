@@ -1,5 +1,5 @@
 /**
- * Chooses the proxy for a URL, by curl's rules for the variables `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy`.
+ * Chooses the proxy for a URL, by curl's rules for the variables `http_proxy`, `https_proxy`, `ftp_proxy`, `all_proxy` and `no_proxy`.
  * The lower-case spelling comes first, and an empty variable counts as unset.
  *
  * It departs from curl in three ways, because an agent is a service and not a typed command:
@@ -18,6 +18,8 @@ import { bareHost, decodePercent, portOf } from './location.ts'
 export interface ProxySettings {
   readonly http: ProxySetting
   readonly https: ProxySetting
+  /** For `ftp:` and `ftps:`. */
+  readonly ftp?: ProxySetting
   /** Hosts that are asked directly. */
   readonly exceptions: string
 }
@@ -63,14 +65,15 @@ export function proxySettings(options: ProxyOptions, environment: Readonly<Recor
   return {
     http: optionOr(options.httpProxy, 'http-proxy', first('http_proxy', ...(isCgi ? [] : ['HTTP_PROXY']), 'all_proxy', 'ALL_PROXY')),
     https: optionOr(options.httpsProxy, 'https-proxy', first('https_proxy', 'HTTPS_PROXY', 'all_proxy', 'ALL_PROXY')),
+    ftp: first('ftp_proxy', 'FTP_PROXY', 'all_proxy', 'ALL_PROXY'),
     exceptions: options.noProxy === '' ? first('no_proxy', 'NO_PROXY').url : options.noProxy,
   }
 }
 
 /** The proxy for a URL, or undefined if the URL is asked directly. Throws `source-failed` if the proxy's URL is invalid. */
 export function proxyFor(url: URL, settings: ProxySettings): Proxy | undefined {
-  const setting = url.protocol === 'https:' ? settings.https : settings.http
-  if (setting.url === '' || isException(url, settings.exceptions)) return undefined
+  const setting = url.protocol === 'ftp:' ? settings.ftp : url.protocol === 'https:' ? settings.https : settings.http
+  if (setting === undefined || setting.url === '' || isException(url, settings.exceptions)) return undefined
   const proxy = parseProxy(setting.url)
   if (typeof proxy !== 'string') return { ...proxy, name: `${proxy.name} (${setting.from})` }
   throw ofProxy(fail('source-failed', { url: url.origin, reason: `the proxy that ${setting.from} names cannot be used: ${proxy}` }))

@@ -1,6 +1,6 @@
 /** Starts TLS on a connection to a source or a proxy. It checks the other end's certificate, and names the authority if that is unknown. */
 import { isIP, type Socket } from 'node:net'
-import { connect, type SecureContext, type TLSSocket } from 'node:tls'
+import { connect, type ConnectionOptions, type SecureContext, type TLSSocket } from 'node:tls'
 import { unlessAborted } from '../../base/waiting.ts'
 import type { ProxySettings } from './proxy.ts'
 
@@ -33,6 +33,7 @@ export async function secure(
   secureContext: SecureContext,
   signal: AbortSignal,
   isVerified: boolean = true,
+  protocol: Pick<ConnectionOptions, 'ALPNProtocols' | 'session'> = { ALPNProtocols: ['http/1.1'] },
 ): Promise<TLSSocket> {
   // The TLS socket reports the plain socket's errors.
   socket.on('error', () => undefined)
@@ -41,7 +42,7 @@ export async function secure(
     host,
     secureContext,
     ...(isVerified ? {} : { rejectUnauthorized: false }),
-    ALPNProtocols: ['http/1.1'],
+    ...protocol,
     ...(isIP(host) === 0 ? { servername: host } : {}),
   })
   let issuer = ''
@@ -55,11 +56,16 @@ export async function secure(
   })
   await unlessAborted(connected, signal).catch((error: NodeJS.ErrnoException) => {
     secured.destroy()
-    if (error.code === 'ERR_SSL_WRONG_VERSION_NUMBER')
-      throw new Error('it seems to speak plain http, and not https (wrong version number)', { cause: error })
+    if (isPlainText(error)) throw new Error('it seems to speak plain http, and not https (wrong version number)', { cause: error })
     throw UNKNOWN_AUTHORITY.has(error.code ?? '') ? new Error(unknownAuthority(issuer, error.message), { cause: error }) : error
   })
   return secured
+}
+
+/** Whether a handshake has failed because the other end speaks without TLS. The code depends on the version of OpenSSL. */
+export function isPlainText(error: unknown): boolean {
+  const { code } = (error ?? {}) as NodeJS.ErrnoException
+  return code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'ERR_SSL_PACKET_LENGTH_TOO_LONG'
 }
 
 function unknownAuthority(issuer: string, message: string): string {

@@ -18,6 +18,8 @@ export interface OpenOptions {
   readonly offset?: number
   /** The version that must still be there; otherwise `source-changed`. */
   readonly validator?: Validator
+  /** The bytes just before the offset, if the caller has them. A source that cannot prove where a transfer begins compares them. */
+  readonly lastBytes?: Uint8Array | undefined
 }
 
 /** The wanted range of a content that the caller verifies as a whole by its digest. */
@@ -30,7 +32,7 @@ export interface PartOptions {
 }
 
 /** A place to read one content from; it can be opened any number of times, also at the same time. */
-export interface Source {
+export interface VersionedSource {
   /** The location as it may be shown and logged: without credentials. */
   readonly location: string
   /**
@@ -40,6 +42,10 @@ export interface Source {
   open(options: OpenOptions): Promise<SourceStream>
   /** Like `open`, by one conditional request. Undefined if the source still has the version that the caller holds whole. */
   openIfChanged(held: Validator, options: Pick<OpenOptions, 'signal'>): Promise<SourceStream | undefined>
+}
+
+/** A source that can also give parts, as blobs need. */
+export interface Source extends VersionedSource {
   /**
    * Starts reading a part of any version. The digest of the whole tells whether the parts fit, so a fetch can resume even at servers that
    * send no validators.   */

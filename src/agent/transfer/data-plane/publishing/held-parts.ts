@@ -38,6 +38,26 @@ export async function* continued({ parts, totalBytes, rest }: Continued): AsyncG
   }
 }
 
+/**
+ * All bytes of the content, for a source that gives only its whole rest: the held ones up to the first that is missing, then the source's.
+ * `rest` also gets the last held piece. It is called even if nothing is missing, so that the source confirms the content's end.
+ */
+export async function* heldThenRest(
+  parts: readonly HeldPart[],
+  totalBytes: number,
+  rest: (offset: number, lastBytes: Uint8Array | undefined) => Promise<AsyncIterable<Uint8Array>>,
+): AsyncGenerator<Uint8Array, void> {
+  let offset = 0
+  let lastBytes: Uint8Array | undefined
+  for await (const step of heldOrMissing(parts, totalBytes)) {
+    if (!(step instanceof Uint8Array)) break
+    offset += step.length
+    lastBytes = step
+    yield step
+  }
+  yield* await rest(offset, lastBytes)
+}
+
 /** The whole content in order: the bytes that are here, verified, and the stretches between them. */
 export async function* heldOrMissing(parts: readonly HeldPart[], totalBytes: number): AsyncGenerator<Uint8Array | Missing, void> {
   // Other nodes got other chunks from the first reader, and give them to each other for a while.

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { Bitfield } from '../../../../core/lib/bitfield.ts'
+import { FtpServer } from '../../sources/ftp/testing/ftp-server.ts'
 import { NO_PROXIES } from '../../sources/proxy.ts'
 import { downloadBed } from '../../sources/ranges/testing/download-bed.ts'
 import type { Signatures } from '../../sources/s3/signature.ts'
@@ -108,6 +109,18 @@ test('held bytes are not read again, unless they are of another version', async 
   assert.deepEqual(await read(t, { ...input, partsVersion: VERSION }), ['ranges', BYTES.length - HELD_BYTES])
   assert.deepEqual(await read(t, { ...input, digest: 'sha256:0' }), ['ranges', BYTES.length - HELD_BYTES])
   assert.deepEqual(await read(t, { ...input, partsVersion: VERSION.replace('1', '0') }), ['ranges', BYTES.length])
+})
+
+test('FTP goes on at the first byte that is not held, if the version is the same', async (t) => {
+  const server = await FtpServer.start()
+  t.after(() => server.close())
+  const partsVersion = JSON.stringify({ kind: 'ftp', totalBytes: BYTES.length, modified: '20200101000000' })
+  const input = { url: server.url('a').href, parts: ['part'], partsVersion }
+  server.put('a', BYTES, '20200101000000')
+  assert.deepEqual(await read(t, input), ['stream', BYTES.length - 5 * MIB])
+  server.put('a', BYTES, '20200101000001')
+  assert.deepEqual(await read(t, input), ['stream', BYTES.length])
+  assert.deepEqual(server.offsets, [5 * MIB - 1024, 0])
 })
 
 async function prefixOf(t: TestContext): Promise<{ server: UnrulyServer; url: string; prefix: ListedPrefix }> {

@@ -1,5 +1,5 @@
 /**
- * Opens URLs for publishing: files on the web, objects and prefixes of S3, and blobs of registries. It counts and limits their traffic.
+ * Opens URLs for publishing: files of web and FTP servers, objects and prefixes of S3, and blobs. It counts and limits their traffic.
  *
  * A large source that gives ranges becomes a download, which the lanes write into the store side by side. Any other is one stream.
  */
@@ -8,20 +8,21 @@ import type { LogFunction } from '../../../base/coded-log.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { awakeClock } from '../../../base/time/clock.ts'
 import { createSource, registryHeadTimeoutMs, withDefaults, type HttpSourceOptions } from '../../sources/http-source.ts'
+import { isFtp } from '../../sources/location.ts'
 import { MIN_RANGED_BYTES, type DownloadPlan, type RemoteObject } from '../../sources/ranges/download-plan.ts'
 import { lastRequestAt } from '../../sources/ranges/expiry.ts'
 import type { RangeVersion } from '../../sources/ranges/range-version.ts'
 import { givesRanges, mayGiveWhole, rangeVersionOf, streamOfVersion } from '../../sources/ranges/ranged-url.ts'
 import { readUpTo } from '../../sources/read-up-to.ts'
 import { MAX_SHORT_BYTES, SharedConnections } from '../../sources/shared-connections.ts'
-import type { Source, SourceStream } from '../../sources/source.ts'
+import type { Source, SourceStream, VersionedSource } from '../../sources/source.ts'
 import type { Store, StoredContent } from '../../store/contract.ts'
 import type { DataNodeOwner, WorkerOptions } from '../data-plane-protocol.ts'
 import type { UrlInput } from '../data-plane.ts'
 import type { SourceMeter } from '../meters/source-meter.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
 import type { Session } from '../sessions/session.ts'
-import { continued, heldOrMissing, type HeldPart } from './held-parts.ts'
+import { continued, heldOrMissing, heldThenRest, type HeldPart } from './held-parts.ts'
 import type { IngestStream } from './ingest-stream.ts'
 import type { ListedPrefix } from './object-urls.ts'
 import type { OpenedInput } from './opened-input.ts'
@@ -113,6 +114,7 @@ class UrlOpening {
   async open(shared: SharedConnections): Promise<OpenedInput | undefined> {
     const { url, prefix, digest, bytes = Infinity } = this.#input
     if (prefix !== undefined) return this.#openPrefix(prefix)
+    if (digest === undefined && isFtp(url)) return this.#openFtp()
     if (digest !== undefined && bytes <= MAX_SHORT_BYTES)
       return shared.use(this.#http, (http) => this.#readShort(this.#sourceOf(url, http)))
     const source = this.#sourceOf(url, this.#http)
@@ -142,7 +144,7 @@ class UrlOpening {
   }
 
   /** Opens the version that a source has now. */
-  async #openVersion(source: Source): Promise<OpenedInput | undefined> {
+  async #openVersion(source: VersionedSource): Promise<OpenedInput | undefined> {
     const { held, onOtherVersion } = this.#order
     const { location } = source
     const signal = this.#firstSignal
@@ -165,6 +167,27 @@ class UrlOpening {
       })
     const download = this.#downloadOfObject(location, version, stream, parts)
     return { stream: { ...opened, ...download, treeBytes: 0 }, location, version: () => last.validator }
+  }
+
+  /** An FTP server gives one stream. After an unfinished reading of the same version, that stream begins where the held bytes end. */
+  async #openFtp(): Promise<OpenedInput | undefined> {
+    const { createFtpSource } = await import('../../sources/ftp/ftp-source.ts')
+    const { url, partsVersion: validator } = this.#input
+    const { held, signal, meter } = this.#order
+    const source = createFtpSource(new URL(url), this.#http)
+    const { location } = source
+    const parts = validator === held ? [] : await this.#heldParts()
+    const info = parts[0]?.stored.info()
+    if (validator === undefined || info?.totalBytes === undefined) return this.#openVersion(source)
+    meter.gaveNoRanges()
+    const changed = await source.openIfChanged(validator, { signal })
+    if (changed !== undefined)
+      return { stream: { ...changed, chunks: this.#metered(changed.chunks), treeBytes: 0 }, location, version: () => changed.validator }
+    const { totalBytes, name, mediaType } = info
+    const chunks = heldThenRest(parts, totalBytes, async (offset, lastBytes) =>
+      this.#metered((await source.open({ signal, validator, offset, lastBytes })).chunks),
+    )
+    return { stream: { totalBytes, name, mediaType, chunks, treeBytes: 0 }, location, version: () => validator }
   }
 
   /** Objects that have not changed since the version that is held come from the store. */

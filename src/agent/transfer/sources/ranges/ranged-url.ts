@@ -12,7 +12,7 @@ import { within } from '../../../base/waiting.ts'
 import { hasStrongEtag, hasStrongValidator, parseValidator, whatLengthChanged } from '../http-identity.ts'
 import { get } from '../http-request.ts'
 import { clientFor, type HttpSourceOptions } from '../http-source.ts'
-import type { Source, SourceStream, Validator } from '../source.ts'
+import type { SourceStream, Validator, VersionedSource } from '../source.ts'
 import type { ObjectStream } from './download-plan.ts'
 import { bodyBytesOf, rangeHeaders, type RangeVersion } from './range-version.ts'
 
@@ -51,7 +51,7 @@ export function mayGiveWhole(error: unknown): boolean {
  * another validator by now, because a mirror may have the same bytes under another ETag. `onOtherVersion` then gets that stream.
  */
 export async function streamOfVersion(
-  source: Source,
+  source: VersionedSource,
   options: { readonly validator: Validator; readonly offset: number; readonly signal: AbortSignal },
   onOtherVersion: (whole: SourceStream) => void,
 ): Promise<ObjectStream> {

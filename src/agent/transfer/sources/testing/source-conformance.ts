@@ -4,10 +4,10 @@ import { createHash } from 'node:crypto'
 import { describe, test } from 'node:test'
 import { isPolycastError } from '../../../base/errors.ts'
 import { type ErrorCode } from '../../../base/error-table.ts'
-import type { OpenOptions, Source, SourceStream } from '../source.ts'
+import type { OpenOptions, SourceStream, VersionedSource } from '../source.ts'
 
 /** A content at a source of the kind under test, with ways to change it. */
-export interface Fixture<Opened = Source> {
+export interface Fixture<Opened = VersionedSource> {
   readonly source: Opened
   /** The name that the stream must give it. */
   readonly name: string
@@ -24,7 +24,7 @@ export interface WholeSource {
   open(options: Pick<OpenOptions, 'signal'>): Promise<Pick<SourceStream, 'totalBytes' | 'name' | 'chunks'>>
 }
 
-export interface Kind<Opened = Source> {
+export interface Kind<Opened = VersionedSource> {
   readonly name: string
   readonly codes: { readonly missing: ErrorCode; readonly changed: ErrorCode }
   create(bytes: Uint8Array): Promise<Fixture<Opened>>
