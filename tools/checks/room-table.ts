@@ -217,7 +217,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'chains',
     "the one mechanism under topics and streams: own chains, copies, readers' places (docs/specs/16-chains.md)",
-    'gossip data-plane calls',
+    'store gossip data-plane calls',
   ),
   agentRoom('topics', 'subscriptions, and the rules for slow subscribers', 'gossip calls chains'),
   agentRoom('streams', 'sources, viewers and playlists of live streams', 'chains'),

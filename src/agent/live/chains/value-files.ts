@@ -3,15 +3,15 @@
  *
  *     file = record(JSON description) record(batch)*          records as in file-framing.ts
  */
-import { mkdir, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { encodeBatch } from '../../../core/live/batch.ts'
 import { batchesOfValue, type LastValues, type Value, type ValuesState } from '../../../core/live/last-values.ts'
 import { CHAIN_DIGITS, chainOf } from '../../../core/live/position.ts'
-import { syncDirectory } from '../../../outputs/disk/directory.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { decodeRecords, encodeRecord } from '../../base/files/file-framing.ts'
 import { Queues } from '../../base/queues.ts'
+import { replaceFile } from '../../transfer/store/disk/files.ts'
 import { batchesOf } from './chain-messages.ts'
 
 /** The size of one write. Other work runs between two of them. */
@@ -50,27 +50,13 @@ export class ValueFiles<About> {
     const all = values.all()
     const first = Buffer.from(JSON.stringify({ about, state: values.state, size: all.length }))
     return this.#inTurn(epoch, async (path) => {
-      const aside = `${path}.new`
       await mkdir(this.#folder, { recursive: true, mode: 0o700 })
-      const file = await open(aside, 'w', 0o600)
-      try {
-        await writeFile(file, pieces(first, all))
-        await file.datasync()
-        await rename(aside, path)
-      } catch (error) {
-        await rm(aside, { force: true })
-        throw error
-      } finally {
-        await file.close()
-      }
-      await syncDirectory(this.#folder)
+      await replaceFile(path, pieces(first, all))
     })
   }
 
   remove(epoch: string): Promise<void> {
-    return this.#inTurn(epoch, async (path) => {
-      for (const one of [path, `${path}.new`]) await rm(one, { force: true })
-    })
+    return this.#inTurn(epoch, (path) => rm(path, { force: true }))
   }
 
   /** Resolves when all writes so far have ended. */

@@ -98,9 +98,21 @@ export async function writeFully(fd: number, buffers: readonly Uint8Array[], pos
   }
 }
 
-/** Replaces a file by `bytes` atomically. Even after a power loss it is either the whole old file or the whole new one. */
-export async function replaceFile(path: string, bytes: Uint8Array, mode?: number): Promise<void> {
-  await replaceWith(path, (fd) => writeFully(fd, [bytes], 0), mode)
+/**
+ * Replaces a file atomically by `bytes`, which may come in pieces. Even after a power loss it is either the whole old file or the whole new
+ * one. A kill may leave a temporary file beside it.
+ */
+export async function replaceFile(path: string, bytes: Uint8Array | Iterable<Uint8Array>, mode?: number): Promise<void> {
+  const fill = async (fd: number): Promise<void> => {
+    let position = 0
+    for (const piece of bytes instanceof Uint8Array ? [bytes] : bytes) {
+      // A quick disk is written synchronously, so other work needs a turn between the pieces.
+      if (position > 0) await new Promise(setImmediate)
+      await writeFully(fd, [piece], position)
+      position += piece.length
+    }
+  }
+  await replaceWith(path, fill, mode)
   await syncDirectory(nativePath(dirname(path)))
 }
 
