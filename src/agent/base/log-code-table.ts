@@ -630,6 +630,12 @@ export const LOG_CODES = {
     meaning: 'The last values of the keys of a topic exceed their limits, so those that have been quiet longest are dropped.',
     advice: 'Raise live-quota if it is below 128 MiB. Otherwise spread the keys over several topics, or give their messages a --ttl.',
   },
+  'values-not-held': {
+    level: 'warn',
+    meaning: "This node has no room for a copy of another node's retained values. The publisher turns to other members, if there are any.",
+    advice: 'Raise live-quota to twice the field valueBytes. If it is that high already, raise quota, or unpin contents.',
+    page: 'docs/messages.md#operate',
+  },
   'chain-not-cleaned': {
     level: 'warn',
     meaning: 'Old messages or an ended stream could not be removed, and still take space.',

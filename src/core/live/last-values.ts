@@ -33,6 +33,8 @@ export interface PageStart {
 
 export const MAX_VALUES = 250_000
 export const MAX_VALUES_BYTES: number = 64 * 1024 * 1024
+/** The values may take this share of a topic's quota. The log has the rest. */
+export const VALUES_SHARE: number = 1 / 2
 /** The disk that a value takes beside its record. */
 const VALUE_OVERHEAD_BYTES = 48
 /** A full table is cut to this share of its limits, so that it is not searched for each new key. */

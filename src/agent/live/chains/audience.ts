@@ -5,7 +5,7 @@
  */
 import { concatBytes, fromHex } from '../../../core/lib/bytes.ts'
 import { encodeBatch, type Batch } from '../../../core/live/batch.ts'
-import type { ValuesState } from '../../../core/live/last-values.ts'
+import type { LastValues } from '../../../core/live/last-values.ts'
 import { pause } from '../../base/waiting.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import type { Chain, ChainHost } from './chain.ts'
@@ -41,8 +41,8 @@ export class Audience {
   readonly #replicator: Replicator
   readonly #closing = new AbortController()
 
-  /** `values` gives the state of the values of the keys; undefined while they are being loaded. */
-  constructor(host: ChainHost, chain: Chain, values: () => ValuesState | undefined) {
+  /** `values` gives the values of the keys; undefined while they are being loaded. */
+  constructor(host: ChainHost, chain: Chain, values: () => LastValues | undefined) {
     this.#host = host
     this.#chain = chain
     this.#listeners = new Set(host.directory.listeners(chain.head).filter((node) => host.directory.isUp(node)))
@@ -51,12 +51,13 @@ export class Audience {
       name: chain.head.name,
       version: () => {
         const { head, tip } = chain
-        const state = head.kind === 'topic' && tip.number > 0 ? values() : undefined
-        return state && `${tip.number} ${state.generation} ${head.clearedBelow}`
+        const table = head.kind === 'topic' && tip.number > 0 ? values() : undefined
+        return table && `${tip.number} ${table.generation} ${head.clearedBelow}`
       },
       offer: async () => {
         const progress = await this.#progressFrom(chain.tip.number - 1)
-        return { ...progress, publisher: chain.publisher, head: chain.head, now: chain.now(), values: values()! }
+        const { state, bytes } = values()!
+        return { ...progress, publisher: chain.publisher, head: chain.head, now: chain.now(), values: state, valueBytes: bytes }
       },
       canWait: (holders) => values()?.upTo === 1 && this.#isKeptBySwarm(holders),
     })

@@ -88,6 +88,8 @@ export interface KeepParams extends Progress {
   readonly publisher: string
   readonly head: Head
   readonly values: ValuesState
+  /** The disk that the values take, so that a holder without room need not fetch them. */
+  readonly valueBytes: number
 }
 
 /** `chain.values`: gives a page of the values of a topic's keys, from `start` on and below the sequence number `end`. */
@@ -186,7 +188,7 @@ export const clears: z.ZodType<Clear[]> = z.array(z.object({ key: optional(key),
 /** A chain that a holder lists for its publisher. */
 export const vouched: z.ZodType<{ publisher: string; head: Head }> = z.object({ publisher: z.string(), head })
 
-const keepParams: z.ZodType<KeepParams> = z.object({ ...progress, publisher: z.string(), head, values: valuesState })
+const keepParams: z.ZodType<KeepParams> = z.object({ ...progress, publisher: z.string(), head, values: valuesState, valueBytes: whole })
 const valuesParams: z.ZodType<ValuesParams> = z.object({ epoch, start: pageStart, end: optional(whole) })
 const valuesResult: z.ZodType<ValuesResult | null> = z.nullable(
   z.object({ ...progress, state: valuesState, clears, next: optional(pageStart) }),

@@ -41,6 +41,8 @@ export interface ChainHost {
   readonly budget: WindowBudget
   /** The most disk that one chain takes. */
   readonly keepBytes: number
+  /** The part of that which this node's copy of a chain's retained values takes. */
+  readonly heldBytes: (epoch: string) => number
   /** Bytes that have come, for the metrics. */
   readonly received: Record<Way, number>
 }

@@ -19,7 +19,7 @@ import {
   type ReadResult,
 } from './chain-messages.ts'
 import { Directory, keyOf, type Listed, type Named } from './chain-directory.ts'
-import { HeldCopies } from './held-copies.ts'
+import { HeldCopies, type HeldFiles } from './held-copies.ts'
 import { KeptTable } from './kept-table.ts'
 import { OwnChain } from './own-chain.ts'
 import { newRecord, recover, type ChainRecord, type OwnHost } from './own-parts.ts'
@@ -27,9 +27,10 @@ import { PendingClears, type Pending } from './pending-clears.ts'
 import { Replica } from './replica.ts'
 import { Retained } from './retained-values.ts'
 import { ValueFiles } from './value-files.ts'
+import { ValueSpace } from './value-space.ts'
 import { WindowBudget } from './window.ts'
 
-export interface ChainsOptions extends Omit<ChainHost, 'directory' | 'budget' | 'received'> {
+export interface ChainsOptions extends Omit<ChainHost, 'directory' | 'budget' | 'received' | 'heldBytes'> {
   readonly dataDirectory: string
   readonly boot: string
   /** How long messages of topics are kept. */
@@ -88,14 +89,26 @@ export class Chains {
   static async open(options: ChainsOptions): Promise<Chains> {
     const records = await KeptTable.open<ChainRecord>(join(options.dataDirectory, 'chains', 'own'), LONG_RECORDS_BYTES)
     const clears = await KeptTable.open<Pending>(join(options.dataDirectory, 'chains', 'clears'))
-    const valueFiles: OwnHost['valueFiles'] = new ValueFiles(join(options.dataDirectory, 'chains', 'values'))
+    const space = new ValueSpace(options.live)
+    const valueFiles: OwnHost['valueFiles'] = new ValueFiles(join(options.dataDirectory, 'chains', 'values'), space)
+    const heldFiles: HeldFiles = new ValueFiles(join(options.dataDirectory, 'chains', 'held'), space)
+    await valueFiles.open()
     const home = `${options.calls.selfName} ${(await stat(options.dataDirectory)).ino}`
     const received = { swarm: 0, broadcast: 0, push: 0, request: 0 }
-    const host: OwnHost = { ...options, records, valueFiles, home, received, directory: new Directory(options), budget: new WindowBudget() }
+    const host: OwnHost = {
+      ...options,
+      records,
+      valueFiles,
+      heldBytes: (epoch) => heldFiles.bytesOf(epoch),
+      home,
+      received,
+      directory: new Directory(options),
+      budget: new WindowBudget(),
+    }
     const found = [...records.values.values()]
     for (const record of found) await recover(host, record)
     await host.live.keepOnly(found.flatMap(({ parts }) => parts.map(({ id }) => id)))
-    const held = new HeldCopies(host, options.dataDirectory)
+    const held = new HeldCopies(host, heldFiles)
     await held.load()
     const chains = new Chains(host, held, new PendingClears(host, clears))
     chains.#sweeping.wake()

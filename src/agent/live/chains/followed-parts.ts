@@ -94,7 +94,7 @@ export class FollowedParts {
   sweep(): void {
     const { head, publisher } = this.#chain
     const named = this.#host.directory.isUp(publisher) ? head.parts.map(({ ticket }) => ticket.swarmId) : []
-    let bytes = 0
+    let bytes = this.#host.heldBytes(head.epoch)
     for (const part of [...this.#parts.values()].toReversed()) {
       bytes += part.bytes
       if (named.includes(part.id)) continue

@@ -2,18 +2,17 @@
  * The copies of retained values that this node holds for other publishers: the last batch of a topic, and the values of its keys
  * (docs/specs/16-chains.md §11). They are on the disk. While a publisher is down, its holders renew each other.
  */
-import { join } from 'node:path'
 import type { Tip } from '../../../core/live/batch.ts'
 import { fateOfCopy, SETTLE_MS } from '../../../core/live/holders.ts'
-import { LastValues } from '../../../core/live/last-values.ts'
+import { LastValues, VALUES_SHARE } from '../../../core/live/last-values.ts'
 import { chainOf } from '../../../core/live/position.ts'
-import { asPolycastError } from '../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
 import { Queues } from '../../base/queues.ts'
 import type { ChainHost } from './chain.ts'
 import type { Listed } from './chain-directory.ts'
 import { CHAIN_READ, type KeepParams, type Progress } from './chain-messages.ts'
 import { Replicator } from './replicator.ts'
-import { ValueFiles } from './value-files.ts'
+import type { ValueFiles } from './value-files.ts'
 import { pullValues } from './value-pages.ts'
 
 /** A copy as the disk has it, beside its values. */
@@ -26,6 +25,8 @@ interface Saved extends Listed {
   wasStated: boolean
   orphanedAt?: number | undefined
 }
+
+export type HeldFiles = ValueFiles<Saved>
 
 interface Copy {
   saved: Saved
@@ -49,21 +50,24 @@ const ANSWER_MS = 2000
 const TIMEOUT_MS = 3000
 /** The heads of this many chains fit into a node's state beside its own. */
 const MAX_ANNOUNCED = 500
+/** The shortest interval between warnings of refused copies. A publisher without other holders repeats its offer each second. */
+const WARN_MS = 600_000
 
 export class HeldCopies {
   readonly #host: ChainHost
-  readonly #files: ValueFiles<Saved>
+  readonly #files: HeldFiles
   /** By `chainOf`, so a new epoch replaces the one before. */
   readonly #copies: Map<string, Copy> = new Map()
   readonly #queues = new Queues()
   /** The chains for which an offer is being taken. */
   readonly #taking: Map<string, Promise<void>> = new Map()
   #announced = 0
+  #warnAt = 0
   #isClosed = false
 
-  constructor(host: ChainHost, dataDirectory: string) {
+  constructor(host: ChainHost, files: HeldFiles) {
     this.#host = host
-    this.#files = new ValueFiles(join(dataDirectory, 'chains', 'held'))
+    this.#files = files
     host.directory.heads.add(({ head, isGone }) => {
       const copy = this.#find(head.epoch)
       if (copy !== undefined) copy.isWithdrawn = isGone
@@ -81,7 +85,7 @@ export class HeldCopies {
 
   /** Reads the copies of an earlier run. Errors: data-dir-unusable. */
   async load(): Promise<void> {
-    for (const name of await this.#files.list()) {
+    for (const name of await this.#files.open()) {
       const values = new LastValues()
       const saved = await this.#files.load(name, values)
       // A data directory may be a copy of another node's.
@@ -96,7 +100,10 @@ export class HeldCopies {
     return copy && { ...this.#offerOf(copy), values: copy.values }
   }
 
-  /** Takes an offer from the node `from`. False if the copy is not complete yet. Errors: no-space, data-dir-unusable, those of a call. */
+  /**
+   * Takes an offer from the node `from`. False if the copy is not complete yet.
+   * Errors: quota-exceeded, no-space, data-dir-unusable, and those of a call.
+   */
   async take(offer: KeepParams, from: string): Promise<boolean> {
     const chain = chainOf(offer.head.epoch)
     const offsetMs = offer.now - this.#host.time.now()
@@ -130,13 +137,21 @@ export class HeldCopies {
     await this.#files.ended()
   }
 
-  async #take({ publisher, head, tip, batches, values: state }: KeepParams, offsetMs: number, from: string): Promise<void> {
+  async #take(offer: KeepParams, offsetMs: number, from: string): Promise<void> {
+    const { publisher, head, tip, batches, values: state } = offer
     const known = this.#find(head.epoch)
     const isOlder = known !== undefined && (tip.number < known.saved.tip.number || state.generation < known.values.generation)
     if (isOlder) return
     let values = known?.values ?? new LastValues()
-    if (state.upTo > values.upTo || state.generation !== values.generation)
-      values = (await pullValues(this.#host.calls, from, head.epoch, known?.values))?.table ?? values
+    try {
+      await this.#reserve(offer)
+      if (state.upTo > values.upTo || state.generation !== values.generation)
+        values = (await pullValues(this.#host.calls, from, head.epoch, known?.values))?.table ?? values
+    } catch (error) {
+      if (isPolycastError(error, 'quota-exceeded')) this.#refuse(offer)
+      if (!this.#copies.has(chainOf(head.epoch))) await this.#files.remove(head.epoch)
+      throw error
+    }
     if (this.#isClosed) return
     const wasStated = known?.saved.wasStated === true || this.#host.directory.isStated({ publisher, head })
     const saved = { publisher, head: { ...head, tip, parts: [] }, tip, batches, offsetMs, wasStated, orphanedAt: known?.saved.orphanedAt }
@@ -144,6 +159,24 @@ export class HeldCopies {
     const copy = Object.assign(this.#find(head.epoch) ?? this.#begin(saved, values), { saved, values, isUnsaved: true })
     copy.replicator?.poke()
     if (isCleared || this.#host.time.now() >= copy.saveAt) await this.#save(copy)
+  }
+
+  /** Makes room for a copy, within this node's limit for one topic and within its quota. Errors: quota-exceeded. */
+  async #reserve({ head, batches, valueBytes }: KeepParams): Promise<void> {
+    const quota = VALUES_SHARE * this.#host.keepBytes
+    if (valueBytes > quota) throw fail('quota-exceeded', { needed: valueBytes, quota, free: quota })
+    const bytes = batches.reduce((sum, batch) => sum + batch.length, JSON.stringify(head).length + valueBytes)
+    await this.#files.reserve(head.epoch, bytes)
+  }
+
+  /** Gives up an earlier copy, because it would hand out values that are replaced or cleared. The publisher turns to the next node. */
+  #refuse({ publisher, head, valueBytes }: KeepParams): void {
+    const { log, time } = this.#host
+    const copy = this.#copies.get(chainOf(head.epoch))
+    if (copy !== undefined) this.#end(copy)
+    if (time.now() < this.#warnAt) return
+    this.#warnAt = time.now() + WARN_MS
+    log.warn({ logCode: 'values-not-held', topic: head.name, publisher, valueBytes }, 'the quotas leave no room for a copy of retained values')
   }
 
   #begin(saved: Saved, values: LastValues): Copy {
@@ -245,7 +278,8 @@ export class HeldCopies {
   }
 
   #offerOf({ saved: { publisher, head, tip, batches, offsetMs }, values }: Copy): KeepParams {
-    return { publisher, head, tip, batches, now: Math.max(tip.time, this.#host.time.now() + offsetMs), values: values.state }
+    const now = Math.max(tip.time, this.#host.time.now() + offsetMs)
+    return { publisher, head, tip, batches, now, values: values.state, valueBytes: values.bytes }
   }
 
   #find(epoch: string): Copy | undefined {

@@ -74,7 +74,7 @@ export class OwnChain extends Chain {
       saveValues: () => this.#saveValues(),
       note: (work) => this.note(work, 'chain-not-written', 'a part was not sealed'),
     })
-    this.audience = new Audience(host, this, () => (values.isLoaded ? values.table.state : undefined))
+    this.audience = new Audience(host, this, () => (values.isLoaded ? values.table : undefined))
     if (!values.isLoaded)
       this.note(
         this.values().then(() => this.audience.keep()),

@@ -4,14 +4,11 @@
  */
 import type { Batch } from '../../../core/live/batch.ts'
 import { clearedBelow, type Clear } from '../../../core/live/clears.ts'
-import { LastValues } from '../../../core/live/last-values.ts'
+import { LastValues, VALUES_SHARE } from '../../../core/live/last-values.ts'
 import { lifetimesAfter, UNKNOWN_LIFETIMES, type TopicAge } from '../../../core/live/retention.ts'
 import type { Chain } from './chain.ts'
 import { keyOf } from './chain-directory.ts'
 import type { ChainRecord, OwnHost } from './own-parts.ts'
-
-/** The values may take this share of the topic's quota. The log has the rest. */
-const QUOTA_SHARE = 1 / 2
 
 /** Methods that return a promise must be called one at a time, and not during a write of the chain. */
 export class OwnValues {
@@ -25,7 +22,7 @@ export class OwnValues {
   constructor(host: OwnHost, record: ChainRecord) {
     this.#host = host
     this.#record = record
-    this.table = new LastValues(QUOTA_SHARE * host.keepBytes)
+    this.table = new LastValues(VALUES_SHARE * host.keepBytes)
     this.#isLoaded = record.kind !== 'topic' || (record.tip.number === 0 && record.before === undefined)
   }
 

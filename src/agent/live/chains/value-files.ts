@@ -3,16 +3,17 @@
  *
  *     file = record(JSON description) record(batch)*          records as in file-framing.ts
  */
-import { mkdir, readdir, readFile, rm } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { encodeBatch } from '../../../core/live/batch.ts'
 import { batchesOfValue, type LastValues, type Value, type ValuesState } from '../../../core/live/last-values.ts'
 import { CHAIN_DIGITS, chainOf } from '../../../core/live/position.ts'
-import { errnoOf, fromErrno } from '../../base/errno.ts'
+import { errnoOf, fromErrno, rethrow } from '../../base/errno.ts'
 import { decodeRecords, encodeRecord } from '../../base/files/file-framing.ts'
 import { Queues } from '../../base/queues.ts'
 import { replaceFile } from '../../transfer/store/disk/files.ts'
 import { batchesOf } from './chain-messages.ts'
+import type { ValueSpace } from './value-space.ts'
 
 /** The size of one write. Other work runs between two of them. */
 const PIECE_BYTES = 256 * 1024
@@ -20,16 +21,38 @@ const PIECE_BYTES = 256 * 1024
 /** Methods take any epoch of the chain. Errors of all: no-space, data-dir-unusable. */
 export class ValueFiles<About> {
   readonly #folder: string
+  readonly #space: ValueSpace
   readonly #queues = new Queues()
 
-  constructor(folder: string) {
+  constructor(folder: string, space: ValueSpace) {
     this.#folder = folder
+    this.#space = space
   }
 
-  /** The names of the files, which methods take in the place of an epoch. */
-  async list(): Promise<string[]> {
-    const names = await readdir(this.#folder).catch((error: unknown) => this.#unlessMissing(error))
-    return names?.filter((name) => name.length === CHAIN_DIGITS) ?? []
+  /**
+   * Counts the files of an earlier run, and removes unfinished ones. Call it before the first save.
+   * Returns the names of the files, which methods take in the place of an epoch.
+   */
+  async open(): Promise<string[]> {
+    const names = (await readdir(this.#folder).catch((error: unknown) => this.#unlessMissing(error))) ?? []
+    const sizes: [string, number][] = []
+    for (const name of names) {
+      const path = join(this.#folder, name)
+      if (name.length === CHAIN_DIGITS) sizes.push([path, (await stat(path).catch(rethrow('data-dir', path))).size])
+      else if (name.startsWith('.new', CHAIN_DIGITS)) await rm(path, { force: true }).catch(rethrow('data-dir', path))
+    }
+    await this.#space.count(sizes)
+    return names.filter((name) => name.length === CHAIN_DIGITS)
+  }
+
+  /** The disk that a file takes, or has reserved. */
+  bytesOf(epoch: string): number {
+    return this.#space.bytesOf(this.#pathOf(epoch))
+  }
+
+  /** Makes room within the node's quota for the next save. Errors: quota-exceeded. */
+  reserve(epoch: string, bytes: number): Promise<void> {
+    return this.#space.reserve(this.#pathOf(epoch), bytes)
   }
 
   /** Fills an empty table, and returns the description; undefined where there is none. Values that a damaged file lacks count as lost. */
@@ -52,11 +75,15 @@ export class ValueFiles<About> {
     return this.#inTurn(epoch, async (path) => {
       await mkdir(this.#folder, { recursive: true, mode: 0o700 })
       await replaceFile(path, pieces(first, all))
+      await this.#space.count([[path, (await stat(path)).size]])
     })
   }
 
   remove(epoch: string): Promise<void> {
-    return this.#inTurn(epoch, (path) => rm(path, { force: true }))
+    return this.#inTurn(epoch, async (path) => {
+      await rm(path, { force: true })
+      await this.#space.count([[path, 0]])
+    })
   }
 
   /** Resolves when all writes so far have ended. */

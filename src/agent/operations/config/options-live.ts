@@ -17,7 +17,7 @@ export const LIVE_OPTIONS = {
     min: 1_048_576,
     max: 274_877_906_944,
     summary: 'how much disk one topic of one publisher, or one stream, takes on this node',
-    doc: 'Beyond this the oldest messages or video are removed, regardless of their age. The last values of keys may take half of it. Raise it for a busy topic whose subscribers may be away for long, or to replay more of a stream. All of it counts against quota.',
+    doc: 'Beyond this the oldest messages or video are removed, regardless of their age. The last values of keys may take half of it, also as a copy for another node. Raise it for a busy topic whose subscribers may be away for long, or to replay more of a stream. All of it counts against quota.',
   },
   playBind: {
     key: 'play-bind',

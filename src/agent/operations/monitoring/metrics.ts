@@ -204,7 +204,7 @@ export const METRICS = {
     help: 'Bytes of beacons and events sent by multicast, by broadcast, and as answers to beacons.',
   },
   polycast_store_contents: { stat: 'store.contents', help: 'Contents in the store, complete and partial.' },
-  polycast_store_bytes: { stat: 'store.bytes', help: 'Bytes of disk that contents take in the store, or will need.' },
+  polycast_store_bytes: { stat: 'store.bytes', help: 'Bytes of disk that contents and retained values of topics take, or will need.' },
   polycast_store_image_bytes: {
     stat: 'store.imageBytes',
     help: 'Bytes of disk that contents of container images take in the store, or will need; a part of polycast_store_bytes.',

@@ -21,6 +21,8 @@ export interface StoreOptions {
   verify: VerifySignature
   /** How much contents may take; no limits unless given. */
   limits?: Partial<StoreLimits>
+  /** See `Store.setOtherBytes`. Default: 0. */
+  readonly otherBytes?: number
   /** Whether a running delivery needs a content, given its swarm id and content id. Such a content is not evicted. */
   isNeeded?: (ids: readonly string[]) => boolean
   /** How long an unused partial content is kept. Default: 7 days. */
@@ -95,6 +97,13 @@ export interface Store {
   setLimits(limits: StoreLimits): Promise<void>
   /** Bytes of disk that contents take, or will need: these count against the quota. */
   usedBytes(): number
+  /** The part of `usedBytes` that `setOtherBytes` has set. */
+  otherBytes(): number
+  /**
+   * Counts files outside the store against the quota, with this size in all. With `isReserving`, growth is treated as that of a content:
+   * it evicts others, or rejects with `quota-exceeded`.
+   */
+  setOtherBytes(bytes: number, isReserving: boolean): Promise<void>
   /** The part of `usedBytes` that contents of container images take. */
   imageBytes(): number
   /** The quota in bytes, even if it was given as a share of the disk. Infinity for none. */

@@ -147,6 +147,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       ...eviction,
       directory: this.#contentsDirectory,
       limits: { quota: 0, keepFree: 0, ...options.limits },
+      otherBytes: options.otherBytes ?? 0,
       partial: () => this.#table.partial(),
       placed: (name) => [...this.#table.values()].filter((content) => content.name === name && content.placedAt !== undefined),
     })
@@ -280,6 +281,15 @@ class StoreOnDisk implements Store, ContentHost<Content> {
 
   usedBytes(): number {
     return this.#room.usedBytes
+  }
+
+  otherBytes(): number {
+    return this.#room.otherBytes
+  }
+
+  async setOtherBytes(bytes: number, isReserving: boolean): Promise<void> {
+    this.checkUsable()
+    await this.#room.setOtherBytes(bytes, isReserving)
   }
 
   imageBytes(): number {

@@ -159,6 +159,10 @@ export class LiveParts {
     for (const { id, mediaType } of store.contents()) if (mediaType === LIVE_MEDIA_TYPE && !kept.has(store.find(id))) await this.remove(id)
   }
 
+  countValues(bytes: number, isReserving: boolean): Promise<void> {
+    return this.#host.store().setOtherBytes(bytes, isReserving)
+  }
+
   async #find(id: string): Promise<StoredContent | undefined> {
     const stored = this.#host.store().find(id)
     try {

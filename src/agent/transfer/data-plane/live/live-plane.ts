@@ -83,4 +83,9 @@ export class LivePlane {
   keepOnly(ids: readonly string[]): Promise<void> {
     return this.#parts.call('keepOnly', ids)
   }
+
+  /** Counts all files of retained values against the store's quota. See `Store.setOtherBytes`. Errors: quota-exceeded. */
+  countValues(bytes: number, isReserving: boolean): Promise<void> {
+    return this.#parts.call('countValues', bytes, isReserving)
+  }
 }

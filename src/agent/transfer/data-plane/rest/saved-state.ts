@@ -10,6 +10,8 @@ export interface SavedState {
   readonly contents: ContentInfo[]
   /** Whether the store has contents of images that it would evict if the disk got full. */
   readonly canEvictImages: boolean
+  /** See `Store.setOtherBytes`. */
+  readonly otherBytes: number
   readonly transfers: TransferFacts[]
   /** By swarm id, as are `passes`. */
   readonly details: ReadonlyMap<string, SwarmDetail>
@@ -64,6 +66,7 @@ export const INITIAL_STATE: SavedState = {
   stats: { ...GAUGES, ...COUNTERS },
   contents: [],
   canEvictImages: false,
+  otherBytes: 0,
   transfers: [],
   details: new Map(),
   passes: new Map(),

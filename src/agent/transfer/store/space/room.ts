@@ -18,6 +18,8 @@ export interface RoomOptions {
   readonly directory: string
   readonly limits: StoreLimits
   readonly order: EvictionOrder<Content>
+  /** See `Store.setOtherBytes`. */
+  readonly otherBytes: number
   /** Contents that are not complete. */
   partial(): Iterable<Content>
   /** Contents of a name that lie in delivered files. */
@@ -40,7 +42,8 @@ const LOOK_AFTER_BYTES = 1024 * 1024
 export class Room {
   readonly #options: RoomOptions
   #limits: StoreLimits
-  #usedBytes = 0
+  #usedBytes: number
+  #otherBytes: number
   #disk: DiskSpace = { freeBytes: Infinity, totalBytes: Infinity, sizeBytes: Infinity }
   /** Bytes by which contents have grown since the disk was last checked. */
   #grownBytes = 0
@@ -48,11 +51,17 @@ export class Room {
   constructor(options: RoomOptions) {
     this.#options = options
     this.#limits = options.limits
+    this.#usedBytes = this.#otherBytes = options.otherBytes
   }
 
   /** Bytes that count against the quota. */
   get usedBytes(): number {
     return this.#usedBytes
+  }
+
+  /** The part of `usedBytes` that is not in contents. */
+  get otherBytes(): number {
+    return this.#otherBytes
   }
 
   /** The quota in bytes, even if it was given as a share. Infinity for none. */
@@ -79,13 +88,7 @@ export class Room {
     const wanted = content.wantedBytes()
     const more = wanted - content.reservedBytes
     if (more <= 0) return
-    const { order } = this.#options
-    const quota = this.#isFirm ? this.quotaBytes : Infinity
-    const victims = order.choose(this.#need(this.#usedBytes + more - quota, content))
-    if (victims === undefined) {
-      const free = quota - this.#usedBytes + order.evictableBytes(content)
-      throw fail('quota-exceeded', { needed: more, quota, free: Math.max(0, free) })
-    }
+    const victims = this.#victimsFor(more, content)
     content.reservedBytes = wanted
     this.#usedBytes += more
     this.#grownBytes += more
@@ -95,6 +98,15 @@ export class Room {
     if (await this.#mayGrow(content)) return
     this.#recede(content, more)
     throw fail('no-space', { path: this.#options.directory })
+  }
+
+  /** See `Store.setOtherBytes`. */
+  async setOtherBytes(bytes: number, isReserving: boolean): Promise<void> {
+    const more = bytes - this.#otherBytes
+    const victims = isReserving && more > 0 ? this.#victimsFor(more) : []
+    this.#otherBytes = bytes
+    this.#usedBytes += more
+    await this.#evict(victims)
   }
 
   /**
@@ -123,6 +135,16 @@ export class Room {
   /** Whether the quota is a number of bytes, and not a share. */
   get #isFirm(): boolean {
     return this.#limits.quota > 1
+  }
+
+  /** The contents to evict so that `more` bytes fit into a quota in bytes. Throws `quota-exceeded`. */
+  #victimsFor(more: number, content?: Content): Content[] {
+    const { order } = this.#options
+    const quota = this.#isFirm ? this.quotaBytes : Infinity
+    const victims = order.choose(this.#need(this.#usedBytes + more - quota, content))
+    if (victims !== undefined) return victims
+    const free = quota - this.#usedBytes + order.evictableBytes(content)
+    throw fail('quota-exceeded', { needed: more, quota, free: Math.max(0, free) })
   }
 
   /** Finds out how large and how full the disk is. Rejects with `data-dir-unusable`. */
