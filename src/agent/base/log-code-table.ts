@@ -625,6 +625,13 @@ export const LOG_CODES = {
     advice: 'Check that the disk of the data directory has free space and is writable.',
     page: 'docs/operating/agents.md#disk-space',
   },
+  'subscriptions-not-written': {
+    level: 'warn',
+    meaning:
+      'Positions of subscribers, or notes of ended topics, could not be written. The node tries again every 10 s. If it stops before that succeeds, subscribers may get messages again, or not be told of removed topics.',
+    advice: 'Check that the disk of the data directory has free space and is writable.',
+    page: 'docs/operating/agents.md#disk-space',
+  },
   'values-dropped': {
     level: 'warn',
     meaning: 'The last values of the keys of a topic exceed their limits, so those that have been quiet longest are dropped.',

@@ -38,6 +38,8 @@ export class RecordLog {
   #running: Promise<void> | undefined
   /** After a failed truncation or sync the state of the file is unknown, and a second sync may falsely succeed. Only a rewrite helps. */
   #doubt: { readonly cause: unknown } | undefined
+  /** Set if the last rewrite of `keepShort` has failed. */
+  #rewriteFailure: { readonly cause: unknown } | undefined
   #isClosed = false
   #records: (() => Iterable<unknown>) | undefined
   #minLongBytes = MIN_LONG_BYTES
@@ -121,6 +123,13 @@ export class RecordLog {
     return this.#request(undefined, true)
   }
 
+  /** Rewrites the log from the records of `keepShort`, in turn with the appends. Errors: data-dir-unusable, no-space. */
+  async refresh(): Promise<void> {
+    this.#longBytes = -1
+    await this.sync()
+    if (this.#rewriteFailure !== undefined) throw this.#rewriteFailure.cause
+  }
+
   /** Replaces all records: written aside, synced, renamed. Not to be called while appends are under way. */
   async rewrite(records: Iterable<unknown>): Promise<void> {
     const aside = `${this.#path}.new`
@@ -188,7 +197,9 @@ export class RecordLog {
     if (this.#records === undefined) throw this.#doubt?.cause
     try {
       await this.rewrite(this.#records())
+      this.#rewriteFailure = undefined
     } catch (error) {
+      this.#rewriteFailure = { cause: error }
       // A sound log can go on as it is, for instance on a full disk. The rewrite is tried again when it has grown further.
       if (this.#doubt !== undefined) throw error
     }

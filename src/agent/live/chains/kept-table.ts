@@ -33,6 +33,11 @@ export class KeptTable<Value> {
     await (await this.#opened()).sync()
   }
 
+  /** Writes all values anew, also those whose `set` has failed. Errors: no-space, data-dir-unusable. */
+  async refresh(): Promise<void> {
+    await (await this.#opened()).refresh()
+  }
+
   async close(): Promise<void> {
     await (await this.#log)?.close()
   }

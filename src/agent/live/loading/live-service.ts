@@ -143,7 +143,7 @@ export class LiveService {
       import('../topics/topic-tables.ts'),
       this.#started,
     ])
-    const tables = await openTopicTables(this.#options.dataDirectory)
+    const tables = await openTopicTables(this.#options, this.#options.dataDirectory)
     const requests = await KeptTable.open<LastRequest>(join(this.#options.dataDirectory, 'chains', 'writers'))
     const chains = await Chains.open(this.#options)
     const writers = Writers.open(requests, (name) => chains.host.records.values.get(`topic/${name}`))

@@ -17,7 +17,7 @@ export class Bookmarks {
 
   constructor(host: ChainHost, table: Table<string>) {
     this.#host = host
-    this.trails = new Trails(table.values, (bookmark, text) => saveLater(host.log, table.set(bookmark, text)))
+    this.trails = new Trails(table.values, (bookmark, text) => saveLater(table.set(bookmark, text)))
   }
 
   shorten(whole: Position): ShortPosition {

@@ -261,7 +261,7 @@ export class Endings {
   }
 
   #save(epoch: string, sighting: Sighting | undefined): void {
-    if (this.#table.values.get(epoch) !== sighting) saveLater(this.#host.log, this.#table.set(epoch, sighting))
+    if (this.#table.values.get(epoch) !== sighting) saveLater(this.#table.set(epoch, sighting))
   }
 
   #announce(one: Removal): void {

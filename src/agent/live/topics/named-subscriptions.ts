@@ -28,13 +28,11 @@ const MAX_NAMES = 4096
 
 export class NamedSubscriptions {
   readonly endings: Endings
-  readonly #host: ChainHost
   readonly #tables: TopicTables
   readonly #positions: Map<string, Position> = new Map()
   readonly #connected: Map<string, Connection> = new Map()
 
   constructor(host: ChainHost, tables: TopicTables) {
-    this.#host = host
     this.#tables = tables
     for (const name of tables.subscriptions.values.keys()) this.#positions.set(name, new Position())
     for (const [key, text] of tables.closed.values) this.#positions.get(key.slice(0, key.lastIndexOf(' ')))?.add(text)
@@ -131,14 +129,13 @@ export class NamedSubscriptions {
   #closeAtEnd(epoch: string): void {
     for (const [name, position] of this.#positions) {
       const mark = position.of(epoch)
-      if (mark !== undefined && !mark.isClosed && isAtEnd(mark, this.endings.of(epoch))) saveLater(this.#host.log, this.#move(name, [mark]))
+      if (mark !== undefined && !mark.isClosed && isAtEnd(mark, this.endings.of(epoch))) saveLater(this.#move(name, [mark]))
     }
   }
 
   /** Lets go of the closed marks of an ending. A worker that is away and has not heard of it gets an open mark that stands for it. */
   #dropped(ending: Sighting): void {
     const { epoch, topic } = ending
-    const { log } = this.#host
     for (const [name, position] of this.#positions) {
       const mark = position.of(epoch)
       if (mark !== undefined && !mark.isClosed) continue
@@ -146,10 +143,10 @@ export class NamedSubscriptions {
       const isAway = !this.#connected.has(name)
       const isNoted = position.of(UNKNOWN_EPOCH) !== undefined && !position.of(UNKNOWN_EPOCH)!.isClosed
       if (isWanted && isAway && !isNoted && lossesAtEnd({ mark, ending, since: position.since ?? Infinity }).length > 0)
-        saveLater(log, this.#move(name, [{ epoch: UNKNOWN_EPOCH, seq: 0 }], true))
+        saveLater(this.#move(name, [{ epoch: UNKNOWN_EPOCH, seq: 0 }], true))
       if (mark === undefined) continue
       position.delete(epoch)
-      saveLater(log, this.#tables.closed.set(keyOf(name, epoch), undefined))
+      saveLater(this.#tables.closed.set(keyOf(name, epoch), undefined))
     }
   }
 }

@@ -1,12 +1,12 @@
 /** The files in which a node remembers its subscribers. Each is made with its first value. */
 import { join } from 'node:path'
-import { asPolycastError } from '../../base/errors.ts'
-import type { ServiceLog } from '../../cluster/calls/member-calls.ts'
+import type { ChainHost } from '../chains/chain.ts'
 import { KeptTable } from '../chains/kept-table.ts'
 import type { Ending } from '../../../core/live/losses.ts'
+import { RetriedTable } from './retried-table.ts'
 import type { Source } from './topic-api.ts'
 
-export type Table<Value> = Pick<KeptTable<Value>, 'values' | 'set' | 'close'>
+export type Table<Value> = Pick<RetriedTable<Value>, 'values' | 'set' | 'close'>
 
 /**
  * An epoch that this node has seen. One that is `unlisted` may come back, because its publisher may be restarting. One that is `over` was
@@ -30,8 +30,9 @@ export interface TopicTables {
 }
 
 /** Errors: data-dir-unusable. */
-export async function openTopicTables(dataDirectory: string): Promise<TopicTables> {
-  const open = <Value>(name: string): Promise<Table<Value>> => KeptTable.open<Value>(join(dataDirectory, 'chains', name))
+export async function openTopicTables(host: Pick<ChainHost, 'clock' | 'time' | 'log'>, dataDirectory: string): Promise<TopicTables> {
+  const open = async <Value>(name: string): Promise<Table<Value>> =>
+    new RetriedTable(host, await KeptTable.open<Value>(join(dataDirectory, 'chains', name)))
   return {
     subscriptions: await open('subscriptions'),
     closed: await open('closed'),
@@ -41,7 +42,7 @@ export async function openTopicTables(dataDirectory: string): Promise<TopicTable
   }
 }
 
-/** Lets a write go on in the background. Its value is in memory already, so a failure matters only after a restart. */
-export function saveLater(log: ServiceLog, writing: Promise<unknown>): void {
-  writing.catch((error: unknown) => log.debug({ reason: asPolycastError(error).message }, 'a note about subscribers was not saved'))
+/** Lets a write go on in the background. */
+export function saveLater(writing: Promise<unknown>): void {
+  writing.catch(() => undefined) // The table logs the failure, and tries again.
 }
