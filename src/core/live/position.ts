@@ -7,6 +7,7 @@
  *              | "t" ms since 1970             chains without an entry are read from this time on
  *              | "x" epoch                     the epoch is over, and the subscriber knows it
  *              | "b" trail "." step            a bookmark: it stands for entries that a node keeps (trails.ts)
+ *              | "h" ms since 1970             the subscriber has heard of all endings that its node had noted before this time
  *              | "w" worker                    the holder of a name
  */
 
@@ -17,7 +18,7 @@ export const MAX_SENT_ENTRIES = 256
 /** Stands in for the epoch of a loss where nobody can name the epoch. */
 export const UNKNOWN_EPOCH: string = '0'.repeat(20)
 
-const ENTRY = /^(?:([0-9a-f]{20}):(\d{1,15})|t(\d{1,15})|x([0-9a-f]{20})|b([0-9a-f]{24}\.\d{1,6})|w([0-9a-f]{16}))$/
+const ENTRY = /^(?:([0-9a-f]{20}):(\d{1,15})|t(\d{1,15})|x([0-9a-f]{20})|b([0-9a-f]{24}\.\d{1,6})|w([0-9a-f]{16})|h(\d{1,15}))$/
 
 export interface Mark {
   readonly epoch: string
@@ -33,6 +34,7 @@ export function chainOf(epoch: string): string {
 
 export class Position {
   since: number | undefined
+  heardAt: number | undefined
   bookmark: string | undefined
   worker: string | undefined
   /** One mark per chain. The most recently advanced chain comes last. */
@@ -42,12 +44,13 @@ export class Position {
   /** Adds the entries of a text. Returns false if the text is not a position. */
   add(text: string): boolean {
     for (const entry of text === '' ? [] : text.split(',')) {
-      const [found, epoch, seq, since, closed, bookmark, worker] = ENTRY.exec(entry.trim()) ?? []
+      const [found, epoch, seq, since, closed, bookmark, worker, heardAt] = ENTRY.exec(entry.trim()) ?? []
       if (found === undefined) return false
       if (epoch !== undefined) this.set(epoch, Number(seq))
       else if (closed !== undefined) this.close(closed)
       else if (since !== undefined) this.since = Number(since)
       else if (bookmark !== undefined) this.bookmark = bookmark
+      else if (heardAt !== undefined) this.heardAt = Number(heardAt)
       else this.worker = worker
     }
     return true
@@ -101,13 +104,14 @@ export class Position {
 
 /** Writes a position. Older clients stop reading at the first entry that they do not know, so those entries come last. */
 export function positionText(
-  { since, bookmark, worker }: Partial<Pick<Position, 'since' | 'bookmark' | 'worker'>>,
+  { since, heardAt, bookmark, worker }: Partial<Pick<Position, 'since' | 'heardAt' | 'bookmark' | 'worker'>>,
   marks: readonly Mark[],
 ): string {
   const entries = since === undefined ? [] : [`t${since}`]
   // A closed mark at 0 has no number, which would replace that of a bookmark.
   for (const { epoch, seq, isClosed } of marks) if (seq > 0 || !isClosed) entries.push(`${epoch}:${seq}`)
   for (const { epoch, isClosed } of marks) if (isClosed) entries.push(`x${epoch}`)
+  if (heardAt !== undefined) entries.push(`h${heardAt}`)
   if (bookmark !== undefined) entries.push(`b${bookmark}`)
   if (worker !== undefined) entries.push(`w${worker}`)
   return entries.join(',')

@@ -141,7 +141,8 @@ export class ShortPosition {
   /** The short form. The caller may leave out one epoch, to append an entry of its own. */
   text({ worker, without }: { readonly worker?: string | undefined; readonly without?: string | undefined } = {}): string {
     const isShown = ({ epoch }: Mark): boolean => epoch !== without
-    return positionText({ since: this.whole.since, bookmark: this.#moved.bookmark, worker }, this.#shown.marks().filter(isShown))
+    const { since, heardAt } = this.whole
+    return positionText({ since, heardAt, bookmark: this.#moved.bookmark, worker }, this.#shown.marks().filter(isShown))
   }
 
   get #shown(): Position {

@@ -50,8 +50,11 @@ export const SERVER_SENT_EVENTS: Form = {
     const hasId = (index: number): boolean => position.size <= MAX_ENTRIES_PER_EVENT || index === lines.length - 1
     return lines.map((line, index) => `${hasId(index) ? `id: ${id}${records.firstSeq + index}\n` : ''}data: ${line}\n\n`).join('')
   },
+  // An id without data moves the position of an EventSource, and is no event.
   notice: (notice, position) =>
-    notice.type === 'position' ? '' : `retry: 1000\nevent: ${notice.type}\nid: ${position.text()}\ndata: ${JSON.stringify(notice)}\n\n`,
+    notice.type === 'position'
+      ? `id: ${position.text()}\n\n`
+      : `retry: 1000\nevent: ${notice.type}\nid: ${position.text()}\ndata: ${JSON.stringify(notice)}\n\n`,
   beat: ':\n\n',
 }
 

@@ -22,6 +22,8 @@ export interface Watcher {
 }
 
 export class EndingWatch {
+  /** Whether the node has dropped endings that the position has not heard of. Nobody can tell what was lost in those. */
+  readonly isOutdated: boolean
   readonly #host: ChainHost
   readonly #endings: Endings
   readonly #watcher: Watcher
@@ -36,13 +38,14 @@ export class EndingWatch {
     this.#endings = endings
     this.#watcher = watcher
     const { position } = watcher
+    this.isOutdated = this.#heardAt < endings.forgottenBefore
     for (const { epoch, isClosed } of position.marks()) if (!isClosed) this.#doubt(epoch)
     for (const { epoch, at, topic } of endings.all()) if (at >= position.since! && this.#wants(topic)) this.#doubt(epoch)
     this.#cleanups = [
       endings.changes.add(({ epoch, topic }) => {
-        if (!this.#wants(topic)) return
-        this.#doubt(epoch)
-        watcher.reviewSoon()
+        const isWanted = this.#wants(topic)
+        if (isWanted) this.#doubt(epoch)
+        if (isWanted || this.#heardAt < endings.milestoneAt) watcher.reviewSoon()
       }),
       endings.gaps.add(() => watcher.reviewSoon()),
       endings.latecomers.add((ending) => this.#cameLate(ending)),
@@ -67,6 +70,21 @@ export class EndingWatch {
   review(): boolean {
     for (const [chain, { epoch, since }] of this.#doubts) if (this.#settle(epoch, since)) this.#doubts.delete(chain)
     return this.#endings.catchUp(this.#watcher.position.since!) || this.#doubts.size > 0
+  }
+
+  /** Moves the position's `heardAt` towards the node's milestone, but not past an ending that is in doubt. True if it has moved. */
+  advance(): boolean {
+    let heardAt = this.#endings.milestoneAt
+    if (heardAt <= this.#heardAt) return false
+    for (const { epoch } of this.#doubts.values()) heardAt = Math.min(heardAt, this.#endings.of(epoch)?.notedAt ?? Infinity)
+    if (heardAt <= this.#heardAt) return false
+    this.#watcher.position.heardAt = heardAt
+    return true
+  }
+
+  get #heardAt(): number {
+    const { heardAt = 0, since } = this.#watcher.position
+    return Math.max(heardAt, since!)
   }
 
   #wants(topic: string): boolean {

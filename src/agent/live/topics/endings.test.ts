@@ -80,6 +80,33 @@ test('a worker that was away for more endings than its node remembers is told th
   assert.deepEqual([rangesOf(cluster), cluster.told[0]?.epoch], [[['', 1, undefined, 'reset']], UNKNOWN_EPOCH])
 })
 
+/** More topics come and go than a node remembers, and none of them is the worker's. */
+function churnOthers(cluster: JobCluster): void {
+  for (let number = 0; number < 8300; number++) cluster.churn(`other/${number}`, 1)
+}
+
+test('a subscriber without a name that was away for more endings than its node remembers is told once that it may have lost some', () => {
+  const cluster = new JobCluster()
+  const position = cluster.listen('')
+  cluster.churn('jobs/a', 1)
+  churnOthers(cluster)
+  cluster.listen(cluster.listen(position))
+  cluster.listen('')
+  assert.deepEqual([rangesOf(cluster), cluster.told[0]?.epoch], [[['jobs/*', 1, undefined, 'reset']], UNKNOWN_EPOCH])
+  cluster.stopPublisher()
+  cluster.restartReader()
+  cluster.listen(position)
+  assert.equal(cluster.told.length, 2, 'the node knows of its drops after a restart')
+})
+
+test('a subscriber without a name that was connected while those endings came is told nothing when it resumes', () => {
+  const cluster = new JobCluster()
+  const position = cluster.listen('', () => churnOthers(cluster))
+  for (let number = 0; number < 1000; number++) cluster.churn(`later/${number}`, 1)
+  cluster.listen(position)
+  assert.deepEqual(cluster.told, [])
+})
+
 test('a publisher that is down is waited for, and its unread messages are told once it is forgotten', async () => {
   const cluster = new JobCluster()
   cluster.publish('jobs/a', 5)

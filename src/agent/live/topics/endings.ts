@@ -17,10 +17,12 @@ import { CHAIN_READ } from '../chains/chain-messages.ts'
 import { RemovalGaps } from './removal-gaps.ts'
 import type { Source } from './topic-api.ts'
 import { toldRemoval, TOPIC_FATE, type Fate, type Removal, type RemovalPage } from './topic-calls.ts'
-import { saveLater, type Sighting, type Table } from './topic-tables.ts'
+import { saveLater, type Sighting, type Table, type TopicTables } from './topic-tables.ts'
 
 /** Beyond this many endings the oldest is dropped. Those that are on the disk count apart from the others. */
 const MAX_ENDINGS = 8192
+/** After this many notes, connected subscribers move the time up to which they have heard. That keeps it well ahead of the drops. */
+const MILESTONE_NOTES = MAX_ENDINGS / 8
 /** The node state has this many keys for removals. They are used in turn. */
 const REMOVAL_KEYS = 128
 const REMOVAL_PREFIX = 'removed/'
@@ -44,6 +46,7 @@ export class Endings {
   readonly startedAt: number
   readonly #host: ChainHost
   readonly #table: Table<Sighting>
+  readonly #dropped: Table<number>
   readonly #isWatched: (topic: string) => boolean
   /** By chain. */
   readonly #listed: Map<string, Source> = new Map()
@@ -54,25 +57,31 @@ export class Endings {
   readonly #asking: Set<string> = new Set()
   readonly #gaps: RemovalGaps
   #removals = 0
-  /** See `RemovalPage`. */
-  #droppedAt: number | undefined
+  #notes = 0
+  #milestoneAt = 0
 
   /** `isWatched` says whether a saved subscription wants a topic. Only those topics, and this node's own, are noted on the disk. */
-  constructor(host: ChainHost, table: Table<Sighting>, isWatched: (topic: string) => boolean) {
+  constructor(
+    host: ChainHost,
+    { sightings: table, drops }: Pick<TopicTables, 'sightings' | 'drops'>,
+    isWatched: (topic: string) => boolean,
+  ) {
     this.#host = host
     this.startedAt = host.time.now()
     this.#table = table
+    this.#dropped = drops
     this.#isWatched = isWatched
     const { directory, gossip, calls, clock } = host
     // An epoch that was still listed is the newest of its chain, whatever the publisher's clock says.
-    const saved = [...table.values.values()].toSorted((a, b) => Number(a.state === 'listed') - Number(b.state === 'listed') || a.at - b.at)
+    const saved = [...table.values.values()].toSorted(
+      (a, b) => Number(a.state === 'listed') - Number(b.state === 'listed') || (a.notedAt ?? a.at) - (b.notedAt ?? b.at),
+    )
     this.#gaps = new RemovalGaps(
       host,
       { learn: (publisher, one) => this.#learn(publisher, one), giveUp: (publisher, at) => this.#giveUp(publisher, at) },
       saved.reduce((newest, { at }) => Math.max(newest, at), 0),
     )
-    for (const one of saved) this.#note(one.state === 'listed' ? { ...one, state: 'unlisted' } : one)
-    if (this.#saved.size >= MAX_ENDINGS) this.#droppedAt = this.#own()[0]?.at
+    for (const one of saved) this.#note(one.state === 'listed' ? { ...one, state: 'unlisted' } : one, one.notedAt)
     for (const listed of directory.find('topic', '**')) this.#headChanged({ ...listed, isGone: false })
     directory.heads.add((listed) => this.#headChanged(listed))
     directory.nodes.add((node) => (calls.isForgotten(node) ? this.#forgotten(node) : undefined))
@@ -82,6 +91,19 @@ export class Endings {
     // The other nodes see a gap before a number that they do not expect, and ask for the rest.
     if (told.length < own.length) this.#removals = randomInt(2 ** 32, 2 ** 40)
     for (const one of told) this.#announce(one)
+  }
+
+  /** The endings that were noted before this time may have been dropped; 0 if none was. */
+  get forgottenBefore(): number {
+    const notedAt = this.#dropped.values.get('noted')
+    // The clock may have been set back since.
+    return notedAt === undefined ? 0 : Math.min(notedAt + 1, Math.floor(this.#host.clock.now()))
+  }
+
+  /** A time for the `heardAt` of positions. It moves rarely, and is never before `forgottenBefore`. */
+  get milestoneAt(): number {
+    if (this.#milestoneAt < this.forgottenBefore) this.#milestoneAt = Math.floor(this.#host.clock.now())
+    return this.#milestoneAt
   }
 
   /** The listed epoch of the same publisher and topic. */
@@ -124,7 +146,7 @@ export class Endings {
   removalsSince(since: number): RemovalPage {
     const own = this.#own().filter(({ at }) => at >= since)
     const next = own[PAGE_REMOVALS]?.at
-    const droppedAt = this.#droppedAt
+    const droppedAt = this.#dropped.values.get('own')
     return { removals: own.slice(0, PAGE_REMOVALS), ...(next !== undefined && { next }), ...(droppedAt !== undefined && { droppedAt }) }
   }
 
@@ -234,14 +256,16 @@ export class Endings {
   }
 
   /** Makes an ending the newest of its chain. Unless it brings its own `earlier`, it gets the endings that are known. */
-  #note(given: Sighting): void {
+  #note(given: Sighting, notedAt: number = Math.floor(this.#host.clock.now())): void {
     const { epoch, topic, publisher } = given
     const { selfName } = this.#host.calls
     const isSaved = publisher === selfName || topic === '' || this.#isWatched(topic)
     const endings = isSaved ? this.#saved : this.#unsaved
     const before = this.of(epoch)
     const earlier = given.earlier ?? earlierOf(endingsOf(before).filter((one) => one.epoch !== epoch))
-    const ending = earlier === given.earlier || earlier.length === 0 ? given : { ...given, earlier }
+    const whole = earlier === given.earlier || earlier.length === 0 ? given : { ...given, earlier }
+    const ending = whole.notedAt === notedAt ? whole : { ...whole, notedAt }
+    if (++this.#notes % MILESTONE_NOTES === 0) this.#milestoneAt = notedAt
     if (before !== undefined && before.epoch !== epoch) this.#save(before.epoch, undefined)
     for (const one of [this.#saved, this.#unsaved]) one.delete(chainOf(epoch))
     endings.set(chainOf(epoch), ending)
@@ -249,7 +273,8 @@ export class Endings {
     for (const oldest of endings.values()) {
       if (endings.size <= MAX_ENDINGS) break
       this.#drop(oldest)
-      if (oldest.publisher === selfName) this.#droppedAt = Math.max(this.#droppedAt ?? 0, oldest.at)
+      this.#noteDrop('noted', oldest.notedAt!)
+      if (oldest.publisher === selfName) this.#noteDrop('own', oldest.at)
       this.drops.call(oldest)
     }
     this.changes.call(ending)
@@ -258,6 +283,10 @@ export class Endings {
   #drop({ epoch }: Sighting): void {
     for (const one of [this.#saved, this.#unsaved]) one.delete(chainOf(epoch))
     this.#save(epoch, undefined)
+  }
+
+  #noteDrop(key: 'noted' | 'own', at: number): void {
+    if (at > (this.#dropped.values.get(key) ?? -1)) saveLater(this.#dropped.set(key, at))
   }
 
   #save(epoch: string, sighting: Sighting | undefined): void {

@@ -37,7 +37,7 @@ export class NamedSubscriptions {
     for (const name of tables.subscriptions.values.keys()) this.#positions.set(name, new Position())
     for (const [key, text] of tables.closed.values) this.#positions.get(key.slice(0, key.lastIndexOf(' ')))?.add(text)
     for (const [name, text] of tables.subscriptions.values) this.#positions.get(name)!.add(text)
-    this.endings = new Endings(host, tables.sightings, (topic) =>
+    this.endings = new Endings(host, tables, (topic) =>
       [...tables.workers.values.values()].some(({ patterns }) => patterns.some((pattern) => covers(pattern, topic))),
     )
     this.endings.changes.add(({ epoch }) => this.#closeAtEnd(epoch))

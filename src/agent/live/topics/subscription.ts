@@ -152,8 +152,8 @@ export class Subscription implements ReaderOwner {
     position.limit(outlet.maxEntries)
     outlet.notice({ type: 'ready', position: position.text(), ...(worker && { worker }), ...(mayRepeat && { mayRepeat }) }, this.#progress)
     for (const work of this.#early.splice(0)) work()
-    // The lost entries may have named topics that have ended since. A name has its saved position for those.
-    if (mayRepeat && worker === undefined) this.#lost({ topic: '', publisher: '' }, [UNKNOWN_LOSS])
+    // Topics may have ended that the position or this node no longer names. A name has its saved position for those.
+    if ((mayRepeat || this.#watch.isOutdated) && worker === undefined) this.#lost({ topic: '', publisher: '' }, [UNKNOWN_LOSS])
     if (this.#isEnded) return outlet.end()
     outlet.listen({ drained: () => this.#resume(), closed: () => this.end() })
     this.#review()
@@ -253,6 +253,9 @@ export class Subscription implements ReaderOwner {
     this.#cancelReview = undefined
     const { directory, time } = this.#chains.host
     let isOpen = this.#watch.review()
+    // A client that knows no bookmarks knows no line `position` either.
+    if (this.#wish.worker === undefined && this.#outlet!.maxEntries < Infinity && this.#watch.advance())
+      this.#tell({ type: 'position', position: this.#wish.position.text() })
     const wantsOld = this.#wish.isResumed || Boolean(this.#wish.last) || this.#wish.from !== undefined
     for (const { source, cursor } of this.#readers.values()) {
       const { epoch, publisher } = source

@@ -30,7 +30,7 @@ export interface Ready {
   mayRepeat?: true
 }
 
-/** A short position that stands for all lines so far. It comes only where many chains have moved. */
+/** A short position that stands for all lines so far. It comes only where many chains have moved or ended. */
 export interface Checkpoint {
   type: 'position'
   position: string

@@ -14,6 +14,8 @@ export type Table<Value> = Pick<RetriedTable<Value>, 'values' | 'set' | 'close'>
  */
 export interface Sighting extends Readonly<Source>, Ending {
   readonly state: 'listed' | 'unlisted' | 'over'
+  /** When this node has last learned something about its end, ms since 1970. */
+  readonly notedAt?: number
 }
 
 export interface TopicTables {
@@ -25,6 +27,8 @@ export interface TopicTables {
   readonly workers: Table<{ readonly worker: string; readonly patterns: readonly string[] }>
   /** By epoch. */
   readonly sightings: Table<Sighting>
+  /** Of the sightings that were dropped: the newest `notedAt` as `noted`, and the newest `at` of this node's own as `own`. */
+  readonly drops: Table<number>
   /** The steps of trails, by bookmark. */
   readonly bookmarks: Table<string>
 }
@@ -38,6 +42,7 @@ export async function openTopicTables(host: Pick<ChainHost, 'clock' | 'time' | '
     closed: await open('closed'),
     workers: await open('workers'),
     sightings: await open('sightings'),
+    drops: await open('drops'),
     bookmarks: await open('bookmarks'),
   }
 }

@@ -53,6 +53,7 @@ export const STATE_FILES: readonly string[] = [
   'chains/closed',
   'chains/workers',
   'chains/sightings',
+  'chains/drops',
 ]
 
 /** The name of a record in `placed`. */

@@ -11,11 +11,13 @@ import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { ChainGossip } from '../../../cluster/gossip/chain-gossip.ts'
 import type { ChainHost } from '../../chains/chain.ts'
 import { Directory } from '../../chains/chain-directory.ts'
+import type { Chains } from '../../chains/chains.ts'
 import type { Head } from '../../chains/chain-messages.ts'
 import { RESTART_MS } from '../../chains/replica.ts'
-import { parsePosition } from '../bookmarks.ts'
+import { Bookmarks, parsePosition } from '../bookmarks.ts'
 import { EndingWatch } from '../ending-watch.ts'
 import { NamedSubscriptions } from '../named-subscriptions.ts'
+import { Subscription } from '../subscription.ts'
 import type { Table, TopicTables } from '../topic-tables.ts'
 
 interface Node {
@@ -153,6 +155,31 @@ export class JobCluster {
     return worker
   }
 
+  /**
+   * Lets a subscriber without a name begin or resume, and stay while `meanwhile` runs. Returns its last position.
+   * It reads no messages, so none of its topics may be listed in that time.
+   */
+  listen(after: string, meanwhile: () => void = () => undefined): string {
+    const { host, named } = this.#reader!
+    const whole = parsePosition(after)
+    whole.since ??= this.#clock.now()
+    const position = new Bookmarks(host, this.#disks.reader.bookmarks).shorten(whole)
+    const wish = { patterns: [PATTERN], position, worker: undefined, mayRepeat: false, isResumed: after !== '', slow: 'wait' as const }
+    const ignore = (): void => undefined
+    const subscription = new Subscription({ host } as Chains, named.endings, wish, { delivered: 0, missed: 0 }, ignore)
+    let last = after
+    subscription.start({
+      ...{ isFull: false, maxEntries: 64, records: ignore, beat: ignore, gather: ignore, end: ignore, listen: ignore },
+      notice: (notice) => {
+        if ('position' in notice) last = notice.position
+        if (notice.type === 'missed') this.told.push(notice)
+      },
+    })
+    meanwhile()
+    subscription.end()
+    return last
+  }
+
   #spread(key: string, value: Uint8Array | undefined): void {
     this.#state.delete(key)
     if (value !== undefined) this.#state.set(key, value)
@@ -190,5 +217,5 @@ function memoryTables(): TopicTables {
       close: async () => undefined,
     }
   }
-  return { subscriptions: table(), closed: table(), workers: table(), sightings: table(), bookmarks: table() }
+  return { subscriptions: table(), closed: table(), workers: table(), sightings: table(), drops: table(), bookmarks: table() }
 }
