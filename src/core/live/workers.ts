@@ -6,15 +6,32 @@ import type { Mark } from './position.ts'
 
 /** The subscriber that has taken a name last. */
 export interface Holder {
-  /** Undefined for a name that an older agent has saved. */
-  readonly worker: string | undefined
-  /** It is known to show its token, and it is connected. */
+  readonly worker: string
+  /** It is known to show its token. */
   readonly isStrict: boolean
+  /** It has replaced a client without a token, which may still be at work. */
+  readonly hasRival: boolean
 }
 
-/** Whether a client may acknowledge or resume. A client without a token passes only if it can be the holder. */
-export function isHolder(holder: Holder, worker: string | undefined): boolean {
-  return worker === undefined ? !holder.isStrict : worker === holder.worker
+/** A name at one moment. One that an older agent has saved has no holder. */
+export interface Name {
+  readonly holder: Holder | undefined
+  readonly isConnected: boolean
+}
+
+/** Whether a client without a token may still be at work after a new subscriber has taken a name. */
+export function leavesRival({ holder, isConnected }: Name): boolean {
+  return holder?.isStrict !== true || (holder.hasRival && isConnected)
+}
+
+/** Whether a client may resume. A client without a token passes only if it can be the holder. */
+export function mayResume({ holder, isConnected }: Name, worker: string | undefined): boolean {
+  return worker === undefined ? !(isConnected && holder?.isStrict) : worker === holder?.worker
+}
+
+/** Whether a client may acknowledge. Without a token it is an operator who sets the position, unless it can be a replaced worker. */
+export function mayAcknowledge(name: Name, worker: string | undefined): boolean {
+  return mayResume(name, worker) || (worker === undefined && !name.holder?.hasRival)
 }
 
 /**

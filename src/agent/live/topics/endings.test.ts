@@ -129,6 +129,25 @@ test('an acknowledgement with a token never moves a position back, and one witho
   assert.equal(cluster.saved, `t7,${epoch}:2`)
 })
 
+test('a position may be set without a token while a worker runs, unless that worker has replaced a client without one', async () => {
+  const cluster = new JobCluster()
+  const taken = { code: 'subscription-taken' }
+  const position = `t7,${cluster.publish('jobs/a', 5)}:2`
+  for (let round = 0; round < 2; round++) cluster.connect({})
+  await cluster.acknowledge(undefined, position)
+  assert.equal(cluster.saved, position)
+  assert.throws(() => cluster.connect({ isStrict: false, isReturning: true }), taken)
+
+  cluster.connect({ isStrict: false })
+  cluster.connect({})
+  await assert.rejects(cluster.acknowledge(undefined, position), taken)
+  const stop = cluster.connect({})
+  await assert.rejects(cluster.acknowledge(undefined, position), taken)
+  stop()
+  cluster.connect({})
+  await cluster.acknowledge(undefined, position)
+})
+
 test('over random restarts, removals and takeovers, each message is done once or reported as missed', async () => {
   for (let seed = 0; seed < 200; seed++) await play(seed)
 })

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { isAtEnd, lossesAtEnd } from '../../../core/live/losses.ts'
 import { chainOf, Position, positionText, UNKNOWN_EPOCH, type Mark } from '../../../core/live/position.ts'
 import { covers } from '../../../core/live/topic-names.ts'
-import { acknowledged, isHolder, replaced } from '../../../core/live/workers.ts'
+import { acknowledged, leavesRival, mayAcknowledge, mayResume, replaced, type Name } from '../../../core/live/workers.ts'
 import { fail, type PolycastError } from '../../base/errors.ts'
 import type { ChainHost } from '../chains/chain.ts'
 import { Endings } from './endings.ts'
@@ -16,11 +16,11 @@ export interface Claim {
   /** It has held the name, and has lost its connection. It gets the name only if nobody has taken it since. */
   readonly isReturning: boolean
   readonly worker: string | undefined
+  /** It shows its token with each acknowledgement. */
+  readonly isStrict: boolean
 }
 
 interface Connection {
-  /** Its client shows its token with each acknowledgement. */
-  readonly isStrict: boolean
   end(error: PolycastError): void
 }
 
@@ -50,14 +50,17 @@ export class NamedSubscriptions {
    * acknowledge. Errors: subscription-taken, subscription-not-found, overloaded.
    */
   claim(name: string, claim: Claim): { worker: string; position: string } {
-    if (claim.isReturning && (claim.worker !== undefined || this.#positions.has(name))) this.#requireHolder(name, claim.worker)
-    if (!this.#positions.has(name) && this.#positions.size >= MAX_NAMES)
+    const { patterns, isReturning, isStrict } = claim
+    const before = this.#positions.has(name) || (isReturning && claim.worker !== undefined) ? this.#find(name) : undefined
+    if (isReturning && before !== undefined && !mayResume(before, claim.worker)) throw fail('subscription-taken', { name })
+    if (before === undefined && this.#positions.size >= MAX_NAMES)
       throw fail('overloaded', { reason: `it remembers ${MAX_NAMES} subscriptions already` })
     this.#connected.get(name)?.end(fail('subscription-taken', { name }))
-    const worker = (claim.isReturning ? claim.worker : undefined) ?? randomBytes(8).toString('hex')
+    const worker = (isReturning ? claim.worker : undefined) ?? randomBytes(8).toString('hex')
+    const hasRival = before !== undefined && (before.holder?.worker === worker ? before.holder.hasRival : leavesRival(before))
     // The token is in memory at once. `begin` writes it.
-    this.#tables.workers.values.set(name, { worker, patterns: claim.patterns })
-    if (!this.#positions.has(name)) this.#positions.set(name, new Position())
+    this.#tables.workers.values.set(name, { worker, patterns, isStrict, hasRival })
+    if (before === undefined) this.#positions.set(name, new Position())
     this.endings.watchListed()
     return { worker, position: this.#positions.get(name)!.text() }
   }
@@ -84,7 +87,7 @@ export class NamedSubscriptions {
 
   /** With a token the position only moves forward; without one it is set. Errors: subscription-not-found, subscription-taken, no-space. */
   async acknowledge(name: string, worker: string | undefined, given: Position): Promise<void> {
-    this.#requireHolder(name, worker)
+    if (!mayAcknowledge(this.#find(name), worker)) throw fail('subscription-taken', { name })
     if (worker === undefined && given.since !== undefined) this.#positions.get(name)!.since = given.since
     await this.#move(name, given.marks(), worker === undefined)
   }
@@ -104,10 +107,10 @@ export class NamedSubscriptions {
     return [...this.#tables.subscriptions.values].map(([name, position]) => ({ name, position, isConnected: this.#connected.has(name) }))
   }
 
-  #requireHolder(name: string, worker: string | undefined): void {
+  /** Errors: subscription-not-found. */
+  #find(name: string): Name {
     if (!this.#positions.has(name)) throw fail('subscription-not-found', { name })
-    const holder = { worker: this.#tables.workers.values.get(name)?.worker, isStrict: this.#connected.get(name)?.isStrict === true }
-    if (!isHolder(holder, worker)) throw fail('subscription-taken', { name })
+    return { holder: this.#tables.workers.values.get(name), isConnected: this.#connected.has(name) }
   }
 
   /** Moves marks at once, and resolves when they are written. */

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import type { ChainHost } from '../chains/chain.ts'
 import { KeptTable } from '../chains/kept-table.ts'
 import type { Ending } from '../../../core/live/losses.ts'
+import type { Holder } from '../../../core/live/workers.ts'
 import { RetriedTable } from './retried-table.ts'
 import type { Source } from './topic-api.ts'
 
@@ -24,7 +25,7 @@ export interface TopicTables {
   /** The closed marks, by name and chain. They rarely change, so an acknowledgement does not write them again. */
   readonly closed: Table<string>
   /** The holder of each name. */
-  readonly workers: Table<{ readonly worker: string; readonly patterns: readonly string[] }>
+  readonly workers: Table<Holder & { readonly patterns: readonly string[] }>
   /** By epoch. */
   readonly sightings: Table<Sighting>
   /** Of the sightings that were dropped: the newest `notedAt` as `noted`, and the newest `at` of this node's own as `own`. */

@@ -101,8 +101,8 @@ export class Topics {
     if (this.#hasOldTopics && (order.isLastPerKey || order.last)) await firstNews(this.#chains.host, this.#named.endings.startedAt)
     const { text, isExact } = await this.#bookmarks.expand(after)
     const shown = order.worker ?? (order.isReturning ? parsePosition(after).worker : undefined)
-    const isStrict = order.isStrict === true
-    const claim = { patterns: order.patterns, worker: shown, isReturning: shown !== undefined || order.isReturning === true }
+    const isReturning = shown !== undefined || order.isReturning === true
+    const claim = { patterns: order.patterns, worker: shown, isReturning, isStrict: order.isStrict === true }
     const { worker, position: saved = '' } = name === undefined ? {} : this.#named.claim(name, claim)
     const whole = parsePosition([saved, text].filter(Boolean).join(','))
     whole.worker = undefined
@@ -114,7 +114,7 @@ export class Topics {
       this.#subscriptions.delete(subscription)
       disconnect?.()
     })
-    const disconnect = name === undefined ? undefined : this.#named.connect(name, { isStrict, end: (error) => subscription.end(error) })
+    const disconnect = name === undefined ? undefined : this.#named.connect(name, { end: (error) => subscription.end(error) })
     this.#subscriptions.add(subscription)
     this.#beats.wake()
     try {

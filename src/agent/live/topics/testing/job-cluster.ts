@@ -16,7 +16,7 @@ import type { Head } from '../../chains/chain-messages.ts'
 import { RESTART_MS } from '../../chains/replica.ts'
 import { Bookmarks, parsePosition } from '../bookmarks.ts'
 import { EndingWatch } from '../ending-watch.ts'
-import { NamedSubscriptions } from '../named-subscriptions.ts'
+import { NamedSubscriptions, type Claim } from '../named-subscriptions.ts'
 import { Subscription } from '../subscription.ts'
 import type { Table, TopicTables } from '../topic-tables.ts'
 
@@ -117,10 +117,17 @@ export class JobCluster {
     return this.#reader!.named.acknowledge(NAME, worker, parsePosition(text))
   }
 
+  /** Lets a client take the name and stay connected, until the returned function is called. */
+  connect(claim: Partial<Claim>): () => void {
+    const { named } = this.#reader!
+    named.claim(NAME, { patterns: [PATTERN], isReturning: false, worker: undefined, isStrict: true, ...claim })
+    return named.connect(NAME, { end: () => undefined })
+  }
+
   /** Lets a new worker take the name, do at most this many messages of each topic, and hear of its losses. Returns its token. */
   async work(most: number = Infinity): Promise<string> {
     const { host, named } = this.#reader!
-    const { worker, position: saved } = named.claim(NAME, { patterns: [PATTERN], isReturning: false, worker: undefined })
+    const { worker, position: saved } = named.claim(NAME, { patterns: [PATTERN], isReturning: false, worker: undefined, isStrict: true })
     const position = parsePosition(saved)
     position.since ??= this.#clock.now()
     const taken: string[] = []
