@@ -40,6 +40,8 @@ const LAST_TRIES = 20
 const SILENCE_MS = 60_000
 /** This many objects at a time are still collected young. */
 const BATCH_MESSAGES = 1024
+/** The words with which an older agent refuses a newer position or parameter. It has the same version number and error code. */
+const OLD_REFUSAL = /^(its position is not EPOCH:SEQ,|its (query|body): Unrecognized keys?: "(worker|publisher-timeout)")/
 
 export class Subscriber implements AsyncIterable<Message> {
   readonly #api: ApiClient
@@ -54,7 +56,7 @@ export class Subscriber implements AsyncIterable<Message> {
   /** The short form of `#received`, which a new connection begins with. */
   #resumeAt = new Position()
   #worker: string | undefined
-  /** The agent has refused a position, so it is of a version that knows only EPOCH:SEQ. */
+  /** The agent has refused to resume, because its version knows no workers, and no other entries than a time and EPOCH:SEQ. */
   #isAgentOld = false
   /** Emits `change` when the inbox changes, or the subscription is ready or over. */
   readonly #events = new EventEmitter()
@@ -119,18 +121,18 @@ export class Subscriber implements AsyncIterable<Message> {
   async acknowledge(): Promise<void> {
     const { as: name } = this.#options
     if (name === undefined || this.#taken.size === 0) return
-    const request = {
-      body: { after: this.#worker === undefined ? plainText(this.#taken) : this.#taken.text(), worker: this.#worker },
-      isFrequent: true,
-    }
+    const taken = this.#taken
+    let worker = this.#worker
     this.#taken = new Position()
     this.#isWorking = false
     for (let left = LAST_TRIES; ;) {
+      const request = { body: { after: worker === undefined ? plainText(taken) : taken.text(), worker }, isFrequent: true }
       try {
         return void (await this.#api.json('PUT', `/v1/subscriptions/${encodeURIComponent(name)}`, request))
       } catch (error) {
-        if (!isAbsence(error) || (this.#closing.signal.aborted && --left === 0)) throw error
-        await sleep(RETRY_MS)
+        if (worker !== undefined && isOldRefusal(error)) worker = undefined
+        else if (!isAbsence(error) || (this.#closing.signal.aborted && --left === 0)) throw error
+        else await sleep(RETRY_MS)
       }
     }
   }
@@ -145,7 +147,7 @@ export class Subscriber implements AsyncIterable<Message> {
     while (!this.#closing.signal.aborted) {
       const error = await this.#read().catch((raw: unknown) => (raw instanceof Failure ? raw : this.#gone(String(raw))))
       if (this.#closing.signal.aborted) return
-      if (this.#state === 'lost' && error.body.code === 'bad-request' && !this.#isAgentOld) {
+      if (this.#state === 'lost' && isOldRefusal(error) && !this.#isAgentOld) {
         this.#isAgentOld = true
         continue
       }
@@ -247,6 +249,10 @@ function plainText(position: Position, maxEntries: number = Infinity): string {
     { since: position.since },
     marks.slice(-maxEntries).map(({ epoch, seq }) => ({ epoch, seq })),
   )
+}
+
+function isOldRefusal(error: unknown): boolean {
+  return error instanceof Failure && error.body.code === 'bad-request' && OLD_REFUSAL.test(String(error.body.params['reason']))
 }
 
 function isAbsence(error: unknown): boolean {
