@@ -156,6 +156,11 @@ test('three agents and their topics', async (all) => {
     assert.deepEqual([code, stderr, linesOf(stdout).length, messagesIn(linesOf(stdout))[1]?.payloadBase64], [130, '', 3, '//54eQ=='])
   })
 
+  await all.test('a subscriber of a quiet topic ends when the reader of its output has gone', async (t) => {
+    await publish(a, 'quiet', 'only')
+    assert.equal(await shell(t, a, 'polycast sub quiet --last 1 | head -1'), 'only\n')
+  })
+
   await all.test('messages whose time to live is over are named, and not handed out', async (t) => {
     await publish(a, 'brief?ttl=1ms', '1')
     await shell(t, a, 'polycast pub brief 2 --ttl 1ms')

@@ -8,6 +8,7 @@ import { failure, INTERRUPTED } from '../client/failure.ts'
 import { printable } from '../terminal/formatting.ts'
 import { messagesOf, type Message, type Run } from '../topics/message.ts'
 import { describeMissed, describeWaiting, Subscriber, type SubscribeOptions } from '../topics/subscriber.ts'
+import { whenReaderHasGone } from './output-reader.ts'
 
 interface SubOptions extends Pick<SubscribeOptions, 'last' | 'lastPerKey' | 'from' | 'since' | 'slow' | 'as'> {
   readonly publisherTimeout?: string
@@ -28,6 +29,7 @@ export async function sub(context: Context, topics: readonly string[], options: 
   )
   if (subscriber === undefined) return INTERRUPTED
   onAbort(interrupted, () => subscriber.close())
+  const stopWatching = options.exec === undefined ? whenReaderHasGone(() => subscriber.close()) : undefined
   if (context.isVerbose) context.note('listening\n')
   try {
     for (let left = options.count ?? Infinity; left > 0 && !interrupted.aborted;) {
@@ -46,6 +48,7 @@ export async function sub(context: Context, topics: readonly string[], options: 
     }
     return interrupted.aborted ? INTERRUPTED : 0
   } finally {
+    stopWatching?.()
     subscriber.close()
   }
 }
