@@ -383,7 +383,10 @@ test('-o takes what shells have: descriptors, pipes, a directory with a / at its
   assert.match(await shell(`$get -o ${folder}/none/`), /The directory .*folder\/none.* does not exist/)
   assert.match(await shell(`$get -o ${file}/x`), /The directory .*file of the destination does not exist/)
   assert.match(await shell('$get -o ""'), /-o needs a path/)
-  assert.match(await shell('$get -o - >/dev/full; echo $?'), /^polycast: The disk that holds standard output is full\.\n[^\n]*\n1\n$/)
+  assert.match(
+    await shell('$get -o - >/dev/full; echo $?'),
+    /^polycast: Writing to standard output failed: no space .*\n.*redirect.*\n1\n$/,
+  )
   assert.deepEqual(
     (await readdir(api.bed.directory)).filter((name) => name.startsWith('.polycast')),
     [],

@@ -73,6 +73,7 @@ function finishShortWrites(): void {
 }
 
 async function endWith(error: Error, stream: string): Promise<void> {
-  const { wordedFailure } = await import('../agent/base/output-failure.ts')
-  process.exit(await report(wordedFailure(error, stream), false))
+  const { fail } = await import('../agent/base/errors.ts')
+  const { explainError } = await import('../agent/base/errno.ts')
+  process.exit(await report(fail('output-failed', { stream, reason: explainError(error) }), false))
 }

@@ -75,6 +75,11 @@ export const ERRORS = {
     status: 409,
     isRetryable: true,
   },
+  'output-failed': {
+    message: 'Writing to {stream} failed: {reason}.',
+    advice: 'The output is incomplete, and may end in the middle of a line. Make room for it or redirect it, then run the command again.',
+    status: 500,
+  },
   'source-short': {
     message: 'The source {url} announced {expected} and sent {received}.',
     advice: 'The server or a proxy truncates or pads the transfer; compare with curl -v on the machine that downloads it.',
