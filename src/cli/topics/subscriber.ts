@@ -40,7 +40,7 @@ const LAST_TRIES = 20
 const SILENCE_MS = 60_000
 /** This many objects at a time are still collected young. */
 const BATCH_MESSAGES = 1024
-/** The words with which an older agent refuses a newer position or parameter. It has the same version number and error code. */
+/** The words with which an older agent refuses a newer position or parameter. Its error code is that of any bad request. */
 const OLD_REFUSAL = /^(its position is not EPOCH:SEQ,|its (query|body): Unrecognized keys?: "(worker|publisher-timeout)")/
 
 export class Subscriber implements AsyncIterable<Message> {

@@ -121,6 +121,10 @@ export class LastValues implements ValuesState {
     this.lostBelow = Math.min(this.lostBelow, seq)
   }
 
+  dropExpired(now: number): void {
+    for (const value of this.#values.values()) if (isExpired(value, now)) this.#remove(value.key)
+  }
+
   /** Takes the state of the table that this one is a copy of, once all its pages are added. */
   adopt({ upTo, generation, lostBelow }: ValuesState): void {
     if (lostBelow > this.lostBelow) for (const value of this.#values.values()) if (value.seq < lostBelow) this.#remove(value.key)
@@ -161,7 +165,7 @@ export class LastValues implements ValuesState {
 
   /** Makes room. Expired values go first, then those that have not changed for the longest time. */
   #cut(now: number): void {
-    for (const value of this.#values.values()) if (isExpired(value, now)) this.#remove(value.key)
+    this.dropExpired(now)
     for (const { key, seq } of this.#values.values()) {
       if (!this.#exceeds(CUT_TO)) return
       this.#remove(key)

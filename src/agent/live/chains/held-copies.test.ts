@@ -23,8 +23,8 @@ interface Holder {
   readonly held: HeldCopies
   /** The log codes of warnings, and `fetch` for each page of values that was asked for. */
   readonly seen: string[]
-  /** Offers a topic with so many values of 8 KB. */
-  offer(topic: number, keys: number): Promise<boolean>
+  /** Offers a topic with so many values of 8 KB. Their keys and numbers begin at `first`, and all before those have expired. */
+  readonly offer: (topic: number, keys: number, first?: number) => Promise<boolean>
 }
 
 async function holderOf(t: TestContext, store: Store, folder: string, keepBytes: number): Promise<Holder> {
@@ -38,15 +38,15 @@ async function holderOf(t: TestContext, store: Store, folder: string, keepBytes:
   const held = new HeldCopies(host, new ValueFiles(folder, new ValueSpace({ countValues: store.setOtherBytes.bind(store) })))
   t.after(() => held.close())
   await held.load()
-  const offer = (topic: number, keys: number): Promise<boolean> => {
+  const offer = (topic: number, keys: number, first = 0): Promise<boolean> => {
     table = new LastValues()
-    for (let number = 0; number < keys; number++) {
+    for (let number = first; number < first + keys; number++) {
       const body = Buffer.concat([Buffer.from([...RECORD_HEAD, number]), Buffer.alloc(8000)])
-      table.add({ isStart: true, number, firstSeq: number + 1, count: 1, time: 0, at: 0, ttlMs: 0, body })
+      table.add({ isStart: true, number, firstSeq: number + 1, count: 1, time: 2 * first, at: 0, ttlMs: 1, body })
     }
     const head = { kind: 'topic', name: `T${topic}`, epoch: epochOf(topic) } as Head
-    const tip = { ...EMPTY_TIP, number: keys }
-    return held.take({ publisher: 'a', head, tip, batches: [], now: 0, values: table.state, valueBytes: table.bytes }, 'a')
+    const tip = { ...EMPTY_TIP, number: first + keys }
+    return held.take({ publisher: 'a', head, tip, batches: [], now: 2 * first, values: table.state, valueBytes: table.bytes }, 'a')
   }
   return { held, seen, offer }
 }
@@ -76,7 +76,8 @@ test('a copy that outgrows half of the limit for one topic is given up, and give
   const { store } = await openSample(t, temporaryDirectory(t))
   const { held, offer } = await holderOf(t, store, folder, 200 * KIB)
   await offer(1, 12)
-  assert.equal(held.get(epochOf(1))?.values.size, 12)
-  await assert.rejects(offer(1, 13), { code: 'quota-exceeded' })
+  await offer(1, 12, 12)
+  assert.equal(held.get(epochOf(1))?.values.size, 12, 'it does not pile up expired values')
+  await assert.rejects(offer(1, 13, 12), { code: 'quota-exceeded' })
   assert.deepEqual([held.get(epochOf(1)), readdirSync(folder), store.usedBytes()], [undefined, [], 0])
 })

@@ -153,6 +153,9 @@ export class HeldCopies {
       throw error
     }
     if (this.#isClosed) return
+    // The publisher drops expired values when its table is full, and pages do not tell of that.
+    const mostBytes = values.upTo === state.upTo ? offer.valueBytes : VALUES_SHARE * this.#host.keepBytes
+    if (values.bytes > mostBytes) values.dropExpired(offer.now)
     const wasStated = known?.saved.wasStated === true || this.#host.directory.isStated({ publisher, head })
     const saved = { publisher, head: { ...head, tip, parts: [] }, tip, batches, offsetMs, wasStated, orphanedAt: known?.saved.orphanedAt }
     const isCleared = known !== undefined && values.generation !== known.values.generation
@@ -176,7 +179,10 @@ export class HeldCopies {
     if (copy !== undefined) this.#end(copy)
     if (time.now() < this.#warnAt) return
     this.#warnAt = time.now() + WARN_MS
-    log.warn({ logCode: 'values-not-held', topic: head.name, publisher, valueBytes }, 'the quotas leave no room for a copy of retained values')
+    log.warn(
+      { logCode: 'values-not-held', topic: head.name, publisher, valueBytes },
+      'the quotas leave no room for a copy of retained values',
+    )
   }
 
   #begin(saved: Saved, values: LastValues): Copy {

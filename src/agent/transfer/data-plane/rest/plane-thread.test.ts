@@ -190,6 +190,14 @@ test('an open part of a chain keeps the thread, and a new quota evicts during a 
   assert.deepEqual([await plane.contents(), node.logged('starts')], [[], 2])
 })
 
+test('retained values still count against the quota after a rest', options, async (t) => {
+  const node = await open(t, 'a')
+  await node.plane.live.countValues(8192, true)
+  await node.rest()
+  await node.plane.awake()
+  assert.deepEqual([(await node.plane.stats())['store.bytes'], node.logged('starts')], [8192, 2])
+})
+
 test('the data directory stays locked during a rest, and a store that cannot be opened again is tried anew', options, async (t) => {
   const node = await open(t, 'a')
   const dataDirectory = join(node.directory, 'data')
