@@ -138,6 +138,22 @@ test('a node outside the reach of multicast gets one copy from its parent at onc
   }
 })
 
+test('an unreached node gets two copies only for the moment in which a new root gives it another parent', () => {
+  for (let seed = 0; seed < 5; seed++) {
+    const cluster = new BroadcastCluster(`new root ${seed}`)
+    cluster.isHeard = (_, to) => to !== 'h5'
+    // h0 is the root of the first three, and h4 that of all.
+    for (const node of ['h0', 'h5', 'h2']) cluster.join(node)
+    cluster.run(1500)
+    for (const node of ['h1', 'h3', 'h4']) cluster.join(node)
+    cluster.tellReached()
+    cluster.run(200)
+    const copies = Array.from({ length: 250 }, () => publish(cluster, 'h0', SMALL, 20).sent)
+    assert.ok(copies.filter((sent) => sent !== 1).length <= 10, copies.join(''))
+    assert.deepEqual(new Set(copies.slice(150)), ONCE)
+  }
+})
+
 test('the root of the tree, whom no multicast reaches, hears of it from the origin', () => {
   const root = Array.from({ length: 60 }, (_, i) => `n${i}`).reduce((a, b) => (hashText(a) < hashText(b) ? a : b))
   const cluster = clusterOf('root', 60, (_, to) => to !== root)
