@@ -10,7 +10,16 @@ import { connect } from '#src/cli/topics/index.js'
 import { Cluster, MIB, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { listening, outputOf, refusal, shell, startShell } from '../testing/shell.ts'
-import { accountedUpTo, knowsListeners, linesOf, messagesIn, missedIn, publish, subscribe } from '../testing/topic-lines.ts'
+import {
+  accountedUpTo,
+  knowsListeners,
+  knowsPublishers,
+  linesOf,
+  messagesIn,
+  missedIn,
+  publish,
+  subscribe,
+} from '../testing/topic-lines.ts'
 
 test('three agents and their topics', async (all) => {
   const cluster = await Cluster.open(all)
@@ -57,7 +66,7 @@ test('three agents and their topics', async (all) => {
     await publish(a, 'rooms?key=attic', 'only')
     await sleep(5)
     await publish(b, 'rooms?key=hall', 'new')
-    await until('both are known', async () => (await c.api<{ topics: unknown[] }>('GET', '/v1/topics?pattern=rooms')).topics.length === 2)
+    await knowsPublishers(c, 'rooms', 2)
     const topics = await connect({ api: `http://${c.http}` })
     await topics.clear('rooms', { key: 'attic' })
     const { lines } = await subscribe(t, c, 'rooms?last-per-key=true')
@@ -239,7 +248,7 @@ test('three agents and their topics', async (all) => {
     await shell(t, b, 'polycast sub removed --as away --from 0 --count 1')
     await publish(a, 'removed?lines=true', '2\n3')
     await shell(t, a, 'polycast topic rm removed')
-    await until('b has heard of it', async () => !(await b.cli('topic', 'ls', 'removed', '--json')).stdout.includes('"name":"removed"'))
+    await knowsPublishers(b, 'removed', 0)
     const { lines } = await subscribe(t, b, 'removed?as=away')
     await until('it is told', () => missedIn(lines).length > 0)
     assert.deepEqual(
@@ -251,10 +260,7 @@ test('three agents and their topics', async (all) => {
   await all.test('the last messages are the newest over all publishers, at every node', async (t) => {
     for (const [index, agent] of [a, b, a].entries()) await publish(agent, 'mode', `v${index + 1}`).then(() => sleep(5))
     for (const agent of [a, b, c]) {
-      await until(
-        'both are known',
-        async () => (await agent.api<{ topics: unknown[] }>('GET', '/v1/topics?pattern=mode')).topics.length === 2,
-      )
+      await knowsPublishers(agent, 'mode', 2)
       assert.equal(await shell(t, agent, 'polycast sub mode --last 2 --count 2'), 'v2\nv3\n')
     }
   })
@@ -263,6 +269,7 @@ test('three agents and their topics', async (all) => {
     // A position names logs that need not exist, so no topics have to be made for it.
     const ended = Array.from({ length: 300 }, (_, index) => `x${String(index + 1).padStart(12, '0')}00000000`)
     const { epoch } = await publish(a, 'wide?lines=true', '1\n2')
+    for (const agent of [b, c]) await knowsPublishers(agent, 'wide', 1)
     const after = [`t${Date.now()}`, `${epoch}:1`, ...ended].join(',')
     const events = await fetch(`http://${b.http}/v1/topics/wide?after=${after}`, { headers: { accept: 'text/event-stream' } })
     let text = ''

@@ -66,3 +66,11 @@ export async function knowsListeners(agent: Agent, pattern: string, count: numbe
     return listeners.filter(({ patterns }) => patterns.includes(pattern)).length === count
   })
 }
+
+/** Waits until an agent knows that so many nodes publish a topic. */
+export async function knowsPublishers(agent: Agent, topic: string, count: number): Promise<void> {
+  await until(
+    `${agent.name} knows ${count} publishers of ${topic}`,
+    async () => (await agent.api<TopicList>('GET', `/v1/topics?pattern=${topic}`)).topics.length === count,
+  )
+}

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { EMPTY_TIP } from '../../../../core/live/batch.ts'
-import type { Loss } from '../../../../core/live/losses.ts'
 import { CHAIN_DIGITS } from '../../../../core/live/position.ts'
 import { covers } from '../../../../core/live/topic-names.ts'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
@@ -18,6 +17,7 @@ import { Bookmarks, parsePosition } from '../bookmarks.ts'
 import { EndingWatch } from '../ending-watch.ts'
 import { NamedSubscriptions, type Claim } from '../named-subscriptions.ts'
 import { Subscription } from '../subscription.ts'
+import type { Missed } from '../topic-api.ts'
 import type { Table, TopicTables } from '../topic-tables.ts'
 
 interface Node {
@@ -35,7 +35,7 @@ export class JobCluster {
   readonly published: Map<string, number> = new Map()
   /** As EPOCH:SEQ. */
   readonly done: Set<string> = new Set()
-  readonly told: (Loss & { topic: string })[] = []
+  readonly told: Omit<Missed, 'type' | 'publisher'>[] = []
   readonly #clock = new ManualClock()
   readonly #disks = { publisher: memoryTables(), reader: memoryTables() }
   /** The publisher's node state, and its topics. */
@@ -215,7 +215,7 @@ export class JobCluster {
   }
 }
 
-function memoryTables(): TopicTables {
+export function memoryTables(): TopicTables {
   const table = <Value>(): Table<Value> => {
     const values = new Map<string, Value>()
     return {
