@@ -16,6 +16,7 @@ import type { WhyReport } from '#src/agent/operations/why/why-report.js'
 import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 import { FtpServer } from '#src/agent/transfer/sources/ftp/testing/ftp-server.js'
+import { knowsPublishers, messagesIn, missedIn, publish, subscribe } from '../testing/topic-lines.ts'
 import { Minio, REGION, skipWithoutMinio } from './testing/minio.ts'
 
 const VERSION_0_1 = 'fa99943'
@@ -108,7 +109,7 @@ test('old and new agents deliver to each other, and share events, state and depa
   )
 })
 
-test('images and streams go in both directions with agents of version 0.2', { skip: skipWithout(VERSION_0_2) }, async (t) => {
+test('images, streams and topics go in both directions with agents of version 0.2', { skip: skipWithout(VERSION_0_2) }, async (t) => {
   const cluster = await Cluster.open(t)
   const main = buildRelease(VERSION_0_2, path.join(cluster.directory, 'release'))
   const registry = await MockRegistry.start(t)
@@ -131,6 +132,22 @@ test('images and streams go in both directions with agents of version 0.2', { sk
 
   await t.test('a live stream is listed for HLS, and recorded byte for byte', async (streams) => {
     await Promise.all([carryStream(streams, agents[0]!, agents[1]!), carryStream(streams, agents[1]!, agents[0]!)])
+  })
+
+  await t.test('a topic gives its messages, its retained value, and a durable name its position', async () => {
+    for (const [from, to] of [agents, agents.toReversed()] as [Agent, Agent][]) {
+      const topic = `jobs/${from.name}`
+      const read = async (...flags: string[]): Promise<string> => (await to.cli('sub', topic, ...flags)).stdout
+      await publish(from, `${topic}?lines=true`, '1\n2')
+      await knowsPublishers(to, topic, 1)
+      assert.equal(await read('--last', '1', '--count', '1'), '2\n')
+      assert.equal(await read('--as', 'worker', '--from', '0', '--count', '1'), '1\n')
+      const { lines } = await subscribe(t, to, topic)
+      await publish(from, topic, '3')
+      await until('the new message comes', () => messagesIn(lines).at(-1)?.payload === '3')
+      assert.equal(await read('--as', 'worker', '--count', '2'), '2\n3\n')
+      assert.deepEqual(missedIn(lines), [])
+    }
   })
 })
 
