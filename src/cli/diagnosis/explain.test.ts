@@ -30,7 +30,7 @@ test("an error's code is explained without the braces of its template", async (t
   assert.deepEqual(JSON.parse(await printed(t, 'source-not-found', true)), {
     code: 'source-not-found',
     kind: 'error',
-    meaning: 'The source URL does not exist (HTTP STATUS).',
+    meaning: 'The source URL does not exist (STATUS).',
     advice: 'Check the URL; open it with curl on the machine that downloads it.',
     page: 'docs/reference/errors.md#source-not-found',
   })
