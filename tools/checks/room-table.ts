@@ -181,7 +181,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'contents',
     'brings a content to this node: from its source, from members, or rebuilt from an older build',
-    'membership sources store layers data-plane calls records node',
+    'serving membership sources store layers data-plane calls records node',
   ),
   agentRoom(
     'releases',

@@ -6,14 +6,14 @@
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { ENGINE_HEADER } from '../../../../core/lib/registry-settings.ts'
-import { writeBytes } from '../../../transfer/contents/write-bytes.ts'
+import { writeBody } from '../../../transfer/contents/write-bytes.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { within } from '../../../base/waiting.ts'
 import { checkCaller } from '../../../api/serving/guard.ts'
 import { parseRanges } from '../../../api/serving/range-header.ts'
-import { BlobStream, type BlobStreamParts } from './blob-stream.ts'
-import { planBody, type BodyPlan } from './byte-answer.ts'
-import { FailureLog } from './failure-log.ts'
+import { openBlobStream, type BlobStreamParts } from './blob-stream.ts'
+import { planBody } from '../../../api/serving/byte-answer.ts'
+import { FailureLog } from '../../../api/serving/failure-log.ts'
 import type { Resolved } from '../resolving/image-access.ts'
 import type { BlobOrigin, Target } from '../metadata/image-knowledge.ts'
 import type { RegistryResponse } from '../registry/registry-response.ts'
@@ -73,7 +73,8 @@ export class Mirror {
 
   constructor(options: MirrorOptions) {
     this.#options = options
-    this.#failures = new FailureLog(options)
+    this.#failures = new FailureLog(options.clock, (registry, fields) =>
+ options.log.warn({ logCode: 'mirror-request-failed', registry, ...fields }, 'a request for an image failed'))
   }
 
   /** Answers a request, also when it fails. Never rejects. */
@@ -195,7 +196,7 @@ export class Mirror {
       given[from] = (given[from] ?? 0) + bytes
       observer.gave(from, bytes)
     }
-    const stream = await BlobStream.open({ ...this.#options, request: { repository, digest, size, credential }, onBytes }, left)
+    const stream = await openBlobStream({ ...this.#options, request: { repository, digest, size, credential }, onBytes }, left)
     if ('refusal' in stream) return this.#refuse(stream.refusal, 'blob', exchange)
     try {
       const totalBytes = stream.totalBytes ?? size
@@ -206,7 +207,7 @@ export class Mirror {
         const body = toldRefusal({ status: 416, reason: `the blob has ${totalBytes} bytes, and none in the range asked for` }, 'blob')
         return sendError(exchange, { ...body, headers: { 'content-range': `bytes */${totalBytes}` } })
       }
-      const firstMs = await writeBody(exchange, stream, planBody(totalBytes, ranges), headers)
+      const firstMs = await writeBody(exchange.response, (first, end) => stream.read(first, end), planBody(totalBytes, ranges), headers)
       if (left.aborted) return
       const took = { firstMs: firstMs - begunAt, ms: performance.now() - begunAt }
       pulls.gaveBlob(digest, { ...took, from: given })
@@ -281,28 +282,6 @@ export class Mirror {
     // The specification prescribes this form for warnings to users.
     response.setHeader('warning', `299 - "the registry does not answer: this is what ${image} stood for ${minutes} min ago"`)
   }
-}
-
-/** Writes the head once the first bytes are there, then the body. Returns the time of the first byte. */
-async function writeBody({ response }: Exchange, stream: BlobStream, plan: BodyPlan, headers: Record<string, string>): Promise<number> {
-  let firstAt: number | undefined
-  const begin = (): void => {
-    if (firstAt !== undefined) return
-    firstAt = performance.now()
-    response.writeHead(plan.status, { ...headers, ...plan.headers })
-  }
-  for (const { first, last, before } of plan.parts) {
-    let isBegun = false
-    for await (const piece of stream.read(first, last + 1)) {
-      begin()
-      if (!isBegun && !(await writeBytes(response, before))) return firstAt!
-      isBegun = true
-      if (!(await writeBytes(response, piece))) return firstAt!
-    }
-  }
-  begin()
-  response.end(plan.after)
-  return firstAt!
 }
 
 function manifestHeaders({ digest, mediaType, size }: Target): Record<string, string | number> {

@@ -1,18 +1,16 @@
 /** Reads a blob from its registry for one client, without storing it. This serves a node whose disk is full. */
 import { createHash } from 'node:crypto'
-import type { ArrivingBlob, BlobOrder } from '../../../transfer/contents/blobs/blob-supply.ts'
+import type { BlobOrder } from '../../../transfer/contents/blobs/blob-supply.ts'
+import type { ReadableBlob } from '../../../transfer/contents/blobs/resuming-blob.ts'
 import { fail } from '../../../base/errors.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
-
-/** A blob that is read past the store. */
-export type PassingBlob = Pick<ArrivingBlob, 'totalBytes' | 'from' | 'read' | 'release'>
 
 /** Resolves once the registry has answered. Errors: source-…, content-not-found if the order names no source. */
 export async function openPassingBlob(
   { digest, size, source: ordered }: BlobOrder,
   options: HttpSourceOptions,
   signal: AbortSignal,
-): Promise<PassingBlob> {
+): Promise<ReadableBlob> {
   if (ordered === undefined) throw fail('content-not-found', { id: digest, where: 'on any live member' })
   const { url, headers, tls } = (await ordered.locate?.()) ?? ordered
   const source = createHttpSource(new URL(url), { ...options, headers, tls })

@@ -16,7 +16,7 @@ import { formatImage, type Repository } from '../reference.ts'
 import type { Credential } from '../registry/credential.ts'
 import type { Registries } from '../registry/routed-registries.ts'
 import { isPassing } from '../registry/registry-queries.ts'
-import { readBlobKey } from '../registry/registry-key.ts'
+import { readBlobKey } from '../../../transfer/contents/blobs/source-blob-key.ts'
 import type { SeedRelay } from '../registry/seed-relay.ts'
 import type { Routes } from '../settings/route-choice.ts'
 

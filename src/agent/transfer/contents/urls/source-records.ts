@@ -5,9 +5,10 @@
  * A record holds no URL and no header. Its subject is a hash of the source's key. Headers may hold a password, so they go through scrypt
  * first.
  */
-import { hash, scrypt } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { z } from 'zod'
 import { valueOf } from '../../../cluster/records/record.ts'
+import { slowHash } from '../../../base/keys/slow-hash.ts'
 import { remember } from '../../../base/remember.ts'
 import { bytes, hex, rules } from '../../../cluster/calls/call-fields.ts'
 import type { Node } from '../../../cluster/node/node.ts'
@@ -116,10 +117,4 @@ export class SourceRecords {
     remember(this.#subjects, known, subject, MAX_SUBJECTS)
     return subject
   }
-}
-
-function slowHash(secret: string, salt: string): Promise<string> {
-  return new Promise((resolve, reject) => {
-    scrypt(secret, salt, 32, { N: 16_384, r: 8, p: 1 }, (error, key) => (error === null ? resolve(key.toString('hex')) : reject(error)))
-  })
 }

@@ -1,6 +1,6 @@
 /** An HTTP body of bytes, whole or in ranges (RFC 9110 §14): plans its status, headers and parts. */
 import { randomBytes } from 'node:crypto'
-import type { ByteRange } from '../../../api/serving/range-header.ts'
+import type { ByteRange } from './range-header.ts'
 
 /** A range, with its part header in a multipart body. */
 export interface BodyPart extends ByteRange {

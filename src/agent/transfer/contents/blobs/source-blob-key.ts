@@ -1,6 +1,6 @@
-/** Reads the key of a blob from its registry (contents/blobs/blob-key.ts). The requests are retried like those for the blob itself. */
-import { blobKey, keyRanges, type KeyRange } from '../../../transfer/contents/blobs/blob-key.ts'
-import type { Source, SourceStream } from '../../../transfer/sources/source.ts'
+/** Reads the key of a blob from its source (blob-key.ts). The requests are retried like those for the blob itself. */
+import { blobKey, keyRanges, type KeyRange } from './blob-key.ts'
+import type { Source, SourceStream } from '../../sources/source.ts'
 
 /** Errors: source-…, cancelled. */
 export async function readBlobKey(source: Source, digest: string, totalBytes: number, signal: AbortSignal): Promise<string> {
@@ -13,7 +13,7 @@ export async function readBlobKey(source: Source, digest: string, totalBytes: nu
   } finally {
     ended.abort()
   }
-  // The registry ignores ranges, so each answer would begin at the first byte. One pass over the blob gives both ranges.
+  // The source ignores ranges, so each answer would begin at the first byte. One pass over the blob gives both ranges.
   const { offset } = ranges[0]!
   return blobKey(digest, totalBytes, await pick(await source.openPart({ offset, end: totalBytes, signal }), offset, ranges))
 }
