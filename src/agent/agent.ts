@@ -44,6 +44,7 @@ import type { AgentInfo, Readiness, SupportData } from './api/http/api.ts'
 import { startHttpServer } from './api/http/api-server.ts'
 import type { HttpServer, HttpServerOptions } from './api/http/api-server.ts'
 import { startImages } from './images/distribution/start-images.ts'
+import type { CacheService } from './transfer/cache/start-cache.ts'
 import type { ImageService } from './images/distribution/start-images.ts'
 import { LiveService } from './live/loading/live-service.ts'
 import { logFunctionOf, roomLogger } from './operations/monitoring/log.ts'
@@ -70,7 +71,7 @@ import type { Tokens } from './security/trust/tokens.ts'
 import type { CertificateRenewer } from './security/trust/certificate-renewer.ts'
 import type { TrustOffice } from './security/trust/trust-office.ts'
 import { WhyService, type WhyParts } from './operations/why/why-service.ts'
-import { dataPlaneSettings, gossipSettings, s3Settings } from './operations/config/worker-settings.ts'
+import { dataPlaneSettings, gossipSettings, s3Settings, sourceSettings } from './operations/config/worker-settings.ts'
 import type { Node } from './cluster/node/node.ts'
 import { pause, within } from './base/waiting.ts'
 
@@ -169,6 +170,7 @@ class RunningAgent implements Agent {
   #ownTags: OwnTags | undefined
   #serfRpc: SerfRpcServer | undefined
   #images: ImageService | undefined
+  #cache: CacheService | undefined
   #http: HttpServer | undefined
   #monitoring: HttpServer | undefined
   #live: LiveService | undefined
@@ -210,8 +212,10 @@ class RunningAgent implements Agent {
         swarm: formatAddress(address, this.#dataPlane?.swarmPort ?? config.swarmPort),
         http: formatAddress(config.httpBind, this.#http?.port ?? config.httpPort),
         ...(this.#images?.address === undefined ? {} : { mirror: this.#images.address }),
+        ...(this.#cache && { cache: this.#cache.address }),
         ...(this.#play && { play: formatAddress(isUnspecified(this.#play.host) ? address : this.#play.host, this.#play.server.port) }),
       },
+      ...(this.#cache && { cache: this.#cache.upstreams }),
       dataDirectory: config.dataDirectory,
       destRoots: [...this.#destRoots],
     }
@@ -254,6 +258,7 @@ class RunningAgent implements Agent {
     if (hadUploads(config.dataDirectory)) this.#uploads = this.#openUploads(dataPlane, services)
     await this.#uploads
     this.#images = await this.#startImages(services)
+    if (config.cache.length > 0) this.#cache = await this.#startCache(services)
     this.#live = this.#createLive(dataPlane, gossip, services.node)
     this.#board = new BoardService(this.#observedParts(services))
     this.#why = new WhyService(this.#observedParts(services))
@@ -423,6 +428,7 @@ class RunningAgent implements Agent {
     const steps: [what: string, step: () => unknown][] = [
       ['hooks', () => this.#hooks.close()],
       ['mirror of images', () => this.#images?.close(config.shutdownTimeoutMs / 2)],
+      ['cache', () => this.#cache?.close(config.shutdownTimeoutMs / 4)],
       ['event handlers', () => this.#handlers?.close()],
       ['Serf RPC', () => this.#serfRpc?.close()],
       ['topics and streams', () => this.#live?.close()],
@@ -703,6 +709,23 @@ class RunningAgent implements Agent {
         wasStale: () => metrics.add('polycast_mirror_stale_tags_total', 1),
         refused: () => metrics.add('polycast_mirror_refused_total', 1),
         askedRegistry: (code) => metrics.add('polycast_registry_requests_total', 1, { code }),
+      },
+    })
+  }
+
+  async #startCache({ contents }: NodeServices): Promise<CacheService> {
+    const { startCache } = await import('./transfer/cache/start-cache.ts')
+    const config = this.#config
+    return startCache({
+      address: config.cacheBind,
+      upstreams: config.cache,
+      source: sourceSettings(config),
+      supply: contents.blobs,
+      clock: systemClock,
+      log: this.#log('cache'),
+      observer: {
+        answered: (upstream, status) => this.#metrics.add('polycast_cache_requests_total', 1, { upstream, code: String(status) }),
+        gave: (upstream, from, bytes) => this.#metrics.add('polycast_cache_bytes_total', bytes, { upstream, from }),
       },
     })
   }

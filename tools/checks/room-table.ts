@@ -27,7 +27,7 @@ export const WINGS: Readonly<Record<string, { readonly about: string; readonly r
     about: 'who the members are, and how they talk to each other',
     rooms: 'network membership gossip multicast serf-rpc calls records etcd node',
   },
-  transfer: { about: 'moves and stores bytes', rooms: 'sources store data-plane contents' },
+  transfer: { about: 'moves and stores bytes', rooms: 'sources store data-plane contents cache' },
   deliveries: { about: 'orders, receipts and releases', rooms: 'releases catalog orders' },
   images: { about: 'container images', rooms: 'layers distribution' },
   live: { about: 'topics and streams', rooms: 'chains topics streams loading' },
@@ -200,9 +200,14 @@ export const ROOMS: readonly Room[] = [
     'calls records node etcd contents orders',
   ),
   agentRoom(
+    'cache',
+    'the HTTP cache for models and packages: passes indexes on, and brings large files as blobs (docs/specs/20-cache.md)',
+    'serving sources data-plane node contents',
+  ),
+  agentRoom(
     'config',
     'the table of options; flags, validation and the reference page come from it',
-    'membership certificates sources multicast gossip data-plane etcd contents releases',
+    'membership certificates sources multicast gossip data-plane etcd contents cache releases',
   ),
   agentRoom(
     'trust',

@@ -202,6 +202,13 @@ export const ERRORS = {
     status: 405,
   },
 
+  // Models and packages.
+  'cache-refused': {
+    message: 'The cache does not serve {url}: {reason}.',
+    advice: 'It serves only downloads from the upstreams in the option cache. Add the upstream there, or let the client go to it directly.',
+    status: 403,
+  },
+
   // Contents and the store.
   'content-not-found': {
     message: 'There is no content {id} {where}.',

@@ -578,6 +578,18 @@ export const LOG_CODES = {
     advice: 'Fix the cause in the field reason. A full disk and a small quota are the usual ones.',
     page: 'docs/operating/agents.md#disk-space',
   },
+  'cache-request-failed': {
+    level: 'warn',
+    meaning: 'A client of the cache got an error, or a body that ends early. The same cause is logged once a minute.',
+    advice: 'The field reason names the cause. Check that this machine reaches the upstream.',
+    page: 'docs/operating/models-and-packages.md#troubleshooting',
+  },
+  'cache-passed-through': {
+    level: 'warn',
+    meaning: 'The cluster could not bring a large file, so it goes directly from the upstream to the client. The upstream gets more load.',
+    advice: 'Fix the cause in the field reason. A full disk and a small quota are the usual ones.',
+    page: 'docs/operating/models-and-packages.md#troubleshooting',
+  },
   'blob-not-removed': {
     level: 'warn',
     meaning: 'A layer that failed its digest check could not be removed, and still takes space in the store.',

@@ -30,9 +30,13 @@ export interface AgentInfo {
     http: string
     /** The address of the image mirror, if there is one. */
     mirror?: string
+    /** The address of the cache of models and packages, if it is on. */
+    cache?: string
     /** The address for players and browsers, if there is one. */
     play?: string
   }
+  /** The upstreams of the cache by their names, if it is on. */
+  cache?: Record<string, string>
   dataDirectory: string
   /** Directories below which deliveries may be written here. */
   destRoots: string[]

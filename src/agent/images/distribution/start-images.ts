@@ -10,7 +10,7 @@ import { formatAddress, isLoopback, parseListenAddress } from '../../base/addres
 import { parseSelector } from '../../cluster/membership/selector.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { errnoOf, explainError } from '../../base/errno.ts'
-import { listen } from '../../api/serving/listen.ts'
+import { closeGently, listen } from '../../api/serving/listen.ts'
 import type { Images, ImagesOptions } from './images.ts'
 import { RecentRequests } from './recent-requests.ts'
 import type { PreheatPort } from './preheat/preheat-port.ts'
@@ -39,8 +39,6 @@ const MAX_HEAD_BYTES = 128 * 1024
 const HEADERS_TIMEOUT_MS = 10_000
 /** Engines reuse their connections, and fail if one is closed just as they send a request. */
 const KEEP_ALIVE_MS = 65_000
-/** During shutdown, idle connections are closed at this interval, ms. */
-const SWEEP_MS = 50
 
 /**
  * Starts the image service. If the mirror's port is taken, the agent runs without a mirror. The preheat port is configured explicitly, so
@@ -70,7 +68,7 @@ export async function startImages(options: StartImagesOptions): Promise<ImageSer
     },
     async close(graceMs) {
       await preheatPort?.close()
-      await Promise.all(servers.map((server) => end(server, graceMs)))
+      await Promise.all(servers.map((server) => closeGently(server, graceMs)))
       await (await loading?.catch(() => undefined))?.close()
     },
   }
@@ -202,14 +200,4 @@ function refuseTunnel(socket: Duplex): void {
     `HTTP/1.1 405 Method Not Allowed\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n` +
       `connection: close\r\n\r\n${body}`,
   )
-}
-
-async function end(server: Server, graceMs: number): Promise<void> {
-  const closed = new Promise((resolve) => server.close(resolve))
-  // Engines keep their connections after the last answer.
-  const sweep = setInterval(() => server.closeIdleConnections(), SWEEP_MS)
-  const timer = setTimeout(() => server.closeAllConnections(), graceMs)
-  await closed
-  clearInterval(sweep)
-  clearTimeout(timer)
 }

@@ -15,6 +15,7 @@ import { EMBEDDED, parseEtcdAddress } from '../../cluster/etcd/etcd-address.ts'
 import { parseHandler } from '../../cluster/gossip/handlers/handler-spec.ts'
 import { tagsProblem } from '../../cluster/membership/member.ts'
 import { parseHook } from '../../deliveries/releases/hook-spec.ts'
+import { parseUpstream } from '../../transfer/cache/upstream.ts'
 import { parseProxy } from '../../transfer/sources/proxy.ts'
 import { formatBytes, formatDuration, formatRate, parseBytes, parseDuration, parseRate } from './units.ts'
 import type { OptionRow } from './option.ts'
@@ -127,7 +128,9 @@ function readerOf(row: OptionRow, start: PathStart): Read<unknown> {
     case 'handler-list':
       return handlers
     case 'hook-list':
-      return hooks
+      return named('hook', parseHook, commands)
+    case 'upstream-list':
+      return named('upstream', parseUpstream, (given, parse) => list(parsed(parse))(given))
   }
 }
 
@@ -225,17 +228,19 @@ function handlers(given: unknown): string[] | Refusal {
   return commands(given, parseHandler)
 }
 
-/** Commands with names; the file may also have them as a map. */
-function hooks(given: unknown): string[] | Refusal {
-  const isMap = typeof given === 'object' && given !== null && !Array.isArray(given)
-  const names = new Set<string>()
-  return commands(isMap ? Object.entries(given).map((entry) => entry.join('=')) : given, (one) => {
-    const hook = parseHook(one)
-    if (typeof hook === 'string') return hook
-    if (names.has(hook.name)) return `the hook ${hook.name} is given twice`
-    names.add(hook.name)
-    return hook
-  })
+/** Entries of the form NAME=VALUE, each name once; the file may also have them as a map. */
+function named(noun: string, parse: (given: string) => { name: string } | string, readList: typeof commands): Read<string[]> {
+  return (given) => {
+    const isMap = typeof given === 'object' && given !== null && !Array.isArray(given)
+    const names = new Set<string>()
+    return readList(isMap ? Object.entries(given).map((entry) => entry.join('=')) : given, (one) => {
+      const entry = parse(one)
+      if (typeof entry === 'string') return entry
+      if (names.has(entry.name)) return `the ${noun} ${entry.name} is given twice`
+      names.add(entry.name)
+      return entry
+    })
+  }
 }
 
 /** A list from a list, or from a text with commas (the environment). */

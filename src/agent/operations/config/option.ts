@@ -35,6 +35,8 @@ export interface KindValues {
   readonly 'handler-list': readonly string[]
   /** Each NAME=COMMAND. */
   readonly 'hook-list': readonly string[]
+  /** NAME=URL each. */
+  readonly 'upstream-list': readonly string[]
 }
 
 /** How an option is written and checked. */

@@ -3,6 +3,7 @@
  * docs/reference/configuration.md all come from it.
  */
 
+import { CACHE_OPTIONS } from './options-cache.ts'
 import { CATALOG_OPTIONS } from './options-catalog.ts'
 import { DISCOVERY_OPTIONS } from './options-discovery.ts'
 import { GOSSIP_OPTIONS } from './options-gossip.ts'
@@ -28,6 +29,7 @@ const GROUPS = {
   Catalog: CATALOG_OPTIONS,
   Sources: SOURCE_OPTIONS,
   Images: IMAGE_OPTIONS,
+  'Models and packages': CACHE_OPTIONS,
   'Topics and streams': LIVE_OPTIONS,
   Multicast: MULTICAST_OPTIONS,
 }
@@ -44,6 +46,7 @@ type Options = typeof NODE_OPTIONS &
   typeof CATALOG_OPTIONS &
   typeof SOURCE_OPTIONS &
   typeof IMAGE_OPTIONS &
+  typeof CACHE_OPTIONS &
   typeof LIVE_OPTIONS &
   typeof MULTICAST_OPTIONS
 

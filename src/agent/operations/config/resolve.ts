@@ -12,6 +12,7 @@ import { isHandlerVariable } from '../../cluster/gossip/handlers/handler-call.ts
 import { isSeedBy, tagsProblem, withSeedMark } from '../../cluster/membership/member.ts'
 import { isHookVariable } from '../../deliveries/releases/hook-spec.ts'
 import { formatAddress, isLoopback, isUnspecified, parseListenAddress } from '../../base/addresses.ts'
+import { CACHE_PORT } from './options-cache.ts'
 import { SYSTEM_DATA_DIRECTORY } from './config-path.ts'
 import { formatValue, readValue, Refusal, withoutUser } from './option-kinds.ts'
 import { lettersOf, nearestKeys } from './nearest.ts'
@@ -156,7 +157,8 @@ function invalid(name: OptionName, value: RawValue, where: string, reason: strin
             .map(([key, one]) => `${key}=${one}`)
             .join(',')
   const { key, kind } = optionRow(name)
-  const safe = kind === 'proxy' ? withoutUser(shown) : kind === 'catalog' ? shown.replace(/.*@/s, '…@') : shown
+  const mayHaveLogin = kind === 'catalog' || kind === 'upstream-list'
+  const safe = kind === 'proxy' ? withoutUser(shown) : mayHaveLogin ? shown.replace(/.*@/s, '…@') : shown
   return fail('config-invalid', { key, value: `"${safe.slice(0, 200)}"`, where, reason })
 }
 
@@ -204,9 +206,11 @@ function computeDefaults(values: Map<OptionName, unknown>, host: HostFacts): voi
   setDefault('multicastUse', () => (values.get('multicast') === true || values.get('multicastMode') !== 'fair' ? 'always' : 'auto'))
   setDefault('multicast', () => !isLoopback(bind))
   setDefault('httpBind', () => (isLoopback(bind) ? bind : '127.0.0.1'))
-  // Beyond loopback the API asks for tokens, and the mirror does not.
+  // Beyond loopback the API asks for tokens, and the mirror and the cache do not.
   const httpBind = values.get('httpBind') as string
-  setDefault('mirror', () => formatAddress(isLoopback(httpBind) ? httpBind : '127.0.0.1', MIRROR_PORT))
+  const localHost = isLoopback(httpBind) ? httpBind : '127.0.0.1'
+  setDefault('mirror', () => formatAddress(localHost, MIRROR_PORT))
+  setDefault('cacheBind', () => formatAddress(localHost, CACHE_PORT))
 }
 
 /** The option seed and the tags of a seed mean the same. If one is given, the other is set too. */
@@ -236,6 +240,9 @@ function checkTogether(config: AgentConfig, where: (name: OptionName) => string,
   const mirrorHost = parseListenAddress(config.mirror)?.host ?? 'localhost'
   if (!config.isInsecure && !isLoopback(mirrorHost) && mirrorHost !== 'localhost')
     throw refuse('mirror', 'from other machines everybody could have the images of this one; the option insecure allows that')
+  const cacheHost = parseListenAddress(config.cacheBind)?.host ?? 'localhost'
+  if (!config.isInsecure && !isLoopback(cacheHost) && cacheHost !== 'localhost')
+    throw refuse('cacheBind', 'from other machines everybody could reach the upstreams as this one does; the option insecure allows that')
   const preheatHost = parseListenAddress(config.preheatBind)?.host ?? 'localhost'
   if (!config.isInsecure && config.preheatKeyFile === '' && !isLoopback(preheatHost) && preheatHost !== 'localhost')
     throw refuse('preheatBind', 'everybody who reaches it could order images; name a file with a token by preheat-key-file')

@@ -14,6 +14,7 @@ import { isRecord } from '../../../core/lib/unknown-values.ts'
 /** The rooms that log, each with a child of its own. */
 export type LogRoom =
   | 'agent'
+  | 'cache'
   | 'config'
   | 'data-plane'
   | 'deliveries'

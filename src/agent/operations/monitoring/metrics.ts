@@ -277,6 +277,14 @@ export const METRICS = {
     labels: ['kind', 'code'],
     help: 'Requests to the mirror of images, by kind (ping, manifest, blob, tags, referrers, other) and HTTP status; 499 is a client that left.',
   },
+  polycast_cache_requests_total: {
+    labels: ['upstream', 'code'],
+    help: 'Requests to the cache of models and packages, by upstream (none for a refused one) and HTTP status; 499 is a client that left.',
+  },
+  polycast_cache_bytes_total: {
+    labels: ['upstream', 'from'],
+    help: "Bytes given to clients of the cache, by where they came from: passed on without the cluster, read from the upstream for the cluster, from other nodes (peers), or from this node's disk. The last two are the bytes saved.",
+  },
   polycast_registry_requests_total: {
     labels: ['code'],
     values: 'answers',

@@ -30,6 +30,8 @@ const POLICIES: Readonly<Record<Kind, 'shown' | 'listed' | 'host' | 'commands' |
   tags: 'tags',
   'handler-list': 'commands',
   'hook-list': 'commands',
+  // The path of an upstream may hold a token.
+  'upstream-list': 'commands',
 }
 
 const SHOWN_TEXTS: ReadonlySet<string> = new Set(

@@ -48,3 +48,13 @@ export async function digestOfBytes(
   }
   return blake === undefined ? sha.digest('hex') : blake.digestBuffer().toString('hex')
 }
+
+/**
+ * The name of a blob that has no known digest, made of the facts that identify its bytes. It has the form of a BLAKE3 digest, which members
+ * of all versions take as a blob's name. No bytes can be made to have it as their digest, because it is another hash function's result.
+ */
+export function versionName(facts: readonly unknown[]): string {
+  return `blake3:${createHash('sha256')
+    .update(JSON.stringify(['polycast version 1', ...facts]))
+    .digest('hex')}`
+}

@@ -94,8 +94,8 @@ export class Publications {
     return isS3(url) && (await this.#parts.prefixes()).needsRules(url)
   }
 
-  /** Publishes the content of a URL, which must match the digest. Errors: source-…, digest-mismatch. */
-  blob(input: UrlInput & { readonly digest: string }): Promise<Publication> {
+  /** Publishes the content of a URL, which must match the input's digest or version. Errors: source-…, digest-mismatch. */
+  blob(input: UrlInput): Promise<Publication> {
     return this.#publish(input, { isForImages: true })
   }
 

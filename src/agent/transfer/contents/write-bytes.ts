@@ -20,7 +20,12 @@ export async function writeBytes(response: ServerResponse, bytes: Uint8Array): P
 }
 
 /** Writes the head once the first bytes are there, then the body. Returns the time of the first byte. */
-export async function writeBody(response: ServerResponse, read: (first: number, end: number) => AsyncIterable<Uint8Array>, plan: BodyPlan, headers: OutgoingHttpHeaders): Promise<number> {
+export async function writeBody(
+  response: ServerResponse,
+  read: (first: number, end: number) => AsyncIterable<Uint8Array>,
+  plan: BodyPlan,
+  headers: OutgoingHttpHeaders,
+): Promise<number> {
   let firstAt: number | undefined
   const begin = (): void => {
     if (firstAt !== undefined) return

@@ -144,6 +144,8 @@ export interface UrlInput {
   readonly tls?: SourceTls | undefined
   /** The `sha256:…`, `sha512:…` or `blake3:…` that the bytes must have. On a mismatch the content is never sealed. */
   readonly digest?: string
+  /** The version that the source must have, from its first byte to its last. Otherwise the reading fails with `source-changed`. */
+  readonly version?: string
   /** The expected length, if it is known together with the digest. */
   readonly bytes?: number
   /**

@@ -57,7 +57,7 @@ export class Connections {
     proxy: Proxy | undefined,
     headers: Readonly<Record<string, string>>,
     signal: AbortSignal,
-    body?: string,
+    body?: string | Uint8Array,
   ): ClientRequest {
     const request = http.request({
       method,

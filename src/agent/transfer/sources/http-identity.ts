@@ -107,6 +107,15 @@ export function whatLengthChanged(first: Identity, second: Identity): string | u
   return undefined
 }
 
+/** The longest validator that is kept, in characters. Real validators are shorter. */
+const MAX_VERSION_CHARACTERS = 2048
+
+/** The validator of an identity. Undefined if it does not tell versions apart. */
+export function versionText(identity: Identity): Validator | undefined {
+  const text = JSON.stringify(identity)
+  return tellsVersions(identity) && text.length <= MAX_VERSION_CHARACTERS ? text : undefined
+}
+
 /** Parses a saved validator. Undefined if it is not an HTTP one. */
 export function parseValidator(validator: Validator): Identity | undefined {
   const value = parseJson(validator) as Partial<Identity> | null | undefined

@@ -188,7 +188,7 @@ export async function getOnce(
   method: 'GET' | 'HEAD' | 'POST',
   url: URL,
   own: Readonly<Record<string, string>>,
-  body?: string,
+  body?: string | Uint8Array,
 ): Promise<HttpAnswer> {
   const { signal, headTimeoutMs = client.idleTimeoutMs, connections } = client
   if (signal.aborted) throw cancelledBy(signal)

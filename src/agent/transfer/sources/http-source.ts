@@ -31,7 +31,7 @@ import {
   mayBeUnpacked,
   parseValidator,
   rangeOf,
-  tellsVersions,
+  versionText,
   whatChanged,
   whatLengthChanged,
   type Identity,
@@ -464,12 +464,4 @@ const EXPECTED: ReadonlySet<number> = new Set([200, 203, 206, 304, 416])
 
 function offersRanges({ status, headers }: HttpAnswer): boolean {
   return status === 206 || headers['accept-ranges']?.toLowerCase() === 'bytes'
-}
-
-/** The longest validator that is kept, in characters. Real validators are shorter. */
-const MAX_VERSION_CHARACTERS = 2048
-
-function versionText(identity: Identity): string | undefined {
-  const text = JSON.stringify(identity)
-  return tellsVersions(identity) && text.length <= MAX_VERSION_CHARACTERS ? text : undefined
 }

@@ -74,7 +74,8 @@ export class Mirror {
   constructor(options: MirrorOptions) {
     this.#options = options
     this.#failures = new FailureLog(options.clock, (registry, fields) =>
- options.log.warn({ logCode: 'mirror-request-failed', registry, ...fields }, 'a request for an image failed'))
+      options.log.warn({ logCode: 'mirror-request-failed', registry, ...fields }, 'a request for an image failed'),
+    )
   }
 
   /** Answers a request, also when it fails. Never rejects. */

@@ -68,6 +68,7 @@ export class BlobArrival implements BlobBytes {
   readonly whole: Promise<Sealed>
   totalBytes: number | undefined
   isWhole = false
+  isVerified = false
   readonly #parts: ArrivalParts
   readonly #ended = new AbortController()
   readonly #orders = new Set<BlobOrder>()
@@ -260,12 +261,13 @@ export class BlobArrival implements BlobBytes {
     const { transfers, register, locks } = this.#parts
     const { ticket, key } = (await locks?.unlock(told, this.#orders, signal)) ?? { ticket: told }
     this.totalBytes ??= totalBytes
-    const isWhole = contentId !== undefined
+    const isWhole = (this.isVerified = contentId !== undefined)
     const begunAt = this.#parts.clock.now()
     const rebuilding = this.#rebuild({ provider: giver, isWhole }, signal)
     await rebuilding?.begun
+    const isVersion = [...this.#orders].some(({ version }) => version !== undefined)
     // Nothing is awaited between the claim and the join: another blob could claim the same content.
-    const here = await locks?.claim(this.digest, { ticket, key }, signal)
+    const here = await locks?.claim(this.digest, { ticket, key }, signal, isVersion)
     if (here !== undefined) {
       this.#comeBy(here.contentId, 'disk')
       return this.#sealed(here)
@@ -329,6 +331,7 @@ export class BlobArrival implements BlobBytes {
   async #follow(reading: BlobReading): Promise<Sealed> {
     const { publications } = this.#parts
     const { signal } = this.#ended
+    this.isVerified = false
     void reading.verified.then(({ contentId, bytes }) => {
       if (!signal.aborted) this.#comeBy(contentId, 'registry', bytes)
     })

@@ -130,18 +130,21 @@ export class BlobLocks {
 
   /**
    * Notes the lock of the content that a ticket names, before it is fetched. Returns the content instead if it is whole here and has the
-   * digest.
+   * digest. A version has no digest to check, so its content must be one that the key opens already.
    * Errors: LockedOut, if this node holds that content for another purpose. Otherwise a member could get any content by calling it a public
    * blob.
    */
-  async claim(digest: string, { ticket, key }: Unlocked, signal: AbortSignal): Promise<Sealed | undefined> {
+  async claim(digest: string, { ticket, key }: Unlocked, signal: AbortSignal, isVersion: boolean = false): Promise<Sealed | undefined> {
     const { dataPlane, register, transfers } = this.#parts
     const { swarmId } = ticket
     const info = await dataPlane.content(swarmId)
     if (info?.state === 'complete') {
       const read = (offset: number, length: number): Promise<Uint8Array> => dataPlane.read(info.id, offset, length, signal)
       const { algorithm, hex } = parseDigest(digest)
-      if ((await digestOfBytes(read, info.haveBytes, algorithm, signal)) !== hex) throw new LockedOut()
+      const isRight = isVersion
+        ? info.isForImages === true && this.mayReuse(info.id, key)
+        : (await digestOfBytes(read, info.haveBytes, algorithm, signal)) === hex
+      if (!isRight) throw new LockedOut()
       return { contentId: info.id, totalBytes: info.haveBytes }
     }
     const isHere = info !== undefined || transfers.ticketOf(swarmId) !== undefined

@@ -141,7 +141,7 @@ export class BlobReadings {
   }
 
   async #begin({ by, size, gone, isAlone }: ReadOrder, progress: Progress, give: (content: VerifiedContent) => void): Promise<Publication> {
-    const { digest, source } = by
+    const { digest, version, source } = by
     const { blobCalls, publications, register, locks, waiters, log, dataPlane, closing } = this.#parts
     const elsewhere = isAlone ? undefined : await blobCalls.begin({ digest, gone }, closing)
     if (elsewhere !== undefined && !(elsewhere.at === 'whole' && elsewhere.contentId === gone)) throw new KnownElsewhere(elsewhere)
@@ -157,7 +157,8 @@ export class BlobReadings {
       progress.isStoring = true
       give(content)
     }
-    const input = { url, headers, ...(tls && { tls }), digest, ...(size === undefined ? {} : { bytes: size }), parts }
+    const proof = version === undefined ? { digest } : { version, partsVersion: version }
+    const input = { url, headers, ...(tls && { tls }), ...proof, ...(size === undefined ? {} : { bytes: size }), parts }
     const publication = await publications.blob({ ...input, onVerified }).catch((error: unknown) => {
       const { code, message: reason } = asPolycastError(error)
       if (progress.isStoring)

@@ -2,6 +2,7 @@
  * Blobs by the digest of their bytes, as container registries name them. A client opens a blob here and reads it while it still arrives.
  * The bytes come from this node's disk, from other members, or from the registry, which one node reads for the whole cluster.
  */
+import type { Validator } from '../../sources/source.ts'
 import type { SourceTls } from '../../sources/source-tls.ts'
 
 /** The outcome of rebuilding a blob from an older build. With any outcome but `done`, the rest of the blob comes as plain bytes. */
@@ -21,8 +22,10 @@ export interface BlobSource extends BlobPlace {
 
 /** A request for a blob. */
 export interface BlobOrder {
-  /** `sha256:…`, or `sha512:…`. */
+  /** `sha256:…`, or `sha512:…`. With `version` it is only a name, made by `versionName`. */
   readonly digest: string
+  /** The blob is this version of its source, and has no known digest. Reading any other version fails with `source-changed`. */
+  readonly version?: Validator | undefined
   /** The length in bytes, if a manifest gave it. */
   readonly size?: number | undefined
   /** Blobs that may be older builds of it, the likeliest first. Parts that they share with it need not be transferred. */
@@ -47,6 +50,8 @@ export interface ArrivingBlob {
   readonly totalBytes: number | undefined
   /** The origin of its bytes. */
   readonly from: 'disk' | 'peers' | 'registry' | 'difference'
+  /** The bytes come from a copy that is whole, so its digest was verified before any of them is given. */
+  readonly isVerified?: boolean | undefined
   /** Yields verified bytes in order, from one offset up to another. Waits for missing bytes, and tells the swarm which are wanted next. */
   read(from: number, to: number, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** Resolves when the whole blob is here and its digest is verified. */

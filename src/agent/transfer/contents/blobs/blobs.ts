@@ -217,6 +217,7 @@ function bytesOnDisk(dataPlane: DataPlane, { contentId, totalBytes }: Sealed): B
     totalBytes,
     from: 'disk',
     isWhole: true,
+    isVerified: true,
     whole: Promise.resolve({ contentId, totalBytes }),
     begun: () => Promise.resolve(),
     piece: (offset, length, signal) => dataPlane.read(contentId, offset, length, signal),

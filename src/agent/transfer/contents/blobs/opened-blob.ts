@@ -64,6 +64,10 @@ export class OpenedBlob implements ArrivingBlob {
     return this.#hold.bytes.from
   }
 
+  get isVerified(): boolean | undefined {
+    return this.#hold.bytes.isVerified
+  }
+
   get whole(): Promise<Sealed> {
     return this.#hold.bytes.whole
   }

@@ -148,7 +148,8 @@ class UrlOpening {
     const { held, onOtherVersion } = this.#order
     const { location } = source
     const signal = this.#firstSignal
-    const opened = held === undefined ? await source.open({ signal }) : await source.openIfChanged(held, { signal })
+    const required = this.#input.version === undefined ? undefined : { validator: this.#input.version }
+    const opened = held === undefined ? await source.open({ signal, ...required }) : await source.openIfChanged(held, { signal })
     if (opened === undefined) return undefined
     const { validator = '' } = opened
     const version = rangeVersionOf(validator)
@@ -162,6 +163,7 @@ class UrlOpening {
     let last: Pick<SourceStream, 'validator'> = opened
     const stream: RemoteObject['stream'] = (offset, signal) =>
       streamOfVersion(source, { validator, offset, signal }, (whole) => {
+        if (required !== undefined) throw fail('source-changed', { url: location, reason: 'its ETag or its date is another one now' })
         last = whole
         onOtherVersion()
       })

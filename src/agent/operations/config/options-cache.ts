@@ -1,0 +1,22 @@
+/** Options of the cache for models and packages. */
+
+export const CACHE_PORT = 5002
+
+export const CACHE_OPTIONS = {
+  cache: {
+    key: 'cache',
+    kind: 'upstream-list',
+    default: [],
+    placeholder: 'NAME=URL',
+    summary: 'an upstream whose downloads go through the cluster: pypi=https://pypi.org; may be repeated',
+    doc: 'The servers that clients may download from through this agent, each with a name. http://127.0.0.1:5002/NAME/ then stands for the URL, and the same port is an http_proxy for its host. Large files leave the upstream once for the whole cluster, and count against the quota of images. The file takes a list, or a map of names to URLs. Without an upstream there is no such port. docs/operating/models-and-packages.md has details.',
+  },
+  cacheBind: {
+    key: 'cache-bind',
+    kind: 'address',
+    default: { computed: 'port 5002 of the address that http-bind has where that is a loopback one, else of 127.0.0.1' },
+    placeholder: 'HOST:PORT',
+    summary: 'address of the cache for models and packages',
+    doc: 'Where the agent serves the upstreams of the option cache. It listens only for this machine, unless insecure allows another address. The port has no TLS and asks for no token.',
+  },
+} as const

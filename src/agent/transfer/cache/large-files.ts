@@ -1,0 +1,171 @@
+/**
+ * Serves large files through the cluster, as blobs: one node reads the upstream, and all nodes pass the bytes on while they arrive. If the
+ * cluster fails, before or in the middle of a body, this node reads the rest from the upstream itself.
+ *
+ * A client may get bytes before their digest is verified, and the hub's client checks only the length. So the digest of such a body is
+ * checked here too, before its last piece goes out.
+ */
+import { planBody } from '../../api/serving/byte-answer.ts'
+import { FailureLog } from '../../api/serving/failure-log.ts'
+import { parseRanges } from '../../api/serving/range-header.ts'
+import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
+import { remember } from '../../base/remember.ts'
+import type { Node } from '../../cluster/node/node.ts'
+import type { ArrivingBlob, BlobOrder, BlobSupply } from '../contents/blobs/blob-supply.ts'
+import { ResumingBlob, type ReadableBlob } from '../contents/blobs/resuming-blob.ts'
+import { readBlobKey } from '../contents/blobs/source-blob-key.ts'
+import { unsignedUrl } from '../contents/source-key.ts'
+import { writeBody } from '../contents/write-bytes.ts'
+import { DigestCheck } from '../data-plane/publishing/digest-check.ts'
+import { createHttpSource, type HttpSourceOptions } from '../sources/http-source.ts'
+import { showUrl } from '../sources/location.ts'
+import type { Source } from '../sources/source.ts'
+import { credentialsOf, forWholeFile, without, type AnswerHeaders } from './cache-headers.ts'
+import type { Exchange } from './exchange.ts'
+import type { NamedFile } from './file-naming.ts'
+import { headersAt } from './upstream-client.ts'
+
+export interface LargeFilesParts extends Pick<Node, 'clock' | 'log'> {
+  readonly supply: BlobSupply
+  /** The settings for reading upstreams. */
+  readonly source: HttpSourceOptions
+}
+
+/** A file that the upstream has granted to a client. */
+export interface LargeFile extends NamedFile {
+  /** The upstream's headers for it. */
+  readonly headers: AnswerHeaders
+}
+
+const MAX_SPOILT = 1024
+
+export class LargeFiles {
+  readonly #parts: LargeFilesParts
+  readonly #fallbacks: FailureLog
+  /** Files of which clients got wrong bytes. A client would resume after them, so it gets the whole file instead of a range. */
+  readonly #spoilt = new Map<string, true>()
+
+  constructor(parts: LargeFilesParts) {
+    this.#parts = parts
+    this.#fallbacks = new FailureLog(parts.clock, (upstream, fields) =>
+      parts.log.warn({ logCode: 'cache-passed-through', upstream, ...fields }, 'a large file goes to its client without the cluster'),
+    )
+  }
+
+  /** Answers a GET with the file or its ranges. Errors: source-…, digest-mismatch, cancelled. */
+  async serve(exchange: Exchange, file: LargeFile): Promise<void> {
+    const { response, target, left, gave } = exchange
+    const { digest, totalBytes } = file
+    const ranges = this.#spoilt.has(digest) ? undefined : parseRanges(wantedRange(exchange, file), totalBytes)
+    if (ranges?.length === 0) return void response.writeHead(416, { 'content-range': `bytes */${totalBytes}`, 'content-length': 0 }).end()
+    const planned = planBody(totalBytes, ranges)
+    const plan = planned.parts.length > 1 ? planned : { ...planned, headers: without(planned.headers, ['content-type']) }
+    await exchange.turn
+    let isPassed = false
+    const reopen = async (isPast: boolean): Promise<ReadableBlob & Pick<ArrivingBlob, 'isVerified'>> => {
+      const blob = isPast ? undefined : await this.#openInCluster(exchange, file)
+      isPassed = blob === undefined
+      return blob ?? readDirectly(this.#sourceOf(exchange), file)
+    }
+    const onBytes = (from: ArrivingBlob['from'], bytes: number): void =>
+      gave(isPassed ? 'passed' : from === 'registry' ? 'upstream' : from === 'disk' ? 'disk' : 'peers', bytes)
+    const name = showUrl(target.url)
+    let blob: ResumingBlob | undefined
+    try {
+      const first = await reopen(false)
+      const opened = (blob = new ResumingBlob(first, { name, reopen, onBytes, log: this.#parts.log }, left))
+      const isToCheck = file.version === undefined && first.isVerified !== true && plan.status === 200
+      const read = (from: number, end: number): AsyncIterable<Uint8Array> =>
+        isToCheck ? checked(opened.read(from, end), file, name) : opened.read(from, end)
+      await writeBody(response, read, plan, headersOf(file))
+    } catch (error) {
+      if (isPolycastError(error, 'digest-mismatch')) remember(this.#spoilt, digest, true, MAX_SPOILT)
+      throw error
+    } finally {
+      blob?.release()
+    }
+  }
+
+  /** Undefined if the cluster cannot bring the file. Errors: digest-mismatch, source-changed, cancelled. */
+  async #openInCluster(exchange: Exchange, { digest, version, totalBytes }: LargeFile): Promise<ArrivingBlob | undefined> {
+    const { target, left } = exchange
+    const { url } = target
+    const headers = sourceHeaders(exchange)
+    const order: BlobOrder = {
+      digest,
+      version,
+      size: totalBytes,
+      source: { url: url.href, headers },
+      isPublic: credentialsOf(headers) === '' && unsignedUrl(url.href) === url.href,
+      key: (signal) => readBlobKey(this.#sourceOf(exchange), digest, totalBytes, signal),
+    }
+    try {
+      const blob = await this.#parts.supply.open(order, left)
+      if ((blob.totalBytes ?? totalBytes) === totalBytes) return blob
+      blob.release()
+      throw fail('source-failed', { url: showUrl(url), reason: `it announces ${totalBytes} bytes for a file of ${blob.totalBytes}` })
+    } catch (raw) {
+      const { code, message: reason } = asPolycastError(raw)
+      if (left.aborted || code === 'digest-mismatch' || code === 'source-changed') throw raw
+      this.#fallbacks.note(target.upstream.name, { path: url.pathname, code, reason })
+      return undefined
+    }
+  }
+
+  #sourceOf(exchange: Exchange): Source {
+    return createHttpSource(exchange.target.url, { ...this.#parts.source, headers: sourceHeaders(exchange) })
+  }
+}
+
+/** The headers of a 200 for the file, without its length. */
+export function headersOf({ headers }: LargeFile): AnswerHeaders {
+  const kept = without(headers, ['content-length', 'content-range', 'content-encoding', 'content-md5', 'content-digest', 'location'])
+  return { 'content-type': 'application/octet-stream', ...kept, 'accept-ranges': 'bytes' }
+}
+
+/** The client's headers for reading the whole file. */
+export function sourceHeaders({ target, headers }: Exchange): Readonly<Record<string, string>> {
+  return forWholeFile(headersAt(target.url, target, headers))
+}
+
+/** The client's Range header, unless it is meant for another version (RFC 9110 §13.1.5). */
+function wantedRange({ request }: Exchange, { headers }: LargeFile): string | undefined {
+  const condition = request.headers['if-range']?.toString()
+  const isSame =
+    condition === undefined || condition === headers['last-modified'] || (condition === headers['etag'] && !condition.startsWith('W/'))
+  return isSame ? request.headers.range : undefined
+}
+
+/** Reads the file from its upstream, without the store. */
+function readDirectly(source: Source, { version, totalBytes }: LargeFile): ReadableBlob {
+  async function* read(from: number, to: number, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    const stream = await (version === undefined
+      ? source.openPart({ signal, offset: from })
+      : source.open({ signal, offset: from, validator: version }))
+    let at = from
+    for await (const piece of stream.chunks) {
+      at += piece.length
+      if ((stream.totalBytes ?? totalBytes) !== totalBytes || at > totalBytes)
+        throw fail('source-changed', { url: source.location, reason: `it does not have the ${totalBytes} bytes that were announced` })
+      yield piece
+      if (at >= to) return
+    }
+  }
+  return { from: 'registry', totalBytes, read, release: () => undefined }
+}
+
+/** Yields a whole file, and its last piece only if the digest is right. Errors: digest-mismatch. */
+async function* checked(
+  pieces: AsyncIterable<Uint8Array>,
+  { digest, totalBytes }: LargeFile,
+  name: string,
+): AsyncGenerator<Uint8Array, void> {
+  const check = new DigestCheck(name, digest)
+  let at = 0
+  for await (const piece of pieces) {
+    check.update(piece)
+    at += piece.length
+    if (at === totalBytes) check.require()
+    yield piece
+  }
+}
