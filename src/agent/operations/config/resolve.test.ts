@@ -329,6 +329,21 @@ test('hooks: from flags, lines, a list or a map; each is checked', () => {
   assert.deepEqual(resolve({ environment: { POLYCAST_PATH: '/srv/app', POLYCAST_ACTION: 'deliver' } }).config, resolve({}).config)
 })
 
+test('upstreams of the cache: from flags, commas or a map; each is checked, and the port stays on loopback', () => {
+  const cache = ['pypi=https://index.example', 'debian=http://mirror.example/debian']
+  assert.deepEqual(resolve({}).config.cache, [])
+  assert.deepEqual(resolve({ flags: { cache } }).config.cache, cache)
+  assert.deepEqual(resolve({ environment: { POLYCAST_CACHE: cache.join(', ') } }).config.cache, cache)
+  const resolved = resolve({ yaml: 'cache: { pypi: https://index.example, debian: http://mirror.example/debian }\n' })
+  assert.deepEqual([resolved.config.cache, resolved.config.cacheBind], [cache, '127.0.0.1:5002'])
+  assert.deepEqual(resolve({ yaml: printConfig(resolved) }).config, resolved.config)
+  refusal({ flags: { cache: ['https://index.example'] } }, 'config-invalid', /it takes NAME=URL/)
+  refusal({ flags: { cache: ['a=index.example'] } }, 'config-invalid', /begins with https:/)
+  refusal({ flags: { cache: ['a=http://x', 'A=http://y'] } }, 'config-invalid', /the upstream a is given twice/)
+  refusal({ flags: { cache: ['a=https://me:secret@x'] } }, 'config-invalid', /"…@x".*no user or password/)
+  refusal({ flags: { 'cache-bind': '0.0.0.0:5002' } }, 'config-invalid', /the option insecure allows that/)
+})
+
 test('event handlers: from flags, a list or lines; each is checked', () => {
   const handlers = ['member-join,user:deploy=/opt/a, b', '/opt/all']
   assert.deepEqual(resolve({ flags: { 'event-handler': handlers } }).config.eventHandlers, handlers)

@@ -12,7 +12,7 @@ import type { FakeNode } from '../../../transfer/contents/testing/fake-node.ts'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import type { BlobOrigin } from '../metadata/image-knowledge.ts'
 import { startImages, type ImageService } from '../start-images.ts'
-import { FakeSupply } from './fake-supply.ts'
+import { FakeSupply } from '../../../transfer/contents/testing/fake-supply.ts'
 import { MockRegistry } from './mock-registry.ts'
 import { openTestNode, type TestNode } from '../../../deliveries/orders/testing/test-bed.ts'
 

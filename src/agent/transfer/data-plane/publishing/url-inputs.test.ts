@@ -111,6 +111,14 @@ test('held bytes are not read again, unless they are of another version', async 
   assert.deepEqual(await read(t, { ...input, partsVersion: VERSION.replace('1', '0') }), ['ranges', BYTES.length])
 })
 
+test('a required version is read, and any other is refused: at the first answer, and in the middle of the ranges', async (t) => {
+  const other = serve({ ...SERVED, bytes: Buffer.alloc(BYTES.length), etag: '"2"' })
+  const readFrom = async (handler: Handler) => read(t, { url: (await serverOf(t, handler)).url('/a').href, version: VERSION })
+  assert.equal((await readFrom(serve(SERVED)))[0], 'ranges')
+  await assert.rejects(readFrom(other), { code: 'source-changed' })
+  await assert.rejects(readFrom(inTurn(serve(SERVED), serve(SERVED), other)), { code: 'source-changed' })
+})
+
 test('FTP goes on at the first byte that is not held, if the version is the same', async (t) => {
   const server = await FtpServer.start()
   t.after(() => server.close())

@@ -1,8 +1,9 @@
 /** A supply of blobs for tests: it reads them from their source at once, and fails as it is told to. */
+import { hash } from 'node:crypto'
 import { onAbort } from '../../../base/waiting.ts'
-import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../../transfer/contents/blobs/blob-supply.ts'
+import type { ArrivingBlob, BlobOrder, BlobSupply } from '../blobs/blob-supply.ts'
 import { fail, type PolycastError } from '../../../base/errors.ts'
-import { digestOf } from './mock-registry.ts'
+import { parseValidator } from '../../sources/http-identity.ts'
 
 const PIECE_BYTES = 1000
 
@@ -59,7 +60,7 @@ export class FakeSupply implements BlobSupply {
   }
 }
 
-async function read({ digest, source }: BlobOrder, signal: AbortSignal): Promise<Buffer> {
+async function read({ digest, version, source }: BlobOrder, signal: AbortSignal): Promise<Buffer> {
   if (source === undefined) throw fail('content-not-found', { id: digest, where: 'here' })
   const { url, headers } = (await source.locate?.()) ?? source
   const answer = await fetch(url, { headers, signal }).catch((error: unknown) => {
@@ -68,6 +69,9 @@ async function read({ digest, source }: BlobOrder, signal: AbortSignal): Promise
   const bytes = Buffer.from(await answer.arrayBuffer())
   if (answer.status === 404) throw fail('source-not-found', { url: source.url, status: 404 })
   if (!answer.ok) throw fail('source-forbidden', { url: source.url, status: answer.status })
-  if (digestOf(bytes) !== digest) throw fail('digest-mismatch', { name: digest, actual: digestOf(bytes), expected: digest })
+  const actual = `sha256:${hash('sha256', bytes)}`
+  if (version === undefined && actual !== digest) throw fail('digest-mismatch', { name: digest, actual, expected: digest })
+  if (version !== undefined && parseValidator(version)?.etag !== (answer.headers.get('etag') ?? undefined))
+    throw fail('source-changed', { url, reason: 'it has another ETag' })
   return bytes
 }
