@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { collect, examples, SELECTOR_HELP, verbose, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
 import { BATCH_HELP, MAX_FAILED_HELP } from '../deliveries/program-deliveries.ts'
 import { addS3Flags, FRESH_HELP, HEADER_HELP, KEY_HELP, NO_STALE_HELP, STALE_HELP } from '../arguments/program-source.ts'
-import type { RuleFlag } from './rule-flags.ts'
+import type { RuleFlag } from '../arguments/rule-flags.ts'
 
 export function addSend(program: Command): void {
   const rules: RuleFlag[] = []
