@@ -94,7 +94,7 @@ export const ERRORS = {
   },
   'source-unsupported': {
     message: 'The source {url} is not supported: {reason}.',
-    advice: 'Use an http:, https:, ftp:, ftps:, s3: or file: URL, an absolute path, or a content id.',
+    advice: 'Use an http:, https:, ftp:, ftps:, s3:, hf: or file: URL, an absolute path, or a content id.',
     status: 400,
     exitCode: 2,
   },
@@ -118,6 +118,16 @@ export const ERRORS = {
     advice:
       'Restore it with aws s3api restore-object, and run the command again when the restore has finished. Or leave it out with --exclude.',
     status: 409,
+  },
+  'hub-not-found': {
+    message: 'Nothing was found at {url}: {reason}.',
+    advice: '{hint}',
+    status: 404,
+  },
+  'hub-refused': {
+    message: 'The hub refused {url}: {reason}.',
+    advice: '{hint}',
+    status: 403,
   },
   'aws-settings-unusable': {
     message: 'The settings for S3 cannot be used: {reason}.',

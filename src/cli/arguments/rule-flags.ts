@@ -1,4 +1,4 @@
-/** Turns `--exclude`, `--include` and `--exclude-from` into the lines of one `.gitignore`. */
+/** Turns `--exclude`, `--include` and `--exclude-from` into the lines of one `.gitignore`, or into plain patterns. */
 import { readFile } from 'node:fs/promises'
 import { buffer } from 'node:stream/consumers'
 import { failure } from '../client/failure.ts'
@@ -14,16 +14,27 @@ export interface RuleFlag {
  * `--include` before the first exclusion wins over all others. Errors: usage, rules-unusable, path-not-found, path-not-readable.
  */
 export async function rulesOf(flags: readonly RuleFlag[]): Promise<string[]> {
-  const { checkedRules, rulesIn } = await import('../../agent/base/source-choice.ts')
+  const { checkedRules } = await import('../../agent/base/source-choice.ts')
   const first = flags.findIndex(({ flag }) => flag !== 'include')
   let rules: string[] = []
   for (const { flag, value } of first < 0 ? flags : [...flags.slice(first), ...flags.slice(0, first)]) {
-    if (value.trim() === '' || /[\r\n]/.test(value)) throw await failure('usage', { reason: `--${flag} needs a value of one line.` })
-    if (flag === 'exclude-from') rules = rules.concat(rulesIn(await read(value), value))
+    const patterns = await patternsOf([{ flag, value }])
+    if (flag === 'exclude-from') rules = rules.concat(patterns)
     // In a `.gitignore`, `./build` would match nothing, `#*#` would be a comment, and `!old` an exception.
     else rules.push((flag === 'include' ? '!' : '') + value.replace(/^\.\//, '/').replace(/^[#!]/, '\\$&'))
   }
   return checkedRules(rules, 'the flags')
+}
+
+/** The patterns of the flags, as they were written. Errors: as `rulesOf`. */
+export async function patternsOf(flags: readonly RuleFlag[]): Promise<string[]> {
+  const { rulesIn } = await import('../../agent/base/source-choice.ts')
+  let patterns: string[] = []
+  for (const { flag, value } of flags) {
+    if (value.trim() === '' || /[\r\n]/.test(value)) throw await failure('usage', { reason: `--${flag} needs a value of one line.` })
+    patterns = patterns.concat(flag === 'exclude-from' ? rulesIn(await read(value), value) : value)
+  }
+  return patterns
 }
 
 async function read(path: string): Promise<Uint8Array> {

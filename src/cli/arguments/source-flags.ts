@@ -2,6 +2,7 @@
 import type { GetOrder } from '../../agent/deliveries/orders/getting/gets.ts'
 import type { Context } from '../client/context.ts'
 import { readHeaders } from './headers.ts'
+import type { RuleFlag } from './rule-flags.ts'
 import type { S3Flags } from './s3-flags.ts'
 
 export interface SourceFlags extends S3Flags {
@@ -9,21 +10,29 @@ export interface SourceFlags extends S3Flags {
   readonly fresh?: boolean
   readonly staleIfError?: boolean
   readonly sourceKey?: string
+  readonly rules?: readonly RuleFlag[]
 }
 
-type SourceFields = Pick<GetOrder, 'headers' | 'fresh' | 'staleIfError' | 'sourceKey' | 's3'>
+type SourceFields = Pick<GetOrder, 'headers' | 'fresh' | 'staleIfError' | 'sourceKey' | 's3' | 'hub'>
+
+/** Whether a source is a repository of Hugging Face's hub, whose patterns are those of `hf download`. */
+export function isHubSource(source: string): boolean {
+  return /^hf:\/\//i.test(source)
+}
 
 /** The source fields of an order for the agent at `api`. Errors: usage, path-not-found, path-not-readable, aws-settings-unusable. */
 export async function sourceFields(source: string, flags: SourceFlags, api: string): Promise<SourceFields> {
   const { header, fresh, staleIfError, sourceKey } = flags
   const headers = await readHeaders(header)
   const s3 = /^s3:\/\//i.test(source) ? await (await import('./s3-flags.ts')).s3Access(flags, api, process.env) : undefined
+  const hub = isHubSource(source) ? await (await import('./hub-flags.ts')).hubAccess(flags.rules ?? [], api, process.env) : {}
   return {
     ...(headers === undefined ? {} : { headers }),
     ...(fresh === true ? { fresh } : {}),
     ...(staleIfError === undefined ? {} : { staleIfError }),
     ...(sourceKey === undefined ? {} : { sourceKey }),
     ...(s3 === undefined ? {} : { s3 }),
+    ...(Object.keys(hub).length === 0 ? {} : { hub }),
   }
 }
 

@@ -6,7 +6,7 @@ import type { Context } from '../client/context.ts'
 import { explain, Failure, failure, INTERRUPTED } from '../client/failure.ts'
 import { formatBytes, formatDuration, formatRate, printable, shortId } from '../terminal/formatting.ts'
 import { bar, percent } from '../terminal/live-lines.ts'
-import { keepKeys, sourceFields } from '../arguments/source-flags.ts'
+import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
 import type { PathOutput } from './write-content.ts'
 
@@ -15,6 +15,8 @@ export interface GetOptions extends SourceFlags {
   readonly output?: string
   readonly digest?: string
   readonly overwrite?: boolean
+  readonly include?: readonly string[]
+  readonly exclude?: readonly string[]
 }
 
 /** A content id, or the beginning of one; anything else is a URL. */
@@ -24,13 +26,16 @@ const CONTENT_ID = /^[0-9a-f]{8,64}$/i
 export async function get(context: Context, given: string, options: GetOptions): Promise<number> {
   // Resolved once, because the get is ordered again after a restart of the agent, and the name may have moved by then.
   const source = given.startsWith('name:') ? await (await import('../deliveries/name-commands.ts')).resolveName(context, given) : given
+  const rules = (['include', 'exclude'] as const).flatMap((flag) => options[flag]?.map((value) => ({ flag, value })) ?? [])
+  if (rules.length > 0 && !isHubSource(source))
+    throw await failure('usage', { reason: 'get takes --include and --exclude only for an hf:// source. send has them for any directory.' })
   // Loaded only when needed, because a command has to start fast.
   const writing = options.output === undefined || options.output === '-' ? undefined : await import('./write-content.ts')
   const output = writing === undefined ? options.output : await writing.checkOutput(options.output ?? '')
   const order: GetOrder = {
     source,
     ...(options.digest === undefined ? {} : { digest: options.digest }),
-    ...(await sourceFields(source, options, context.api.url)),
+    ...(await sourceFields(source, { ...options, rules }, context.api.url)),
   }
   await keepKeys(order, options, context)
   const signal = AbortSignal.any([context.interrupted, hangup()])

@@ -12,6 +12,8 @@ export function addGet(program: Command): void {
     .option('--stale-if-error', STALE_HELP)
     .option('--no-stale-if-error', NO_STALE_HELP)
     .option('--source-key <key>', KEY_HELP)
+    .option('--include <pattern>', 'for hf://OWNER/NAME: take only files that match, as with hf download; may be repeated', collect)
+    .option('--exclude <pattern>', 'for hf://OWNER/NAME: leave out files that match; may be repeated', collect)
     .option('--overwrite', 'also write into an existing directory; files are replaced anyway')
     .option('--no-overwrite', 'replace nothing')
     .option('--header <header>', HEADER_HELP, collect)

@@ -20,8 +20,11 @@ export function addSend(program: Command): void {
     .option('--times', 'keep the modification times of the source')
     .option('--delete', 'remove every file that is not in the source, not only those from earlier deliveries')
     .option('--replace', 'replace an existing directory in one step, with everything in it')
-    .option('--exclude <pattern>', 'leave out paths that match, by the rules of .gitignore; members keep theirs')
-    .option('--include <pattern>', 'make an exception to --exclude and to the .polycastignore of the source')
+    .option(
+      '--exclude <pattern>',
+      'leave out paths that match, by the rules of .gitignore, or of hf download for hf://; members keep theirs',
+    )
+    .option('--include <pattern>', 'make an exception to --exclude and to the .polycastignore of the source; for hf://, take only these')
     .option('--exclude-from <file>', 'read patterns from a file, such as .gitignore')
     .option('--copy-links', 'deliver the targets of symbolic links in place of the links')
     .option(

@@ -15,8 +15,7 @@ import { absolutePath, isThere } from '../arguments/exact-paths.ts'
 import { Failure, failure, INTERRUPTED } from '../client/failure.ts'
 import { isOwnHost } from '../client/token.ts'
 import { OtherAgents } from '../deliveries/fallback-agents.ts'
-import type { RuleFlag } from '../arguments/rule-flags.ts'
-import { keepKeys, sourceFields } from '../arguments/source-flags.ts'
+import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
 
 /** The flags of `polycast send`. */
@@ -41,7 +40,6 @@ export interface SendOptions extends CommonOptions, SourceFlags {
   readonly delete?: boolean
   readonly replace?: boolean
   readonly maxDelete?: string
-  readonly rules?: readonly RuleFlag[]
   readonly copyLinks?: boolean
   readonly allowEmpty?: boolean
   readonly dryRun?: boolean
@@ -227,7 +225,9 @@ async function order(source: string, options: SendOptions, api: string): Promise
     ...(options.name === undefined ? {} : { name: options.name }),
     ...(options.mkdir === true ? { createDirectories: true } : {}),
     ...(options.here === true ? { here: true } : {}),
-    ...(options.rules === undefined ? {} : { exclude: await (await import('../arguments/rule-flags.ts')).rulesOf(options.rules) }),
+    ...(options.rules === undefined || isHubSource(source)
+      ? {}
+      : { exclude: await (await import('../arguments/rule-flags.ts')).rulesOf(options.rules) }),
     ...(options.copyLinks === true ? { copyLinks: true } : {}),
     ...(options.allowEmpty === true ? { allowEmpty: true } : {}),
     ...(await stepFields(options)),

@@ -11,7 +11,7 @@ import type { Opened } from './openings.ts'
 import { findProvider, type ProviderParts } from './providers.ts'
 import type { Publication, Sealed } from './publications.ts'
 import type { SourceName } from './source-name.ts'
-import { isS3, loggable } from './source-name.ts'
+import { isHub, isS3, loggable } from './source-name.ts'
 import type { Transfers } from './transfers.ts'
 import { isRefusal } from './urls/url-readings.ts'
 import type { UrlReadings } from './urls/url-readings.ts'
@@ -106,7 +106,7 @@ export class Acquisitions {
         if (source.kind !== 'url') return acquired
         await this.#parts.readings.name(url!, acquired.info.id, opened.rules)
         // The store may know the same bytes by the name of another object.
-        const info = isS3(source.url) ? { ...acquired.info, name: opened.ticket.name } : acquired.info
+        const info = isS3(source.url) || isHub(source.url) ? { ...acquired.info, name: opened.ticket.name } : acquired.info
         return { ...acquired, info, ...(warnings.length === 0 ? {} : { warnings }) }
       } catch (error) {
         if (signal.aborted) throw cancelled(error)

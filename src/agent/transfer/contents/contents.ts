@@ -5,6 +5,7 @@ import { Acquisitions } from './acquisitions.ts'
 import { BlobRegister } from './blobs/blob-register.ts'
 import { BlobService } from './blobs/blob-service.ts'
 import { Holdings } from './holdings.ts'
+import type { HubRepositories } from './hub/hub-repositories.ts'
 import type { KnownContents } from './known-contents.ts'
 import { Openings, type MayHave } from './openings.ts'
 import { Publications } from './publications.ts'
@@ -37,7 +38,10 @@ export class Contents {
   private constructor(node: Node, { known, mayHave, s3: settings }: ContentsOptions, register: BlobRegister) {
     const transfers = (this.transfers = new Transfers(node.dataPlane))
     const s3 = (this.s3 = new S3Sources({ ...node, settings }))
-    const publications = (this.publications = new Publications({ ...node, known, prefixes: () => s3.prefixes() }))
+    let loaded: Promise<HubRepositories> | undefined
+    const hubs = (): Promise<HubRepositories> =>
+      (loaded ??= import('./hub/hub-repositories.ts').then(({ HubRepositories }) => new HubRepositories({ ...node, http: settings?.http })))
+    const publications = (this.publications = new Publications({ ...node, known, hubs, prefixes: () => s3.prefixes() }))
     const sources = new SourceRecords(node)
     const urlParts = new UrlParts({ ...node, publications, records: sources })
     const readings = new UrlReadings({ ...node, publications, known, records: sources, urlParts, mustProve: node.isSecured })

@@ -22,7 +22,7 @@ import type { Publication, Publications, Sealed } from './publications.ts'
 import { Coordinators, isNodeFault } from './read-once/coordinators.ts'
 import { firstAnswer, SharedSearches } from './read-once/member-search.ts'
 import { callReader, untilDead } from './read-once/reader-watch.ts'
-import { isS3, keyOf, loggable } from './source-name.ts'
+import { isHub, isS3, loggable, ownerKeyOf } from './source-name.ts'
 import type { UrlSource } from './source-name.ts'
 import type { Transfers } from './transfers.ts'
 import { staleWarning } from './urls/url-readings.ts'
@@ -109,9 +109,9 @@ export class Openings {
       return opened
     }
     try {
-      const opened = await this.#owners.ask(keyOf(source), CONTENT_OPEN, ask, ({ name }, error) => {
-        // An older owner knows no FTP, no prefixes, or none with rules.
-        const isOlder = isPolycastError(error, 'source-unsupported') && (isS3(source.url) || lacksFtp(source.url, error))
+      const opened = await this.#owners.ask(ownerKeyOf(source), CONTENT_OPEN, ask, ({ name }, error) => {
+        // An older owner knows no FTP, no hubs, no prefixes, or none with rules.
+        const isOlder = isPolycastError(error, 'source-unsupported') && (isS3(source.url) || isHub(source.url) || lacksFtp(source.url, error))
         if (!isOlder && !isNodeFault(error)) throw error
         avoid.add(name)
         if (isOlder) return
@@ -247,7 +247,7 @@ export class Openings {
       ...(options.isFresh ? { fresh: true } : {}),
       ...(options.mayBeStale ? { staleIfError: true } : {}),
       ageMs: Math.max(0, this.#parts.time.now() - options.since),
-      ...(isS3(url) ? { takesRules: true } : {}),
+      ...(isS3(url) || isHub(url) ? { takesRules: true } : {}),
       ...(options.avoid.size === 0 ? {} : { avoid: [...options.avoid].slice(-MAX_AVOIDED) }),
     }
     const ask = (asked: OpenParams): Promise<OpenResult | null> =>
@@ -289,9 +289,9 @@ export class Openings {
     const { readings, time } = this.#parts
     const unsupported = (reason: string): Error => fail('source-unsupported', { url: loggable(url), reason })
     // Other nodes must not read this machine's files.
-    if (!/^(?:https?|ftps?|s3):\/\//i.test(url)) throw unsupported(`${SEED_FETCHES} http:, https:, ftp:, ftps: and s3: for others`)
+    if (!/^(?:https?|ftps?|hf|s3):\/\//i.test(url)) throw unsupported(`${SEED_FETCHES} http:, https:, ftp:, ftps:, hf: and s3: for others`)
     const { headers = {}, key, fresh: isFresh = false, staleIfError: mayBeStale = false, ageMs = 0, avoid, takesRules = false } = params
-    const source: UrlSource = { kind: 'url', url, headers, key }
+    const source: UrlSource = { kind: 'url', url, headers, key: isHub(url) ? undefined : key }
     const content = await readings.publish(source, { isFresh, mayBeStale, since: time.now() - ageMs }, this.#holderBeside(new Set(avoid)))
     const { holder, warnings = [], rules = [] } = content
     // Its receivers would remove their files of the paths that are left out. After this refusal the caller reads the prefix itself.
@@ -347,6 +347,12 @@ function openedAt(provider: Callee, answer: OpenResult): Opened {
 export function openedHere(publication: UrlContent): Opened {
   const { ticket, known, warnings, rules } = publication
   return { ticket, known, provider: undefined, publication, warnings, rules }
+}
+
+/** The same content under the name that its order gives it. */
+export function renamed<T extends Opened>(opened: T, name: string): T {
+  const ticket = { ...opened.ticket, name }
+  return { ...opened, ticket, publication: opened.publication && { ...opened.publication, ticket } }
 }
 
 function answerOf({ ticket, known }: Publication): OpenResult {

@@ -4,7 +4,7 @@ import type { Node } from '../../cluster/node/node.ts'
 import { openedHere, type Opened, type Openings } from './openings.ts'
 import type { PathOptions, Publications } from './publications.ts'
 import type { S3Sources } from './s3/s3-sources.ts'
-import type { SourceName, UrlSource } from './source-name.ts'
+import { isHub, type SourceName, type UrlSource } from './source-name.ts'
 import type { Freshness } from './urls/url-readings.ts'
 
 export interface ProviderParts extends Pick<Node, 'time'> {
@@ -25,7 +25,7 @@ export interface ProviderOptions extends Omit<PathOptions, 'isFresh'> {
   readonly signal: AbortSignal
 }
 
-/** `source` of the result is a URL as its reader knows it. Errors: path-…, source-…, object-…, content-not-found, cancelled. */
+/** `source` of the result is a URL as its reader knows it. Errors: path-…, source-…, object-…, hub-…, content-not-found, cancelled. */
 export async function findProvider(
   { time, publications, openings, s3 }: ProviderParts,
   source: SourceName,
@@ -34,6 +34,8 @@ export async function findProvider(
   const { avoid = new Set<string>(), signal, choice, placing } = options
   const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
   if (source.kind === 'path') return openedHere(await publications.path(source.path, { ...options, isFresh: freshness.isFresh }))
+  if (source.kind === 'url' && isHub(source.url))
+    return (await import('./hub/hub-opening.ts')).openHub(source, openings, { ...freshness, avoid, signal, choice })
   if (source.kind === 'url') return s3.open(source, openings, { ...freshness, avoid, signal, choice, hasTimes: placing?.times === true })
   const here = await publications.held(source.id)
   const opened = here === undefined ? await openings.id(source.id, { ...options, avoid }) : openedHere(here)

@@ -13,8 +13,9 @@ import { remember } from '../../base/remember.ts'
 import type { SourceChoice } from '../../base/source-choice.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import { isReliable, stampOf } from './path-stamp.ts'
-import { isS3 } from './source-name.ts'
+import { isHub, isS3 } from './source-name.ts'
 import type { Unfinished } from './urls/source-records.ts'
+import type { HubRepositories } from './hub/hub-repositories.ts'
 import type { S3Prefixes } from './s3/s3-prefixes.ts'
 
 /** The result of a publication. */
@@ -53,6 +54,8 @@ interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'log'> {
   readonly known: KnownContents
   /** Loads the reader of S3's prefixes. */
   readonly prefixes: () => Promise<S3Prefixes>
+  /** Loads the reader of hubs. */
+  readonly hubs: () => Promise<HubRepositories>
 }
 
 /** Attempts to read a source that keeps changing. */
@@ -75,17 +78,29 @@ export class Publications {
     return this.#parts.dataPlane.awake()
   }
 
-  /** Publishes the current content of a URL. Undefined if the source still has the version `held`. Errors: source-…. */
-  async url(url: string, headers: Record<string, string>, held?: string, unfinished?: Unfinished): Promise<Publication | undefined> {
+  /**
+   * Publishes the current content of a URL. Undefined if the source still has the version `held`. With `isFresh` no file of a hub comes from
+   * an earlier version. Errors: source-…, hub-….
+   */
+  async url(
+    url: string,
+    headers: Record<string, string>,
+    held?: string,
+    unfinished?: Unfinished,
+    isFresh = false,
+  ): Promise<Publication | undefined> {
     const plain = Object.keys(headers).length > 0 ? { url, headers } : { url }
-    const whole = isS3(url) ? await (await this.#parts.prefixes()).list(url, held) : plain
+    let whole: UrlInput | undefined = plain
+    if (isS3(url)) whole = await (await this.#parts.prefixes()).list(url, held)
+    if (isHub(url)) whole = await (await this.#parts.hubs()).list(url, headers, held, isFresh)
     if (whole === undefined) return undefined
     const input = unfinished === undefined ? whole : { ...whole, parts: unfinished.parts, partsVersion: unfinished.version }
     return this.#publishIfChanged(input, held, {})
   }
 
-  /** The objects that were left out when a URL was last asked, and why. Only a prefix of S3 leaves something out. */
+  /** The objects that were left out when a URL was last asked, and why. Only prefixes of S3 and hubs leave something out. */
   async leftOutOf(url: string): Promise<LeftOut> {
+    if (isHub(url)) return (await this.#parts.hubs()).leftOut(url)
     return isS3(url) ? (await this.#parts.prefixes()).leftOut(url) : {}
   }
 

@@ -7,6 +7,7 @@
 import { isAbsolute, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { fail } from '../../base/errors.ts'
+import type { HubAccess } from '../sources/hub/hub-access.ts'
 import type { S3Access } from '../sources/s3/access.ts'
 import { unsignedUrl } from './source-key.ts'
 
@@ -19,6 +20,8 @@ export interface UrlSource {
   readonly key?: string | undefined
   /** For an `s3://` URL: the order's settings for its store. */
   readonly s3?: S3Access
+  /** For an `hf://` URL: the order's settings. Its token is among the headers. */
+  readonly hub?: Omit<HubAccess, 'token'>
 }
 
 /** A parsed source. */
@@ -35,6 +38,7 @@ export type RecordedSource =
       /** The key of the source, if the order names one. */
       key?: string
       s3?: Omit<S3Access, 'credentials'>
+      hub?: Omit<HubAccess, 'token'>
     }
   | { kind: 'id'; id: string }
 
@@ -43,7 +47,15 @@ const MAX_HEADERS = 64
 const MAX_HEADER_CHARACTERS = 16 * 1024
 
 /** Parses the source of a get: a URL, a content id, or an id prefix of at least 8 hex digits. Errors: usage, source-unsupported. */
-export function parseGetSource(text: string, headers: Record<string, string> = {}, key?: string, s3?: S3Access): SourceName {
+export function parseGetSource(
+  text: string,
+  headers: Record<string, string> = {},
+  key?: string,
+  s3?: S3Access,
+  hub?: HubAccess,
+): SourceName {
+  if (hub !== undefined && !isHub(text)) throw fail('usage', { reason: 'The field hub is only for an hf:// source.' })
+  if (isHub(text)) return parseHub(text, headers, hub)
   if (isContentId(text)) return { kind: 'id', id: text.toLowerCase() }
   if (isS3(text)) return parseS3(text, headers, key, s3)
   if (hasScheme(text)) return parseUrl(text, headers, key)
@@ -54,9 +66,15 @@ export function parseGetSource(text: string, headers: Record<string, string> = {
  * Parses the source of a send: a URL, an absolute path or a content id. A file with a name like an id is given as `./…`, and so arrives
  * here as a path. Errors: usage, source-unsupported.
  */
-export function parseSendSource(text: string, headers: Record<string, string> = {}, key?: string, s3?: S3Access): SourceName {
+export function parseSendSource(
+  text: string,
+  headers: Record<string, string> = {},
+  key?: string,
+  s3?: S3Access,
+  hub?: HubAccess,
+): SourceName {
   if (isAbsolute(text)) return { kind: 'path', path: resolve(text) }
-  if (isContentId(text) || hasScheme(text)) return parseGetSource(text, headers, key, s3)
+  if (isContentId(text) || hasScheme(text)) return parseGetSource(text, headers, key, s3, hub)
   throw fail('source-unsupported', { url: printable(text), reason: 'it is neither a URL nor a content id, and a path must be absolute' })
 }
 
@@ -68,10 +86,25 @@ export function keyOf({ url, key }: Pick<UrlSource, 'url' | 'key'>): string {
 /** A source as it may be written down. */
 export function withoutHeaders(source: SourceName): RecordedSource {
   if (source.kind !== 'url') return source
-  const { kind, url, headers, key } = source
+  const { kind, url, headers, key, hub } = source
   const { credentials, ...s3 } = source.s3 ?? {}
   const hasHeaders = Object.keys(headers).length > 0 || credentials !== undefined
-  return { kind, url, hasHeaders, ...(key === undefined ? {} : { key }), ...(source.s3 === undefined ? {} : { s3 }) }
+  return { kind, url, hasHeaders, ...(key === undefined ? {} : { key }), ...(source.s3 === undefined ? {} : { s3 }), ...(hub && { hub }) }
+}
+
+/** The key by which a URL's owner is chosen. All revisions of a hub's repository have one owner, which has their common files. */
+export function ownerKeyOf(source: Pick<UrlSource, 'url' | 'key'>): string {
+  return isHub(source.url) ? source.url.split('@', 1)[0]! : keyOf(source)
+}
+
+export function isHub(url: string): boolean {
+  return /^hf:\/\//i.test(url)
+}
+
+/** Whether a URL names a directory. Undefined for a path in a hub's repository: only the hub can tell. */
+export function isTreeUrl(url: string): boolean | undefined {
+  if (!isHub(url)) return isS3Prefix(url)
+  return /^hf:\/\/(?:(?:models|datasets|spaces)\/)?[^/]+\/[^/]+$|\/$/i.test(url) ? true : undefined
 }
 
 export function isS3(url: string): boolean {
@@ -123,6 +156,18 @@ function parseS3(text: string, headers: Record<string, string>, key: string | un
     throw fail('source-unsupported', { url: 's3://…', reason: 'it is not s3://BUCKET/KEY: keys and endpoint are not part of the URL' })
   if (Object.keys(headers).length > 0) throw fail('usage', { reason: 'Headers are not sent to S3: its requests are signed with keys.' })
   return { kind: 'url', url: `s3://${path}`, headers: {}, ...(key === undefined ? {} : { key }), ...(s3 === undefined ? {} : { s3 }) }
+}
+
+/** The URL stays as it was written. It is checked when the source is opened. */
+function parseHub(text: string, given: Record<string, string>, { token, ...hub }: HubAccess = {}): SourceName {
+  const path = text.slice('hf://'.length)
+  if (/^[^/]*[:@]/.test(path))
+    throw fail('source-unsupported', { url: 'hf://…', reason: 'it is not hf://OWNER/NAME; a token belongs in HF_TOKEN' })
+  // The endpoint is recorded with the order.
+  if (/[@?]/.test(hub.endpoint ?? ''))
+    throw fail('usage', { reason: 'HF_ENDPOINT cannot have a user or a query; a token belongs in HF_TOKEN.' })
+  const headers = checkHeaders({ ...(token === undefined ? {} : { authorization: `Bearer ${token}` }), ...given })
+  return { kind: 'url', url: `hf://${path}`, headers, ...(Object.keys(hub).length === 0 ? {} : { hub }) }
 }
 
 /** Percent-decoded where that is possible, else as it stands: a password may hold a bare `%`. */

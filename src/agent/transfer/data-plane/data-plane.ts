@@ -157,7 +157,7 @@ export interface UrlInput {
   readonly partsVersion?: string
   /** Called for a source with `digest` that is short enough to be read whole, before the store has it. Storing it may still fail. */
   readonly onVerified?: ((content: VerifiedContent) => void) | undefined
-  /** The URL is a prefix of S3, and these are its objects. */
+  /** The URL is a prefix of S3 or a commit of a hub, and these are its objects. */
   readonly prefix?: ListedPrefix
   /** Signs objects of the prefix whose signatures the store has refused. */
   readonly signAgain?: SignObjects

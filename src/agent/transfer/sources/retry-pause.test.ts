@@ -11,3 +11,9 @@ test('Retry-After is in seconds, or until a time of the server, whose clock may 
   assert.equal(retryAfter({ 'retry-after': 'soon' }), undefined)
   assert.equal(retryAfter({}), undefined)
 })
+
+test('RateLimit counts in its place, once the quota is used up', () => {
+  assert.equal(retryAfter({ ratelimit: '"api";r=0;t=55' }), 55_000)
+  assert.equal(retryAfter({ ratelimit: '"api";r=10;t=55' }), undefined)
+  assert.equal(retryAfter({ ratelimit: '"api";r=0;t=55', 'retry-after': '1' }), 1000)
+})

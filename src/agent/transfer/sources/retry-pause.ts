@@ -61,9 +61,12 @@ export class Retries {
   }
 }
 
-/** Milliseconds that a Retry-After header asks for (RFC 9110 §10.2.3). It holds seconds, or a date by the server's clock. */
+/**
+ * Milliseconds that a Retry-After header asks for (RFC 9110 §10.2.3). It holds seconds, or a date by the server's clock. Without it a
+ * RateLimit header counts whose quota is used up, as the Hugging Face hub sends it: `"api";r=0;t=55`.
+ */
 export function retryAfter(headers: IncomingHttpHeaders): number | undefined {
-  const asked = headers['retry-after']
+  const asked = headers['retry-after'] ?? /;\s*r=0\s*;\s*t=(\d{1,9})\b/.exec(String(headers['ratelimit']))?.[1]
   if (asked === undefined) return undefined
   if (/^\d{1,9}$/.test(asked)) return Number(asked) * 1000
   const now = Date.parse(headers.date ?? '')

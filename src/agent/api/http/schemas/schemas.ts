@@ -25,6 +25,7 @@ import type {
 } from '../../../deliveries/orders/delivery-info.ts'
 import type { GetOrder } from '../../../deliveries/orders/getting/gets.ts'
 import type { ErrorBody } from '../../../base/errors.ts'
+import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { S3Access, S3Credentials } from '../../../transfer/sources/s3/access.ts'
 import type {
   AgentInfo,
@@ -399,6 +400,20 @@ const s3: z.ZodType<S3Access> = named<S3Access>()(
     credentials: optional(s3Credentials),
   }),
 )
+const patterns = z
+  .array(text.regex(/^[^\r\n]{1,1024}$/))
+  .max(1024)
+  .readonly()
+const hub: z.ZodType<HubAccess> = named<HubAccess>()(
+  'HubAccess',
+  'The hub of an hf:// source, and the files to take.',
+  z.strictObject({
+    endpoint: optional(text.min(1).max(1024).describe("the URL of the hub; by default the agent's HF_ENDPOINT, else Hugging Face's hub")),
+    token: optional(s3Key.max(4096).describe("the caller's token; it goes only to the seed that reads, and from there to the hub")),
+    include: optional(patterns.describe('take only files that match one of these patterns, as with hf download')),
+    exclude: optional(patterns.describe('leave out files that match one of these patterns')),
+  }),
+)
 /** The lowest rate, as for the option upload-rate. A slower relay is of no use to anybody. */
 const MIN_RATE_BYTES_PER_SEC = 16_384
 const rateBytesPerSec = z
@@ -459,6 +474,7 @@ export const sendOrder: z.ZodType<SendOrder> = named<SendOrder>()(
     staleIfError: optional(staleIfError),
     sourceKey: optional(sourceKey),
     s3: optional(s3),
+    hub: optional(hub),
     placing: optional(placing),
     ...choiceFields,
     uploaded: optional(
@@ -504,6 +520,7 @@ export const getOrder: z.ZodType<GetOrder> = named<GetOrder>()(
     staleIfError: optional(staleIfError),
     sourceKey: optional(sourceKey),
     s3: optional(s3),
+    hub: optional(hub),
     id: optional(orderId),
   }),
 )

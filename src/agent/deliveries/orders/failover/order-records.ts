@@ -55,12 +55,15 @@ const lead: z.ZodType<Lead> = z.object({
   isInEtcd: yes,
 })
 
+const patterns = z.array(text).readonly()
+const hub = z.object({ endpoint: optional(text), include: optional(patterns), exclude: optional(patterns) })
+
 const shown = z.object({
   id: deliveryId,
   source: z.discriminatedUnion('kind', [
     z.object({ kind: z.literal('path'), path: text }),
     z
-      .object({ kind: z.literal('url'), url: text, hasHeaders: z.boolean(), key: optional(text) })
+      .object({ kind: z.literal('url'), url: text, hasHeaders: z.boolean(), key: optional(text), hub: optional(hub) })
       // The store and the keys of S3 are those of the node that was asked. A standby must not use its own in their place.
       .transform((source) => (isS3(source.url) ? { ...source, hasHeaders: true } : source)),
     z.object({ kind: z.literal('id'), id: text }),

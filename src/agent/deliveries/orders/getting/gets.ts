@@ -8,6 +8,7 @@
 import { isAbsolute, resolve } from 'node:path'
 import { asPolycastError, deserialiseError, fail, serialiseError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
+import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { S3Access } from '../../../transfer/sources/s3/access.ts'
 import type { GetInfo } from '../delivery-info.ts'
 import { parseDigest } from '../../../transfer/contents/digest.ts'
@@ -39,6 +40,8 @@ export interface GetOrder {
   sourceKey?: string
   /** The store of an `s3://` URL, and keys for it; these stay on this node. */
   s3?: S3Access
+  /** The hub of an `hf://` URL, the caller's token, and the files to take. */
+  hub?: HubAccess
   /** The same id again gives the same get. */
   id?: string
 }
@@ -70,7 +73,7 @@ export class Gets {
       return known
     }
     if (this.#running.size >= MAX_RUNNING) throw fail('overloaded', { reason: `${this.#running.size} gets run already` })
-    const source = parseGetSource(order.source, order.headers, order.sourceKey, order.s3)
+    const source = parseGetSource(order.source, order.headers, order.sourceKey, order.s3, order.hub)
     const digest = order.digest === undefined ? undefined : parseDigest(order.digest)
     if (order.output !== undefined && !isAbsolute(order.output))
       throw fail('usage', { reason: `The output "${order.output}" is not an absolute path.` })

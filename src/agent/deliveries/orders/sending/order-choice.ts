@@ -1,7 +1,9 @@
 /** Turns the fields of an order that choose among a source's files into the choice for its reading, and the rules for its receivers. */
+import { isDeepStrictEqual } from 'node:util'
 import { fail } from '../../../base/errors.ts'
 import { checkedRules, rulesFor, type SourceChoice } from '../../../base/source-choice.ts'
-import type { SourceName } from '../../../transfer/contents/source-name.ts'
+import type { RecordedSource, SourceName } from '../../../transfer/contents/source-name.ts'
+import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 
 /** The choice as a client requests it. */
@@ -45,6 +47,11 @@ export async function choiceOf(
 /** Whether a repeated order asks for the recorded choice. The rules of the source's own file come first there, and are not compared. */
 export function isSameChoice({ exclude = [] }: ChoiceWishes, { rules = [] }: SourceChoice = {}): boolean {
   return exclude.every((rule, index) => rule === rules[rules.length - exclude.length + index])
+}
+
+/** Whether a repeated order asks for the recorded files of a hub. */
+export function isSameHubChoice({ include, exclude }: HubAccess = {}, source?: RecordedSource): boolean {
+  return source?.kind !== 'url' || isDeepStrictEqual([include, exclude], [source.hub?.include, source.hub?.exclude])
 }
 
 /**

@@ -29,10 +29,11 @@ import { isMadeId, newId } from '../ids.ts'
 import type { Outbound, OutboundParts } from './outbound.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
 import { isReceiver, namesOf, parseSelector, type Selector } from '../../../cluster/membership/selector.ts'
+import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { S3Access } from '../../../transfer/sources/s3/access.ts'
-import { isS3Prefix, loggable, parseSendSource, withoutHeaders } from '../../../transfer/contents/source-name.ts'
+import { isTreeUrl, loggable, parseSendSource, withoutHeaders } from '../../../transfer/contents/source-name.ts'
 import type { SourceName } from '../../../transfer/contents/source-name.ts'
-import { choiceOf, isSameChoice, sparing } from './order-choice.ts'
+import { choiceOf, isSameChoice, isSameHubChoice, sparing } from './order-choice.ts'
 import type { ChoiceWishes } from './order-choice.ts'
 import { expectedName } from './order-opening.ts'
 import { NO_SUPPLY } from './supply.ts'
@@ -67,6 +68,8 @@ export interface SendOrder extends StepWishes, ChoiceWishes {
   sourceKey?: string
   /** The store of an `s3://` URL, and keys for it; these stay on this node. */
   s3?: S3Access
+  /** The hub of an `hf://` URL, the caller's token, and the files to take. */
+  hub?: HubAccess
   /** Rights, owner, times, and the fate of files that the source lacks. */
   placing?: OrderedPlacing
   /** Makes this node a receiver if its tags match. Otherwise it is one only if the selector names it. */
@@ -258,7 +261,7 @@ export class Orders {
     const { self } = calls
     const { selector, names, timeoutMs } = this.#receiversOf(order, isStanding, signer)
     this.#parts.calls.expect(names)
-    const source = parseSendSource(order.source, order.headers, order.sourceKey, order.s3)
+    const source = parseSendSource(order.source, order.headers, order.sourceKey, order.s3, order.hub)
     if (guard !== undefined && source.kind === 'path') await refuseSecrets(dataDirectory, source.path)
     const shape = await this.#shapeOf(source)
     if (source.kind === 'id' && order.uploaded !== undefined) shape.attributes = order.uploaded
@@ -337,7 +340,10 @@ export class Orders {
 
   /** The shape of a source, as far as it can be told before it is read. The reading reports its faults. */
   async #shapeOf(source: SourceName): Promise<Pick<OrderRecord, 'isTree' | 'attributes' | 'expectedBytes' | 'namedContent'>> {
-    if (source.kind === 'url') return { isTree: isS3Prefix(source.url) }
+    if (source.kind === 'url') {
+      const isTree = isTreeUrl(source.url)
+      return isTree === undefined ? {} : { isTree }
+    }
     if (source.kind === 'id') {
       const info = await this.#parts.dataPlane.content(source.id).catch(() => undefined) // an ambiguous id is refused when it is opened
       if (info === undefined) return {}
@@ -363,7 +369,8 @@ export class Orders {
     const { placing: recorded = {}, choice, name, createDirectories, rateBytesPerSec = 0, steps } = this.#parts.ledger.orders.get(id) ?? {}
     if ((order.rateBytesPerSec ?? 0) !== rateBytesPerSec) throw fail('bad-request', { reason: `${other}, at another rate` })
     const { spare: _spare, dryRun: _dryRun, ...placing } = recorded
-    if (!isSameChoice(order, choice)) throw fail('bad-request', { reason: `${other}, with other excluded files` })
+    if (!isSameChoice(order, choice) || !isSameHubChoice(order.hub, this.#parts.ledger.orders.get(id)?.source))
+      throw fail('bad-request', { reason: `${other}, with other excluded files` })
     const isSame = (order.name ?? name) === name && (order.createDirectories === true) === createDirectories
     if (isSame && isDeepStrictEqual([placing, steps], [order.placing ?? {}, courseOf(order).steps])) return delivery
     throw fail('bad-request', { reason: `${other}, with other options for the destination` })

@@ -16,7 +16,7 @@ import { findAccess } from '../../sources/s3/find-access.ts'
 import { isArchived, reasonOf } from '../../sources/s3/refusal.ts'
 import { rightRegion } from '../../sources/s3/region.ts'
 import { Signer, type Signatures } from '../../sources/s3/signature.ts'
-import type { Opened, Openings } from '../openings.ts'
+import { renamed, type Opened, type Openings } from '../openings.ts'
 import { formatPrefixUrl, holderOf } from './prefix-url.ts'
 import type { S3Parts, SignParams } from './s3-settings.ts'
 import { isS3Prefix, type UrlSource } from '../source-name.ts'
@@ -84,7 +84,7 @@ export class S3Openings {
       try {
         const opened = await (isS3Prefix(source.url) ? this.#openPrefix(attempt) : this.#openObject(attempt))
         // Use the name from the order, not that from a header of the object or of another object with the same bytes.
-        return named(opened, nameOf(location))
+        return renamed(opened, nameOf(location))
       } catch (error) {
         const mayMove = isFirst && given.region === undefined
         const region = mayMove ? await rightRegion(error, at, this.#parts.settings?.http ?? {}, options.signal) : undefined
@@ -192,11 +192,6 @@ export class S3Openings {
 function isSameEndpoint(a: string, b: string): boolean {
   const [first, second] = [a, b].map((endpoint) => endpointUrl(endpoint).href.replace(/\/$/, ''))
   return first === second
-}
-
-function named(opened: OpenedS3, name: string): OpenedS3 {
-  const ticket = { ...opened.ticket, name }
-  return { ...opened, ticket, publication: opened.publication && { ...opened.publication, ticket } }
 }
 
 /** Rewords a store's refusal in the terms of the order: its `s3://` URL, and the store and keys that were used. */

@@ -6,7 +6,7 @@
  * Nothing here fails an order: without parts the source is read from its beginning.
  */
 import { z } from 'zod'
-import { asPolycastError } from '../../../base/errors.ts'
+import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
 import { pause } from '../../../base/waiting.ts'
 import { bytes, hex, ticket } from '../../../cluster/calls/call-fields.ts'
 import type { Caller, Ticket } from '../../data-plane/data-plane.ts'
@@ -162,10 +162,10 @@ export class UrlParts {
   }
 }
 
-/** Resolves with true when a reading breaks off; with false when it has ended well, or once its bytes are no longer of one version. */
+/** Resolves with true when a reading breaks off; with false when it has ended well, or once its bytes are wrong or not of one version. */
 function isContinuable({ sealed, otherVersion }: Publication): Promise<boolean> {
   return Promise.race(otherVersion === undefined ? [sealed] : [otherVersion, sealed]).then(
     () => false,
-    () => true,
+    (error: unknown) => !isPolycastError(error, 'digest-mismatch'),
   )
 }

@@ -10,6 +10,9 @@
  * this node (in the ledger, or only in memory if there are headers), and as a record on the replicas (source-records.ts). With that
  * record, a node that never had the content only asks the source whether it has changed, and then names a member that holds it. A reading
  * that has broken off is continued (url-parts.ts).
+ *
+ * A hub names the hash of each file, and its listing proves a token's access. So orders with different tokens share one reading and one
+ * record, and each token is proved at the hub. Only the names on this node stay apart, because they are used while the hub is down.
  */
 import { createHmac, randomBytes } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
@@ -22,7 +25,7 @@ import type { KnownContents, KnownName } from '../known-contents.ts'
 import type { Publication, Publications, Sealed } from '../publications.ts'
 import { Reads } from '../read-once/read-once.ts'
 import { unsignedUrl } from '../source-key.ts'
-import { keyOf, loggable } from '../source-name.ts'
+import { isHub, keyOf, loggable } from '../source-name.ts'
 import type { UrlSource } from '../source-name.ts'
 import type { UrlParts } from './url-parts.ts'
 import type { RecordedSource, SourceIdentity, SourceRecord, SourceRecords, Unfinished } from './source-records.ts'
@@ -61,7 +64,7 @@ interface Question {
 
 /** A source that has answered, or has failed to. */
 interface Reading {
-  readonly url: string
+  readonly source: UrlSource
   readonly isFresh: boolean
   readonly askedAt: number
   readonly publication: Promise<UrlContent>
@@ -166,15 +169,17 @@ export class UrlReadings {
 
   #current(question: Question, since: number): Promise<UrlContent> {
     const { source, key, isFresh } = question
-    return this.#reads.readOnce(key, {
+    return this.#reads.readOnce(readKeyOf(question), {
       share: async (last) => {
         if (last.askedAt < since || (isFresh && !last.isFresh)) return undefined
+        const isSameAsker = last.source.url === source.url && isDeepStrictEqual(last.source.headers, source.headers)
+        const mustProve = !isSameAsker && (this.#parts.mustProve || isHub(source.url))
         try {
           const shared = await (last.contentId === undefined ? last.publication : this.#again(last, question))
-          return shared && this.#parts.mustProve && last.url !== source.url ? await this.#proven(source, key, shared) : shared
+          return shared && mustProve ? await this.#proven(source, key, shared) : shared
         } catch (error) {
-          // Another URL of the same object may have another signature, which is still valid.
-          if (last.url === source.url || !isRefusal(error)) throw error
+          // Another URL of the same object may have another signature or token, which is still valid.
+          if (isSameAsker || !isRefusal(error)) throw error
           return undefined
         }
       },
@@ -201,12 +206,12 @@ export class UrlReadings {
 
   #read(question: Question): Promise<UrlContent> {
     const { source, key, isFresh } = question
-    const before = this.#reads.leaseOf(key)?.answer
-    const lease = this.#reads.grant(key)
+    const before = this.#reads.leaseOf(readKeyOf(question))?.answer
+    const lease = this.#reads.grant(readKeyOf(question))
     const recorded = this.#parts.records?.find(this.#identity(source), true) ?? Promise.resolve<RecordedSource>({})
     const running = before?.contentId === undefined ? before?.publication : undefined
     const publication = recorded.then(async (record) => this.#withLeftOut(await this.#ask(question, await running, record), source.url))
-    const reading: Reading = { url: source.url, isFresh, askedAt: this.#parts.time.now(), publication }
+    const reading: Reading = { source, isFresh, askedAt: this.#parts.time.now(), publication }
     const end = (): void => lease.end()
     const keep = ({ contentId, totalBytes, version }: Sealed, name: string, rules: readonly string[]): void => {
       reading.contentId = contentId
@@ -269,11 +274,13 @@ export class UrlReadings {
     // The record of a running reading is that reading's own.
     const unfinished = running === undefined ? recorded.unfinished : undefined
     const continued = isFresh ? undefined : unfinished
-    const protect = async (id: string): Promise<void> => (this.isPrivate(source) ? this.keepPrivate(id) : undefined)
+    // The parts of a hub's repository may have been read with another order's token.
+    const isGuarded = this.isPrivate(source) || (this.#parts.mustProve && isHub(url))
+    const protect = async (id: string): Promise<void> => (isGuarded ? this.keepPrivate(id) : undefined)
     if (continued !== undefined) await this.#parts.urlParts?.gather(continued, protect)
-    let changed = await this.#open(source, version, continued)
+    let changed = await this.#open(question, version, continued)
     const same = changed === undefined ? (held ?? (await this.#wherever(record!, findHolder))) : undefined
-    if (same === undefined) changed ??= await this.#open(source, undefined, continued)
+    if (same === undefined) changed ??= await this.#open(question, undefined, continued)
     void this.#parts.urlParts?.follow(this.#identity(source), unfinished, changed)
     if (changed === undefined) return same!
     this.#parts.log.info({ source: loggable(url) }, 'fetching from the source')
@@ -288,11 +295,15 @@ export class UrlReadings {
   }
 
   /** Asks the source. The parts of an unfinished reading give way if there is no room for both them and the content. */
-  async #open({ url, headers }: UrlSource, held: string | undefined, unfinished: Unfinished | undefined): Promise<Publication | undefined> {
+  async #open(
+    { source: { url, headers }, isFresh }: Question,
+    held: string | undefined,
+    unfinished: Unfinished | undefined,
+  ): Promise<Publication | undefined> {
     const isOutOfRoom = (error: unknown): boolean =>
       unfinished !== undefined && (isPolycastError(error, 'no-space') || isPolycastError(error, 'quota-exceeded'))
     try {
-      const publication = await this.#parts.publications.url(url, headers, held, unfinished)
+      const publication = await this.#parts.publications.url(url, headers, held, unfinished, isFresh)
       void publication?.sealed.catch((error: unknown) => (isOutOfRoom(error) ? this.#parts.urlParts?.discard(unfinished) : undefined))
       return publication
     } catch (error) {
@@ -337,16 +348,27 @@ export class UrlReadings {
   }
 
   #key(source: UrlSource): string {
-    const { key, headers } = this.#identity(source)
+    const { key } = this.#identity(source)
+    const headers = textOf(source.headers)
     return headers === '' ? key : `${PRIVATE}${createHmac('sha256', this.#privateKey).update(headers).digest('hex')} ${key}`
   }
 
   #identity(source: UrlSource): SourceIdentity {
     // A key given by the user counts only together with the host. Otherwise a member could prove access at a server of its own.
     const key = this.#parts.mustProve && source.key !== undefined ? `${new URL(source.url).host} ${source.key}` : keyOf(source)
-    const names = Object.keys(source.headers).toSorted()
-    return { key, headers: names.length === 0 ? '' : JSON.stringify(names.map((name) => [name, source.headers[name]])) }
+    return { key, headers: isHub(source.url) ? '' : textOf(source.headers) }
   }
+}
+
+/** Empty if there are no headers. */
+function textOf(headers: UrlSource['headers']): string {
+  const names = Object.keys(headers).toSorted()
+  return names.length === 0 ? '' : JSON.stringify(names.map((name) => [name, headers[name]]))
+}
+
+/** Orders with the same key share a reading. */
+function readKeyOf({ source, key }: Question): string {
+  return isHub(source.url) ? source.url : key
 }
 
 /** The warning for a user whose order gets a content that may be out of date. */
@@ -373,5 +395,5 @@ const PRIVATE = '\0'
 
 /** Whether the source refuses this particular URL, while it may serve others. */
 export function isRefusal(error: unknown): boolean {
-  return isPolycastError(error, 'source-forbidden') || isPolycastError(error, 'source-not-found')
+  return isPolycastError(error) && ['source-forbidden', 'source-not-found', 'hub-refused', 'hub-not-found'].includes(error.code)
 }

@@ -27,6 +27,9 @@ interface Note {
   readonly totalBytes: number
 }
 
+export const FAMILY_DIGITS = 32
+/** The most versions of a family that are searched for an object. */
+const MAX_FAMILY = 8
 const FOLDER = 's3-prefixes'
 /** Files that are kept; the oldest go first. */
 const MAX_FILES = 256
@@ -37,6 +40,30 @@ const HEAD_BYTES = HASH_BYTES + LENGTH_BYTES
 const ENTRY_BYTES = MARK_BYTES + LENGTH_BYTES
 /** The content is read in pieces of this length, which serve many small files. */
 const PIECE_BYTES = 1024 * 1024
+
+/** The objects that earlier versions have left in the store. */
+export type FormerFiles = Pick<FormerPrefix, 'has' | 'read'>
+
+/** The objects of the newest versions of this version's family. Those begin with the same `FAMILY_DIGITS` digits. */
+export async function familyOf(store: Store, version: string): Promise<FormerFiles> {
+  const folder = join(store.directory, FOLDER)
+  const members: FormerPrefix[] = []
+  // Without the folder, or with a file that is removed meanwhile, the objects are read from their source.
+  for (const name of await newestFirst(folder, version.slice(0, FAMILY_DIGITS)).catch(() => [])) {
+    const member = await FormerPrefix.open(store, name)
+    if (member !== undefined && members.push(member) === MAX_FAMILY) break
+  }
+  return {
+    has: (object) => members.some((member) => member.has(object)),
+    async *read(object, from = 0, to = object.bytes) {
+      for (const member of members)
+        for await (const part of member.read(object, from, to)) {
+          from += part.length
+          yield part
+        }
+    },
+  }
+}
 
 /** The content of an earlier version of a prefix. */
 export class FormerPrefix {
@@ -129,10 +156,15 @@ async function readNote(directory: string, version: string): Promise<Note | unde
 }
 
 async function removeOldest(folder: string): Promise<void> {
-  const paths = (await readdir(folder)).filter(isVersion).map((name) => join(folder, name))
-  if (paths.length <= MAX_FILES) return
-  const files = await Promise.all(paths.map(async (path) => ({ path, at: (await stat(path)).mtimeMs })))
-  for (const { path } of files.sort((a, b) => b.at - a.at).slice(MAX_FILES)) await rm(path, { force: true })
+  if ((await readdir(folder)).length <= MAX_FILES) return
+  for (const name of (await newestFirst(folder, '')).slice(MAX_FILES)) await rm(join(folder, name), { force: true })
+}
+
+/** The noted versions that begin with these digits. */
+async function newestFirst(folder: string, digits: string): Promise<string[]> {
+  const names = (await readdir(folder)).filter((name) => isVersion(name) && name.startsWith(digits))
+  const files = await Promise.all(names.map(async (name) => ({ name, at: (await stat(join(folder, name))).mtimeMs })))
+  return files.sort((a, b) => b.at - a.at).map(({ name }) => name)
 }
 
 function isVersion(text: string): boolean {

@@ -5,6 +5,7 @@ import type { Download } from '../../sources/ranges/download-target.ts'
 import type { PlacedSource } from '../../store/placed/placed-source.ts'
 import type { VerifiedContent } from '../data-plane.ts'
 import type { SourceMeter } from '../meters/source-meter.ts'
+import type { Digests } from './digest-check.ts'
 
 /** A stream to read, with the facts that are known in advance. */
 export interface IngestStream {
@@ -21,8 +22,8 @@ export interface IngestStream {
   readonly diskBytes?: number | undefined
   /** The parts of the source that were left out, with the reasons. */
   readonly warnings?: readonly string[]
-  /** `sha256:…` or `blake3:…` that the whole has to have. */
-  readonly digest?: string | undefined
+  /** The digest that the whole has to have, or those of its files. */
+  readonly digest?: Digests | undefined
   /** See `UrlInput`. */
   readonly onVerified?: ((content: VerifiedContent) => void) | undefined
   /** It is brought for container images. */

@@ -13,11 +13,12 @@ import { laneFailure } from '../lanes/lane-pool.ts'
 import { leadBytes, type Block, type CutBlock, type CutPlan } from '../lanes/cut-plan.ts'
 import type { SourceMeter } from '../meters/source-meter.ts'
 import type { Session } from '../sessions/session.ts'
+import type { Digests } from './digest-check.ts'
 
 export interface LaneInput {
   readonly name: string
   readonly totalBytes: number
-  readonly digest: string | undefined
+  readonly digest: Digests | undefined
   readonly meter: SourceMeter
   /** Where a part of the content is read from. */
   readonly rangesOf: (offset: number, bytes: number) => FileRange[]

@@ -26,8 +26,9 @@ export class ObjectUrls {
   }
 
   urlOf(index: number): string {
-    const { files, query, signatures } = this.#listed
-    return this.#bucket.objectUrl(files[index]!.key, signedBy(...(this.#renewed.get(index) ?? [query, signatures[index]]))) + AS_STORED
+    const { files, query, signatures, hub } = this.#listed
+    const url = this.#bucket.objectUrl(files[index]!.key, signedBy(...(this.#renewed.get(index) ?? [query, signatures[index]])))
+    return hub === undefined ? url + AS_STORED : url
   }
 
   /** The URL of a file with a new signature. Undefined if there is none to be had. */
@@ -64,4 +65,9 @@ export interface ListedPrefix extends Signatures {
   readonly files: readonly ListedObject[]
   /** A hash of the listing, in hex. */
   readonly version: string
+  /**
+   * Set for a commit of a hub, which `location` names. The ETag of each file is then its digest. An empty tree means that the content is the
+   * one file. With `isFresh` no file comes from an earlier version.
+   */
+  readonly hub?: { readonly location: string; readonly isFresh: boolean }
 }

@@ -5,6 +5,8 @@
  *
  * An object that has not changed since the last version comes from this node's store, and so do the bytes of a reading that broke off. An
  * object that is not the one that was listed ends the reading: the tree has told its length already.
+ *
+ * A commit of a hub is read in the same way. Its files are told by their digests, because its CDN has ETags of its own.
  */
 import { setMaxListeners } from 'node:events'
 import { onAbort } from '../../../base/waiting.ts'
@@ -12,19 +14,21 @@ import { fail, isPolycastError } from '../../../base/errors.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
 import { parseValidator } from '../../sources/http-identity.ts'
 import { createHttpSource, openConnections, type HttpSourceOptions } from '../../sources/http-source.ts'
-import type { Gap, RemoteObject } from '../../sources/ranges/download-plan.ts'
+import { readHubFile } from '../../sources/hub/hub-file.ts'
+import type { Gap, ObjectStream, RemoteObject } from '../../sources/ranges/download-plan.ts'
 import { bareEtag } from '../../sources/s3/listing.ts'
 import { isArchived, reasonOf } from '../../sources/s3/refusal.ts'
 import type { SourceStream } from '../../sources/source.ts'
 import { readUpTo } from '../../sources/read-up-to.ts'
 import { joinParts } from './part-batches.ts'
-import type { FormerPrefix } from './former-prefixes.ts'
+import type { Stretch } from './digest-check.ts'
+import type { FormerFiles } from './former-prefixes.ts'
 import { heldOrMissing, type HeldPart } from './held-parts.ts'
 import { ObjectUrls, type SignObjects, type ListedPrefix } from './object-urls.ts'
 
 export interface PrefixReading {
   readonly http: HttpSourceOptions
-  readonly former: FormerPrefix | undefined
+  readonly former: FormerFiles | undefined
   readonly signAgain?: SignObjects | undefined
   /** Counts the bytes from the network, and limits their rate. */
   readonly metered: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>
@@ -39,6 +43,13 @@ const MAX_SMALL_BYTES = 8 * 1024 * 1024
 /** The length of the content. */
 export function lengthOf({ tree, files }: ListedPrefix): number {
   return files.reduce((sum, file) => sum + file.bytes, tree.length)
+}
+
+/** The digests of a hub's files; undefined for S3. */
+export function digestsOf(listed: ListedPrefix): Stretch[] | undefined {
+  if (listed.hub === undefined) return undefined
+  const files = listed.files.map(({ key, bytes, etag }) => ({ name: locationOf(listed, key), bytes, digest: etag }))
+  return [{ name: listed.name, bytes: listed.tree.length, digest: undefined }, ...files]
 }
 
 /** The content in order: the bytes that are here, and the gaps that objects have to fill. The parts are of this very version. */
@@ -144,8 +155,9 @@ class PrefixReader {
 
   /** The bytes of an object from an offset on. */
   async *#fetch(index: number, offset: number, http: HttpSourceOptions): AsyncGenerator<Uint8Array, void> {
-    let at = 0
-    for await (const part of this.#reading.metered(readObject(this.#listed, this.#urls, index, http, this.#signal))) {
+    const stream = streamOf(this.#listed, this.#urls, index, offset, http, this.#signal)
+    let at = stream.offset
+    for await (const part of this.#reading.metered(stream.chunks)) {
       if (at + part.length > offset) yield part.subarray(Math.max(0, offset - at))
       at += part.length
     }
@@ -154,20 +166,39 @@ class PrefixReader {
 
 function remoteObject(listed: ListedPrefix, urls: ObjectUrls, index: number, position: number, http: HttpSourceOptions): RemoteObject {
   const { key, bytes, etag } = listed.files[index]!
+  const byEtag = etag === '' ? undefined : { totalBytes: bytes, etag: `"${etag}"` }
   return {
     get url() {
       return urls.urlOf(index)
     },
     renewUrl: () => urls.renew(index),
-    headers: {},
-    location: `s3://${listed.bucket}/${key}`,
-    version: etag === '' ? undefined : { totalBytes: bytes, etag: `"${etag}"` },
+    headers: http.headers ?? {},
+    location: locationOf(listed, key),
+    version: listed.hub === undefined ? byEtag : { totalBytes: bytes },
     position,
     bytes,
     // Each object needs a request of its own, so long ranges would not outlast the signatures.
     lastRequestAt: Infinity,
-    stream: (_offset, signal) => Promise.resolve({ offset: 0, chunks: readObject(listed, urls, index, http, signal) }),
+    stream: (offset, signal) => Promise.resolve(streamOf(listed, urls, index, offset, http, signal)),
   }
+}
+
+function locationOf({ hub, bucket }: ListedPrefix, key: string): string {
+  return `${hub?.location ?? `s3://${bucket}`}/${key}`
+}
+
+/** An object from `offset` on, or from its beginning. */
+function streamOf(
+  listed: ListedPrefix,
+  urls: ObjectUrls,
+  index: number,
+  offset: number,
+  http: HttpSourceOptions,
+  signal: AbortSignal,
+): ObjectStream {
+  if (listed.hub === undefined) return { offset: 0, chunks: readObject(listed, urls, index, http, signal) }
+  const { key, bytes } = listed.files[index]!
+  return { offset, chunks: readHubFile({ url: urls.urlOf(index), location: locationOf(listed, key), bytes }, offset, http, signal) }
 }
 
 /** All bytes of the object that was listed. */
@@ -179,7 +210,7 @@ async function* readObject(
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
   const file = listed.files[index]!
-  const url = `s3://${listed.bucket}/${file.key}`
+  const url = locationOf(listed, file.key)
   const changed = (reason: string): Error => fail('source-changed', { url, reason })
   const check = ({ totalBytes = file.bytes, validator = '' }: SourceStream): void => {
     const etag = bareEtag(parseValidator(validator)?.etag ?? '')

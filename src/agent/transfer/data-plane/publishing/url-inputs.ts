@@ -1,5 +1,5 @@
 /**
- * Opens URLs for publishing: files of web and FTP servers, objects and prefixes of S3, and blobs. It counts and limits their traffic.
+ * Opens URLs for publishing: files of web and FTP servers, S3, commits of hubs, and blobs. It counts and limits their traffic.
  *
  * A large source that gives ranges becomes a download, which the lanes write into the store side by side. Any other is one stream.
  */
@@ -8,7 +8,7 @@ import type { LogFunction } from '../../../base/coded-log.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { awakeClock } from '../../../base/time/clock.ts'
 import { createSource, registryHeadTimeoutMs, withDefaults, type HttpSourceOptions } from '../../sources/http-source.ts'
-import { isFtp } from '../../sources/location.ts'
+import { DEFAULT_MEDIA_TYPE, isFtp } from '../../sources/location.ts'
 import { MIN_RANGED_BYTES, type DownloadPlan, type RemoteObject } from '../../sources/ranges/download-plan.ts'
 import { lastRequestAt } from '../../sources/ranges/expiry.ts'
 import type { RangeVersion } from '../../sources/ranges/range-version.ts'
@@ -194,7 +194,7 @@ class UrlOpening {
 
   /** Objects that have not changed since the version that is held come from the store. */
   async #openPrefix(listed: ListedPrefix): Promise<OpenedInput> {
-    const [{ lengthOf, planPrefix, readPrefix }, { FormerPrefix, notePrefix }] = await Promise.all([
+    const [{ digestsOf, lengthOf, planPrefix, readPrefix }, { familyOf, FormerPrefix, notePrefix }] = await Promise.all([
       import('./prefix-source.ts'),
       import('./former-prefixes.ts'),
     ])
@@ -202,15 +202,19 @@ class UrlOpening {
     const { held, signal } = this.#order
     const store = this.#host.store()
     const signAgain = signerId === undefined ? undefined : (keys: string[]) => this.#host.signAgain(signerId, keys)
-    const reading = { http: this.#http, signAgain, former: held === undefined ? undefined : await FormerPrefix.open(store, held) }
+    const { hub, files, tree, name } = listed
+    const former = hub?.isFresh === false ? familyOf(store, listed.version) : FormerPrefix.open(store, held ?? '')
+    const reading = { http: this.#http, signAgain, former: await former }
     const parts = partsVersion === listed.version ? await this.#heldParts() : []
     const totalBytes = lengthOf(listed)
-    const isLarge = this.#host.settings.maxConnections > 1 && totalBytes >= MIN_RANGED_OBJECT_BYTES * listed.files.length
+    const hasLargeFile = hub !== undefined && files.some((file) => file.bytes >= MIN_RANGED_BYTES)
+    const isLarge = this.#host.settings.maxConnections > 1 && (hasLargeFile || totalBytes >= MIN_RANGED_OBJECT_BYTES * files.length)
     const bytes =
       totalBytes >= MIN_RANGED_BYTES && (isLarge || parts.length > 0)
         ? this.#download(() => planPrefix(listed, reading, parts))
         : { chunks: readPrefix(listed, { ...reading, metered: (chunks) => this.#metered(chunks), signal }) }
-    const stream = { totalBytes, treeBytes: listed.tree.length, name: listed.name, mediaType: TREE_MEDIA_TYPE, ...bytes }
+    const mediaType = tree.length === 0 ? DEFAULT_MEDIA_TYPE : TREE_MEDIA_TYPE
+    const stream = { totalBytes, treeBytes: tree.length, name, mediaType, digest: digestsOf(listed), ...bytes }
     const onSealed = (contentId: string): Promise<void> =>
       notePrefix(store, listed, contentId, held).catch((error: unknown) => {
         this.#host.log('warn', 'the next version of a prefix will be read whole', {

@@ -91,7 +91,7 @@ export class ArchivedObjects {
 }
 
 /** A rule of gitignore(5) for one path. Any character stands in for one that is special there. */
-function ruleFor(path: string): string {
+export function ruleFor(path: string): string {
   return `/${path.replaceAll(/[*[\]\\\p{Cc}]| $/gu, '?')}`
 }
 

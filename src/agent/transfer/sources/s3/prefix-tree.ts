@@ -33,13 +33,13 @@ export interface PrefixTreeOptions {
 /** The most objects and folders below one prefix. */
 export const MAX_PREFIX_ENTRIES = 250_000
 /** The most bytes of all their keys together. */
-const MAX_KEYS_BYTES = 64 * 1024 * 1024
+export const MAX_KEYS_BYTES: number = 64 * 1024 * 1024
 /** Objects that were left out are named one by one up to this number. */
 const MAX_WARNINGS = 100
 const MAX_SHOWN_CHARACTERS = 300
 const HADOOP_MARKER = '_$folder$'
-const FILE_MODE = 0o644
-const DIRECTORY_MODE = 0o755
+export const FILE_MODE = 0o644
+export const DIRECTORY_MODE = 0o755
 
 /**
  * `read` gives the bytes of the ignore file, if the prefix has one. Errors: those of the listing and of `read`; rules-unusable;
@@ -171,7 +171,8 @@ class TreeBuilder {
   }
 }
 
-function problemOf(path: string): string | undefined {
+/** Why a text cannot be a path inside a directory; undefined if it can. */
+export function problemOf(path: string): string | undefined {
   const names = path.split('/')
   if (names.includes('..')) return 'the name ".." could lead out of the directory'
   if (names.some((name) => name === '' || isDots(name))) return 'a name in a path cannot be empty or "."'
@@ -180,6 +181,7 @@ function problemOf(path: string): string | undefined {
   return undefined
 }
 
-function parentOf(path: string): string {
+/** Empty at the top. */
+export function parentOf(path: string): string {
   return path.slice(0, Math.max(0, path.lastIndexOf('/')))
 }

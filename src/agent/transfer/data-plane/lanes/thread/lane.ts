@@ -12,7 +12,7 @@ import type { RangeReader } from '../../../sources/ranges/range-reader.ts'
 import type { FileRange, WritableFile } from '../../../store/disk/file-ranges.ts'
 import type { DetachedConnection } from '../../links/link.ts'
 import { ownThreadFolder } from '../../meters/cpu-times.ts'
-import { DigestCheck } from '../../publishing/digest-check.ts'
+import { DigestCheck, type Digests } from '../../publishing/digest-check.ts'
 import type { TreeReader } from '../../publishing/tree-reader.ts'
 import type { Block, CutBlock, CutPlan } from '../cut-plan.ts'
 import type { DiskCalls } from '../disk-calls.ts'
@@ -116,11 +116,11 @@ export class Lane {
   }
 
   /** Computes the digest of a content until the signal aborts. */
-  beginDigest(contentId: number, name: string, digest: string, signal: AbortSignal): Promise<void> {
+  beginDigest(contentId: number, name: string, digest: Digests, signal: AbortSignal): Promise<void> {
     return keep(this.#digests, contentId, new DigestCheck(name, digest), signal)
   }
 
-  /** Adds the next bytes to the content's digest, and returns the time for that, ms. The last ones may throw `digest-mismatch`. */
+  /** Adds the next bytes to the content's digest, and returns the time for that, ms. It may throw `digest-mismatch`. */
   digest(contentId: number, ranges: readonly FileRange[], isLast: boolean): number {
     const begunAt = performance.now()
     const check = found(this.#digests, contentId)

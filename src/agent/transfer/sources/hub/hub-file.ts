@@ -1,0 +1,40 @@
+/**
+ * Reads a file of a hub as one stream. The caller checks its digest. Each request begins at the hub, so a retry gets a new link to the CDN.
+ */
+import { fail, isPolycastError } from '../../../base/errors.ts'
+import { createHttpSource, type HttpSourceOptions } from '../http-source.ts'
+
+export interface HubFile {
+  readonly url: string
+  /** Its name in messages. */
+  readonly location: string
+  /** Its length in the listing. */
+  readonly bytes: number
+}
+
+/** The bytes from `offset` on. Errors: hub-refused, source-…, cancelled. */
+export async function* readHubFile(
+  { url, location, bytes }: HubFile,
+  offset: number,
+  http: HttpSourceOptions,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array, void> {
+  const otherLength = (sent: number | string): Error =>
+    fail('source-failed', { url: location, reason: `it has ${bytes} bytes in the listing, and the hub sends ${sent}` })
+  const source = createHttpSource(new URL(url), { ...http, renewUrl: () => Promise.resolve(url) })
+  try {
+    const { totalBytes = bytes, chunks } = await source.openPart({ signal, offset })
+    if (totalBytes !== bytes) throw otherLength(totalBytes)
+    let at = offset
+    for await (const part of chunks) {
+      at += part.length
+      if (at > bytes) throw otherLength('more')
+      yield part
+    }
+    if (at < bytes) throw otherLength(at)
+  } catch (error) {
+    if (!isPolycastError(error, 'source-forbidden')) throw error
+    const hint = 'Check that the token is still valid, and that the agent may reach the CDN of the hub.'
+    throw fail('hub-refused', { url: location, reason: `HTTP ${error.params['status']} for the file`, hint }, error)
+  }
+}
