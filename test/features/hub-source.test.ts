@@ -60,7 +60,7 @@ test('a repository of the hub is a source', async (t) => {
     await ended(cli(a, '', 'send', 'hf://o/model', '--to', 'all', '--here'))
     hub.fault = () => undefined
     for (const agent of [s, a, b]) assertHas(agent.received('model'), MODEL)
-    assert.ok(hub.requests.every(({ route, headers }) => route !== 'cdn' || headers.range !== undefined))
+    assert.ok(hub.requests.some(({ route, headers }) => route === 'cdn' && headers.range !== undefined))
     assert.ok(sentFiles()['model-1.bin']! < 1.5 * SHARD.length)
   })
 
@@ -69,7 +69,7 @@ test('a repository of the hub is a source', async (t) => {
     hub.commit('o/model', second)
     const { members } = await a.send('hf://o/model', { selector: 'name=b' })
     assertHas(b.received('model'), second)
-    assert.ok(members[0]!.receipt!.receivedBytes! < 2 * MIB)
+    assert.ok(members[0]!.receipt!.receivedBytes < SHARD.length / 2)
     hub.commit('o/model', { ...second, new: 'text' }, ['refs/pr/1'])
     await ended(cli(b, '', 'get', 'hf://o/model@refs/pr/1', '-o', output('pr'), '--exclude', 'sub/', '--exclude', 'e*'))
     assertHas(output('pr'), { 'config.json': '{"a":22}', 'model-1.bin': SHARD, new: 'text' })

@@ -79,8 +79,8 @@ export class Publications {
   }
 
   /**
-   * Publishes the current content of a URL. Undefined if the source still has the version `held`. With `isFresh` no file of a hub comes from
-   * an earlier version. Errors: source-…, hub-….
+   * Publishes the current content of a URL. Undefined if the source still has the version `held`. With `isFresh` no file of a hub comes
+   * from an earlier version. Errors: source-…, hub-….
    */
   async url(
     url: string,

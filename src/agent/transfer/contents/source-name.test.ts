@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { isPolycastError } from '../../base/errors.ts'
-import { isS3Prefix, loggable, parseGetSource, parseSendSource, withoutHeaders } from './source-name.ts'
+import { isS3Prefix, isTreeUrl, loggable, parseGetSource, parseSendSource, withoutHeaders } from './source-name.ts'
 
 test('a source is a URL, a path or a content id', () => {
   const id = 'ab'.repeat(32)
@@ -62,4 +62,18 @@ test('an s3: URL keeps its key as it is, and is recorded without its keys', () =
 
 test('a relative path is refused with the advice to make it absolute', () => {
   assert.throws(() => parseSendSource('build/app'), { code: 'source-unsupported', message: /must be absolute/, advice: /absolute path/ })
+})
+
+test('the token of an hf:// source is a header, and is never recorded', () => {
+  const source = parseSendSource('HF://o/n@v1', {}, undefined, undefined, { token: 'secret', include: ['*.json'] })
+  assert.deepEqual(source, { kind: 'url', url: 'hf://o/n@v1', headers: { authorization: 'Bearer secret' }, hub: { include: ['*.json'] } })
+  assert.deepEqual(withoutHeaders(source), { kind: 'url', url: 'hf://o/n@v1', hasHeaders: true, hub: { include: ['*.json'] } })
+  const message = /^(?!.*secret)/
+  assert.throws(() => parseGetSource('hf://ann:secret@o/n'), { code: 'source-unsupported', message })
+  assert.throws(() => parseGetSource('hf://o/n', {}, undefined, undefined, { endpoint: 'http://a:secret@h' }), { code: 'usage', message })
+})
+
+test('a repository of a hub is a directory, and only the hub can tell what a path in it is', () => {
+  for (const url of ['hf://o/n', 'hf://datasets/o/n@v1', 'hf://o/n/a/']) assert.equal(isTreeUrl(url), true, url)
+  for (const url of ['hf://o/n/a', 'hf://datasets/o/n/a']) assert.equal(isTreeUrl(url), undefined, url)
 })

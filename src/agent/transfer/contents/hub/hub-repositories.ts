@@ -1,6 +1,6 @@
 /**
- * The owner's side of an `hf://` source: it lists one commit with the caller's token. The data plane then reads the files as it reads a prefix
- * of S3 (data-plane/publishing/prefix-source.ts), and checks each against its hash.
+ * The owner's side of an `hf://` source: it lists one commit with the caller's token. The data plane then reads the files as it reads a
+ * prefix of S3 (data-plane/publishing/prefix-source.ts), and checks each against its hash.
  *
  * The version is a hash of the listing, so a commit that changes none of the chosen files costs only the listing. All versions of one
  * repository are a family (former-prefixes.ts), whose files are read from the hub only once.
@@ -61,7 +61,7 @@ export class HubRepositories {
   }
 }
 
-/** The endpoint is part of the family. Otherwise a hub of the caller's own could name the hash of a gated file, and get it from the store. */
+/** The endpoint is part of the family. Otherwise a caller's own hub could name a gated file's hash, and get it from the store. */
 function versionOf({ endpoint, kind, repository }: HubSource, { tree, files }: HubListing): string {
   const family = createHash('sha256').update(`${endpoint} ${kind} ${repository}`).digest('hex')
   const listing = createHash('sha256').update(tree)

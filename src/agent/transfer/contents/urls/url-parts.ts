@@ -7,6 +7,7 @@
  */
 import { z } from 'zod'
 import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
+import { remember } from '../../../base/remember.ts'
 import { pause } from '../../../base/waiting.ts'
 import { bytes, hex, ticket } from '../../../cluster/calls/call-fields.ts'
 import type { Caller, Ticket } from '../../data-plane/data-plane.ts'
@@ -31,6 +32,8 @@ const SEARCH_MS = 5000
 /** A part is taken as it is when no byte of it has come for this long. */
 const STALL_MS = 3000
 const LOOK_MS = 100
+/** Readings with wrong bytes that are remembered. */
+const MAX_WRONG = 256
 
 /** `content.part`: which of these contents has the member most of? With `lend` it tracks that content, and gives a ticket for it. */
 const partParams = z.object({ ids: z.array(hex).max(MAX_PARTS).readonly(), lend: z.exactOptional(z.boolean()) })
@@ -41,10 +44,17 @@ type PartResult = z.infer<typeof partResult>
 
 export class UrlParts {
   readonly #parts: Parts
+  /** By growing id. The next order may come before the record of such a reading is removed. */
+  readonly #wrong = new Map<string, true>()
 
   constructor(parts: Parts) {
     this.#parts = parts
     parts.calls.handle(CONTENT_PART, (params, from) => this.#serve(params, from))
+  }
+
+  /** Whether one of the parts is of a reading here that has failed its digest. */
+  hasWrong(unfinished: Unfinished | undefined): boolean {
+    return unfinished?.parts.some((id) => this.#wrong.has(id)) === true
   }
 
   /** Fetches the fullest part, unless this node has it. `protect` gets each id by which those bytes are known here. Never rejects. */
@@ -72,6 +82,7 @@ export class UrlParts {
     const { dataPlane, records, log } = this.#parts
     try {
       const { version, ticket: { swarmId = '' } = {} } = reading ?? {}
+      reading?.sealed.catch((error: unknown) => isPolycastError(error, 'digest-mismatch') && remember(this.#wrong, swarmId, true, MAX_WRONG))
       const totalBytes = version === undefined ? 0 : ((await dataPlane.content(swarmId))?.totalBytes ?? 0)
       if (reading !== undefined && version !== undefined && totalBytes >= MIN_RANGED_BYTES) {
         const former = before?.version === version ? before.parts : []

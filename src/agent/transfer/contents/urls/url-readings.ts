@@ -273,7 +273,7 @@ export class UrlReadings {
     const version = isFresh ? undefined : (held ?? record)?.version
     // The record of a running reading is that reading's own.
     const unfinished = running === undefined ? recorded.unfinished : undefined
-    const continued = isFresh ? undefined : unfinished
+    const continued = isFresh || this.#parts.urlParts?.hasWrong(unfinished) === true ? undefined : unfinished
     // The parts of a hub's repository may have been read with another order's token.
     const isGuarded = this.isPrivate(source) || (this.#parts.mustProve && isHub(url))
     const protect = async (id: string): Promise<void> => (isGuarded ? this.keepPrivate(id) : undefined)

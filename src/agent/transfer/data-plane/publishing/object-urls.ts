@@ -66,8 +66,8 @@ export interface ListedPrefix extends Signatures {
   /** A hash of the listing, in hex. */
   readonly version: string
   /**
-   * Set for a commit of a hub, which `location` names. The ETag of each file is then its digest. An empty tree means that the content is the
-   * one file. With `isFresh` no file comes from an earlier version.
+   * Set for a commit of a hub, which `location` names. The ETag of each file is then its digest. An empty tree means that the content is
+   * the one file. With `isFresh` no file comes from an earlier version.
    */
   readonly hub?: { readonly location: string; readonly isFresh: boolean }
 }

@@ -1,6 +1,6 @@
 /**
- * Lists the chosen files of an `hf://` source at one commit, and proves that the caller may read them. The proof is needed because everybody
- * may list a gated repository, and the files may then come from the cluster instead of the hub.
+ * Lists the chosen files of an `hf://` source at one commit, and proves that the caller may read them. The proof is needed because
+ * everybody may list a gated repository, and the files may then come from the cluster instead of the hub.
  *
  * Git cannot hold a path that leads out of its directory. So a listing with one is refused whole, unlike one of S3.
  */
