@@ -111,7 +111,8 @@ export class Openings {
     try {
       const opened = await this.#owners.ask(ownerKeyOf(source), CONTENT_OPEN, ask, ({ name }, error) => {
         // An older owner knows no FTP, no hubs, no prefixes, or none with rules.
-        const isOlder = isPolycastError(error, 'source-unsupported') && (isS3(source.url) || isHub(source.url) || lacksFtp(source.url, error))
+        const isOlder =
+          isPolycastError(error, 'source-unsupported') && (isS3(source.url) || isHub(source.url) || lacksFtp(source.url, error))
         if (!isOlder && !isNodeFault(error)) throw error
         avoid.add(name)
         if (isOlder) return

@@ -82,7 +82,9 @@ export class UrlParts {
     const { dataPlane, records, log } = this.#parts
     try {
       const { version, ticket: { swarmId = '' } = {} } = reading ?? {}
-      reading?.sealed.catch((error: unknown) => isPolycastError(error, 'digest-mismatch') && remember(this.#wrong, swarmId, true, MAX_WRONG))
+      reading?.sealed.catch(
+        (error: unknown) => isPolycastError(error, 'digest-mismatch') && remember(this.#wrong, swarmId, true, MAX_WRONG),
+      )
       const totalBytes = version === undefined ? 0 : ((await dataPlane.content(swarmId))?.totalBytes ?? 0)
       if (reading !== undefined && version !== undefined && totalBytes >= MIN_RANGED_BYTES) {
         const former = before?.version === version ? before.parts : []
