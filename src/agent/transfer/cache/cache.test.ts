@@ -130,7 +130,7 @@ test('a download resumes from the cluster, but not in another version; a short r
 
 test('if the cluster fails, before or in the middle of a body, the rest comes from the upstream', async (t) => {
   const bed = await bedOf(t, serve(FILE))
-  bed.supply.failures.push(fail('no-space', { path: 'here' } as never))
+  bed.supply.failures.push(fail('no-space', { path: 'here' }))
   assertGot(await bed.get(), LARGE)
   assert.deepEqual([bed.given, bed.logCodes], [{ passed: LARGE.length }, ['cache-passed-through']])
   bed.supply.cuts.push(400_000, 400_000)
