@@ -78,8 +78,10 @@ export class SessionHost {
     const rate = rateOf(mode, rateBytesPerSec, via.name, performance.now())
     this.#senders.set(id, driver)
     this.#rates.set(id, rate)
+    const { gatherMs } = settings
+    const limits = gatherMs === undefined ? {} : { settleMs: gatherMs, startTimeoutMs: gatherMs }
     // The machine is made last, because its first timeouts start when it is made.
-    await driver.open(settings, via, (now) => new MulticastSender({ parameters, cipher, code: LAZY_CODE, rate }, now))
+    await driver.open(settings, via, (now) => new MulticastSender({ parameters, cipher, code: LAZY_CODE, rate, limits }, now))
   }
 }
 

@@ -30,6 +30,8 @@ export interface SenderSettings extends SessionPlace {
   readonly mode: RateMode
   /** The rate in mode `fixed`, otherwise the highest rate; 0 if none is given. */
   readonly rateBytesPerSec: number
+  /** The longest wait for all invited receivers, ms, in place of the machine's short one. */
+  readonly gatherMs?: number | undefined
 }
 
 export interface ReceiverSettings extends SessionPlace {

@@ -142,6 +142,7 @@ void test('a session begins with the second receiver that is reached, and all of
   assert.equal(invitation.sender, '10.0.0.1')
   assert.equal(invitation.controlPort, 4000)
   assert.equal(invitation.group, bed.sender.settings.group)
+  assert.equal(bed.sender.settings.gatherMs, undefined)
 })
 
 void test('the log names each receiver that is expelled, with the reason', () => {
@@ -411,6 +412,7 @@ test('a swarm that falls behind gets a session, and so does the next content to 
   bed.open()
   assert.deepEqual(bed.invited(), ['a', 'b', 'c'])
   assert.deepEqual([...bed.invitations.get('a')!.app], [REPEATS_FOR_LATE])
+  assert.equal(bed.sender.settings.gatherMs, 1500)
   await sessionFor(bed, 2500, 600_000)
   assert.ok(!bed.sender.isStopped)
   assert.deepEqual(

@@ -52,6 +52,11 @@ const BLOCK_SYMBOLS = 200
 /** Above this much parity per source packet, a network counts as so lossy that TCP is slow. */
 const LOSSY_SHARE = 0.05
 const SALT_BYTES = 16
+/**
+ * The longest wait for all receivers where the swarm is slow, ms. Their joins queue behind the swarm's last runs, and each latecomer makes
+ * the session repeat what it has sent.
+ */
+const GATHER_MS = 1500
 
 export interface SendingOwner {
   /** The swarm was measured and found slow, so a latecomer gets its earlier chunks from the session too. */
@@ -122,6 +127,7 @@ export class Sending {
         group: this.#group,
         port: settings.port,
         ttl: settings.ttl,
+        gatherMs: owner.isSwarmSlow ? GATHER_MS : undefined,
         interface: first.interface,
         family: first.family,
         mode: settings.mode,
