@@ -27,6 +27,7 @@ if (rate === undefined) {
 }
 const MIRROR = '127.0.0.1:5001'
 const DIFFERENCE_LIMIT_MS = 15_000
+const PULL_LIMIT_MS = 240_000
 /** Hosts: the registry's, that of the engines, and another node of the cluster. */
 const [ENGINES, OTHER] = [1, 2]
 
@@ -35,6 +36,7 @@ await onBed(['2', '--rate', rate], values.dir, async ({ directory, processes }) 
   const address = addresses.get('h0')
   const registry = `${address}:${REGISTRY_PORT}`
   const folder = applications(values.images)
+  tell(`starting the registry, three agents and ${engine}`)
   await startRegistry({ k: 0, address, folder, directory, processes })
   const agents = []
   try {
@@ -51,11 +53,15 @@ await onBed(['2', '--rate', rate], values.dir, async ({ directory, processes }) 
 
 /** Pulls the second build of an image by turns: directly, and through the agent, which has the first one. */
 async function measureDocker({ docker, agents, folder, registry, repository }) {
+  const pull = (image) => {
+    tell(`docker pulls ${image}`)
+    docker('pull', '-q', image)
+  }
   for (const k of [ENGINES, OTHER]) fetchBy(k, folder, repository, 'build-1')
   const before = contentsOf(ENGINES)
   const seen = contentsOf(OTHER)
   fetchBy(OTHER, folder, repository, 'build-2')
-  docker('pull', '-q', `${registry}/${repository}:build-1`)
+  pull(`${registry}/${repository}:build-1`)
   const seconds = { directly: [], 'by the agent': [] }
   const spent = []
   let hasDifference = false
@@ -67,7 +73,7 @@ async function measureDocker({ docker, agents, folder, registry, repository }) {
       const image = `${host}/${repository}:build-2`
       const standing = standingOf(agents)
       const begunAt = performance.now()
-      docker('pull', '-q', image)
+      pull(image)
       seconds[way].push(round((performance.now() - begunAt) / 1000))
       if (host === MIRROR) spent.push(Object.entries(standingOf(agents)).map(([name, value]) => [name, round(value - standing[name])]))
       docker('rmi', '-f', image)
@@ -102,11 +108,14 @@ async function measureContainerd({ directory, processes, registry, agent }) {
   const ctr = (...args) => runOnHost(ENGINES, ...client, ...args)
   const image = `${registry}/node:build-2`
   const pull = async (way, settings, meanwhile = () => undefined) => {
+    tell(`containerd pulls ${image}: ${way}`)
     const begunAt = performance.now()
     const child = onHost(ENGINES, [...client, 'images', 'pull', '--hosts-dir', join(directory, settings), image], {
       stdio: ['ignore', 'ignore', 'inherit'],
+      timeout: PULL_LIMIT_MS,
+      killSignal: 'SIGKILL',
     })
-    const ended = new Promise((resolve) => child.once('exit', resolve))
+    const ended = new Promise((resolve) => child.once('exit', (code, signal) => resolve(code ?? signal)))
     meanwhile()
     const code = await ended
     const seconds = round((performance.now() - begunAt) / 1000)
@@ -122,6 +131,7 @@ async function measureContainerd({ directory, processes, registry, agent }) {
 
 /** Makes the agent of a host get an image, as an engine would. */
 function fetchBy(k, folder, repository, tag) {
+  tell(`the agent of h${k} fetches ${repository}:${tag}`)
   const url = `http://${MIRROR}/v2/${repository}`
   runOnHost(k, 'curl', '-fsS', '-o', '/dev/null', '-H', ACCEPT, `${url}/manifests/${tag}`)
   for (const { digest } of blobsOf(folder, repository, tag)) runOnHost(k, 'curl', '-fsS', '-o', '/dev/null', `${url}/blobs/${digest}`)
@@ -141,6 +151,11 @@ async function isDifferenceMade(seen) {
     await new Promise((resolve) => setTimeout(resolve, 200))
   }
   return false
+}
+
+/** Names the step that begins, because the first row takes more than a minute. */
+function tell(step) {
+  process.stderr.write(`${Math.round(process.uptime())} s: ${step}\n`)
 }
 
 function print(row) {

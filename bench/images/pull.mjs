@@ -81,15 +81,15 @@ await onBed([String(n), '--rate', rate], values.dir, async ({ directory, process
 /** Has all nodes pull a build at the same moment. */
 async function measure({ registry, folder, agents, tag, mirror }) {
   const blobs = blobsOf(folder, repository, tag)
-  const before = { sent: new Map(registry.sent), counters: counters(), machine: machineCpu(), agents: agents.map(standingOf) }
+  const before = { sent: registry.sent(), counters: counters(), machine: machineCpu(), agents: agents.map(standingOf) }
   const clients = []
   for (let k = 1; k <= n; k++) clients.push(await readyClient(k, { blobs, tag, mirror }))
   const begunAt = performance.now()
   const pulls = await Promise.all(clients.map((client) => client.go(begunAt)))
-  const after = { counters: counters(), machine: machineCpu(), agents: agents.map(standingOf) }
+  const after = { sent: registry.sent(), counters: counters(), machine: machineCpu(), agents: agents.map(standingOf) }
   const seconds = pulls.map((pull) => pull.seconds).toSorted((a, b) => a - b)
   // Blobs that all nodes had before do not count.
-  const fromRegistry = blobs.map(({ digest, size }) => ({ size, bytes: (registry.sent.get(digest) ?? 0) - (before.sent.get(digest) ?? 0) }))
+  const fromRegistry = blobs.map(({ digest, size }) => ({ size, bytes: (after.sent.get(digest) ?? 0) - (before.sent.get(digest) ?? 0) }))
   const fetched = fromRegistry.filter(({ bytes }) => bytes > 0)
   const sum = (list, key) => list.reduce((total, one) => total + one[key], 0)
   const newBytes = sum(fetched, 'size')

@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto'
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, readSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { makeFile, onHost, reader, within } from '../bed.mjs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { makeFile, onHost } from '../bed.mjs'
 import { compress, nodeApplication, webApplication } from './builds.mjs'
 
 const OCI = 'application/vnd.oci.image'
@@ -102,27 +103,27 @@ export async function startRegistry({ k, address, folder, cacheOf, tls, director
   const proxy = cacheOf === undefined ? '' : `proxy: {remoteurl: "http://${cacheOf}:${REGISTRY_PORT}"}\n`
   const http = JSON.stringify({ addr: `${address}:${REGISTRY_PORT}`, tls })
   writeFileSync(config, `version: 0.1\nlog: {level: info}\n${storage}\nhttp: ${http}\n${proxy}`)
-  const child = onHost(k, ['docker-registry', 'serve', config], { stdio: ['ignore', 'pipe', 'pipe'] })
+  // The logs are files. A pipe would fill while the bench waits for a command, and the registry would then answer nobody.
+  const [accessLog, errorLog] = ['access', 'error'].map((name) => join(directory, `registry-${k}-${name}.log`))
+  const files = [accessLog, errorLog].map((path) => openSync(path, 'w'))
+  const child = onHost(k, ['docker-registry', 'serve', config], { stdio: ['ignore', ...files] })
   processes.push({ child })
+  for (const file of files) closeSync(file)
+  const errors = () => readFileSync(errorLog, 'utf8')
+  for (const endsAt = performance.now() + START_LIMIT_MS; !errors().includes('listening on'); await sleep(50))
+    if (child.exitCode !== null || performance.now() > endsAt) throw new Error(`docker-registry does not listen: ${errors().slice(-1000)}`)
+  const requests = () => readFileSync(accessLog, 'utf8').split('\n').slice(0, -1)
+  return { pid: child.pid, sent: () => sentBytes(requests()), requests: () => requests().length }
+}
+
+/** The bytes of each blob in the lines of an access log, by digest. */
+function sentBytes(lines) {
   const sent = new Map()
-  let requests = 0
-  const take = async (stream, onLine) => {
-    for await (const line of reader(stream)) onLine(line)
-  }
-  void take(child.stdout, (line) => {
-    requests++
+  for (const line of lines) {
     const [, digest, bytes] = /"GET \/v2\/\S+\/blobs\/(sha256:\w+)\S* HTTP\S*" 20[06] (\d+)/.exec(line) ?? []
     if (digest !== undefined) sent.set(digest, (sent.get(digest) ?? 0) + Number(bytes))
-  })
-  await within(
-    START_LIMIT_MS,
-    'docker-registry did not listen',
-    new Promise((resolve, reject) => {
-      void take(child.stderr, (line) => line.includes('listening on') && resolve())
-      child.once('exit', () => reject(new Error('docker-registry has ended')))
-    }),
-  )
-  return { pid: child.pid, sent, requests: () => requests }
+  }
+  return sent
 }
 
 function hashOf(path) {
