@@ -95,15 +95,8 @@ export class Directory {
 
   /** Listens to a pattern until the returned function is called. */
   listen(kind: ChainKind, pattern: string): () => void {
-    const own = this.#own[kind]
-    const count = (more: number): void => {
-      const before = own.get(pattern) ?? 0
-      if (before + more === 0) own.delete(pattern)
-      else own.set(pattern, before + more)
-      if (before === 0 || before + more === 0) this.#telling.poke()
-    }
-    count(1)
-    return () => void this.#clock.schedule(LINGER_MS, () => count(-1))
+    this.#countListeners(kind, pattern, 1)
+    return () => void this.#clock.schedule(LINGER_MS, () => this.#countListeners(kind, pattern, -1))
   }
 
   /** The nodes that say that they listen, with their patterns; also those that are down. */
@@ -191,6 +184,14 @@ export class Directory {
 
   isUp(node: string): boolean {
     return this.#calls.isLive(node)
+  }
+
+  #countListeners(kind: ChainKind, pattern: string, more: number): void {
+    const own = this.#own[kind]
+    const before = own.get(pattern) ?? 0
+    if (before + more === 0) own.delete(pattern)
+    else own.set(pattern, before + more)
+    if (before === 0 || before + more === 0) this.#telling.poke()
   }
 
   #take({ node, key, value }: ChainState): void {

@@ -14,6 +14,7 @@ const CALL_TIMEOUT_MS = 3000
 export class Bookmarks {
   readonly trails: Trails
   readonly #host: ChainHost
+  readonly #newTrail = (): string => digitsOf(this.#host.calls.selfName) + randomBytes(8).toString('hex')
 
   constructor(host: ChainHost, table: Table<string>) {
     this.#host = host
@@ -21,7 +22,7 @@ export class Bookmarks {
   }
 
   shorten(whole: Position): ShortPosition {
-    return new ShortPosition(whole, this.trails, () => digitsOf(this.#host.calls.selfName) + randomBytes(8).toString('hex'))
+    return new ShortPosition(whole, this.trails, this.#newTrail)
   }
 
   /** A client's position without its bookmark. If it is not exact, it lies earlier. Errors: bad-request. */

@@ -8,7 +8,6 @@ import { hash, randomInt } from 'node:crypto'
 import { earlierOf, endingsOf, type Ending } from '../../../core/live/losses.ts'
 import { CHAIN_DIGITS, chainOf } from '../../../core/live/position.ts'
 import { asPolycastError } from '../../base/errors.ts'
-import { Listeners } from '../../base/listeners.ts'
 import { isUnknownCall } from '../../cluster/calls/member-calls.ts'
 import type { ChainState } from '../../cluster/gossip/chain-gossip.ts'
 import type { Chain, ChainHost } from '../chains/chain.ts'
@@ -33,15 +32,20 @@ const PAGE_REMOVALS = 1000
 const CALL_TIMEOUT_MS = 10_000
 const MAX_CALLS = 32
 
-export class Endings {
+/** Hears of endings. It is one object instead of a listener for each event, because a node may have thousands. */
+export interface EndingObserver {
   /** An epoch has left the directory, or more is known about its end. */
-  readonly changes: Listeners<Sighting> = new Listeners()
+  changed(ending: Sighting): void
   /** This ending is no longer remembered. */
-  readonly drops: Listeners<Sighting> = new Listeners()
+  dropped(ending: Sighting): void
   /** An ending has become known only after a later epoch of its chain. */
-  readonly latecomers: Listeners<Sighting> = new Listeners()
-  /** Removals of this publisher have not been heard; `catchUp` fetches them. */
-  readonly gaps: Listeners<string> = new Listeners()
+  cameLate?(ending: Sighting): void
+  /** Removals of a publisher have not been heard; `catchUp` fetches them. */
+  missedRemovals?(): void
+}
+
+export class Endings {
+  readonly observers: Set<EndingObserver> = new Set()
   /** By steady time. */
   readonly startedAt: number
   readonly #host: ChainHost
@@ -201,7 +205,7 @@ export class Endings {
     const told = key.startsWith(REMOVAL_PREFIX) && node !== this.#host.calls.selfName ? parse(toldRemoval, value) : undefined
     if (told === undefined) return
     const { number, ...one } = told
-    if (this.#gaps.heard(node, number)) this.gaps.call(node)
+    if (this.#gaps.heard(node, number)) for (const observer of [...this.observers]) observer.missedRemovals?.()
     this.#learn(node, one)
   }
 
@@ -218,7 +222,8 @@ export class Endings {
       const others = newest.earlier?.filter((other) => other !== known) ?? []
       this.#note({ ...newest, earlier: earlierOf([...others, one].toSorted((a, b) => a.at - b.at)) })
     }
-    if (known === undefined && (!isNewest || (this.listed(one.epoch)?.epoch ?? one.epoch) !== one.epoch)) this.latecomers.call(ending)
+    if (known === undefined && (!isNewest || (this.listed(one.epoch)?.epoch ?? one.epoch) !== one.epoch))
+      for (const observer of [...this.observers]) observer.cameLate?.(ending)
   }
 
   /** Notes an ending without a topic, which concerns every subscriber that began before `at`. */
@@ -275,9 +280,9 @@ export class Endings {
       this.#drop(oldest)
       this.#noteDrop('noted', oldest.notedAt!)
       if (oldest.publisher === selfName) this.#noteDrop('own', oldest.at)
-      this.drops.call(oldest)
+      for (const observer of [...this.observers]) observer.dropped(oldest)
     }
-    this.changes.call(ending)
+    for (const observer of [...this.observers]) observer.changed(ending)
   }
 
   #drop({ epoch }: Sighting): void {

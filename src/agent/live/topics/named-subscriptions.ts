@@ -40,8 +40,7 @@ export class NamedSubscriptions {
     this.endings = new Endings(host, tables, (topic) =>
       [...tables.workers.values.values()].some(({ patterns }) => patterns.some((pattern) => covers(pattern, topic))),
     )
-    this.endings.changes.add(({ epoch }) => this.#closeAtEnd(epoch))
-    this.endings.drops.add((ending) => this.#dropped(ending))
+    this.endings.observers.add({ changed: ({ epoch }) => this.#closeAtEnd(epoch), dropped: (ending) => this.#dropped(ending) })
     for (const { epoch } of this.endings.all()) this.#closeAtEnd(epoch)
   }
 

@@ -7,9 +7,8 @@ import type { Records } from '../../../core/live/message-records.ts'
 import type { Where } from '../chains/chain-messages.ts'
 import type { Chains } from '../chains/chains.ts'
 import type { Listed } from '../chains/chain-directory.ts'
-import { RESTART_MS } from '../chains/replica.ts'
 import { asPolycastError, fail, serialiseError, type PolycastError } from '../../base/errors.ts'
-import { EndingWatch, QUIET_MS } from './ending-watch.ts'
+import { EndingWatch, QUIET_MS, type Watcher } from './ending-watch.ts'
 import type { Endings } from './endings.ts'
 import { LastStart, type Candidate } from './last-start.ts'
 import type { Chain } from '../chains/chain.ts'
@@ -76,7 +75,8 @@ const SLACK_MS = 5000
 /** The interval between looks at chains that are in doubt, or whose publisher is down. */
 const REVIEW_MS = 500
 
-export class Subscription implements ReaderOwner {
+/** A node may have thousands, so each has few closures, and makes a table only when it needs one (bench/messages). */
+export class Subscription implements ReaderOwner, Watcher {
   readonly slow: SlowPolicy
   readonly position: Position
   readonly patienceMs: number | undefined
@@ -84,7 +84,7 @@ export class Subscription implements ReaderOwner {
   readonly #watch: EndingWatch
   readonly #lastStart: LastStart | undefined
   /** The epochs whose publishers are down: since when they are waited for, or Infinity once the subscriber is told. */
-  readonly #awaited: Map<string, number> = new Map()
+  #awaited: Map<string, number> | undefined
   #cancelReview: (() => void) | undefined
   readonly #chains: Chains
   readonly #wish: Wish
@@ -94,8 +94,8 @@ export class Subscription implements ReaderOwner {
   /** By epoch. */
   readonly #readers: Map<string, TopicReader> = new Map()
   /** Readers that wait for room take turns in this order. */
-  readonly #waiting: Set<TopicReader> = new Set()
-  readonly #cleanups: (() => void)[] = []
+  #waiting: Set<TopicReader> | undefined
+  readonly #cleanups: (() => void)[]
   /** Work from before the connection was there. The first position must not pass a loss that is still to be told. */
   readonly #early: (() => void)[] = []
   #keyedStart: KeyedStart | undefined
@@ -110,29 +110,11 @@ export class Subscription implements ReaderOwner {
     this.slow = wish.slow
     this.position = wish.position.whole
     this.patienceMs = wish.patienceMs
-    const { position: short, worker } = wish
-    this.#progress = {
-      get size() {
-        return short.size
-      },
-      text: (without) => short.text({ worker, without }),
-    }
+    this.#progress = new WorkerProgress(wish.position, wish.worker)
     this.#since = time.now() - Math.max(0, clock.now() - this.position.since!)
     this.#lastStart = wish.last ? new LastStart(chains.host, wish.last, this.#since, () => this.#resume()) : undefined
-    this.#watch = new EndingWatch(chains.host, endings, {
-      position: this.position,
-      patienceMs: wish.patienceMs ?? RESTART_MS,
-      wants: (topic) => this.#wants(topic),
-      lost: (source, losses) => this.#lost(source, losses),
-      down: (source) => this.#down(source),
-      reviewSoon: () => this.#reviewSoon(),
-    })
-    this.#cleanups.push(
-      () => this.#watch.stop(),
-      directory.nodes.add((node) => (directory.isUp(node) ? undefined : this.#reviewSoon())),
-    )
-    this.#cleanups.push(onEnd, ...wish.patterns.map((pattern) => directory.listen('topic', pattern)))
-    this.#cleanups.push(directory.heads.add((listed) => this.#headChanged(listed)))
+    this.#watch = new EndingWatch(chains.host, endings, this)
+    this.#cleanups = [onEnd].concat(wish.patterns.map((pattern) => directory.listen('topic', pattern)))
   }
 
   /** Finds its places in the chains that are known. */
@@ -153,7 +135,7 @@ export class Subscription implements ReaderOwner {
     outlet.notice({ type: 'ready', position: position.text(), ...(worker && { worker }), ...(mayRepeat && { mayRepeat }) }, this.#progress)
     for (const work of this.#early.splice(0)) work()
     // Topics may have ended that the position or this node no longer names. A name has its saved position for those.
-    if ((mayRepeat || this.#watch.isOutdated) && worker === undefined) this.#lost({ topic: '', publisher: '' }, [UNKNOWN_LOSS])
+    if ((mayRepeat || this.#watch.isOutdated) && worker === undefined) this.lost({ topic: '', publisher: '' }, [UNKNOWN_LOSS])
     if (this.#isEnded) return outlet.end()
     outlet.listen({ drained: () => this.#resume(), closed: () => this.end() })
     this.#review()
@@ -168,6 +150,7 @@ export class Subscription implements ReaderOwner {
   hasRoom(reader: TopicReader): boolean {
     const { topic, epoch } = reader.source
     if (this.#outlet?.isFull === false && this.#lastStart?.hasTurn(topic, epoch, this.position) !== false) return true
+    this.#waiting ??= new Set()
     this.#waiting.add(reader)
     return false
   }
@@ -208,13 +191,43 @@ export class Subscription implements ReaderOwner {
     this.#isEnded = true
     this.#cancelReview?.()
     for (const { cursor } of this.#readers.values()) cursor.stop()
+    this.#watch.stop()
     for (const clean of this.#cleanups) clean()
     if (error !== undefined) this.#tell({ type: 'error', error: serialiseError(error) })
     this.#outlet?.end()
   }
 
-  #wants(topic: string): boolean {
+  headChanged({ isGone, ...listed }: Listed & { readonly isGone: boolean }): void {
+    const { kind, name, epoch } = listed.head
+    const reader = this.#readers.get(epoch)
+    if (isGone && reader !== undefined) {
+      reader.cursor.stop()
+      this.#readers.delete(epoch)
+      this.#waiting?.delete(reader)
+      this.#awaited?.delete(epoch)
+      this.#lastStart?.release(name)
+    }
+    if (!isGone && kind === 'topic' && !this.#readers.has(epoch) && this.wants(name)) void this.#attachAll([listed], true)
+  }
+
+  wants(topic: string): boolean {
     return this.#wish.patterns.some((pattern) => covers(pattern, topic))
+  }
+
+  lost({ topic, publisher }: Omit<Source, 'epoch'>, losses: readonly Loss[]): void {
+    for (const loss of losses) this.missed({ type: 'missed', topic: topic || this.#wish.patterns[0]!, publisher, ...loss })
+  }
+
+  down(source: Source): void {
+    this.#awaited ??= new Map()
+    if (this.#awaited.get(source.epoch) === Infinity) return
+    this.#awaited.set(source.epoch, Infinity)
+    this.waiting(source, fail('publisher-down', { publisher: source.publisher }))
+  }
+
+  reviewSoon(): void {
+    if (this.#isEnded || this.#outlet === undefined) return
+    this.#cancelReview ??= this.#chains.host.clock.schedule(REVIEW_MS, () => this.#review())
   }
 
   #move(epoch: string, seq: number): void {
@@ -226,26 +239,11 @@ export class Subscription implements ReaderOwner {
     if (this.#wish.position.makeRoom(epoch)) this.#tell({ type: 'position', position: this.#wish.position.text() })
   }
 
-  #lost({ topic, publisher }: Omit<Source, 'epoch'>, losses: readonly Loss[]): void {
-    for (const loss of losses) this.missed({ type: 'missed', topic: topic || this.#wish.patterns[0]!, publisher, ...loss })
-  }
-
-  #down(source: Source): void {
-    if (this.#awaited.get(source.epoch) === Infinity) return
-    this.#awaited.set(source.epoch, Infinity)
-    this.waiting(source, fail('publisher-down', { publisher: source.publisher }))
-  }
-
   /** Names the topics that have no publisher, and so no retained value. */
   #tellUnpublished(): void {
     const topics = [...this.#readers.values()].map(({ source }) => source.topic)
     for (const topic of this.#wish.patterns.filter((pattern) => !topics.some((one) => covers(pattern, one))))
       this.waiting({ topic, publisher: '', epoch: '' }, fail('no-retained-value', { topic }))
-  }
-
-  #reviewSoon(): void {
-    if (this.#isEnded || this.#outlet === undefined) return
-    this.#cancelReview ??= this.#chains.host.clock.schedule(REVIEW_MS, () => this.#review())
   }
 
   /** Tells of chains that have ended, and of publishers that are waited for. */
@@ -259,18 +257,19 @@ export class Subscription implements ReaderOwner {
     const wantsOld = this.#wish.isResumed || Boolean(this.#wish.last) || this.#wish.from !== undefined
     for (const { source, cursor } of this.#readers.values()) {
       const { epoch, publisher } = source
-      if (directory.isUp(publisher)) this.#awaited.delete(epoch)
-      else if (this.#awaited.get(epoch) !== Infinity) {
+      if (directory.isUp(publisher)) this.#awaited?.delete(epoch)
+      else if (this.#awaited?.get(epoch) !== Infinity) {
         // A reader that is behind may come to a gap later.
-        isOpen ||= this.#waiting.size > 0
+        isOpen ||= (this.#waiting?.size ?? 0) > 0
         if (!cursor.isWaiting || !(wantsOld || this.position.of(epoch) !== undefined)) continue
+        this.#awaited ??= new Map()
         const since = this.#awaited.get(epoch) ?? time.now()
         this.#awaited.set(epoch, since)
-        if (time.now() - since >= QUIET_MS) this.#down(source)
+        if (time.now() - since >= QUIET_MS) this.down(source)
         else isOpen = true
       }
     }
-    if (isOpen) this.#reviewSoon()
+    if (isOpen) this.reviewSoon()
   }
 
   #whenStarted(work: () => void): void {
@@ -283,24 +282,12 @@ export class Subscription implements ReaderOwner {
   }
 
   #resume(): void {
-    for (const reader of [...this.#waiting]) {
+    for (const reader of [...(this.#waiting ?? [])]) {
       if (this.#isEnded || this.#outlet?.isFull !== false) return
-      this.#waiting.delete(reader)
+      this.#waiting?.delete(reader)
       reader.resume()
     }
-  }
-
-  #headChanged({ isGone, ...listed }: Listed & { readonly isGone: boolean }): void {
-    const { kind, name, epoch } = listed.head
-    const reader = this.#readers.get(epoch)
-    if (isGone && reader !== undefined) {
-      reader.cursor.stop()
-      this.#readers.delete(epoch)
-      this.#waiting.delete(reader)
-      this.#awaited.delete(epoch)
-      this.#lastStart?.release(name)
-    }
-    if (!isGone && kind === 'topic' && !this.#readers.has(epoch) && this.#wants(name)) void this.#attachAll([listed], true)
+    if (this.#waiting?.size === 0) this.#waiting = undefined
   }
 
   /** Begins to read some chains of one topic. Where the last messages are wanted and the topic has several publishers, they are ranked. */
@@ -324,7 +311,7 @@ export class Subscription implements ReaderOwner {
         (error: unknown) => (cursor.stopped.aborted ? undefined : this.end(asPolycastError(error))),
       ),
     )
-    this.#reviewSoon()
+    this.reviewSoon()
     await Promise.all([...placing, ...seeking])
   }
 
@@ -360,5 +347,24 @@ export class Subscription implements ReaderOwner {
     } catch (error) {
       if (!cursor.stopped.aborted) this.end(asPolycastError(error))
     }
+  }
+}
+
+/** A short position with the token of its name's holder, if it has a name. */
+class WorkerProgress implements Progress {
+  readonly #position: ShortPosition
+  readonly #worker: string | undefined
+
+  constructor(position: ShortPosition, worker: string | undefined) {
+    this.#position = position
+    this.#worker = worker
+  }
+
+  get size(): number {
+    return this.#position.size
+  }
+
+  text(without?: string): string {
+    return this.#position.text({ worker: this.#worker, without })
   }
 }

@@ -58,6 +58,13 @@ export class Topics {
     this.#named = new NamedSubscriptions(chains.host, tables)
     this.#bookmarks = new Bookmarks(chains.host, tables.bookmarks)
     chains.removals.add((chain) => (chain.head.kind === 'topic' ? this.#named.endings.removed(chain) : undefined))
+    const { directory } = chains.host
+    directory.heads.add((listed) => {
+      for (const subscription of [...this.#subscriptions]) subscription.headChanged(listed)
+    })
+    directory.nodes.add((node) => {
+      if (this.subscribers > 0 && !directory.isUp(node)) for (const subscription of this.#subscriptions) subscription.reviewSoon()
+    })
     this.#hasOldTopics = [...chains.host.records.values.values()].some(({ kind }) => kind === 'topic')
     this.#writers = writers
     this.#keepMs = keepMs
@@ -109,7 +116,10 @@ export class Topics {
     const isResumed = whole.since !== undefined
     whole.since ??= Math.max(0, Math.floor(since ?? this.#chains.host.clock.now()))
     const patienceMs = order.patienceMs ?? (name === undefined ? undefined : NAMED_PATIENCE_MS)
-    const wish = { ...order, position: this.#bookmarks.shorten(whole), isResumed, worker, patienceMs, mayRepeat: !isExact }
+    const { patterns, slow, last, from, isLastPerKey } = order
+    const position = this.#bookmarks.shorten(whole)
+    // With a spread, V8 would give each wish a hidden class of its own, which takes 400 bytes.
+    const wish = { patterns, slow, last, from, isLastPerKey, position, isResumed, worker, patienceMs, mayRepeat: !isExact }
     const subscription: Subscription = new Subscription(this.#chains, this.#named.endings, wish, this.counters, () => {
       this.#subscriptions.delete(subscription)
       disconnect?.()
