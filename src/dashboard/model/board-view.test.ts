@@ -72,3 +72,15 @@ test('keys lead round the nodes in trouble, along the deliveries, and to a node 
   assert.deepEqual([deliveryBeside(view, 1), deliveryBeside(view, -1)], ['old', undefined])
   assert.deepEqual([findNode(view, ' B1'), findNode(view, 'x'), findNode(view, '')], ['web10', undefined, undefined])
 })
+
+test('the saving of the cache is shown once a client has used it', () => {
+  const board = sampleBoard()
+  const savingAt = (cacheBytes: number, cacheSavedBytes: number): unknown =>
+    viewOf({ ...board, registry: { ...board.registry, cacheBytes, cacheSavedBytes } }).savings[2]
+  assert.equal(savingAt(0, 0), undefined)
+  assert.deepEqual(savingAt(4096, 1024), {
+    title: 'Saved by the cache',
+    figure: '1.0 KiB (25 %)',
+    detail: 'Clients got 4.0 KiB of models and packages since the agents started. Counted so far: 2 of 3 nodes.',
+  })
+})

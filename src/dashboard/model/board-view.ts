@@ -75,7 +75,7 @@ export function viewOf(board: Board): BoardView {
     node: node && nodeViewOf(node, chosen, shown !== undefined),
     deliveries: deliveryLines(board),
     moreDeliveries: unlistedDeliveries === 0 ? '' : `and ${numberText(unlistedDeliveries)} more that run`,
-    savings: [sourceSaving(board), registrySaving(board)],
+    savings: [sourceSaving(board), registrySaving(board), ...cacheSavings(board)],
     chains: [
       chainsViewOf('Streams', ['Stream', 'Source', 'State', 'Rate', 'Nodes', 'Viewers', 'Delay', 'Skips'], board.streams),
       chainsViewOf('Topics', ['Topic', 'Publisher', 'State', 'Rate', 'Nodes', 'Subscribers', 'Delay', 'Missed'], board.topics),
@@ -112,13 +112,27 @@ function sourceSaving({ shown }: Board): Saving {
   return { title, figure: savedText(haveBytes, sourceBytes.bytes), detail }
 }
 
-function registrySaving({ registry: { engineBytes, registryBytes, askedNodes, answeredNodes } }: Board): Saving {
+function registrySaving({ registry }: Board): Saving {
+  const { engineBytes, registryBytes } = registry
   const figures =
     engineBytes + registryBytes === 0
       ? 'No image was pulled since the agents started.'
       : `Container engines got ${formatBytes(engineBytes)} since the agents started. Registries gave ${formatBytes(registryBytes)}.`
-  const counted = answeredNodes < askedNodes ? ` Counted so far: ${numberText(answeredNodes)} of ${countText(askedNodes, 'node')}.` : ''
-  return { title: 'Saved at registries', figure: savedText(engineBytes, registryBytes), detail: figures + counted }
+  return { title: 'Saved at registries', figure: savedText(engineBytes, registryBytes), detail: figures + countedText(registry) }
+}
+
+/** The cache is off by default, so it is shown only once it has been used. */
+function cacheSavings({ registry }: Board): Saving[] {
+  const { cacheBytes = 0, cacheSavedBytes = 0 } = registry
+  if (cacheBytes === 0) return []
+  const figures = `Clients got ${formatBytes(cacheBytes)} of models and packages since the agents started.`
+  return [
+    { title: 'Saved by the cache', figure: savedText(cacheBytes, cacheBytes - cacheSavedBytes), detail: figures + countedText(registry) },
+  ]
+}
+
+function countedText({ askedNodes, answeredNodes }: Board['registry']): string {
+  return answeredNodes < askedNodes ? ` Counted so far: ${numberText(answeredNodes)} of ${countText(askedNodes, 'node')}.` : ''
 }
 
 function savedText(gotBytes: number, gaveBytes: number): string {

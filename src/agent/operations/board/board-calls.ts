@@ -22,8 +22,13 @@ const swarmResult: z.ZodType<{ swarm?: SwarmDetail }> = z.object({
   ),
 })
 
-/** `board.registry`: the called node's bytes of images. */
-const registryResult: z.ZodType<RegistryBytes> = z.object({ engineBytes: bytes, registryBytes: bytes })
+/** `board.registry`: the called node's bytes of images, models and packages. */
+const registryResult: z.ZodType<RegistryBytes> = z.object({
+  engineBytes: bytes,
+  registryBytes: bytes,
+  cacheBytes: z.exactOptional(bytes),
+  cacheSavedBytes: z.exactOptional(bytes),
+})
 
 // The calls.
 export const BOARD_SWARM: NodeCall<{ delivery: string }, { swarm?: SwarmDetail }> = nodeCall('board.swarm', swarmParams, swarmResult)

@@ -120,12 +120,16 @@ export interface ShownNode {
   problem?: string
 }
 
-/** Bytes of images since the start of an agent. */
+/** Bytes of images, models and packages since the start of an agent. */
 export interface RegistryBytes {
   /** Given to container engines. */
   engineBytes: number
   /** Read from registries. */
   registryBytes: number
+  /** Given to clients of the cache of models and packages. Older agents leave out both figures of the cache. */
+  cacheBytes?: number
+  /** The part of them that came from other nodes or from the node's disk. */
+  cacheSavedBytes?: number
 }
 
 export interface ChainTable {

@@ -1,5 +1,5 @@
 /**
- * The part of the dashboard that every agent runs: one counter, and the answers to two calls of other nodes' boards.
+ * The part of the dashboard that every agent runs: some counters, and the answers to two calls of other nodes' boards.
  *
  * The board itself is loaded when a viewer asks for it, and dropped when nobody has asked for a while. An agent that nobody looks at has
  * no timer and no data for it.
@@ -13,7 +13,7 @@ const UNWATCHED_MS = 60_000
 
 export class BoardService {
   readonly #parts: BoardParts
-  #engineBytes = 0
+  readonly #counted = { engineBytes: 0, cacheBytes: 0, cacheSavedBytes: 0 }
   #board: Promise<ClusterBoard> | undefined
   #cancelDrop: () => void = () => undefined
 
@@ -39,7 +39,13 @@ export class BoardService {
 
   /** Counts bytes that the mirror has given to a container engine. */
   countEngineBytes(bytes: number): void {
-    this.#engineBytes += bytes
+    this.#counted.engineBytes += bytes
+  }
+
+  /** Counts bytes that the cache has given to a client. `isSaved`: the upstream has not sent them for this request. */
+  countCacheBytes(bytes: number, isSaved: boolean): void {
+    this.#counted.cacheBytes += bytes
+    if (isSaved) this.#counted.cacheSavedBytes += bytes
   }
 
   /** As `ClusterBoard.update`. */
@@ -57,6 +63,6 @@ export class BoardService {
 
   async #registryBytes(): Promise<RegistryBytes> {
     const stats = await this.#parts.dataPlane.stats()
-    return { engineBytes: this.#engineBytes, registryBytes: stats['source.registryBytes'] ?? 0 }
+    return { ...this.#counted, registryBytes: stats['source.registryBytes'] ?? 0 }
   }
 }

@@ -152,11 +152,12 @@ test('an unknown delivery and an unknown node are said to be so, and the query o
   assert.deepEqual(board.shown?.sourceBytes, { bytes: board.shown?.totalBytes, isAtMost: true })
 })
 
-test('the bytes of images are asked of a few nodes at a time, until all are counted', async () => {
+test('the bytes of mirrors and caches are asked of a few nodes at a time, until all are counted', async () => {
   const viewer = new Viewer({ nodeCount: 40 })
   const answered = []
   for (let second = 0; second < 4; second++) answered.push((await viewer.look()).registry.answeredNodes)
   assert.deepEqual(answered, [16, 32, 40, 40])
   assert.equal(viewer.cluster.reads.registry, 40)
   assert.equal(viewer.board.registry.engineBytes, 40 * viewer.board.registry.registryBytes)
+  assert.deepEqual([viewer.board.registry.cacheBytes, viewer.board.registry.cacheSavedBytes], [400 * 2 ** 20, 300 * 2 ** 20])
 })

@@ -1,4 +1,4 @@
-/** Adds up the bytes of images of all live nodes. It asks a few nodes in each round, so that a large cluster gets no burst of calls. */
+/** Adds up the bytes of all live nodes' mirrors and caches. It asks a few in each round, so that a large cluster gets no burst of calls. */
 import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { Board, RegistryBytes } from './board-data.ts'
 import type { BoardSources } from './board-sources.ts'
@@ -26,11 +26,13 @@ export class RegistryTally {
     const due = [...names].filter((name) => !this.#asked.has(name) || ageOf(name) >= Math.max(AGAIN_MS, AGAIN_MS_PER_NODE * names.size))
     const asked = due.toSorted((a, b) => ageOf(b) - ageOf(a)).slice(0, MAX_ASKED_IN_A_ROUND)
     await Promise.all(asked.map((name) => this.#ask(name, now)))
-    const sum = { engineBytes: 0, registryBytes: 0, askedNodes: names.size, answeredNodes: 0 }
+    const sum = { engineBytes: 0, registryBytes: 0, cacheBytes: 0, cacheSavedBytes: 0, askedNodes: names.size, answeredNodes: 0 }
     for (const { bytes } of this.#asked.values()) {
       if (bytes === undefined) continue
       sum.engineBytes += bytes.engineBytes
       sum.registryBytes += bytes.registryBytes
+      sum.cacheBytes += bytes.cacheBytes ?? 0
+      sum.cacheSavedBytes += bytes.cacheSavedBytes ?? 0
       sum.answeredNodes++
     }
     return sum

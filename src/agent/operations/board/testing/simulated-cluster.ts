@@ -115,7 +115,9 @@ export class SimulatedCluster implements BoardSources {
 
   registryBytes(name: string): Promise<RegistryBytes> {
     this.reads.registry++
-    return Promise.resolve({ engineBytes: 900 * MIB, registryBytes: name === this.agent.name ? 900 * MIB : 0 })
+    // The other nodes answer as older agents do, without the figures of the cache.
+    const own = { registryBytes: 900 * MIB, cacheBytes: 400 * MIB, cacheSavedBytes: 300 * MIB }
+    return Promise.resolve({ engineBytes: 900 * MIB, ...(name === this.agent.name ? own : { registryBytes: 0 }) })
   }
 
   chains(): Promise<{ streams: ChainInfo[]; topics: ChainInfo[] }> {
