@@ -4,6 +4,7 @@
  */
 import { Argument, Command, Help } from 'commander'
 import { examples } from './arguments/shared-flags.ts'
+import { addCache } from './cache/program-cache.ts'
 import type { Shell } from './tools/completion/completion.ts'
 import { addCluster } from './cluster/program-cluster.ts'
 import { addDeliveries } from './deliveries/program-deliveries.ts'
@@ -22,6 +23,7 @@ const GROUPS = {
   'Getting started:': [addUp, addSend, addGet],
   'Deliveries:': [addDeliveries],
   'Container images:': [addImages],
+  'Models and packages:': [addCache],
   'Cluster:': [addCluster],
   'Diagnosis:': [addDiagnosis],
   'Messages and streams:': [addMessages, addTopics, addStreams],

@@ -1161,6 +1161,17 @@ export const ERRORS = {
     status: 500,
     exitCode: 2,
   },
+  'cache-off': {
+    message: 'The agent of {name} (version {version}) has no cache for models and packages.',
+    advice:
+      'Restart it with upstreams in its option cache, such as --cache hf=https://huggingface.co --cache pypi=https://pypi.org. If it does not know that option, upgrade it.',
+    status: 409,
+  },
+  'cache-not-reachable': {
+    message: 'The cache of {name} listens at {address}, which only its own machine reaches.',
+    advice: 'Ask the agent of this machine, or give that one an address of the network in its option cache-bind.',
+    status: 409,
+  },
   usage: {
     message: '{reason}',
     advice: 'See polycast --help, or --help after a command.',
