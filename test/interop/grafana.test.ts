@@ -9,6 +9,8 @@ import { Cluster, MIB, sampleBytes, until, type Agent } from '../testing/cluster
 import { askMirror, get } from '../testing/mirror-client.ts'
 import { DASHBOARD_FILE, Prometheus, promtool, rules, WITH_PROMETHEUS, type Sample } from '../testing/prometheus.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
+import { cacheOf } from './testing/cache-clients.ts'
+import { FileServer } from './testing/file-server.ts'
 
 interface Panel {
   readonly type: string
@@ -93,6 +95,8 @@ test('Prometheus and three agents', WITH_PROMETHEUS, async (all) => {
   const secured = new SecuredCluster(cluster)
   await Promise.all([secured.directory('s', 'seed'), secured.directory('a'), secured.directory('b')])
   const flags = ['--metrics-bind', '127.0.0.1:0', '--mirror-registry', registry.host, '--source-retries', '0']
+  const files = await FileServer.start(all)
+  flags.push('--cache-bind', '127.0.0.1:0', '--cache', `files=${files.origin}`)
   const agents = await cluster.startAll(['s', 'a', 'b'], (name) => ({ flags: name === 's' ? [...flags, '--seed'] : flags }))
   const [s, a, b] = agents as [Agent, Agent, Agent]
   const addressOf = (agent: Agent): string => String(agent.logged('listening for monitoring')[0]?.['address'])
@@ -109,6 +113,8 @@ test('Prometheus and three agents', WITH_PROMETHEUS, async (all) => {
   await cluster.file('data-b/files/app.bin/mine', Buffer.from('x'))
   await s.send(await cluster.file('app.bin', sampleBytes('app', MIB)), { selector: 'all' })
   await pull(a)
+  files.put('/tool.bin', sampleBytes('tool', MIB))
+  for (const agent of [a, a]) await (await fetch(`${await cacheOf(agent)}/files/tool.bin`)).arrayBuffer()
   await registry.close()
   await (await askMirror(a, '/v2/team/other/manifests/v1')).arrayBuffer()
   await s.api('POST', '/v1/topics/news', 'hello')
