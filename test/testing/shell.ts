@@ -8,10 +8,10 @@ import { MAIN, until, watchCli, type Agent, type RunningCli } from './cluster.ts
 const LIMIT_SECONDS = 150
 
 /** Runs a script in which `polycast` speaks with the agent. All its processes end with the test, or by `kill`. */
-export function startShell(t: TestContext, agent: Agent, script: string): RunningCli {
+export function startShell(t: TestContext, agent: Agent, script: string, environment: NodeJS.ProcessEnv = process.env): RunningCli {
   const full = `set -eo pipefail; polycast() { "$NODE" "$MAIN" "$@"; }; ${script}`
   const [command, ...args] = [...agent.launcher, 'timeout', String(LIMIT_SECONDS), 'bash', '-c', full]
-  const env = { ...process.env, NODE: process.execPath, MAIN, POLYCAST_API: agent.http }
+  const env = { ...environment, NODE: process.execPath, MAIN, POLYCAST_API: agent.http }
   const child = spawn(command, args, { env, detached: true, stdio: ['ignore', 'pipe', 'pipe'] })
   const kill = (signal: NodeJS.Signals): void => {
     if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid!, signal)

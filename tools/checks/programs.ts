@@ -27,7 +27,7 @@ const AVAHI = { 'avahi-daemon': 'avahi-daemon', 'avahi-browse': 'avahi-utils', '
 export const INTEROP_PROGRAMS: Programs = {
   debian: { ...NAMESPACES, ...COMPRESSORS, ...SHELLS },
   services: { ...ENGINE_HOST, ...ENGINES, ...PLAYERS, ...SERVERS },
-  conda: { minio: 'minio-server' },
+  conda: { minio: 'minio-server', hf: 'huggingface_hub hf-xet pip', uv: 'uv' },
 }
 
 export const INSTALL_PROGRAMS: Programs = {
@@ -52,10 +52,10 @@ export async function installPrograms(root: string, needs: readonly Programs[]):
   const missing = [...new Set(wanted.flatMap(([command, names]) => (isCommand(command) ? [] : names.split(' '))))]
   if (missing.length > 0 && process.getuid?.() === 0 && isCommand('apt-get') && (await setUp(root, 'apt-get', ['-qq', 'update'])))
     await setUp(root, 'apt-get', ['-qq', 'install', '-y', '--no-install-recommends', ...missing])
-  for (const [command, name] of all('conda')) {
+  for (const [command, names] of all('conda')) {
     const folder = path.join(root, '.work', command)
     if (existsSync(path.join(folder, 'bin', command)) || isCommand(command) || !isCommand('micromamba')) continue
-    await setUp(root, 'micromamba', ['create', '-q', '-y', '-p', folder, '--override-channels', '-c', 'conda-forge', name])
+    await setUp(root, 'micromamba', ['create', '-q', '-y', '-p', folder, '--override-channels', '-c', 'conda-forge', ...names.split(' ')])
   }
 }
 
