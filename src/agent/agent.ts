@@ -725,7 +725,10 @@ class RunningAgent implements Agent {
       log: this.#log('cache'),
       observer: {
         answered: (upstream, status) => this.#metrics.add('polycast_cache_requests_total', 1, { upstream, code: String(status) }),
-        gave: (upstream, from, bytes) => this.#metrics.add('polycast_cache_bytes_total', bytes, { upstream, from }),
+        gave: (upstream, from, bytes) => {
+          this.#board?.countCacheBytes(bytes, from === 'peers' || from === 'disk')
+          this.#metrics.add('polycast_cache_bytes_total', bytes, { upstream, from })
+        },
       },
     })
   }
