@@ -31,7 +31,7 @@ interface AskedTarget {
   readonly ownPort: number | undefined
 }
 
-const LINK = /^~link\/(?<index>[\w-]*)\/(?<scheme>https?)\/(?<rest>[^/@]+\/.*)$/s
+const LINK = /^~link\/(?<index>[\w-]*)\/(?<scheme>https?)\/(?<host>[^/@]+)(?<rest>\/.*)$/s
 
 /** Errors: cache-refused. */
 export function readTarget(upstreams: readonly Upstream[], { target, host, ownPort }: AskedTarget): CacheTarget {
@@ -81,7 +81,8 @@ function namedTarget(upstreams: readonly Upstream[], asked: URL): CacheTarget {
   const named = { upstream, clientOrigin: asked.origin, isProxied: false }
   const link = LINK.exec(rest)?.groups
   if (link === undefined) return { ...named, url: new URL(upstream.url.href + rest) }
-  const url = URL.parse(`${link['scheme']}://${link['rest']}`)
+  // pip encodes the colon before a port, and the brackets of an IPv6 address.
+  const url = URL.parse(`${link['scheme']}://${link['host']!.replaceAll(/%(?:3a|5b|5d)/gi, decodePercent)}${link['rest']}`)
   const indexPath = `/${name}/${Buffer.from(link['index']!, 'base64url').toString()}`
   const index = readTarget([upstream], { target: indexPath, host: asked.host, ownPort: undefined })
   if (url === null || index.index !== undefined) throw refused(asked, 'it is not a link of an index')

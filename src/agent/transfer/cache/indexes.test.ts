@@ -37,7 +37,8 @@ test("the links of pip's page lead back to the cache, and work at a node that ha
   const folder = path.split('/p/')[0]!
   for (const node of [cache, await cacheFor(t, { pypi: index.url('/') })]) {
     assert.equal(String((await node.ask(path, { headers: { authorization: 'secret' } })).body), '/p/a-1+x.whl?s=1&e=2')
-    assert.equal((await node.ask(`${folder}/p/a-1%2Bx.whl.metadata`)).status, 200)
+    // pip encodes the plus and the colon before the port.
+    assert.equal((await node.ask(`${folder.replace(':', '%3A')}/p/a-1%2Bx.whl.metadata`)).status, 200)
     for (const other of ['/p/other.whl', '/home']) assert.equal((await node.ask(folder + other)).status, 403)
   }
   assert.deepEqual(
