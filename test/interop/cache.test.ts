@@ -41,6 +41,7 @@ async function openSite(all: TestContext): Promise<Site> {
   const [pypi, wheels, npm, debian, files, proxy] = await Promise.all([start(), start(), start(), start(), start(), start()])
   const upstreams = { hf: hub.endpoint, pypi: pypi.origin, npm: npm.origin, debian: `${debian.origin}/debian`, files: files.origin }
   const flags = Object.entries(upstreams).flatMap(([name, url]) => ['--cache', `${name}=${url}`])
+  flags.push('--source-retry-pause', '10ms')
   const secured = new SecuredCluster(cluster)
   await Promise.all([secured.directory('s', 'seed'), secured.directory('a'), secured.directory('b')])
   // An address that no upstream has keeps the upstreams out of no_proxy.
@@ -231,7 +232,7 @@ async function withPackages(all: TestContext, site: Site): Promise<void> {
     await until('the board has the sum of all nodes', async () => {
       return (JSON.parse((await s.cli('top', '--json')).stdout) as Board).registry.cacheSavedBytes === savedBytes
     })
-    assert.match((await s.cli('top')).stdout, /Saved by the cache +[\d.]+ MiB \(/)
+    assert.match((await s.cli('top')).stdout, /No image was pulled[^]*Saved by the cache +[\d.]+ MiB \(/)
   })
 }
 

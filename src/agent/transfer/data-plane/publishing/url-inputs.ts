@@ -343,7 +343,8 @@ class UrlOpening {
 
   #count(bytes: number): void {
     this.#figures.receivedBytes += bytes
-    if (this.#order.isForImages) this.#figures.registryBytes += bytes
+    // Models and packages are blobs too, but come from no registry. Only the cache's requests have this header.
+    if (this.#order.isForImages && this.#input.headers?.['cdn-loop'] === undefined) this.#figures.registryBytes += bytes
   }
 }
 
