@@ -6,7 +6,7 @@
 // The checks themselves are in tools/checks/.
 
 import { spawn, spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { buildPage } from './build-page.mjs'
@@ -149,7 +149,7 @@ async function screenshots() {
 /** @param {readonly string[]} args */
 async function bench(args) {
   const folder = path.join(ROOT, 'bench')
-  const questions = readdirSync(folder).filter((name) => isFile(path.join(folder, name, 'run')))
+  const questions = readdirSync(folder).filter((name) => existsSync(path.join(folder, name, 'run')))
   const [question, ...rest] = args
   if (question === undefined || !questions.includes(question)) {
     if (question !== undefined) complain(`bench/${question}/run does not exist`)
@@ -181,11 +181,6 @@ async function prepare() {
   if (existsSync(path.join(ROOT, 'dist/bundle/polycast.cjs'))) return 0
   complain('this clone is not built, and has no compiler. Run `npm run build` in it first.')
   return 1
-}
-
-/** @param {string} file */
-function isFile(file) {
-  return statSync(file, { throwIfNoEntry: false })?.isFile() ?? false
 }
 
 async function main() {
