@@ -54,7 +54,7 @@ export const ERRORS = {
   },
   'source-forbidden': {
     message: 'The source {url} refused access ({?protocol}{status}){?cause}.',
-    advice: 'Pass its credentials with --header, for example --header "Authorization: Bearer TOKEN", or as USER:PASSWORD@ in its URL.',
+    advice: 'Pass its credentials as USER:PASSWORD@ in its URL or, for HTTP, with --header "Authorization: Bearer TOKEN".',
     status: 403,
   },
   'source-failed': {

@@ -69,6 +69,21 @@ test('a file that changes under its name is never served stale, also if it chang
   assert.deepEqual([got.headers.etag, racing.supply.blobs.size], ['"2"', 0])
 })
 
+test('a file that was changed in this very second is read only afterwards, because its ETag may stay the same', async (t) => {
+  const now = new Date(0)
+  let bytes = LARGE
+  const bed = await bedOf(t, (...given) => serve({ ...FILE, bytes, lastModified: now, headers: { date: now.toUTCString() } })(...given))
+  const waits: number[] = []
+  t.mock.method(bed.clock, 'schedule', (delayMs: number, callback: () => void) => {
+    waits.push(delayMs)
+    bytes = OTHER
+    if (waits.length === 1) setImmediate(callback)
+    return () => undefined
+  })
+  assertGot(await bed.get(), OTHER)
+  assert.equal(waits[0], 1000)
+})
+
 test('answers that must not or cannot be shared are passed on whole', async (t) => {
   const { etag: _etag, ...nameless } = FILE
   const forbidding = [

@@ -124,7 +124,11 @@ export class Cache {
     const remembered = mayShare ? this.#hub.take(exchange) : undefined
     if (remembered !== undefined) return this.#hub.serve(exchange, remembered)
     const isProbe = mayShare && method === 'GET' && !wantsIndex(exchange)
-    const first = { ...plain, endsAtHubFile: mayShare, ...(isProbe && { headers: forFirstBytes(headers, MAX_SMALL_BYTES) }) }
+    const first = {
+      ...plain,
+      endsAtHubFile: mayShare && target.index === undefined,
+      ...(isProbe && { headers: forFirstBytes(headers, MAX_SMALL_BYTES) }),
+    }
     const got = await this.#client.ask(target, first, left)
     const { answer } = got
     const hubFile = mayShare ? this.#hub.fileOf(exchange, got) : undefined
@@ -210,8 +214,11 @@ function statusOf({ code, status }: PolycastError): number {
 }
 
 function sendError(response: ServerResponse, error: PolycastError): void {
-  // After the head, only a cut signals an error. It is a reset, because a body without a length would look whole after a normal close.
-  if (response.headersSent) return void (response.socket?.resetAndDestroy() ?? response.destroy())
+  if (response.headersSent) {
+    // Only a cut signals an error now. In HTTP/1.0 a body may end with its connection, so it takes a reset.
+    if (response.req.httpVersion === '1.0') response.socket?.resetAndDestroy()
+    return void response.destroy()
+  }
   const { message, advice } = serialiseError(error)
   // apt and pip show only the reason phrase, and the hub's client shows X-Error-Message.
   const line = message.replaceAll(/[^ -~]/g, '?').slice(0, 400)

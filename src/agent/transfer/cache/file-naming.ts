@@ -20,6 +20,8 @@ export interface NamedFile {
   readonly digest: string
   readonly version?: Validator
   readonly totalBytes: number
+  /** It has changed within this second. nginx makes its ETag of the date, so another change in that second would keep the version. */
+  readonly isRecent?: boolean
 }
 
 /** Answers up to this length are passed on. The cluster's work for a file would take longer than their download. */
@@ -50,7 +52,7 @@ export class FileNaming {
       .toSorted()
       .map((name) => [name, asked[name]])
     const facts = [unsignedUrl(url.href), answer.url.pathname, etag, lastModified, totalBytes, variant, owner]
-    return { digest: versionName(facts), version, totalBytes }
+    return { digest: versionName(facts), version, totalBytes, isRecent: lastModified !== undefined && lastModified === headers.date }
   }
 
   /** Other nodes learn the name, so it must not help to guess a password. */

@@ -4,7 +4,8 @@ import { hash, randomBytes } from 'node:crypto'
 import { test, type TestContext } from 'node:test'
 import { fail } from '../../base/errors.ts'
 import { MockHub, type RepositoryOptions } from '../sources/testing/mock-hub.ts'
-import { cacheFor } from './testing/cache-bed.ts'
+import { answer } from '../sources/testing/unruly-server.ts'
+import { cacheFor, serverFor } from './testing/cache-bed.ts'
 
 const WEIGHTS = randomBytes(600_000)
 const DIGEST = hash('sha256', WEIGHTS)
@@ -96,6 +97,17 @@ test("the next page stays at the cache also if the upstream is a mirror that nam
   })
   const { headers } = await bed.ask('/hf/api/models/o/m/tree/main')
   assert.equal(headers['link'], `<${bed.origin}/hf/api/models/o/m/tree/main?cursor=2>; rel="next"`)
+})
+
+test('an upstream that redirects to the hub gives the same description of a large file', async (t) => {
+  const [bed, mirror] = [await bedOf(t), await serverFor(t)]
+  const path = bed.atCommit.slice('/hf'.length)
+  mirror.on(path, answer(308, { location: bed.hub.endpoint + path }))
+  const cache = await cacheFor(t, { hf: mirror.url('/') })
+  const { headers } = await cache.ask(bed.atCommit, HEAD)
+  assert.deepEqual([headers['x-repo-commit'], headers.etag], [bed.commit, `"${DIGEST}"`])
+  assert.ok((await cache.ask(bed.atCommit)).body.equals(WEIGHTS))
+  assert.equal(cache.supply.orders[0]!.digest, `sha256:${DIGEST}`)
 })
 
 test('wrong bytes never arrive whole, with or without the cluster, and the client cannot resume after them', async (t) => {

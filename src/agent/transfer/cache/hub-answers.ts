@@ -31,7 +31,7 @@ export class HubAnswers {
 
   /** The large file that an answer describes, if any. The answer is discarded then. */
   fileOf({ target }: Exchange, { answer }: UpstreamAnswer): LargeFile | undefined {
-    const file = answer.url.href === target.url.href ? hubFileOf(answer.status, answer.headers) : undefined
+    const file = target.index === undefined ? hubFileOf(answer.status, answer.headers) : undefined
     if (file === undefined) return undefined
     answer.discard()
     return { ...file, headers: answeredHeaders(fileHeaders(answer.headers)) }

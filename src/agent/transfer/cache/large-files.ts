@@ -10,6 +10,7 @@ import { FailureLog } from '../../api/serving/failure-log.ts'
 import { parseRanges } from '../../api/serving/range-header.ts'
 import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
 import { remember } from '../../base/remember.ts'
+import { pause } from '../../base/waiting.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply } from '../contents/blobs/blob-supply.ts'
 import { ResumingBlob, type ReadableBlob } from '../contents/blobs/resuming-blob.ts'
@@ -38,6 +39,8 @@ export interface LargeFile extends NamedFile {
 }
 
 const MAX_SPOILT = 1024
+/** A recent file is read only after this time, ms. From then on every change gives it another date. */
+const SETTLE_MS = 1000
 
 export class LargeFiles {
   readonly #parts: LargeFilesParts
@@ -60,6 +63,7 @@ export class LargeFiles {
     if (ranges?.length === 0) return void response.writeHead(416, { 'content-range': `bytes */${totalBytes}`, 'content-length': 0 }).end()
     const planned = planBody(totalBytes, ranges)
     const plan = planned.parts.length > 1 ? planned : { ...planned, headers: without(planned.headers, ['content-type']) }
+    if (file.isRecent === true) await pause(this.#parts.clock, SETTLE_MS, left)
     await exchange.turn
     let isPassed = false
     const reopen = async (isPast: boolean): Promise<ReadableBlob & Pick<ArrivingBlob, 'isVerified'>> => {
@@ -94,6 +98,7 @@ export class LargeFiles {
     const order: BlobOrder = {
       digest,
       version,
+      isForCache: true,
       size: totalBytes,
       source: { url: url.href, headers },
       isPublic: credentialsOf(headers) === '' && unsignedUrl(url.href) === url.href,

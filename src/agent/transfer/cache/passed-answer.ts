@@ -15,8 +15,8 @@ export interface AnswerHead {
 const LINK = /<([^>]*)>((?:\s*;\s*[^\s;,=]+(?:\s*=\s*(?:"[^"]*"|[^\s;,]*))?)*)/g
 
 /** The head of an upstream's answer, with its addresses leading back to the cache. */
-export function headFor(target: CacheTarget, { answer, firstHeaders, next }: UpstreamAnswer): AnswerHead {
-  const { link, ...given } = { ...answer.headers, ...fileHeaders(firstHeaders) }
+export function headFor(target: CacheTarget, { answer, hubHeaders, next }: UpstreamAnswer): AnswerHead {
+  const { link, ...given } = { ...answer.headers, ...fileHeaders(hubHeaders) }
   const headers = answeredHeaders(without(given, ['location', 'content-location', ...Object.keys(given).filter(isOfXet)]))
   const links = link === undefined ? [] : linksFor(target, String(link), answer.url)
   if (links.length > 0) Object.assign(headers, answeredHeaders({ link: links.join(', ') }))

@@ -28,8 +28,8 @@ export interface Question {
 /** The last answer to a question. Its body must be read or discarded. */
 export interface UpstreamAnswer {
   readonly answer: HttpAnswer
-  /** The headers of the first answer, which may have been a redirect. */
-  readonly firstHeaders: IncomingHttpHeaders
+  /** The headers of the first answer that names a commit of the hub, which may have been a redirect. */
+  readonly hubHeaders: IncomingHttpHeaders
   /** The target of a redirect that the client is to follow itself. */
   readonly next?: URL
 }
@@ -68,19 +68,19 @@ export class UpstreamClient {
     const length = body === undefined ? {} : { 'content-length': String(body.length) }
     const askAt = (url: URL): Promise<HttpAnswer> =>
       getOnce(client, method, url, { ...headersAt(url, target, question.headers), ...length }, body)
-    let firstHeaders: IncomingHttpHeaders | undefined
+    let hubHeaders: IncomingHttpHeaders = {}
     try {
       for (let url = target.url, redirects = 0; redirects <= client.maxRedirects; redirects++) {
         const answer = await askAt(url).catch((error: unknown) => (wasClosed(error) ? askAt(url) : Promise.reject(error as Error)))
-        firstHeaders ??= answer.headers
+        if (hubHeaders['x-repo-commit'] === undefined) hubHeaders = answer.headers
         const location = locationOf(answer)
         const isHubFile = hubFileOf(answer.status, answer.headers) !== undefined
-        if (location === undefined || (isHubFile && question.endsAtHubFile === true && redirects === 0)) return { answer, firstHeaders }
+        if (location === undefined || (isHubFile && question.endsAtHubFile === true)) return { answer, hubHeaders }
         answer.discard()
         url = redirected(client, url, location)
         // The client has to know of a move within the upstream, because it resolves relative links.
         const isMove = redirects === 0 && !isHubFile && target.index === undefined && pathFor(target, url) !== undefined
-        if (isMove && question.followsAll !== true) return { answer, firstHeaders, next: url }
+        if (isMove && question.followsAll !== true) return { answer, hubHeaders, next: url }
       }
       throw new TransientError(`it redirects more than ${client.maxRedirects} times`)
     } catch (error) {

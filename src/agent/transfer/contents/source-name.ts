@@ -43,6 +43,7 @@ export type RecordedSource =
   | { kind: 'id'; id: string }
 
 const MAX_URL_CHARACTERS = 8192
+const BAD_LOGIN = 'it is not a URL with its user and password; in those, write # as %23, / as %2F and ? as %3F'
 const MAX_HEADERS = 64
 const MAX_HEADER_CHARACTERS = 16 * 1024
 
@@ -134,7 +135,7 @@ function parseUrl(text: string, given: Record<string, string>, key: string | und
   try {
     url = new URL(text)
   } catch (error) {
-    throw fail('source-unsupported', { url: printable(text), reason: 'it is not a URL' }, error)
+    throw fail('source-unsupported', { url: printable(text), reason: text.includes('@') ? BAD_LOGIN : 'it is not a URL' }, error)
   }
   if (url.protocol === 'file:') return { kind: 'path', path: filePath(url) }
   const headers = checkHeaders(given)

@@ -146,6 +146,8 @@ export interface UrlInput {
   readonly digest?: string
   /** The version that the source must have, from its first byte to its last. Otherwise the reading fails with `source-changed`. */
   readonly version?: string
+  /** It is a file of the cache for models and packages, and not a blob of a registry. */
+  readonly isForCache?: boolean
   /** The expected length, if it is known together with the digest. */
   readonly bytes?: number
   /**

@@ -141,7 +141,7 @@ export class BlobReadings {
   }
 
   async #begin({ by, size, gone, isAlone }: ReadOrder, progress: Progress, give: (content: VerifiedContent) => void): Promise<Publication> {
-    const { digest, version, source } = by
+    const { digest, version, source, isForCache = false } = by
     const { blobCalls, publications, register, locks, waiters, log, dataPlane, closing } = this.#parts
     const elsewhere = isAlone ? undefined : await blobCalls.begin({ digest, gone }, closing)
     if (elsewhere !== undefined && !(elsewhere.at === 'whole' && elsewhere.contentId === gone)) throw new KnownElsewhere(elsewhere)
@@ -158,7 +158,15 @@ export class BlobReadings {
       give(content)
     }
     const proof = version === undefined ? { digest } : { version, partsVersion: version }
-    const input = { url, headers, ...(tls && { tls }), ...proof, ...(size === undefined ? {} : { bytes: size }), parts }
+    const input = {
+      url,
+      headers,
+      ...(tls && { tls }),
+      ...proof,
+      ...(size === undefined ? {} : { bytes: size }),
+      parts,
+      ...(isForCache && { isForCache }),
+    }
     const publication = await publications.blob({ ...input, onVerified }).catch((error: unknown) => {
       const { code, message: reason } = asPolycastError(error)
       if (progress.isStoring)

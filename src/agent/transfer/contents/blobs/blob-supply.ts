@@ -26,6 +26,8 @@ export interface BlobOrder {
   readonly digest: string
   /** The blob is this version of its source, and has no known digest. Reading any other version fails with `source-changed`. */
   readonly version?: Validator | undefined
+  /** It is a file of the cache for models and packages, and not a blob of a registry. */
+  readonly isForCache?: boolean
   /** The length in bytes, if a manifest gave it. */
   readonly size?: number | undefined
   /** Blobs that may be older builds of it, the likeliest first. Parts that they share with it need not be transferred. */

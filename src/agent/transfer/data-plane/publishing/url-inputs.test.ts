@@ -66,7 +66,7 @@ async function read(t: TestContext, input: UrlInput, maxConnections = 16): Promi
   const bed = await downloadBed(t, BYTES.length)
   await stream.download?.(bed)
   assert.ok((await (stream.download === undefined ? buffer(stream.chunks) : bed.written())).equals(BYTES))
-  assert.equal(inputs.figures.registryBytes, inputs.figures.receivedBytes)
+  assert.equal(inputs.figures.registryBytes, input.isForCache === true ? 0 : inputs.figures.receivedBytes)
   return [stream.download === undefined ? 'stream' : 'ranges', inputs.figures.receivedBytes]
 }
 
@@ -117,6 +117,17 @@ test('a required version is read, and any other is refused: at the first answer,
   assert.equal((await readFrom(serve(SERVED)))[0], 'ranges')
   await assert.rejects(readFrom(other), { code: 'source-changed' })
   await assert.rejects(readFrom(inTurn(serve(SERVED), serve(SERVED), other)), { code: 'source-changed' })
+})
+
+test('a large file of the cache is read in ranges alone, or as one stream if its server has none', async (t) => {
+  for (const proof of [{ version: VERSION }, { digest: `sha256:${'0'.repeat(64)}` }]) {
+    const server = await serverOf(t, serve(SERVED))
+    const input = { url: server.url('/a').href, bytes: BYTES.length, isForCache: true, ...proof }
+    assert.deepEqual(await read(t, input), ['ranges', BYTES.length])
+    assert.ok(server.requests.every(({ headers }) => headers.range !== undefined))
+    server.on('/a', serve({ ...SERVED, knowsRange: false, headers: {} }))
+    assert.deepEqual(await read(t, input), ['stream', BYTES.length])
+  }
 })
 
 test('FTP goes on at the first byte that is not held, if the version is the same', async (t) => {

@@ -8,7 +8,7 @@ import type { LogFunction } from '../../../base/coded-log.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { awakeClock } from '../../../base/time/clock.ts'
 import { createSource, registryHeadTimeoutMs, withDefaults, type HttpSourceOptions } from '../../sources/http-source.ts'
-import { DEFAULT_MEDIA_TYPE, isFtp } from '../../sources/location.ts'
+import { DEFAULT_MEDIA_TYPE, isFtp, nameFromUrl } from '../../sources/location.ts'
 import { MIN_RANGED_BYTES, type DownloadPlan, type RemoteObject } from '../../sources/ranges/download-plan.ts'
 import { lastRequestAt } from '../../sources/ranges/expiry.ts'
 import type { RangeVersion } from '../../sources/ranges/range-version.ts'
@@ -118,6 +118,8 @@ class UrlOpening {
     if (digest !== undefined && bytes <= MAX_SHORT_BYTES)
       return shared.use(this.#http, (http) => this.#readShort(this.#sourceOf(url, http)))
     const source = this.#sourceOf(url, this.#http)
+    const ranged = this.#input.isForCache === true ? await this.#openInRanges(source) : undefined
+    if (ranged !== undefined) return { stream: ranged, location: source.location }
     return digest === undefined ? this.#openVersion(source) : { stream: await this.#openProven(source), location: source.location }
   }
 
@@ -265,6 +267,23 @@ class UrlOpening {
     return { ...known, chunks: continued({ parts, totalBytes: knownBytes, rest: (offset, end) => this.#metered(part(offset, end)) }) }
   }
 
+  /**
+   * Opens a large file of the cache without a first plain request, whose bytes would be dropped: the cache has asked for it already.
+   * Undefined if it has to be opened like any other.
+   */
+  async #openInRanges(source: Source): Promise<IngestStream | undefined> {
+    const { url, digest, version: validator, bytes: totalBytes = 0, parts = [] } = this.#input
+    const version = validator === undefined ? { totalBytes } : rangeVersionOf(validator)
+    if (version === undefined || totalBytes < MIN_RANGED_BYTES || parts.length > 0 || Date.now() >= this.#lastRequestAt()) return undefined
+    if (!(await givesRanges(url, version, this.#http, this.#order.signal))) return undefined
+    const stream: RemoteObject['stream'] = async (offset, signal) => {
+      const opened = await (validator === undefined ? source.openPart({ signal, offset }) : source.open({ signal, offset, validator }))
+      return { offset, chunks: opened.chunks }
+    }
+    const known = { totalBytes, name: nameFromUrl(new URL(url)), mediaType: DEFAULT_MEDIA_TYPE, treeBytes: 0, digest }
+    return { ...known, ...this.#downloadOfObject(source.location, version, stream, []) }
+  }
+
   /** Whether the source is to be read in ranges. Its first answer has then been dropped. */
   async #turnsToRanges(first: SourceStream, version: RangeVersion, parts: readonly HeldPart[]): Promise<boolean> {
     const isWorthwhile = parts.length > 0 || (first.offersRanges === true && Date.now() < this.#lastRequestAt())
@@ -343,8 +362,7 @@ class UrlOpening {
 
   #count(bytes: number): void {
     this.#figures.receivedBytes += bytes
-    // Models and packages are blobs too, but come from no registry. Only the cache's requests have this header.
-    if (this.#order.isForImages && this.#input.headers?.['cdn-loop'] === undefined) this.#figures.registryBytes += bytes
+    if (this.#order.isForImages && this.#input.isForCache !== true) this.#figures.registryBytes += bytes
   }
 }
 
