@@ -119,11 +119,12 @@ export class Cache {
     const method = request.method as Question['method']
     if (target.index !== undefined) await this.#indexes.requireLink(exchange, target.index)
     const body = method === 'POST' ? await readQuery(request) : undefined
-    const plain: Question = { method, headers: wantsIndex(exchange) ? forIndex(headers) : headers, body }
+    const isIndexWanted = wantsIndex(exchange)
+    const plain: Question = { method, headers: isIndexWanted ? forIndex(headers) : headers, body }
     const mayShare = method !== 'POST' && !namesIn(headers['cache-control']).includes('no-store') && !isShortRange(headers['range'])
     const remembered = mayShare ? this.#hub.take(exchange) : undefined
     if (remembered !== undefined) return this.#hub.serve(exchange, remembered)
-    const isProbe = mayShare && method === 'GET' && !wantsIndex(exchange)
+    const isProbe = mayShare && method === 'GET' && !isIndexWanted
     const first = {
       ...plain,
       endsAtHubFile: mayShare && target.index === undefined,
@@ -133,9 +134,11 @@ export class Cache {
     const { answer } = got
     const hubFile = mayShare ? this.#hub.fileOf(exchange, got) : undefined
     if (hubFile !== undefined) return this.#hub.serve(exchange, hubFile)
-    const mayBeLarge = mayShare && method === 'GET' && !isIndex(exchange, answer)
+    const gotIndex = isIndex(exchange, answer)
+    const mayBeLarge = mayShare && method === 'GET' && !gotIndex
     const named = mayBeLarge ? await this.#naming.name(target.url, sourceHeaders(exchange), answer) : undefined
-    const isPart = answer.status === 206 && (isProbe || isIndex(exchange, answer))
+    // A partial answer is passed on only if the client has asked for that range, and never for an index, whose links are replaced.
+    const isPart = answer.status === 206 && (isProbe || gotIndex)
     const isWhole = isPart && isWholeRange(answer.headers) && headers['range'] === undefined
     const isOfUse = isWhole || !(isPart || (isProbe && OF_RANGES.includes(answer.status)))
     if (named === undefined && isOfUse) return this.#pass(exchange, got, isWhole)
@@ -146,7 +149,7 @@ export class Cache {
       // The file has changed since the first request, or the servers of a mirror give it different ETags.
       if (!isPolycastError(error, 'source-changed') || exchange.response.headersSent) throw error
     }
-    const again = isIndex(exchange, answer) ? forIndex(without(headers, ['range', 'if-range'])) : plain.headers
+    const again = gotIndex ? forIndex(without(headers, ['range', 'if-range'])) : plain.headers
     return this.#pass(exchange, await this.#client.ask(target, { ...plain, headers: again }, left), false)
   }
 
