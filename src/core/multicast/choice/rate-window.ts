@@ -39,8 +39,8 @@ export interface SwarmRates {
   readonly origin: number
 }
 
-/** The oldest samples are dropped beyond this number. At the driver's pace they span more than any measurement. */
-const MAX_SAMPLES = 64
+/** The oldest samples are dropped beyond this number. At the driver's fastest pace they span more than any measurement. */
+const MAX_SAMPLES = 256
 /** Fewer bytes may pass a shaped link in one burst, and prove no rate. */
 const MIN_PROVEN_BYTES = 192 * 1024
 

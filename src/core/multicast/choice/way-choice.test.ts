@@ -82,6 +82,13 @@ test('a swarm that stands still for a moment near its end is left alone', () => 
   assert.deepEqual(deliver((ms) => (ms > 9000 && ms < 10_500 ? { ...SWITCHED, origin: 0, receiver: () => 0 } : SWITCHED)).choices, [])
 })
 
+test('on slow links, receivers that wait for a few queued runs are left to the swarm', () => {
+  const slow: Network = { origin: 0.22, receiver: () => 0.22, session: 0.22 }
+  const queued = (ms: number): Network => (ms > 4000 && ms < 7000 ? { ...slow, receiver: () => 0 } : slow)
+  assert.deepEqual(deliver(queued, { megabytes: 4 }).choices, [])
+  assert.equal(deliver({ ...slow, receiver: () => 0.02 }, { megabytes: 4 }).choices[0], 'multicast swarm-behind')
+})
+
 test('a few thin or slow receivers are left to the swarm', () => {
   assert.deepEqual(deliver({ ...SWITCHED, receiver: (k) => (k % 4 === 0 ? 0.3 : 6) }).choices, [])
 })

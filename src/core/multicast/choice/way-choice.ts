@@ -8,7 +8,7 @@
  * Each comparison gives a finding, which the caller passes to the choices of later contents. They then begin on the better way. A trial
  * that has failed is repeated only for a long transfer whose swarm is far behind, because the cause may have gone.
  */
-import { RateWindow, type WaySample } from './rate-window.ts'
+import { RateWindow, type SwarmRates, type WaySample } from './rate-window.ts'
 
 export type Way = 'swarm' | 'multicast'
 
@@ -68,6 +68,12 @@ const BUSY_LONG_MS = 60_000
 const QUICK_WINDOW_MS = 300
 const SLOW_WINDOW_MS = 3000
 const SESSION_WINDOW_MS = 1000
+/**
+ * A measurement of the swarm also lasts until the origin could have sent so many bytes, but no longer than this, ms. On slow links the
+ * queues hold runs and reports for seconds.
+ */
+const MIN_WINDOW_BYTES = 1024 * 1024
+const MAX_WINDOW_MS = 10_000
 /** A session's rate control needs this long to find the link's rate, ms. */
 const SESSION_RAMP_MS = 500
 /** A session that has sent nothing for this long has failed its trial, ms. */
@@ -140,16 +146,18 @@ export class WayChoice {
       this.#change({ way: 'multicast', reason, swarmBytesPerSec, originBytesPerSec: provenBytesPerSec }, now)
     }
 
+    const minMs = Math.min(MAX_WINDOW_MS, (1000 * MIN_WINDOW_BYTES) / provenBytesPerSec)
+    const ratesOver = (ms: number): SwarmRates | undefined => this.#window.swarmRates(Math.max(minMs, ms))
     // The longer a swarm has run well, the longer it is watched. It may stand still for a second or two while a late run is fetched.
     const quickMs = Math.min(SLOW_WINDOW_MS, Math.max(QUICK_WINDOW_MS, (now - this.#flowsSince) / 2))
-    const quick = this.#window.swarmRates(sample.areReportsFresh && !sample.areReceiversBusy ? quickMs : SLOW_WINDOW_MS)
+    const quick = ratesOver(sample.areReportsFresh && !sample.areReceiversBusy ? quickMs : SLOW_WINDOW_MS)
     if (quick !== undefined && TRIAL_GAIN * quick.receiver <= ceiling) {
       // Where CPU is short, the origin sends less than it once did on any network.
       const origin = isBusy ? quick.origin : provenBytesPerSec
       const isBehind = BEHIND_FACTOR * quick.receiver <= origin
       if (isBehind && savedMs(left, quick.receiver, Math.min(origin, ceiling)) >= MIN_SAVED_MS) return begin('swarm-behind', quick.receiver)
     }
-    const slow = this.#window.swarmRates(SLOW_WINDOW_MS)
+    const slow = ratesOver(SLOW_WINDOW_MS)
     if (slow === undefined) return
     const saves = (rate: number, ms: number): boolean => TRIAL_GAIN * slow.receiver <= rate && savedMs(left, slow.receiver, rate) >= ms
     // A session that lost although the origin can send much more may have met a passing fault.
