@@ -18,18 +18,22 @@ test('machines that went down before a restart, or during it, are named by membe
   const n1 = await cluster.start('n1')
   const others: Agent[] = []
   for (const name of ['n2', 'n3', 'n4', 'n5', 'n6']) others.push(await cluster.start(name, { join: [n1], flags: WEB }))
-  const [n2, n3, n4, n5] = others as [Agent, Agent, Agent, Agent]
+  const [n2, n3, n4, n5, n6] = others as [Agent, Agent, Agent, Agent, Agent]
   await cluster.joined(n1, ...others)
   await n3.end('SIGKILL')
   await until('n3 is missed', async () => (await seen(n1)).includes('n3 dead'))
   await n1.end('SIGKILL')
   await n4.end('SIGKILL')
   await n5.end('SIGKILL')
-  await until('n4 and n5 are missed', async () => {
-    const all = await seen(n2)
-    return ['n1 dead', 'n4 dead', 'n5 dead'].every((one) => all.includes(one))
-  })
+  for (const survivor of [n2, n6]) {
+    await until(`${survivor.name} misses n4 and n5`, async () => {
+      const all = await seen(survivor)
+      return ['n1 dead', 'n4 dead', 'n5 dead'].every((one) => all.includes(one))
+    })
+  }
   assert.equal((await n2.cli('forget', 'n5', '--prune')).code, 0)
+  // n1 may join either survivor, and takes its list of failed members.
+  await until('n6 has forgotten n5', async () => !(await seen(n6)).some((one) => one.startsWith('n5 ')))
   await n1.start()
   const file = await cluster.file('release', randomBytes(1000))
   // The order comes at once: it waits until the members are known.
