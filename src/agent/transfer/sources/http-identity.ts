@@ -54,13 +54,23 @@ export function ifRangeOf({ etag, lastModified, isDateStrong }: Identity): strin
  * Whether a later answer with the same identity has the same bytes. A weak ETag does not promise that (RFC 9110 §8.8.1).
  * Nor does a recent date, which misses a second change within the same second.
  */
-export function tellsVersions(identity: Identity): boolean {
+function tellsVersions(identity: Identity): boolean {
   return hasStrongEtag(identity) || identity.isDateStrong
+}
+
+/**
+ * Whether a later order may rely on a held identity. nginx makes its ETag of the date and the length, so that ETag misses a second change
+ * within a second just as the date does.
+ */
+function isSettled(held: Identity): boolean {
+  const { etag, lastModified = '', totalBytes, isDateStrong } = held
+  const isOfDate = etag === `"${(Date.parse(lastModified) / 1000).toString(16)}-${totalBytes?.toString(16)}"`
+  return isDateStrong || (hasStrongEtag(held) && !isOfDate)
 }
 
 /** Whether an answer is the held version: its validators are the same, and at least one of them tells versions apart. */
 export function isVersion(held: Identity, found: Identity, isPartial: boolean): boolean {
-  return tellsVersions(held) && whatChanged(held, found, isPartial) === undefined
+  return isSettled(held) && whatChanged(held, found, isPartial) === undefined
 }
 
 /**
@@ -70,7 +80,7 @@ export function isVersion(held: Identity, found: Identity, isPartial: boolean): 
  */
 export function conditionOf(held: Identity): Record<string, string> {
   const { etag, lastModified, totalBytes } = held
-  if (!tellsVersions(held)) return {}
+  if (!isSettled(held)) return {}
   if (etag !== undefined) return { 'if-none-match': etag }
   return lastModified === undefined || !totalBytes ? {} : { range: `bytes=${totalBytes - 1}-`, 'if-range': lastModified }
 }

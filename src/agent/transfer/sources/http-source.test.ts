@@ -302,8 +302,25 @@ const held: { name: string; first: Served; now: Served; isSame: boolean; conditi
     now: { bytes: OTHER, lastModified: NOT_YET },
     isSame: false,
   },
+  {
+    name: "nginx's ETag of a date within its second",
+    first: ofNginx(BYTES, NOT_YET),
+    now: ofNginx(OTHER, NOT_YET),
+    isSame: false,
+  },
+  {
+    name: "nginx's ETag of an older date",
+    first: ofNginx(BYTES, LONG_AGO),
+    now: ofNginx(BYTES, LONG_AGO),
+    isSame: true,
+    condition: ofNginx(BYTES, LONG_AGO).etag,
+  },
   { name: 'no version at all', first: { bytes: BYTES }, now: { bytes: BYTES }, isSame: false },
 ]
+
+function ofNginx(bytes: Uint8Array, lastModified: Date) {
+  return { bytes, lastModified, etag: `"${(lastModified.getTime() / 1000).toString(16)}-${bytes.length.toString(16)}"` }
+}
 
 for (const { name, first, now, isSame, condition, requests = 1 } of held) {
   test(`a source with ${name} ${isSame ? 'has not' : 'may have'} changed`, async (t) => {
