@@ -29,6 +29,8 @@ interface Reply {
   readonly status: number
   readonly headers: IncomingHttpHeaders
   readonly body: Buffer
+  /** The origin that answered, after redirects. */
+  readonly origin: string
 }
 
 /** The description of a revision names all files, so it is much longer than a page. */
@@ -125,7 +127,7 @@ export class HubApi {
         const tooLong = (): Error => this.failed('an answer of the hub is too long')
         const body = await readUpTo(answer.body(tooLong), MAX_BODY_BYTES)
         if (body.length > MAX_BODY_BYTES) throw tooLong()
-        if (!isPassing(status)) return { status, headers, body }
+        if (!isPassing(status)) return { status, headers, body, origin: answer.url.origin }
         throw new TransientError(`it answered with HTTP ${status}`, { retryAfterMs: retryAfter(headers) })
       } catch (error) {
         if (isPolycastError(error) || !(error instanceof TransientError)) throw error
@@ -145,7 +147,7 @@ export class HubApi {
     }
   }
 
-  #refusal({ status, headers }: Reply): Error {
+  #refusal({ status, headers, origin }: Reply): Error {
     const { endpoint, kind, repository, revision } = this.#source
     const url = showHubLocation(this.#source)
     const page = `${endpoint}/${kind === 'models' ? '' : `${kind}/`}${repository}`
@@ -153,6 +155,11 @@ export class HubApi {
     const [code, message = ''] = [headers['x-error-code'], headers['x-error-message']?.toString()]
     const logIn = 'set HF_TOKEN, or run hf auth login'
     const refused = (reason: string, hint: string): Error => fail('hub-refused', { url, reason, hint })
+    if (token !== undefined && origin !== this.#client.url.origin && (status === 401 || status === 403))
+      return refused(
+        `${endpoint} redirects to ${origin}, which wants a token, and the token is sent only to HF_ENDPOINT`,
+        `If you trust ${origin} with the token, set HF_ENDPOINT to it.`,
+      )
     if (code === 'GatedRepo' && token === undefined)
       return refused('it is gated, and the order has no token', `Accept its terms at ${page}. Then ${logIn}.`)
     if (code === 'GatedRepo')

@@ -113,6 +113,16 @@ test('a gated or private repository needs a token that the hub accepts', async (
   await assert.rejects(list(hub, 'hf://o/n', { token: 'good' }), { message: /Bearer … is blocked/ })
 })
 
+test('a token does not follow a mirror to the hub, and the refusal says so', async (t) => {
+  const [mirror, hub] = [await hubFor(t), await hubFor(t)]
+  hub.repository('o/n', { access: 'private', readers: ['good'] })
+  mirror.fault = () => ({ status: 308, headers: { location: `${hub.endpoint}/api/models/o/n/revision/main` } })
+  await assert.rejects(list(mirror, 'hf://o/n', { token: 'good' }), {
+    code: 'hub-refused',
+    message: new RegExp(`redirects to ${hub.endpoint}, which wants a token`),
+  })
+})
+
 test('a listing with a hostile path, without hashes or without an end is refused whole', async (t) => {
   const hub = await hubFor(t)
   const file = (path: string, oid = '0'.repeat(40)): object => ({ type: 'file', path, size: 0, oid })
