@@ -179,7 +179,7 @@ test('an upstream that is busy, silent or down gives its own answer or the cause
   assert.deepEqual([busy.status, busy.headers['retry-after']], [429, '7'])
   const silent = await (await bedOf(t, () => undefined, { idleTimeoutMs: 50 })).get()
   assert.equal(silent.status, 502)
-  assert.match(String(silent.body), /did not answer/)
+  assert.match(String(silent.body), /did not answer.*\nTry again\. .* the upstream's URL/)
   const down = await (await cacheFor(t, { u: 'http://127.0.0.1:1' })).ask('/u/f?signature=secret')
   assert.match(String(down.headers['x-error-message']), /^The source http:\/\/127.0.0.1:1\/f\?\? could not be fetched: .*ECONNREFUSED/)
 })

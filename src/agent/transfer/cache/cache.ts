@@ -12,7 +12,7 @@ import { FailureLog } from '../../api/serving/failure-log.ts'
 import { isLoopbackHost } from '../../api/serving/guard.ts'
 import { parseRanges } from '../../api/serving/range-header.ts'
 import { readBody } from '../../api/serving/request-body.ts'
-import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import { onAbort } from '../../base/waiting.ts'
 import { askedHeaders, forFirstBytes, isWholeRange, namesIn, without } from './cache-headers.ts'
 import { readTarget, refused, type CacheTarget } from './cache-target.ts'
@@ -45,6 +45,8 @@ const MAX_QUERY_BYTES = 16 * 1024 * 1024
 const NPM_AUDIT = /\/-\/npm\/v1\/security\/(?:advisories\/bulk|audits(?:\/quick)?)$/
 /** The statuses by which servers answer a range, or refuse it. */
 const OF_RANGES = [206, 400, 416, 501]
+/** Replaces the advice of a source's errors, which is about the flags of polycast get. */
+const GATEWAY_ADVICE = "Try again. If it fails again, fetch the upstream's URL with curl on the agent's machine."
 
 export class Cache {
   readonly #options: CacheOptions
@@ -222,10 +224,11 @@ function sendError(response: ServerResponse, error: PolycastError): void {
     if (response.req.httpVersion === '1.0') response.socket?.resetAndDestroy()
     return void response.destroy()
   }
-  const { message, advice } = serialiseError(error)
+  const { message, advice } = error
+  const status = statusOf(error)
   // apt and pip show only the reason phrase, and the hub's client shows X-Error-Message.
   const line = message.replaceAll(/[^ -~]/g, '?').slice(0, 400)
-  const body = Buffer.from(`${message}\n${advice}\n`)
+  const body = Buffer.from(`${message}\n${status === 502 ? GATEWAY_ADVICE : advice}\n`)
   const headers = { 'content-type': 'text/plain; charset=utf-8', 'content-length': body.length, 'x-error-message': line }
-  response.writeHead(statusOf(error), line, { ...headers, 'cache-control': 'no-store' }).end(body)
+  response.writeHead(status, line, { ...headers, 'cache-control': 'no-store' }).end(body)
 }
