@@ -37,6 +37,7 @@ test('credentials of a URL become a header, those of a malformed one are not sho
       (error) => error instanceof Error && !error.message.includes('secret'),
     )
   }
+  assert.throws(() => parseGetSource('ftp://ann:a/secret@h/'), { message: /write # as %23, \/ as %2F/ })
 })
 
 test('headers that HTTP does not allow are refused without being shown', () => {
