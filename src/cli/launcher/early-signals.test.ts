@@ -17,7 +17,8 @@ function hasDebugger(flags: string[], before: string, after = '', NODE_OPTIONS =
     process.stdout.write(String(url() !== undefined))
     process.exit()`
   const env = { ...process.env, NODE_OPTIONS }
-  const { status, stdout, stderr } = spawnSync(process.execPath, [...flags, '--input-type=module', '-e', script], { encoding: 'utf8', env })
+  const args = [...flags, '--input-type=module', '-e', script]
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', env, timeout: 60_000 })
   assert.equal(status, 0, stderr)
   return stdout === 'true'
 }
@@ -26,6 +27,9 @@ test('a debugger that a signal has opened is closed, and later signals neither o
   const before = "process.kill(process.pid, 'SIGUSR1'); while (url() === undefined) await delay(5)"
   const after = `
     setInterval(() => undefined, 1000)
+    // Node acts twice on one signal, so the debugger may open again until the guard's next look.
+    do await delay(200)
+    while (url() !== undefined)
     for (const signal of ['SIGHUP', 'SIGUSR1', 'SIGUSR2']) {
       process.kill(process.pid, signal)
       await once(process, signal)
