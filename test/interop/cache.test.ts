@@ -127,6 +127,13 @@ print(len(list(hub.list_repo_tree("team/model", recursive=True))))`
     assert.deepEqual([hub.xetCalls, servers.proxy.requests], [0, []])
   })
 
+  await all.test('get of an hf:// source reads the hub itself, although HF_ENDPOINT names the cache', async (t) => {
+    hub.commit('team/direct', { 'config.json': '{}' })
+    const before = hub.requests.length
+    await assertGot(await run(t, a, 'polycast get hf://team/direct -o "$HOME/model"'), { 'model/config.json': '{}' })
+    assert.ok(!hub.requests.slice(before).some(({ headers }) => 'cdn-loop' in headers))
+  })
+
   await all.test('a gated model that the cluster has is given only for a token that the hub accepts', needsClients('hf'), async (t) => {
     const weights = sampleBytes('gated', FILE_BYTES)
     hub.repository('team/gated', { access: 'gated', readers: [TOKEN] })
@@ -181,6 +188,20 @@ async function withPackages(all: TestContext, site: Site): Promise<void> {
     for (const agent of [a, b])
       await assertGot(await run(t, agent, 'uv pip install --target . large small'), { 'large/data.bin': large, 'small/data.bin': 'newer' })
     assertLeftOnce(servers.wheels.sentBytes(url), FILE_BYTES)
+  })
+
+  await all.test('uv keeps a private index that a flag or the project names', needsClients('uv'), async (t) => {
+    const own = await FileServer.start(t)
+    publishWheel(own, own, 'shared', Buffer.from('private'))
+    publishWheel(servers.pypi, servers.wheels, 'shared', Buffer.from('public'), '9.0')
+    const index = `${own.origin}/simple/`
+    const project = `[project]\nname = "p"\nversion = "1"\ndependencies = ["shared"]\n[[tool.uv.index]]\nurl = "${index}"\ndefault = true`
+    const byFlag = await run(t, a, `unset http_proxy; uv pip install --index-url ${index} --target . shared`)
+    await assertGot(byFlag, { 'shared/data.bin': 'private' })
+    const script = 'unset http_proxy UV_NO_CONFIG; uv sync; cp .venv/lib/*/site-packages/shared/data.bin .'
+    const byProject = await run(t, a, script, `echo '${project}' > pyproject.toml`)
+    await assertGot(byProject, { 'data.bin': 'private' })
+    assert.match(byProject.stderr, /pyproject\.toml names another source/)
   })
 
   await all.test("npm's lock file names no cache, and npm ci at another node reads no tarball again", needsClients('npm'), async (t) => {

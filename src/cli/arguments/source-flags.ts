@@ -20,19 +20,20 @@ export function isHubSource(source: string): boolean {
   return /^hf:\/\//i.test(source)
 }
 
-/** The source fields of an order for the agent at `api`. Errors: usage, path-not-found, path-not-readable, aws-settings-unusable. */
-export async function sourceFields(source: string, flags: SourceFlags, api: string): Promise<SourceFields> {
+/** The source fields of an order for this agent. Errors: usage, path-not-found, path-not-readable, aws-settings-unusable. */
+export async function sourceFields(source: string, flags: SourceFlags, api: Context['api']): Promise<SourceFields> {
   const { header, fresh, staleIfError, sourceKey } = flags
   const headers = await readHeaders(header)
-  const s3 = /^s3:\/\//i.test(source) ? await (await import('./s3-flags.ts')).s3Access(flags, api, process.env) : undefined
-  const hub = isHubSource(source) ? await (await import('./hub-flags.ts')).hubAccess(flags.rules ?? [], api, process.env) : {}
+  const s3 = /^s3:\/\//i.test(source) ? await (await import('./s3-flags.ts')).s3Access(flags, api.url, process.env) : undefined
+  const hub = isHubSource(source) ? await (await import('./hub-flags.ts')).hubAccess(flags.rules ?? [], api.url, process.env) : {}
+  const endpoint = hub.endpoint && (await (await import('../cache/cache-address.ts')).upstreamBehind(hub.endpoint, api))
   return {
     ...(headers === undefined ? {} : { headers }),
     ...(fresh === true ? { fresh } : {}),
     ...(staleIfError === undefined ? {} : { staleIfError }),
     ...(sourceKey === undefined ? {} : { sourceKey }),
     ...(s3 === undefined ? {} : { s3 }),
-    ...(Object.keys(hub).length === 0 ? {} : { hub }),
+    ...(Object.keys(hub).length === 0 ? {} : { hub: { ...hub, ...(endpoint && { endpoint }) } }),
   }
 }
 

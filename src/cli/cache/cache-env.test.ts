@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -10,7 +10,8 @@ import path from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { start, type Result } from '../testing/test-cli.ts'
 import { writeAptConfig } from './apt-config.ts'
-import { toolVariables } from './tool-variables.ts'
+import { otherIndexes } from './tool-settings.ts'
+import { proxyExceptions, toolVariables } from './tool-variables.ts'
 
 const LOCAL = new URL('http://127.0.0.1:5002')
 const UPSTREAMS = { hf: 'https://hub.test', debian: 'http://deb.test/debian', tools: 'https://tools.test/x' }
@@ -32,7 +33,6 @@ test('each tool gets the URL of its upstream, and an index with a path is taken 
   assert.deepEqual(toolVariables(LOCAL, { ...UPSTREAMS, pypi: 'https://index.test', npm: 'https://npm.test' }, {}), {
     HF_ENDPOINT: 'http://127.0.0.1:5002/hf',
     PIP_INDEX_URL: 'http://127.0.0.1:5002/pypi/simple/',
-    UV_DEFAULT_INDEX: 'http://127.0.0.1:5002/pypi/simple/',
     UV_INDEX_URL: 'http://127.0.0.1:5002/pypi/simple/',
     npm_config_registry: 'http://127.0.0.1:5002/npm/',
     npm_config_omit_lockfile_registry_resolved: 'true',
@@ -42,17 +42,49 @@ test('each tool gets the URL of its upstream, and an index with a path is taken 
   assert.equal(NPM_CONFIG_REGISTRY, 'http://127.0.0.1:5002/npm/')
 })
 
-test("the user's trusted hosts and proxy exceptions stay, and a second run adds nothing", () => {
+test("the user's trusted hosts and proxy exceptions stay, and a second run adds nothing", async (t) => {
   const [address, upstreams] = [new URL('http://[fd00::7]:5002'), { pypi: 'https://index.test' }]
-  const before = { HTTPS_PROXY: 'http://proxy.test', NO_PROXY: 'a.test, .b.test', PIP_TRUSTED_HOST: 'old.test' }
-  const variables = toolVariables(address, upstreams, before)
+  const variablesFor = async (given: NodeJS.ProcessEnv) => ({
+    ...toolVariables(address, upstreams, given),
+    ...(await proxyExceptions(address, given)),
+  })
+  const before = { HTTPS_PROXY: 'http://proxy.test', NO_PROXY: 'a.test, .b.test', PIP_TRUSTED_HOST: 'old.test', UV_DEFAULT_INDEX: 'x' }
+  const variables = await variablesFor(before)
   assert.deepEqual(
-    [variables['PIP_TRUSTED_HOST'], variables['no_proxy'], variables['NO_PROXY']],
-    ['old.test [fd00::7]:5002', 'a.test,.b.test,fd00::7', 'a.test,.b.test,fd00::7'],
+    [variables['PIP_TRUSTED_HOST'], variables['no_proxy'], variables['NO_PROXY'], variables['UV_DEFAULT_INDEX']],
+    ['old.test [fd00::7]:5002', 'a.test,.b.test,fd00::7', 'a.test,.b.test,fd00::7', 'http://[fd00::7]:5002/pypi/simple/'],
   )
-  assert.deepEqual(toolVariables(address, upstreams, { ...before, ...variables }), variables)
-  assert.deepEqual(toolVariables(address, {}, { http_proxy: 'http://proxy.test', no_proxy: '*' }), { no_proxy: '*', NO_PROXY: '*' })
-  assert.deepEqual(toolVariables(address, {}, { http_proxy: '' }), {})
+  assert.deepEqual(await variablesFor({ ...before, ...variables }), variables)
+  assert.deepEqual(await proxyExceptions(address, { http_proxy: 'http://proxy.test', no_proxy: '*' }), { no_proxy: '*', NO_PROXY: '*' })
+  const HOME = await folderOf(t)
+  assert.deepEqual(await proxyExceptions(address, { HOME, http_proxy: '' }), {})
+  assert.equal((await proxyExceptions(address, { HOME, npm_config_proxy: 'http://proxy.test' }))['no_proxy'], 'fd00::7')
+  await writeFile(path.join(HOME, '.npmrc'), 'https-proxy = "http://proxy.test"\r\n')
+  assert.equal((await proxyExceptions(address, { HOME }))['no_proxy'], 'fd00::7')
+})
+
+test("the user's own indexes are found in variables and files, except the upstream and the cache", async (t) => {
+  const HOME = await folderOf(t)
+  await mkdir(path.join(HOME, '.config/uv'), { recursive: true })
+  const uv = ['\uFEFFindex-url = "https://a.test/simple"', '# index-url = "https://old.test"', '[[index]]', 'url = "https://more.test"']
+  uv.push('[[index]]', 'name = "own"', 'url = "https://c.test"', 'default = true')
+  await writeFile(path.join(HOME, '.config/uv/uv.toml'), uv.join('\r\n'))
+  await writeFile(path.join(HOME, 'pip.conf'), '[global]\nextra-index-url = https://extra.test\nindex_url: https://index.test/team-2\n')
+  await writeFile(path.join(HOME, '.npmrc'), '@team:registry=https://scoped.test/\nregistry=https://b.test/\n')
+  const environment = { HOME, VIRTUAL_ENV: HOME, PIP_INDEX_URL: 'https://index.test/team/simple', UV_INDEX_URL: `${LOCAL.href}pypi/` }
+  const found = async (name: string): Promise<string[]> =>
+    (await otherIndexes(name, new URL('https://index.test/team'), LOCAL, environment))
+      .filter(({ place }) => !place.startsWith('/etc/'))
+      .map(({ url }) => url.href)
+  assert.deepEqual(await found('pypi'), ['https://index.test/team-2', 'https://a.test/simple', 'https://c.test/'])
+  assert.deepEqual([await found('npm'), await found('hf'), await found('debian')], [['https://b.test/'], [], []])
+})
+
+test('a warning names the index that the variables replace, without its credentials', async (t) => {
+  const info = { addresses: { cache: '127.0.0.1:5002' }, cache: { hf: 'https://hub.test' } }
+  const { code, stdout, stderr } = await cacheEnv(t, info, { HF_ENDPOINT: 'https://ann:secret@own.test/secret' })
+  assert.deepEqual([code, stdout.includes('own.test'), stderr.includes('secret')], [0, false, false])
+  assert.match(stderr, /HF_ENDPOINT names another source, at https:\/\/own\.test\. These variables replace it by https:\/\/hub\.test/)
 })
 
 test("apt's file includes the user's own one, also after a second run, and takes no text for a host", async (t) => {

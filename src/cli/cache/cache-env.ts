@@ -5,19 +5,20 @@ import { failure } from '../client/failure.ts'
 import { isOwnHost } from '../client/token.ts'
 import { formatLines } from '../terminal/formatting.ts'
 import { writeAptConfig } from './apt-config.ts'
-import { isLoopbackHost, isToolUpstream, toolVariables } from './tool-variables.ts'
+import { cacheAddress } from './cache-address.ts'
+import { otherIndexes } from './tool-settings.ts'
+import { isLoopbackHost, isToolUpstream, proxyExceptions, toolVariables } from './tool-variables.ts'
 
 /** Errors: cache-off, cache-not-reachable. */
 export async function cacheEnv(context: Context): Promise<void> {
   const { name, version, addresses, cache } = await context.api.json<AgentInfo>('GET', '/v1/agent')
   if (addresses.cache === undefined || cache === undefined) throw await failure('cache-off', { name, version })
-  const address = new URL(`http://${addresses.cache}`)
-  const apiHost = new URL(context.api.url).hostname
-  if (isLoopbackHost(address.hostname) && !isOwnHost(apiHost))
+  const address = cacheAddress(addresses.cache, context.api.url)
+  if (isLoopbackHost(address.hostname) && !isOwnHost(new URL(context.api.url).hostname))
     throw await failure('cache-not-reachable', { name, address: addresses.cache })
-  if (address.hostname === '0.0.0.0' || address.hostname === '[::]') address.hostname = apiHost
 
-  const variables = toolVariables(address, cache, process.env)
+  const variables = { ...toolVariables(address, cache, process.env), ...(await proxyExceptions(address, process.env)) }
+  await warnOfOtherIndexes(context, address, cache)
   const others = Object.entries(cache).filter(([upstream]) => !isToolUpstream(upstream))
   const aptHosts = others.flatMap(([, url]) => (url.startsWith('http:') ? new URL(url).hostname : []))
   try {
@@ -38,4 +39,14 @@ export async function cacheEnv(context: Context): Promise<void> {
       ...others.map(([upstream, url]) => `# ${upstream}: ${urlOf(upstream)} stands for ${url}`),
     ]),
   )
+}
+
+async function warnOfOtherIndexes(context: Context, address: URL, upstreams: Readonly<Record<string, string>>): Promise<void> {
+  for (const [name, upstream] of Object.entries(upstreams)) {
+    for (const { place, url } of await otherIndexes(name, new URL(upstream), address, process.env)) {
+      // The rest of the URL may hold a password or a token.
+      const replaced = `${place} names another source, at ${url.origin}. These variables replace it by ${upstream}`
+      context.note(`polycast: ${replaced}, which may have other packages of the same names. To keep it, make it the upstream ${name}.\n`)
+    }
+  }
 }

@@ -1,4 +1,5 @@
 /** The variables by which Hugging Face's libraries, pip, uv and npm find the cache. Each tool has an upstream with a fixed name. */
+import { hasNpmProxy } from './tool-settings.ts'
 
 type Variables = Record<string, string>
 
@@ -26,7 +27,17 @@ export function toolVariables(address: URL, upstreams: Readonly<Variables>, envi
   const variables: Variables = {}
   for (const [name, url] of Object.entries(upstreams))
     Object.assign(variables, TOOLS.get(name)?.({ base: `${address.origin}/${name}`, upstream: new URL(url), address, environment }))
-  return { ...variables, ...proxyExceptions(address, environment) }
+  return variables
+}
+
+/** A proxy cannot reach this machine's loopback. Tools differ in the spelling that they prefer, so both get the exception. */
+export async function proxyExceptions(address: URL, environment: NodeJS.ProcessEnv): Promise<Variables> {
+  const hasProxy = Object.entries(environment).some(([name, value]) => /^(https?|all)_proxy$/i.test(name) && value !== '')
+  if (!hasProxy && !(await hasNpmProxy(environment))) return {}
+  const host = address.hostname.replace(/^\[(.*)\]$/, '$1')
+  const extended = (list: string | undefined): string => (list === '*' ? list : withItem(list, host, ','))
+  const { no_proxy: lower, NO_PROXY: upper } = environment
+  return { no_proxy: extended(lower || upper), NO_PROXY: extended(upper || lower) }
 }
 
 /** Whether the host of a parsed URL is one that only its own machine reaches. */
@@ -41,9 +52,9 @@ function pythonVariables({ base, upstream, address, environment }: Setting): Var
     PIP_INDEX_URL: index,
     // pip ignores an index with plain http on another machine. uv does not.
     ...(isLoopbackHost(address.hostname) ? {} : { PIP_TRUSTED_HOST: withItem(environment['PIP_TRUSTED_HOST'], address.host, ' ') }),
-    UV_DEFAULT_INDEX: index,
-    // uv knows only this one before 0.4.23.
+    // UV_DEFAULT_INDEX would override the flag --index-url and, for uv sync, a project's index. It is replaced only if it is set.
     UV_INDEX_URL: index,
+    ...(environment['UV_DEFAULT_INDEX'] ? { UV_DEFAULT_INDEX: index } : {}),
   }
 }
 
@@ -55,16 +66,6 @@ function npmVariables({ base, environment }: Setting): Variables {
     // Otherwise package-lock.json names this cache, and fails on every machine without it.
     npm_config_omit_lockfile_registry_resolved: 'true',
   }
-}
-
-/** A proxy cannot reach this machine's loopback. Tools differ in the spelling that they prefer, so both get the exception. */
-function proxyExceptions(address: URL, environment: NodeJS.ProcessEnv): Variables {
-  const hasProxy = Object.entries(environment).some(([name, value]) => /^(https?|all)_proxy$/i.test(name) && value !== '')
-  if (!hasProxy) return {}
-  const host = address.hostname.replace(/^\[(.*)\]$/, '$1')
-  const extended = (list: string | undefined): string => (list === '*' ? list : withItem(list, host, ','))
-  const { no_proxy: lower, NO_PROXY: upper } = environment
-  return { no_proxy: extended(lower || upper), NO_PROXY: extended(upper || lower) }
 }
 
 function withItem(list: string | undefined, item: string, separator: string): string {

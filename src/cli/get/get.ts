@@ -35,7 +35,7 @@ export async function get(context: Context, given: string, options: GetOptions):
   const order: GetOrder = {
     source,
     ...(options.digest === undefined ? {} : { digest: options.digest }),
-    ...(await sourceFields(source, { ...options, rules }, context.api.url)),
+    ...(await sourceFields(source, { ...options, rules }, context.api)),
   }
   await keepKeys(order, options, context)
   const signal = AbortSignal.any([context.interrupted, hangup()])

@@ -58,7 +58,7 @@ export interface SendOptions extends CommonOptions, SourceFlags {
 export async function send(source: string, options: SendOptions): Promise<number> {
   const context = await Context.open(options)
   try {
-    const given = await order(source, options, context.api.url)
+    const given = await order(source, options, context.api)
     await keepKeys(given, options, context)
     if (options.watch === true && options.dryRun === true)
       throw await failure('usage', { reason: '--dry-run cannot be combined with --watch.' })
@@ -201,7 +201,7 @@ async function detach(context: Context, body: SendOrder): Promise<number> {
   return 0
 }
 
-async function order(source: string, options: SendOptions, api: string): Promise<SendOrder> {
+async function order(source: string, options: SendOptions, api: Context['api']): Promise<SendOrder> {
   const { mode, owner, group, times, delete: deletes, replace, maxDelete } = options
   if (mode !== undefined && !/^[0-7]{3,4}$/.test(mode))
     throw await failure('usage', { reason: `--mode ${mode} is not permission bits in octal, such as 0640.` })
