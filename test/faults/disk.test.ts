@@ -146,6 +146,25 @@ test('an agent starts on a disk without any room, and what it cannot write is re
   assert.equal((await agent.cli('tags', '--set', 'role=db')).code, 0)
 })
 
+test('a publisher that was killed starts on a full disk, and keeps its messages', async (t) => {
+  const cluster = await Cluster.open(t)
+  const disk = await smallDisk(t, 6 * MIB)
+  if (disk === undefined) return t.skip(NO_DISK)
+  const agent = await cluster.start('n1', { dataDirectory: path.join(disk, 'data'), flags: ['--keep-free', '0'] })
+  for (const payload of ['one', 'two']) assert.equal((await agent.cli('pub', 'T', payload)).code, 0)
+  await agent.end('SIGKILL')
+  for (let starts = 0; starts < 2; starts++) {
+    spawnSync('dd', ['if=/dev/zero', `of=${path.join(disk, 'rest')}`, 'bs=1k'])
+    await agent.start()
+    assert.equal((await agent.cli('sub', 'T', '--from', '0', '--count', '2')).stdout, 'one\ntwo\n')
+    await rm(path.join(disk, 'rest'))
+    await agent.end('SIGTERM')
+  }
+  await agent.start()
+  assert.equal((await agent.cli('pub', 'T', 'three')).code, 0)
+  assert.equal((await agent.cli('sub', 'T', '--from', '0', '--count', '3')).stdout, 'one\ntwo\nthree\n')
+})
+
 test('destinations that cannot be are refused by name', async (t) => {
   const cluster = await Cluster.open(t)
   const [sender, member] = await cluster.startAll(['s', 'n1'])

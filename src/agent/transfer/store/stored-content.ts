@@ -88,6 +88,8 @@ export class Content implements StoredContent, ContentState {
   #files: ContentFiles | undefined
   /** The data file's stamp when the store was closed cleanly. */
   #cleanStamp: FileStamp | undefined
+  /** The result of the recovery is only in memory, so the next start must verify the chunks again. */
+  #isRecoveryUnsaved = false
   #recovering: Promise<void> | undefined
   /** Outputs run one after the other, because the first may give the store's copy away. */
   #outputs: Promise<unknown> = Promise.resolve()
@@ -562,7 +564,7 @@ export class Content implements StoredContent, ContentState {
       haveFile.flush().then(() => haveFile.sync()),
       this.pages.sync(),
     ])
-    return claims === undefined ? readStamp(this.path) : undefined
+    return claims === undefined && !this.#isRecoveryUnsaved ? readStamp(this.path) : undefined
   }
 
   /** Ends all work on its files: nothing below its directory is touched afterwards. */
@@ -646,9 +648,14 @@ export class Content implements StoredContent, ContentState {
     const files = this.load()
     await removeUnfinished(this.directory, ['data', 'manifest', 'have'])
     const { claims } = files
+    const isLive = this.mediaType === LIVE_MEDIA_TYPE
+    // An agent reads its live contents during its start, which must succeed on a full disk.
+    const leaveUnsaved = (error: unknown): void => {
+      if (!isLive || !isPolycastError(error, 'no-space')) throw error
+      this.#isRecoveryUnsaved = true
+    }
     if (claims !== undefined) {
       // Claims are written late. The last chunks of a live content cannot be fetched again, so all are looked for.
-      const isLive = this.mediaType === LIVE_MEDIA_TYPE
       if (isLive) claims.setRange(0, claims.length)
       let good = 0
       const onChecked = (chunk: number, isGood: boolean): void => {
@@ -658,11 +665,11 @@ export class Content implements StoredContent, ContentState {
       }
       if (!(await this.#check(claims.ranges(), onChecked))) return
       // An unverified claim must not stay, because it would be trusted after the next clean close.
-      if (good < claims.count || files.claimsMore || isLive) await files.haveFile.replace(files.have)
+      if (good < claims.count || files.claimsMore || isLive) await files.haveFile.replace(files.have).catch(leaveUnsaved)
       files.claims = undefined
       this.#host.report({ type: 'recovered', id: this.id, goodChunks: good, droppedChunks: claims.count - good })
     }
-    if (this.stamp === undefined && this.isComplete) await this.finish()
+    if (this.stamp === undefined && this.isComplete) await this.finish().catch(leaveUnsaved)
   }
 
   /** Closes the data file once nobody uses it, so that another file may take its name. */
