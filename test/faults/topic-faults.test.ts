@@ -1,6 +1,6 @@
 /** Topics while agents are killed, disks fill up, logs get lost and clocks jump. */
 import assert from 'node:assert/strict'
-import { cp, rename, rm, writeFile } from 'node:fs/promises'
+import { cp, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -131,13 +131,23 @@ test('a publisher that comes back from a backup, or has removed its topic, uses 
   await rename(`${a.dataDirectory}-backup`, a.dataDirectory)
   await a.start()
   await arrives('restored')
+  await a.end('SIGTERM')
+  await cp(a.dataDirectory, `${a.dataDirectory}-backup`, { recursive: true })
+  await a.start()
+  await arrives('lost again')
+  await a.end('SIGTERM')
+  // This time the directory itself stays.
+  for (const name of await readdir(a.dataDirectory)) await rm(path.join(a.dataDirectory, name), { recursive: true })
+  await cp(`${a.dataDirectory}-backup`, a.dataDirectory, { recursive: true, preserveTimestamps: true })
+  await a.start()
+  await arrives('put back')
   await shell(t, a, 'polycast topic rm T')
   assert.deepEqual(await a.contents(), [])
   await arrives('anew')
   const told = lines
     .slice(1)
     .map((line) => (line.type === 'message' ? `${line.seq} ${line.payload}` : line.type === 'missed' && line.reason))
-  assert.deepEqual(told, ['1 saved', '2 lost', 'reset', '2 restored', 'reset', '1 anew'])
+  assert.deepEqual(told, ['1 saved', '2 lost', 'reset', '2 restored', '3 lost again', 'reset', '3 put back', 'reset', '1 anew'])
 })
 
 test('old messages go by age and by bytes; the last one stays, and a late subscriber is told what is gone', async (t) => {

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { toHex } from '../../../core/lib/bytes.ts'
 import type { Numbering } from '../../../core/live/segmenter.ts'
 import { BusyInterval } from '../../base/time/busy-interval.ts'
+import { explainError } from '../../base/errno.ts'
 import { fail } from '../../base/errors.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { Chain, ChainHost } from './chain.ts'
@@ -21,6 +22,7 @@ import {
 import { Directory, keyOf, type Listed, type Named } from './chain-directory.ts'
 import { HeldCopies, type HeldFiles } from './held-copies.ts'
 import { KeptTable } from './kept-table.ts'
+import { isCopied, markAsOriginal } from './original-mark.ts'
 import { OwnChain } from './own-chain.ts'
 import { newRecord, recover, type ChainRecord, type OwnHost } from './own-parts.ts'
 import { PendingClears, type Pending } from './pending-clears.ts'
@@ -106,7 +108,9 @@ export class Chains {
       budget: new WindowBudget(),
     }
     const found = [...records.values.values()]
-    for (const record of found) await recover(host, record)
+    const mark = join(options.dataDirectory, 'chains', 'original')
+    const isCopy = await isCopied(mark)
+    for (const record of found) await recover(host, record, isCopy)
     await host.live.keepOnly(found.flatMap(({ parts }) => parts.map(({ id }) => id)))
     const held = new HeldCopies(host, heldFiles)
     await held.load()
@@ -116,6 +120,14 @@ export class Chains {
       if (record.kind === 'topic') record.keepMs = options.topicKeepMs
       const chain = chains.#begin(record)
       chain.note(records.set(keyOf(record), record), 'chain-not-written', 'a resumed chain could not be saved')
+    }
+    try {
+      // The new epochs must be on the disk before the sign of the copy goes.
+      if (isCopy && found.length > 0) await records.refresh()
+      await markAsOriginal(mark)
+    } catch (error) {
+      const reason = explainError(error)
+      options.log.warn({ logCode: 'chain-not-written', path: mark, reason }, 'the topics could not be marked as the original')
     }
     return chains
   }

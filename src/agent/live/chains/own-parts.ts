@@ -64,8 +64,8 @@ export function newRecord(host: OwnHost, { kind, name }: Named, keepMs: number):
  * Updates a record from the store's parts. A chain that may have lost its last batches gets a new epoch: subscribers may have read them,
  * and their numbers are about to be used again.
  */
-export async function recover(host: OwnHost, record: ChainRecord): Promise<void> {
-  let isWhole = record.home === host.home
+export async function recover(host: OwnHost, record: ChainRecord, isCopy: boolean): Promise<void> {
+  let isWhole = !isCopy && record.home === host.home
   for (const part of record.parts.filter(({ isOpen }) => isOpen)) {
     const measured = await host.live.measure(part.id)
     const { chunks = 0, bytes = 0 } = measured ?? {}
