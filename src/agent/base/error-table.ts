@@ -1091,6 +1091,11 @@ export const ERRORS = {
     exitCode: 4,
     isRetryable: true,
   },
+  'proxy-refused': {
+    message: 'The proxy at {url} has refused the request: {reason}.',
+    advice: "See the proxy's log, or give --api the agent's own address. In nginx, client_max_body_size 0 lifts the limit on bodies.",
+    status: 502,
+  },
   'shutting-down': {
     message: 'The agent is shutting down.',
     advice: 'Run the command again when it is back: received data is kept.',
@@ -1271,6 +1276,11 @@ export const ERRORS = {
     advice: 'Try it with ffprobe on this machine. Players wait 30 s for the stream to resume.',
     status: 502,
     isRetryable: true,
+  },
+  'stream-incomplete': {
+    message: 'The stream may lack a part of the file, because the sending was interrupted. {cause}',
+    advice: 'The rest was sent. If the stream has to be whole, send the file again.',
+    status: 502,
   },
   'stream-unplayable': {
     message: 'The source of {name} cannot be played: {reason}.',

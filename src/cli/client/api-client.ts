@@ -10,6 +10,9 @@ import { isOwnHost, tokenNearby } from './token.ts'
 /** Where the local agent listens unless it is told otherwise. */
 export const DEFAULT_API = 'http://127.0.0.1:7948'
 
+/** A proxy's statuses below 500 that ask for another try: Request Timeout and Too Many Requests. */
+const PASSING_STATUSES = new Set([408, 429])
+
 /** The body and options of a request. */
 export interface Request {
   readonly body?: unknown
@@ -34,6 +37,8 @@ export class ApiClient {
   readonly #givenToken: string | undefined
   #token: string | undefined
   #end: AbortSignal | undefined
+  /** A request has succeeded, so an answer that is no agent's comes from a proxy. */
+  #hasAnswered = false
 
   private constructor(url: string, token: string | undefined) {
     this.url = url
@@ -72,7 +77,7 @@ export class ApiClient {
     this.#end = signal
   }
 
-  /** A request that is answered with one JSON document. Errors: api-unreachable, and those that the agent answers. */
+  /** A request that is answered with one JSON document. Errors: api-unreachable, proxy-refused, and those that the agent answers. */
   async json<T>(method: string, path: string, request: Request = {}): Promise<T> {
     const response = await this.#open(method, path, request)
     const text = await readText(response).catch(async (error: unknown) => {
@@ -134,7 +139,10 @@ export class ApiClient {
     // Another request may find the token while this one is under way.
     const hadToken = this.#token !== undefined
     const response = await this.#ask(method, path, request)
-    if ((response.statusCode ?? 0) < 400) return response
+    if ((response.statusCode ?? 0) < 400) {
+      this.#hasAnswered = true
+      return response
+    }
     const error = await this.#failureOf(response)
     // The agent of this machine says where its token file is. A user who can read that file needs nothing else.
     const token = hadToken ? undefined : await tokenNearby(this.url, error.body)
@@ -201,10 +209,12 @@ export class ApiClient {
     } catch {
       // Not an agent's answer, which is reported below.
     }
-    return failure('api-unreachable', {
-      url: this.url,
-      reason: `the server there is not a Polycast agent (HTTP ${response.statusCode ?? 0})`,
-    })
+    const { url } = this
+    const status = response.statusCode ?? 0
+    if (status === 413) return failure('proxy-refused', { url, reason: "its body is over the proxy's limit (HTTP 413)" })
+    if (this.#hasAnswered && status < 500 && !PASSING_STATUSES.has(status))
+      return failure('proxy-refused', { url, reason: `HTTP ${status}` })
+    return failure('api-unreachable', { url, reason: `the server there is not a Polycast agent (HTTP ${status})` })
   }
 }
 

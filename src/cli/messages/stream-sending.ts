@@ -14,7 +14,9 @@ const RETRY_MS = 1000
 
 /**
  * Resolves when the input has ended. While the agent is away a file waits, and a live input is dropped, so that its encoder is not held up.
- * Errors: stream-source-failed, api-unreachable (the input has ended while the agent was away), and those that the agent answers.
+ * The agent confirms only a whole request. So after a break a file plays on for its viewers, but fails at its end.
+ * Errors: stream-source-failed, stream-incomplete, proxy-refused, api-unreachable (the input has ended while the agent was away),
+ * and those that the agent answers.
  */
 export async function sendInput(context: Context, path: string, input: StreamInput, mayResume: boolean): Promise<SentStream> {
   const time = { now: () => performance.now(), sleep: (ms: number) => sleep(ms, undefined, { signal: context.closed }) }
@@ -24,17 +26,20 @@ export async function sendInput(context: Context, path: string, input: StreamInp
   const headers = { 'content-type': 'video/mp2t', 'polycast-may-resume': String(mayResume) }
   let body: PassThrough | undefined
   let reclaimUntil = -Infinity
+  let firstBreak: Error | undefined
+  let sent: SentStream | undefined
   bytes.on('error', (error) => body?.destroy(error))
   const checkInput = async (error: unknown): Promise<void> => {
     if (bytes.errored !== null) throw await failure('stream-source-failed', { reason: bytes.errored.message })
     if (bytes.readableEnded) throw new InputEnded(error)
   }
   try {
-    for (;;) {
+    while (sent === undefined) {
       body = bytes.pipe(new PassThrough())
       try {
-        return await context.api.json<SentStream>('PUT', path, { bytes: body, headers })
+        sent = await context.api.json<SentStream>('PUT', path, { bytes: body, headers })
       } catch (error) {
+        firstBreak ??= error as Error
         bytes.unpipe(body)
         body = void body.destroy()
         await checkInput(error)
@@ -53,6 +58,8 @@ export async function sendInput(context: Context, path: string, input: StreamInp
   } finally {
     bytes.destroy()
   }
+  if (input.isRecorded && firstBreak !== undefined) throw await failure('stream-incomplete', { cause: firstBreak.message })
+  return sent
 }
 
 /** Carries the agent's last error past the wait for the agent, which would take it for a reason to wait on. */

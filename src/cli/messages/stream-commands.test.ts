@@ -1,0 +1,57 @@
+/** `stream send` and `stream play` as processes, with a proxy between them and the agent. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer, request as httpRequest, type IncomingMessage, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import test, { type TestContext } from 'node:test'
+import { sampleSound } from '../../core/live/testing/sample-sound.ts'
+
+const { TestApi } = await import('../../agent/api/http/testing/test-api.ts')
+const { run } = await import('../testing/test-cli.ts')
+
+type Handler = (request: IncomingMessage, response: ServerResponse) => void
+
+async function serve(t: TestContext, handler: Handler): Promise<{ port: number }> {
+  const server = createServer(handler)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => server.close().closeAllConnections())
+  return server.address() as AddressInfo
+}
+
+function passOn({ port }: { port: number }, request: IncomingMessage, response: ServerResponse): void {
+  const { method, url: path, headers } = request
+  const upstream = httpRequest({ host: '127.0.0.1', port, method, path, headers, agent: false }, (answer) =>
+    answer.pipe(response.writeHead(answer.statusCode!, answer.headers)),
+  )
+  request.pipe(upstream.on('error', () => response.destroy()))
+  response.on('close', () => upstream.destroy())
+}
+
+test('a file of which a proxy has dropped a part does not count as sent', async (all) => {
+  const api = await TestApi.open(all, ['n1'])
+  const outcomes = [
+    [413, /^polycast: The proxy at .* over the proxy's limit \(HTTP 413\).\n.*client_max_body_size/],
+    [403, /^polycast: The proxy at .* has refused the request: HTTP 403/],
+    [502, /is back.\npolycast: The stream may lack a part of the file.*HTTP 502/],
+  ] as const
+  for (const [status, words] of outcomes) {
+    await all.test(`HTTP ${status}`, async (t) => {
+      let puts = 0
+      const proxy = await serve(t, (request, response) => {
+        if (request.method === 'PUT' && ++puts === 1) request.once('data', () => response.writeHead(status).end('<html>'))
+        // The rest of the file gets the agent's kind of answer at once, so that the test need not wait while it plays.
+        else if (request.method === 'PUT') response.end('{"name":"film","bytes":188,"durationMs":1}')
+        else passOn(api, request, response)
+      })
+      const { code, stderr } = await run(
+        proxy,
+        'stream',
+        'send',
+        'film',
+        await api.bed.file('film.ts', Buffer.from(sampleSound(0, 10_000))),
+      )
+      assert.equal(code, 1, stderr)
+      assert.match(stderr, words)
+    })
+  }
+})
