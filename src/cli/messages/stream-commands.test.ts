@@ -7,7 +7,7 @@ import test, { type TestContext } from 'node:test'
 import { sampleSound } from '../../core/live/testing/sample-sound.ts'
 
 const { TestApi } = await import('../../agent/api/http/testing/test-api.ts')
-const { run } = await import('../testing/test-cli.ts')
+const { run, start } = await import('../testing/test-cli.ts')
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void
 
@@ -54,4 +54,31 @@ test('a file of which a proxy has dropped a part does not count as sent', async 
       assert.match(stderr, words)
     })
   }
+})
+
+test('a recording that a proxy ends as if it were whole goes on with the next byte', async (t) => {
+  const api = await TestApi.open(t, ['n1'])
+  const sound = Buffer.from(sampleSound(0, 100))
+  const source = httpRequest({ host: '127.0.0.1', port: api.port, method: 'PUT', path: '/v1/streams/radio' }, (answer) => answer.resume())
+  source.on('error', () => undefined).write(sound) // A test that fails leaves it open.
+  while ((await api.ask('HEAD', '/live/radio.ts')).status !== 200) t.signal.throwIfAborted()
+  let count = 0
+  const proxy = await serve(t, (request, response) => {
+    if (++count === 2) return void response.writeHead(502).end()
+    if (count > 2) return passOn(api, request, response)
+    const upstream = httpRequest({ host: '127.0.0.1', port: api.port, path: request.url, headers: request.headers }, (answer) => {
+      response.writeHead(200, answer.headers).end(sound.subarray(0, 50 * 188))
+      answer.destroy()
+    })
+    upstream.end()
+  })
+  const { child, result } = start(proxy, ['stream', 'play', 'radio', '--from', '1h', '-o', '-'])
+  const pieces: Buffer[] = []
+  child.stdout!.on('data', (piece: Buffer) => {
+    pieces.push(piece)
+    if (Buffer.concat(pieces).length > 50 * 188) source.end()
+  })
+  const { code, stderr } = await result
+  assert.equal(code, 0, stderr)
+  assert.ok(Buffer.concat(pieces).equals(sound))
 })

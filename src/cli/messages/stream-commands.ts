@@ -9,7 +9,7 @@ import { milliseconds, timeOrAgo } from '../arguments/duration.ts'
 import { failure } from '../client/failure.ts'
 import { formatBytes, formatDuration, printable } from '../terminal/formatting.ts'
 import { openInput } from './stream-input.ts'
-import { playedBytes } from './stream-playing.ts'
+import { askForStream, playedBytes } from './stream-playing.ts'
 import { sendInput } from './stream-sending.ts'
 import { sendDatagrams } from './stream-udp.ts'
 
@@ -53,7 +53,7 @@ export async function playStream(
   const ago = from === undefined ? undefined : await timeOrAgo('--from', from)
   const path = `${base}.ts${ago === undefined ? '' : `?from=${encodeURIComponent(ago)}${gaps}`}`
   const fromAt = ago === undefined ? undefined : /^\d{4}-/.test(ago) ? Date.parse(ago) : Date.now() - (await milliseconds('--from', ago))
-  const response = await context.api.bytes(path)
+  const response = await askForStream(context, path)
   try {
     if (output === undefined) return await printAddresses(context, { ts: path, hls: `${base}.m3u8`, channels: '/live/channels.m3u' })
     const bytes = playedBytes(context, { name, path: `${base}.ts`, fromAt, gaps }, response)

@@ -1,6 +1,7 @@
 /** Reads a stream from the agent, and goes on after a restart of the agent. A recording goes on with the very next byte, or fails. */
 import type { IncomingMessage } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { END_PACKET, END_PACKET_HEADER, PACKET_BYTES } from '../../core/live/ts-packets.ts'
 import { isAway } from '../client/agent-absence.ts'
 import { AgentReturn } from '../client/agent-return.ts'
 import type { Context } from '../client/context.ts'
@@ -27,13 +28,18 @@ export interface Playing {
   readonly gaps: string
 }
 
+/** Asks for a stream, with a packet that confirms its end. Errors: those of `ApiClient.bytes`. */
+export function askForStream({ api }: Context, path: string): Promise<IncomingMessage> {
+  return api.bytes(path, { headers: { [END_PACKET_HEADER]: 'true' } })
+}
+
 /** Yields the bytes of the first answer and of those after it. Errors: stream-broken, and those that the agent answers. */
 export async function* playedBytes(context: Context, playing: Playing, first: IncomingMessage): AsyncGenerator<Buffer> {
   const { name, path, fromAt, gaps } = playing
   const agent = new AgentReturn(context)
   const last = new LastBytes()
   let response = first
-  let bytes = wholePackets(response)
+  let bytes = packetsOf(response)
   let isWhole = true
   let searching: NodeJS.Timeout | undefined
   try {
@@ -44,14 +50,15 @@ export async function* playedBytes(context: Context, playing: Playing, first: In
           yield next
         }
         if (isWhole && searching === undefined) return
+        break
       } catch (error) {
-        if (response.errored === null || context.interrupted.aborted) throw error
+        if (!(error instanceof CutOff) || context.interrupted.aborted) throw error
       }
-      if (response.complete || !isWhole || searching !== undefined) break
+      if (!isWhole || searching !== undefined) break
       const { live, wasAway } = await liveAgain(context, agent, path)
       if (fromAt === undefined) {
         if (live === undefined) break
-        bytes = wholePackets((response = live))
+        bytes = packetsOf((response = live))
         continue
       }
       live?.destroy()
@@ -59,9 +66,11 @@ export async function* playedBytes(context: Context, playing: Playing, first: In
       if (!wasAway) break
       // Without a source, the rest that is kept is still written.
       isWhole = live !== undefined
-      const again = await agent.answerTo(() => context.api.bytes(`${path}?from=${Math.ceil(Date.now() - fromAt) + EARLIER_MS}ms${gaps}`))
+      const again = await agent.answerTo(() =>
+        askForStream(context, `${path}?from=${Math.ceil(Date.now() - fromAt) + EARLIER_MS}ms${gaps}`),
+      )
       searching = setTimeout(() => again.destroy(new Error('the place was not found')), SEARCH_MS)
-      bytes = bytesAfter(wholePackets((response = again)), last.mark(), () => {
+      bytes = bytesAfter(packetsOf((response = again)), last.mark(), () => {
         clearTimeout(searching)
         searching = undefined
       })
@@ -73,11 +82,29 @@ export async function* playedBytes(context: Context, playing: Playing, first: In
   }
 }
 
+/** An answer has ended before the stream did. */
+class CutOff extends Error {}
+
+/** Yields the packets of an answer up to the stream's end. Only an older agent's answer ends without `END_PACKET`. Errors: CutOff. */
+async function* packetsOf(response: IncomingMessage): AsyncGenerator<Buffer> {
+  const hasEndPacket = response.headers[END_PACKET_HEADER] === 'true'
+  try {
+    for await (const packets of wholePackets(response)) {
+      const isLast = hasEndPacket && packets.subarray(-PACKET_BYTES).equals(END_PACKET)
+      yield isLast ? packets.subarray(0, -PACKET_BYTES) : packets
+      if (isLast) return
+    }
+  } catch (error) {
+    throw new CutOff('the answer has broken off', { cause: error })
+  }
+  if (hasEndPacket) throw new CutOff('the answer lacks its last packet')
+}
+
 /** Asks for the live stream. It is waited for only if the agent has been away: otherwise the agent has waited for it already. */
 async function liveAgain(context: Context, agent: AgentReturn, path: string): Promise<{ live?: IncomingMessage; wasAway: boolean }> {
   let awayAt = -Infinity
   const ask = (): Promise<IncomingMessage | undefined> =>
-    context.api.bytes(path).catch((error: unknown) => {
+    askForStream(context, path).catch((error: unknown) => {
       if (error instanceof Failure && ['stream-not-found', 'member-unreachable'].includes(error.body.code)) return undefined
       if (isAway(error)) awayAt = performance.now()
       throw error

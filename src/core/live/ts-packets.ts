@@ -7,6 +7,14 @@ export const SYNC_BYTE = 0x47
 /** Packet ids below this belong to tables. */
 export const FIRST_TRACK_PID = 32
 
+/** A player asks for `END_PACKET` with this header, and the agent promises it with the same one (docs/specs/16-chains.md §8). */
+export const END_PACKET_HEADER = 'polycast-end-packet'
+/** A null packet which says that the stream has ended. Behind a proxy, an answer that was cut off may end like a whole one. */
+export const END_PACKET: Uint8Array = Uint8Array.from(
+  { length: PACKET_BYTES },
+  (_, at) => [SYNC_BYTE, 0x1f, 0xff, 0x10, 0x45, 0x4e, 0x44][at] ?? 0xff,
+)
+
 const STUFFING_PID = 0x1fff
 const PROGRAM_MAP = 2
 const DISCONTINUITY = 0x80

@@ -2,7 +2,7 @@
 import type { ServerResponse } from 'node:http'
 import { TLSSocket } from 'node:tls'
 import { z } from 'zod'
-import { afterGap } from '../../../../core/live/ts-packets.ts'
+import { afterGap, END_PACKET, END_PACKET_HEADER } from '../../../../core/live/ts-packets.ts'
 import { formatAddress } from '../../../base/addresses.ts'
 import { fail, type PolycastError } from '../../../base/errors.ts'
 import type { Screen } from '../../../live/streams/viewer.ts'
@@ -58,6 +58,7 @@ export const STREAM_ROUTES: readonly Route[] = [
       from: optional(z.string().describe('for NAME.ts: begin this long ago, such as 2m, or at a time as in RFC 3339')),
       gaps: optional(z.string().describe('with from: true passes over parts that are gone, or whose node is down')),
     }),
+    headers: { [END_PACKET_HEADER]: "true: NAME.ts gets a last null packet at the stream's end, which an answer that is cut off lacks" },
     responses: { 200: { description: 'The stream, or a list.', contentType: TRANSPORT_STREAM } },
     errors: ['stream-invalid', 'stream-not-found', 'stream-not-ready', 'recording-incomplete', 'member-unreachable', 'not-open'],
     handle: (request) => play(request).then(() => undefined),
@@ -156,12 +157,14 @@ async function play({
 
 /** The answer begins with the first piece. Until then an error can still be the answer. */
 function screenOf(response: ServerResponse, begun: () => void, refuse: (error?: PolycastError) => void): Screen {
+  const hasEndPacket = response.req.headers[END_PACKET_HEADER] === 'true'
   return {
     get isFull() {
       return response.writableNeedDrain
     },
     show({ tables, packets }, _batch, entry) {
       if (!response.headersSent) {
+        if (hasEndPacket) response.setHeader(END_PACKET_HEADER, 'true')
         beginEndless(response, TRANSPORT_STREAM)
         begun()
       }
@@ -171,7 +174,7 @@ function screenOf(response: ServerResponse, begun: () => void, refuse: (error?: 
     end(error) {
       if (!response.headersSent) return response.destroyed ? begun() : refuse(error)
       // An answer that is cut off tells the player that this was not the stream's end.
-      if (error === undefined) response.end()
+      if (error === undefined) response.end(hasEndPacket ? END_PACKET : undefined)
       else response.destroy()
     },
   }
