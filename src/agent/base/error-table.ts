@@ -1273,7 +1273,7 @@ export const ERRORS = {
   },
   'stream-source-failed': {
     message: 'The source of the stream cannot be read: {reason}.',
-    advice: 'Try it with ffprobe on this machine. Players wait 30 s for the stream to resume.',
+    advice: 'Try it with ffprobe on this machine.',
     status: 502,
     isRetryable: true,
   },

@@ -1,12 +1,13 @@
 /** Opens the source of `polycast stream send`. The command reads it, with its user's rights, and the agent gets only bytes. */
 import { fstatSync } from 'node:fs'
 import { open } from 'node:fs/promises'
+import type { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { onAbort } from '../../agent/base/waiting.ts'
 import { wholePackets } from './packet-flow.ts'
 import { Failure, failure } from '../client/failure.ts'
 import { receiveDatagrams } from './stream-udp.ts'
+import { askServer, bodyOf, parseSourceUrl } from './stream-url.ts'
 
 export interface StreamInput {
   readonly bytes: Readable
@@ -21,8 +22,6 @@ interface Surroundings {
   readonly warn: (text: string) => void
 }
 
-/** The timeout for the head of a server's answer, and for its next bytes. */
-const ANSWER_MS = 30_000
 const RETRY_MS = 1000
 
 /** Errors: usage, stream-source-failed. */
@@ -34,7 +33,7 @@ export async function openInput(source: string, surroundings: Surroundings): Pro
   try {
     if (source === '-') return { bytes: process.stdin, isRecorded: fstatSync(0).isFile() }
     if (/^(?:udp|rtp):\/\//i.test(source)) return { bytes: await receiveDatagrams(source, surroundings.warn), isRecorded: false }
-    if (/^https?:\/\//i.test(source)) return await openUrl(new URL(source), surroundings)
+    if (/^https?:\/\//i.test(source)) return await openUrl(parseSourceUrl(source), surroundings)
     const [scheme] = /^[a-z]+:\/\//i.exec(source) ?? []
     if (scheme !== undefined) throw new Error(`${scheme} is read by ffmpeg, and not by Polycast`)
     const file = await open(source)
@@ -46,22 +45,36 @@ export async function openInput(source: string, surroundings: Surroundings): Pro
 }
 
 async function openUrl(url: URL, surroundings: Surroundings): Promise<StreamInput> {
-  const answer = await ask(url, surroundings.signal)
-  const isRecorded = answer.headers.has('content-length')
-  return { isRecorded, bytes: isRecorded ? answer.bytes : Readable.from(liveBytes(url, answer, surroundings), { objectMode: false }) }
+  const answer = await askServer(url, surroundings.signal)
+  const isRecorded = answer.headers['content-length'] !== undefined
+  const bytes = isRecorded ? fileBytes(url, answer) : liveBytes(url, answer, surroundings)
+  return { isRecorded, bytes: Readable.from(bytes, { objectMode: false }) }
+}
+
+async function* fileBytes(url: URL, answer: IncomingMessage): AsyncGenerator<Buffer> {
+  let count = 0
+  try {
+    for await (const piece of bodyOf(answer)) {
+      count += piece.length
+      yield piece
+    }
+  } catch (error) {
+    const place = `after ${count} of ${answer.headers['content-length']} bytes`
+    throw new Error(`${url.host} has broken off ${place} (${reasonOf(error)})`, { cause: error })
+  }
 }
 
 /** The bytes of a camera, which is asked again whenever it breaks off. Only the last chunk of a chunked answer is a true end. */
-async function* liveBytes(url: URL, first: Answer, { signal, warn }: Surroundings): AsyncGenerator<Uint8Array> {
+async function* liveBytes(url: URL, first: IncomingMessage, { signal, warn }: Surroundings): AsyncGenerator<Uint8Array> {
   for (let answer = first; ;) {
     let reason = 'it has closed the connection'
     try {
       let hasPackets = false
-      for await (const packets of wholePackets(unlessFrozen(answer.bytes))) {
+      for await (const packets of wholePackets(bodyOf(answer))) {
         hasPackets = true
         yield packets
       }
-      if (answer.headers.has('transfer-encoding') && (hasPackets || answer === first)) return
+      if (answer.headers['transfer-encoding'] !== undefined && (hasPackets || answer === first)) return
     } catch (error) {
       reason = reasonOf(error)
     }
@@ -71,60 +84,23 @@ async function* liveBytes(url: URL, first: Answer, { signal, warn }: Surrounding
   }
 }
 
-async function* unlessFrozen(bytes: Readable): AsyncGenerator<Buffer> {
-  const timer = setTimeout(() => bytes.destroy(new Error(`it has sent nothing for ${ANSWER_MS / 1000} s`)), ANSWER_MS).unref()
-  try {
-    for await (const piece of bytes as AsyncIterable<Buffer>) {
-      timer.refresh()
-      yield piece
-    }
-  } finally {
-    clearTimeout(timer)
-  }
-}
-
-async function askUntilAnswered(url: URL, first: Answer, signal: AbortSignal): Promise<Answer> {
+async function askUntilAnswered(url: URL, first: IncomingMessage, signal: AbortSignal): Promise<IncomingMessage> {
   for (;;) {
     await sleep(RETRY_MS, undefined, { signal })
-    const answer = await ask(url, signal).catch(() => undefined) // The user has been told that it is down.
+    const answer = await askServer(url, signal).catch(() => undefined) // The user has been told that it is down.
     if (answer !== undefined && !isPage(answer, first)) return answer
-    answer?.bytes.destroy()
+    answer?.destroy()
   }
 }
 
 /** A camera that boots may answer 200 with a page. Some call their stream a text too, so the type of the first answer is no page. */
-function isPage({ headers }: Answer, first: Answer): boolean {
-  const type = headers.get('content-type') ?? ''
-  return type !== first.headers.get('content-type') && /^text\/|json|xml/i.test(type)
+function isPage({ headers }: IncomingMessage, first: IncomingMessage): boolean {
+  const type = headers['content-type'] ?? ''
+  return type !== first.headers['content-type'] && /^text\/|json|xml/i.test(type)
 }
 
-interface Answer {
-  readonly headers: Headers
-  readonly bytes: Readable
-}
-
-/** Cameras have their passwords in their URLs, which `fetch` takes only as a header. */
-async function ask(url: URL, signal: AbortSignal): Promise<Answer> {
-  const login = Buffer.from(decodeURIComponent(`${url.username}:${url.password}`)).toString('base64')
-  const headers = url.username === '' ? {} : { authorization: `Basic ${login}` }
-  const ending = new AbortController()
-  const unlisten = onAbort(signal, () => ending.abort())
-  const timer = setTimeout(() => ending.abort(new Error(`${url.host} did not answer within ${ANSWER_MS / 1000} s`)), ANSWER_MS)
-  try {
-    const response = await fetch(url.origin + url.pathname + url.search, { headers, signal: ending.signal })
-    if (!response.ok || response.body === null) throw new Error(`${url.host} answers HTTP ${response.status}`)
-    // The reader gets an error from the stream itself.
-    const bytes = Readable.fromWeb(response.body).on('error', () => undefined)
-    return { headers: response.headers, bytes: bytes.once('close', unlisten) }
-  } catch (error) {
-    unlisten()
-    ending.abort()
-    throw error
-  } finally {
-    clearTimeout(timer)
-  }
-}
-
+/** A host with several addresses fails with an error for each, and no message of its own. */
 function reasonOf(error: unknown): string {
-  return error instanceof Error ? (error.cause instanceof Error ? error.cause : error).message : String(error)
+  if (error instanceof AggregateError) return error.errors.map(reasonOf).join(', ')
+  return error instanceof Error ? error.message : String(error)
 }
