@@ -1278,7 +1278,7 @@ export const ERRORS = {
     isRetryable: true,
   },
   'stream-incomplete': {
-    message: 'The stream may lack a part of the file, because the sending was interrupted. {cause}',
+    message: 'The stream may lack a part of the file, because the sending was interrupted: {reason}.',
     advice: 'The rest was sent. If the stream has to be whole, send the file again.',
     status: 502,
   },

@@ -58,7 +58,8 @@ export async function sendInput(context: Context, path: string, input: StreamInp
   } finally {
     bytes.destroy()
   }
-  if (input.isRecorded && firstBreak !== undefined) throw await failure('stream-incomplete', { cause: firstBreak.message })
+  if (input.isRecorded && firstBreak !== undefined)
+    throw await failure('stream-incomplete', { reason: firstBreak.message.replace(/\.$/, '') })
   return sent
 }
 
