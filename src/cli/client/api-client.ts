@@ -10,8 +10,8 @@ import { isOwnHost, tokenNearby } from './token.ts'
 /** Where the local agent listens unless it is told otherwise. */
 export const DEFAULT_API = 'http://127.0.0.1:7948'
 
-/** A proxy's statuses below 500 that ask for another try: Request Timeout and Too Many Requests. */
-const PASSING_STATUSES = new Set([408, 429])
+/** A proxy's statuses below 500 that are worth another try. Traefik answers 404 while an agent's container is away. */
+const PASSING_STATUSES = new Set([404, 408, 429])
 
 /** The body and options of a request. */
 export interface Request {
