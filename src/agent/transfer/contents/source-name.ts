@@ -137,6 +137,8 @@ function parseUrl(text: string, given: Record<string, string>, key: string | und
   } catch (error) {
     throw fail('source-unsupported', { url: printable(text), reason: text.includes('@') ? BAD_LOGIN : 'it is not a URL' }, error)
   }
+  // In `user:p@ss#1@host` the parser takes a part of the password for the host.
+  if (url.username !== '' && url.hash.includes('@')) throw fail('source-unsupported', { url: printable(text), reason: BAD_LOGIN })
   if (url.protocol === 'file:') return { kind: 'path', path: filePath(url) }
   const headers = checkHeaders(given)
   if (url.username !== '' || url.password !== '') {
