@@ -113,6 +113,26 @@ test('retained values outlive their publisher and a restart of all others, and s
   )
 })
 
+test('a report tells of each copy of a retained value that could not be stored, and why', async (t) => {
+  const cluster = await Cluster.open(t)
+  const disk = await smallDisk(t, 8 * MIB)
+  if (disk === undefined) return t.skip(NO_DISK)
+  const [a, b] = (await cluster.startAll(['a', 'b'])) as [Agent, Agent]
+  const c = await cluster.start('c', { join: [a], dataDirectory: path.join(disk, 'data') })
+  await cluster.joined(a, b, c)
+  const pub = (): ReturnType<Agent['cli']> => a.cli('pub', 'doors', 'closed', '--key', 'cellar', '--report')
+  await until('both have a copy', async () => (await publish(a, 'doors?report=true', 'open')).report?.copies?.stored === 2)
+  await assert.rejects(writeFile(path.join(disk, 'filler'), Buffer.alloc(8 * MIB)), { code: 'ENOSPC' })
+  for (let round = 0; round < 2; round++) {
+    const { code, stderr } = await pub()
+    assert.equal(code, 3)
+    assert.match(stderr, /stored 1 of 2 copies of the retained value\n {2}c: .*(space|room|full)/)
+  }
+  assert.match(await refusal(t, a, 'seq 3 | polycast pub doors --lines --report --json', 3), /stored 1 of 2 copies/)
+  await rm(path.join(disk, 'filler'))
+  await until('the copy is stored again', async () => (await pub()).code === 0)
+})
+
 test('a publisher that comes back from a backup, or has removed its topic, uses numbers again: its subscribers are told, and read on', async (t) => {
   const cluster = await Cluster.open(t)
   const [a, b] = (await cluster.startAll(['a', 'b'])) as [Agent, Agent]

@@ -651,8 +651,9 @@ export const LOG_CODES = {
   },
   'values-not-held': {
     level: 'warn',
-    meaning: "This node has no room for a copy of another node's retained values. The publisher turns to other members, if there are any.",
-    advice: 'Raise live-quota to twice the field valueBytes. If it is that high already, raise quota, or unpin contents.',
+    meaning: "This node cannot store a copy of another node's retained values. The publisher turns to other members, if there are any.",
+    advice:
+      'The field reason has the cause. Make room on a full disk. For a quota, raise live-quota to twice the field valueBytes. If it is that high already, raise quota, or unpin contents.',
     page: 'docs/messages.md#operate',
   },
   'chain-not-cleaned': {

@@ -9,7 +9,7 @@ export function addTopics(program: Command): void {
     .option('--lines', 'each line that is not empty is a message, and goes out as it comes')
     .option('--key <key>', 'the last value of each key is kept, for sub --last-per-key')
     .option('--ttl <time>', 'let it expire after 30s, 5m')
-    .option('--report', 'wait until the subscribed nodes have it; exit 3 if one does not')
+    .option('--report', 'wait for the subscribed nodes and for the copies of the retained value; exit 3 if one is missing')
     .action(withAgent(async () => (await import('./pub.ts')).pub, 'end'))
   apiCommand(program, 'sub <topic...>', 'subscribe to topics; * matches one level, a final ** any')
     .addOption(new Option('--last <n>', 'begin with the last messages of each topic').argParser(whole).conflicts(['from', 'since']))

@@ -46,16 +46,20 @@ async function publishLines(context: Context, path: string): Promise<Published> 
   return all ?? context.api.json<Published>('POST', path)
 }
 
-/** A node that lacked any of the messages is missing. */
+/** A node that lacked any of the messages is missing. The copies of the last request have all retained values. */
 function sum(before: Published | undefined, next: Published): Published {
   if (before === undefined) return next
   const missing = [...new Set([before, next].flatMap(({ report }) => report?.missing ?? []))].toSorted()
   const of = Math.max(next.report?.of ?? 0, missing.length)
-  return { ...before, count: before.count + next.count, ...(next.report && { report: { reached: of - missing.length, of, missing } }) }
+  return {
+    ...before,
+    count: before.count + next.count,
+    ...(next.report && { report: { ...next.report, reached: of - missing.length, of, missing } }),
+  }
 }
 
 function tell(context: Context, published: Published): number {
-  const { reached = 0, of = 0, missing = [] } = published.report ?? {}
+  const { reached = 0, of = 0, missing = [], copies } = published.report ?? {}
   if (context.isJson) context.printJson(published)
   else if (published.report !== undefined) {
     const words = of === 0 ? 'no other node listens' : `at ${reached} of ${count(of, 'listening node')}`
@@ -63,5 +67,12 @@ function tell(context: Context, published: Published): number {
       `${count(published.count, 'message')}: ${words}${missing.length === 0 ? '' : `; missing: ${printable(missing.join(', '))}`}\n`,
     )
   }
-  return missing.length === 0 ? 0 : 3
+  const lacksCopies = copies !== undefined && copies.stored < copies.of
+  if (lacksCopies) {
+    const causes = copies.failures.map(({ node, reason }) => `  ${printable(`${node}: ${reason}`)}\n`).join('')
+    context.note(
+      `polycast: published, but other nodes have stored ${copies.stored} of ${copies.of} copies of the retained value\n${causes}`,
+    )
+  } else if (copies?.of === 0) context.note('polycast: no other node is up to hold a copy of the retained value\n')
+  return missing.length > 0 || lacksCopies ? 3 : 0
 }

@@ -10,7 +10,7 @@ export interface PublishOptions {
   readonly key?: string
   /** The message is not handed out once it is older. */
   readonly ttlMs?: number
-  /** Wait until the nodes that listen have it; the result says which have not. */
+  /** Wait for the nodes that listen and for the copies of the retained value; the result says which are missing. */
   readonly report?: boolean
 }
 

@@ -26,6 +26,13 @@ test('a holder that fails is passed over, and one that has restarted gets the va
   assert.deepEqual(holders.lacking('v1'), ['2', '1'])
 })
 
+test('where all have failed, each is tried again in turn', () => {
+  const holders = holdersAmong(new Set(['1', '2', '3']))
+  assert.deepEqual(holders.chosen, ['3', '2'])
+  for (const node of ['3', '2', '1', '3', '2']) holders.failed(node)
+  assert.deepEqual(holders.lacking('v1'), ['1', '3'])
+})
+
 test('the two heaviest nodes that are up are chosen, however members come and go', () => {
   const random = new Random(1)
   const up = new Set<string>()

@@ -18,19 +18,21 @@ interface Ranked {
   readonly weight: bigint
   /** The version of the copy that the node has confirmed. */
   version?: string | undefined
-  hasFailed?: boolean
+  /** The number of the node's last failure among all failures; 0 if it has not failed. */
+  failure?: number
 }
 
 export class Holders {
   readonly #candidates: Candidates
   #ranked: Ranked[] = []
   #isStale = true
+  #failures = 0
 
   constructor(candidates: Candidates) {
     this.#candidates = candidates
   }
 
-  /** The nodes that are to hold a copy. A node that has failed is chosen only for lack of others. */
+  /** The nodes that are to hold a copy. Nodes that have failed are chosen only for lack of others, and then in turn. */
   get chosen(): string[] {
     return this.#chosen().map(({ node }) => node)
   }
@@ -41,17 +43,17 @@ export class Holders {
   }
 
   confirmed(node: string, version: string): void {
-    this.#update(node, { version, hasFailed: false })
+    this.#update(node, { version, failure: 0 })
   }
 
   failed(node: string): void {
-    this.#update(node, { version: undefined, hasFailed: true })
+    this.#update(node, { version: undefined, failure: ++this.#failures })
   }
 
   /** Handles a node that has come, gone or restarted. True if copies may be due. Cost: one weight at most. */
   changed(node: string, isCandidate: boolean): boolean {
     if (this.#isStale) return true
-    if (this.#update(node, { version: undefined, hasFailed: false })) {
+    if (this.#update(node, { version: undefined, failure: 0 })) {
       this.#isStale = !isCandidate
       return true
     }
@@ -72,7 +74,7 @@ export class Holders {
       this.#rank([...this.#candidates.all()].map((node) => ({ node, weight: this.#candidates.weightOf(node) })))
       this.#isStale = false
     }
-    return this.#ranked.toSorted((a, b) => Number(a.hasFailed ?? false) - Number(b.hasFailed ?? false)).slice(0, HOLDERS)
+    return this.#ranked.toSorted((a, b) => (a.failure ?? 0) - (b.failure ?? 0)).slice(0, HOLDERS)
   }
 
   #rank(nodes: readonly Ranked[]): void {

@@ -11,13 +11,15 @@ import { asPolycastError } from '../../base/errors.ts'
 import type { Chain, ChainHost } from './chain.ts'
 import type { Progress, PushParams } from './chain-messages.ts'
 import { CHAIN_PUSH } from './chain-messages.ts'
-import { Replicator } from './replicator.ts'
+import { Replicator, type Copies } from './replicator.ts'
 
 /** How many of the other listening nodes have some messages, and which of them do not. */
 export interface Report {
   readonly reached: number
   readonly of: number
   readonly missing: readonly string[]
+  /** The copies of the topic's retained values. Older agents leave it out. */
+  readonly copies?: Copies
 }
 
 /** The timeout for a listener's confirmation. */
@@ -110,7 +112,10 @@ export class Audience {
     return !wasListening
   }
 
-  /** Waits until the listeners have the batches from a number on. A listener that is down is missing, unless it has left in order. */
+  /**
+   * Waits until the listeners have the batches from a number on, and the holders have the retained values.
+   * A listener that is down is missing, unless it has left in order.
+   */
   async report(from: number): Promise<Report> {
     const { directory, calls } = this.#host
     const nodes = directory.listeners(this.#chain.head).filter((node) => calls.member(node)?.status !== 'left')
@@ -120,13 +125,13 @@ export class Audience {
     const confirm = async (): Promise<void> => {
       for (const node of waiting) if (!directory.isUp(node) || !(await this.#call(node, params))) missing.push(node)
     }
-    await Promise.all([this.keep(), ...nodes.slice(0, CONFIRMS_AT_ONCE).map(confirm)])
-    return { reached: nodes.length - missing.length, of: nodes.length, missing: missing.toSorted() }
+    const [copies] = await Promise.all([this.#replicator.keep(CONFIRM_MS), ...nodes.slice(0, CONFIRMS_AT_ONCE).map(confirm)])
+    return { reached: nodes.length - missing.length, of: nodes.length, missing: missing.toSorted(), ...(copies && { copies }) }
   }
 
   /** Updates the holders of a topic's retained values now. Never rejects. */
-  keep(): Promise<void> {
-    return this.#replicator.keep()
+  async keep(): Promise<void> {
+    await this.#replicator.keep()
   }
 
   close(): void {

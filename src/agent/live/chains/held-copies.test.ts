@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readdirSync, writeFileSync } from 'node:fs'
+import { readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
 import { EMPTY_TIP } from '../../../core/live/batch.ts'
@@ -80,4 +80,17 @@ test('a copy that outgrows half of the limit for one topic is given up, and give
   assert.equal(held.get(epochOf(1))?.values.size, 12, 'it does not pile up expired values')
   await assert.rejects(offer(1, 13, 12), { code: 'quota-exceeded' })
   assert.deepEqual([held.get(epochOf(1)), readdirSync(folder), store.usedBytes()], [undefined, [], 0])
+})
+
+test('no offer is confirmed while its copy cannot be written, and the cause is logged once', async (t) => {
+  const { store } = await openSample(t, temporaryDirectory(t))
+  const folder = join(temporaryDirectory(t), 'held')
+  const { seen, offer } = await holderOf(t, store, folder, 1024 * KIB)
+  writeFileSync(folder, 'in the way of the folder')
+  // The second table is large, so it is not written again at each offer.
+  for (const keys of [1, 1, 40, 40]) await assert.rejects(offer(keys === 1 ? 1 : 2, keys), { code: 'data-dir-unusable' })
+  assert.equal(seen.filter((one) => one === 'values-not-held').length, 1)
+  rmSync(folder)
+  assert.ok(await offer(1, 1))
+  assert.equal(readdirSync(folder).length, 1)
 })

@@ -6,7 +6,7 @@ import type { Tip } from '../../../core/live/batch.ts'
 import { fateOfCopy, SETTLE_MS } from '../../../core/live/holders.ts'
 import { LastValues, VALUES_SHARE } from '../../../core/live/last-values.ts'
 import { chainOf } from '../../../core/live/position.ts'
-import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import { Queues } from '../../base/queues.ts'
 import type { ChainHost } from './chain.ts'
 import type { Listed } from './chain-directory.ts'
@@ -36,6 +36,8 @@ interface Copy {
   isAnnounced: boolean
   isWithdrawn: boolean
   isUnsaved: boolean
+  /** The error of the last write, if that has failed. No offer is confirmed while it is set. */
+  failure?: PolycastError | undefined
   /** The times at which the publisher's state last named the chain and last did not, and before which the file is not written again. */
   statedAt: number
   unstatedAt: number
@@ -52,6 +54,8 @@ const TIMEOUT_MS = 3000
 const MAX_ANNOUNCED = 500
 /** The shortest interval between warnings of refused copies. A publisher without other holders repeats its offer each second. */
 const WARN_MS = 600_000
+/** Without a new offer, a failed write is repeated after this time. */
+const SAVE_RETRY_MS = 60_000
 
 export class HeldCopies {
   readonly #host: ChainHost
@@ -113,6 +117,7 @@ export class HeldCopies {
       // The failure of an earlier offer has gone to its sender.
       if (earlier !== undefined && !(await Promise.race([Promise.allSettled([earlier]), late]))) return false
       const taking = this.#queues.run(chain, () => this.#take(offer, offsetMs, from)).finally(() => this.#taking.delete(chain))
+      void taking.catch((error: unknown) => this.#warn(offer, asPolycastError(error)))
       this.#taking.set(chain, taking)
       return await Promise.race([taking.then(() => true), late])
     } finally {
@@ -124,7 +129,8 @@ export class HeldCopies {
   sweep(): void {
     for (const copy of this.#copies.values()) {
       this.#decide(copy)
-      if (copy.isUnsaved && this.#host.time.now() >= copy.saveAt) void this.#note(copy, this.#save(copy))
+      const dueAt = copy.saveAt + (copy.failure === undefined ? 0 : SAVE_RETRY_MS)
+      if (copy.isUnsaved && this.#host.time.now() >= dueAt) void this.#note(copy, this.#save(copy))
     }
   }
 
@@ -148,7 +154,9 @@ export class HeldCopies {
       if (state.upTo > values.upTo || state.generation !== values.generation)
         values = (await pullValues(this.#host.calls, from, head.epoch, known?.values))?.table ?? values
     } catch (error) {
-      if (isPolycastError(error, 'quota-exceeded')) this.#refuse(offer)
+      // An earlier copy would hand out values that are replaced or cleared. The publisher turns to the next node.
+      const earlier = this.#copies.get(chainOf(head.epoch))
+      if (earlier !== undefined && isPolycastError(error, 'quota-exceeded')) this.#end(earlier)
       if (!this.#copies.has(chainOf(head.epoch))) await this.#files.remove(head.epoch)
       throw error
     }
@@ -162,6 +170,7 @@ export class HeldCopies {
     const copy = Object.assign(this.#find(head.epoch) ?? this.#begin(saved, values), { saved, values, isUnsaved: true })
     copy.replicator?.poke()
     if (isCleared || this.#host.time.now() >= copy.saveAt) await this.#save(copy)
+    if (copy.failure !== undefined) throw copy.failure
   }
 
   /** Makes room for a copy, within this node's limit for one topic and within its quota. Errors: quota-exceeded. */
@@ -172,16 +181,14 @@ export class HeldCopies {
     await this.#files.reserve(head.epoch, bytes)
   }
 
-  /** Gives up an earlier copy, because it would hand out values that are replaced or cleared. The publisher turns to the next node. */
-  #refuse({ publisher, head, valueBytes }: KeepParams): void {
+  /** Logs an offer that has failed for a cause on this node. */
+  #warn({ publisher, head, valueBytes }: KeepParams, { code, message: reason }: PolycastError): void {
     const { log, time } = this.#host
-    const copy = this.#copies.get(chainOf(head.epoch))
-    if (copy !== undefined) this.#end(copy)
-    if (time.now() < this.#warnAt) return
+    if (time.now() < this.#warnAt || !['quota-exceeded', 'no-space', 'data-dir-unusable'].includes(code)) return
     this.#warnAt = time.now() + WARN_MS
     log.warn(
-      { logCode: 'values-not-held', topic: head.name, publisher, valueBytes },
-      'the quotas leave no room for a copy of retained values',
+      { logCode: 'values-not-held', topic: head.name, publisher, valueBytes, code, reason },
+      'a copy of retained values was not stored',
     )
   }
 
@@ -277,8 +284,9 @@ export class HeldCopies {
     copy.saveAt = time.now() + Math.max(0, copy.values.bytes - SMALL_TABLE_BYTES) / SAVED_BYTES_PER_MS
     try {
       await this.#files.save(copy.saved.head.epoch, copy.saved, copy.values)
+      copy.failure = undefined
     } catch (error) {
-      Object.assign(copy, { isUnsaved: true, saveAt: time.now() + 6 * SETTLE_MS })
+      Object.assign(copy, { isUnsaved: true, failure: asPolycastError(error) })
       throw error
     }
   }

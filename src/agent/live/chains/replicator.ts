@@ -21,6 +21,14 @@ export interface ReplicationSource {
   canWait?(holders: readonly string[]): boolean
 }
 
+/** How many of the copies that are due are stored. Two are due, or one for each other node that is up if those are fewer. */
+export interface Copies {
+  readonly stored: number
+  readonly of: number
+  /** The nodes that were asked and have not stored a copy. Others may have taken their place. */
+  readonly failures: readonly { readonly node: string; readonly reason: string }[]
+}
+
 /** The shortest interval between updates of the holders. */
 const AGAIN_MS = 1000
 const TIMEOUT_MS = 3000
@@ -60,19 +68,28 @@ export class Replicator {
     if (node !== this.#source.publisher && this.#holders.changed(node, this.#host.directory.canHold(node))) this.poke()
   }
 
-  /** Updates the holders now. Where one fails, the next in rank is tried, and the rest is left for later. Never rejects. */
-  async keep(): Promise<void> {
+  /**
+   * Updates the holders now. Where one fails, the next in rank is tried, and the rest is left for later. A holder that is still fetching
+   * the values is asked again for `patienceMs`. Gives undefined while there is nothing to hold. Never rejects.
+   */
+  async keep(patienceMs: number = 0): Promise<Copies | undefined> {
     const version = this.#source.version()
-    if (version === undefined) return
-    const tried = new Set<string>()
+    if (version === undefined) return undefined
+    const until = this.#host.time.now() + patienceMs
+    // Updates run side by side and overwrite each other's confirmations, so each one counts for itself.
+    const reasons = new Map<string, string | undefined>()
     while (!this.#isClosed) {
-      const nodes = this.#lacking(version).filter((node) => !tried.has(node))
+      const lacking = this.#lacking(version)
+      for (const node of this.#holders.chosen) if (!lacking.includes(node)) reasons.set(node, undefined)
+      const nodes = lacking.filter((node) => !reasons.has(node))
       if (nodes.length === 0) break
-      for (const node of nodes) tried.add(node)
       const offer = await this.#source.offer()
-      await Promise.all(nodes.map((node) => this.#give(node, offer, version)))
+      await Promise.all(nodes.map(async (node) => reasons.set(node, await this.#give(node, offer, version, until))))
     }
     if (this.#lacking(version).length > 0) this.poke()
+    const failures = [...reasons].flatMap(([node, reason]) => (reason === undefined ? [] : [{ node, reason }]))
+    const of = this.#holders.chosen.length
+    return { stored: Math.min(of, reasons.size - failures.length), of, failures: failures.toSorted((a, b) => (a.node < b.node ? -1 : 1)) }
   }
 
   close(): void {
@@ -84,22 +101,30 @@ export class Replicator {
     return this.#holders.lacking(version).filter((node) => node !== this.#host.calls.selfName)
   }
 
-  async #give(name: string, offer: KeepParams, version: string): Promise<void> {
-    const { calls, directory, log } = this.#host
+  /** Returns the reason why the node has no copy, or undefined if it has one. */
+  async #give(name: string, offer: KeepParams, version: string, until: number): Promise<string | undefined> {
+    const { calls, directory, log, time } = this.#host
     const options = { timeoutMs: TIMEOUT_MS }
     try {
       if (this.#outdated.has(name)) await calls.call({ name }, CHAIN_PUSH, offer, options)
-      else if (!(await calls.call({ name }, CHAIN_KEEP, offer, options)).isKept) return
+      else if (!(await calls.call({ name }, CHAIN_KEEP, offer, options)).isKept) {
+        if (this.#isClosed || time.now() >= until) return 'It is still fetching or writing the values.'
+        // An offer has the publisher's time, so a repeated one is made anew.
+        return await this.#give(name, await this.#source.offer(), version, until)
+      }
       this.#holders.confirmed(name, version)
+      return undefined
     } catch (error) {
       // A push names no publisher, so only the publisher itself can fall back to it.
       if (isUnknownCall(error, CHAIN_KEEP) && offer.publisher === calls.selfName) {
         this.#outdated.add(name)
-        return this.#give(name, offer, version)
+        return this.#give(name, offer, version, until)
       }
       this.#holders.failed(name)
       if (isUnknownCall(error, CHAIN_PUSH)) directory.markUnable(name)
-      log.debug({ member: name, reason: asPolycastError(error).message }, 'a member did not take a copy of retained values')
+      const reason = asPolycastError(error).message
+      log.debug({ member: name, reason }, 'a member did not take a copy of retained values')
+      return reason
     }
   }
 }

@@ -24,7 +24,7 @@ const publishQuery = z.strictObject({
   key: optional(z.string().describe('the last value of each key is kept')),
   lines: optional(yes.describe('each line of the body that is not empty is a message')),
   ttl: optional(z.string().describe('do not hand them out once they are older, such as 30s')),
-  report: optional(yes.describe('wait until the nodes that listen have them, and say which have not')),
+  report: optional(yes.describe('wait for the nodes that listen and for the copies of retained values, and say which are missing')),
 })
 
 const subscribeQuery = z.strictObject({

@@ -65,7 +65,24 @@ export const published: z.ZodType<Published> = answer('Published', 'Messages tha
   ...source,
   firstSeq: whole,
   count: whole,
-  report: optional(z.object({ reached: whole, of: whole.describe('the other nodes that listen'), missing: z.array(text) })),
+  report: optional(
+    z.object({
+      reached: whole,
+      of: whole.describe('the other nodes that listen'),
+      missing: z.array(text),
+      copies: optional(
+        z
+          .object({
+            stored: whole,
+            of: whole.describe('the copies that are due: two, or one for each other node that is up if those are fewer'),
+            failures: z
+              .array(z.object({ node: text, reason: text }))
+              .describe('the nodes that have not stored one; others may have taken their place'),
+          })
+          .describe('the copies of the retained values on other nodes'),
+      ),
+    }),
+  ),
 })
 
 export const cleared: z.ZodType<Cleared> = answer('Cleared', 'The publishers whose retained values were cleared.', {
