@@ -1,13 +1,12 @@
 /** `polycast sub`. */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { onAbort, unlessAborted } from '../../agent/base/waiting.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds, timeOrAgo } from '../arguments/duration.ts'
-import { failure, INTERRUPTED } from '../client/failure.ts'
+import { INTERRUPTED } from '../client/failure.ts'
 import { printable } from '../terminal/formatting.ts'
 import { messagesOf, type Message, type Run } from '../topics/message.ts'
 import { describeMissed, describeWaiting, Subscriber, type SubscribeOptions } from '../topics/subscriber.ts'
+import { JobRunner } from './job-runner.ts'
 import { whenReaderHasGone } from './output-reader.ts'
 
 interface SubOptions extends Pick<SubscribeOptions, 'last' | 'lastPerKey' | 'from' | 'since' | 'slow' | 'as'> {
@@ -28,16 +27,21 @@ export async function sub(context: Context, topics: readonly string[], options: 
     interrupted.aborted ? undefined : Promise.reject(error),
   )
   if (subscriber === undefined) return INTERRUPTED
-  onAbort(interrupted, () => subscriber.close())
-  const stopWatching = options.exec === undefined ? whenReaderHasGone(() => subscriber.close()) : undefined
+  const isWorker = options.as !== undefined
+  const jobs = options.exec === undefined ? undefined : new JobRunner(options.exec, { isShielded: isWorker })
+  onAbort(interrupted, () => {
+    subscriber.close()
+    if (isWorker && jobs?.isRunning === true) context.note('polycast: waiting for the running command; a second signal kills it\n')
+  })
+  const stopWatching = jobs === undefined ? whenReaderHasGone(() => subscriber.close()) : undefined
   if (context.isVerbose) context.note('listening\n')
   try {
     for (let left = options.count ?? Infinity; left > 0 && !interrupted.aborted;) {
-      const run = await subscriber.next(options.exec === undefined ? Math.min(left, PRINTED_TOGETHER) : 1)
+      const run = await subscriber.next(jobs === undefined ? Math.min(left, PRINTED_TOGETHER) : 1)
       if (run === undefined) break
-      const work = options.exec === undefined ? print(context, run) : execute(options.exec, messagesOf(run)[0]!)
+      const work = jobs === undefined ? print(context, run) : jobs.run(messagesOf(run)[0]!)
       try {
-        await (options.as === undefined ? unlessAborted(work, interrupted) : work)
+        await (isWorker ? work : unlessAborted(work, interrupted))
       } catch (error) {
         // The signal may have ended the command too. Its message is not done then, and comes again.
         if (interrupted.aborted) return INTERRUPTED
@@ -49,6 +53,7 @@ export async function sub(context: Context, topics: readonly string[], options: 
     return interrupted.aborted ? INTERRUPTED : 0
   } finally {
     stopWatching?.()
+    jobs?.close()
     subscriber.close()
   }
 }
@@ -82,21 +87,4 @@ function lineOf(message: Message, isVerbose: boolean): Buffer[] {
   return isVerbose
     ? [Buffer.from(printable(`${message.topic} ${message.publisher} ${message.seq} `)), payload, LINE_END]
     : [payload, LINE_END]
-}
-
-/** Nothing of a message becomes a part of the command's text. Errors: command-failed. */
-async function execute(command: string, { topic, publisher, epoch, seq, key = '', payload }: Message): Promise<void> {
-  const env = {
-    ...process.env,
-    POLYCAST_TOPIC: topic,
-    POLYCAST_PUBLISHER: publisher,
-    POLYCAST_EPOCH: epoch,
-    POLYCAST_SEQ: String(seq),
-    POLYCAST_KEY: key.replaceAll('\0', ''),
-  }
-  const child = spawn(command, { shell: true, env, stdio: ['pipe', 'inherit', 'inherit'] })
-  // A command need not read its input.
-  child.stdin.on('error', () => undefined).end(payload)
-  const [code, signal] = (await once(child, 'close')) as [number | null, string | null]
-  if (code !== 0) throw await failure('command-failed', { seq, topic, how: signal ?? `exit code ${code}` })
 }
