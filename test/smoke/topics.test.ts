@@ -183,6 +183,21 @@ test('three agents and their topics', async (all) => {
     )
   })
 
+  await all.test('a slow worker runs no job that has expired while it waited', async (t) => {
+    const running = await listening(
+      t,
+      b,
+      `late --as late --json --exec 'test $(cat) = last || sleep 1.1; echo "{\\"type\\":\\"message\\",\\"seq\\":$POLYCAST_SEQ}"'`,
+    )
+    await knowsListeners(a, 'late', 1)
+    await publish(a, 'late?lines=true&ttl=1s', '1\n2\n3')
+    await publish(a, 'late?ttl=1h', 'last')
+    await accountedUpTo(() => linesOf(running.printed()), 4)
+    // On a busy machine the first job may expire too.
+    const [{ from = 0, to, reason } = {}] = missedIn(linesOf(running.printed()))
+    assert.deepEqual([from <= 2, to, reason], [true, 3, 'expired'])
+  })
+
   await all.test('subscribers that stop reading hold nobody up, and each is served by its own choice', async (t) => {
     const [quick, wait, newest, keys] = await Promise.all(
       ['', 'slow=wait', 'slow=newest', 'slow=keys'].map((query) => subscribe(t, b, `much?${query}`)),

@@ -26,7 +26,18 @@ test('however slowly it is read, each message is handed out or named as missed, 
         const firstSeq = sent.length + 1
         for (const key of keys) writer.add(Buffer.from(String(sent.push(key))), Buffer.from(key))
         inbox.add(
-          { type: 'records', topic: 't', publisher: 'p', epoch: 'e', at: 0, firstSeq, count: keys.length, body: writer.finish() },
+          {
+            type: 'records',
+            topic: 't',
+            publisher: 'p',
+            epoch: 'e',
+            at: 0,
+            time: 0,
+            ttlMs: 0,
+            firstSeq,
+            count: keys.length,
+            body: writer.finish(),
+          },
           now,
         )
         now += ms
@@ -39,4 +50,18 @@ test('however slowly it is read, each message is handed out or named as missed, 
     }),
     { seed: 1, numRuns: 500 },
   )
+})
+
+test('messages that expire while they wait are named as one range, and give their room back', () => {
+  const inbox = new Inbox('wait')
+  const source = { topic: 't', publisher: 'p', epoch: 'e' }
+  const writer = new RecordWriter()
+  for (let count = 0; count < 2; count++) writer.add(new Uint8Array(1024 * 1024))
+  for (const [index, ttlMs] of [3000, 3000, 0].entries())
+    inbox.add({ type: 'records', ...source, at: 0, time: 100, ttlMs, firstSeq: 1 + 2 * index, count: 2, body: writer.finish() }, 100)
+  assert.equal(inbox.take(1, 3100)?.type, 'records')
+  assert.ok(inbox.isFull)
+  assert.deepEqual(inbox.take(1, 3101), { type: 'missed', ...source, from: 2, to: 4, reason: 'expired' })
+  assert.ok(!inbox.isFull)
+  assert.equal(inbox.take(1, 1e9)?.type, 'records')
 })

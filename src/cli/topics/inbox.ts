@@ -1,11 +1,11 @@
 /**
- * The messages that have arrived for a program and that it has not taken yet. The slow policy is applied here as well as in the agent,
- * because thousands of small messages fit into the connection before the agent notices anything.
+ * The messages that have arrived for a program and that it has not taken yet. The slow policy and the time to live are applied here
+ * as well as in the agent, because thousands of small messages fit into the connection before the agent notices anything.
  */
 import type { Missed, SlowPolicy } from '../../agent/live/topics/topic-api.ts'
 import { NewestByKey, SLOW_MS } from '../../core/live/newest-by-key.ts'
-import { splitRecords, type Records } from '../../core/live/message-records.ts'
-import { runOf, type Run } from './message.ts'
+import { isExpired, splitRecords, type Records } from '../../core/live/message-records.ts'
+import { expiredFrom, runOf, type Run } from './message.ts'
 
 interface Waiting {
   item: Run | Missed
@@ -39,6 +39,7 @@ export class Inbox {
     const [first] = this.#waiting
     if (first === undefined) return undefined
     let taken = first.item
+    if (taken.type === 'records' && isExpired(taken, now)) return this.#takeExpired(taken, now)
     if (taken.type === 'records' && taken.count > maxCount) {
       const [head, rest] = splitRecords(taken, maxCount)
       first.item = runOf(taken, rest)
@@ -46,6 +47,21 @@ export class Inbox {
     } else this.#waiting.shift()
     if (taken.type === 'records') this.#bytes -= taken.body.length
     return taken
+  }
+
+  /** Takes the first run and the expired ones that continue it, as one range. */
+  #takeExpired(first: Run, now: number): Missed {
+    let last = first
+    let count = 0
+    for (const { item } of this.#waiting) {
+      if (item.type !== 'records' || !isExpired(item, now)) break
+      if (item !== first && (item.epoch !== last.epoch || item.firstSeq !== last.firstSeq + last.count)) break
+      this.#bytes -= item.body.length
+      last = item
+      count++
+    }
+    this.#waiting.splice(0, count)
+    return expiredFrom(last, first.firstSeq)
   }
 
   #catchUp(now: number): void {

@@ -1,5 +1,5 @@
 /** A message as a program gets it. It is a view of the received bytes. Key and payload are made on demand. */
-import type { Source } from '../../agent/live/topics/topic-api.ts'
+import type { Missed, Source } from '../../agent/live/topics/topic-api.ts'
 import { RecordReader, type Records } from '../../core/live/message-records.ts'
 
 /** Consecutive messages with their source. */
@@ -61,7 +61,12 @@ export function messagesOf(run: Run): Message[] {
   return messages
 }
 
+/** The messages of a run from a sequence number on, as a range that has expired. */
+export function expiredFrom({ topic, publisher, epoch, firstSeq, count }: Run, from: number): Missed {
+  return { type: 'missed', topic, publisher, epoch, from, to: firstSeq + count - 1, reason: 'expired' }
+}
+
 /** Makes a run. All runs are made here, because spread objects get so many shapes in V8 that each read of a field becomes a search. */
-export function runOf({ topic, publisher, epoch }: Source, { firstSeq, count, at, body }: Records): Run {
-  return { type: 'records', topic, publisher, epoch, firstSeq, count, at, body }
+export function runOf({ topic, publisher, epoch }: Source, { firstSeq, count, at, time, ttlMs, body }: Records): Run {
+  return { type: 'records', topic, publisher, epoch, firstSeq, count, at, time, ttlMs, body }
 }

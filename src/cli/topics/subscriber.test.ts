@@ -47,6 +47,25 @@ test('a worker whose agent is replaced by an older one acknowledges and resumes 
   assert.deepEqual(taken.toSorted(), [`acknowledge ${EPOCH}:1`, `resume t1,${EPOCH}:1`])
 })
 
+test('a loop gets no message that has expired while it worked on the one before', async (t) => {
+  let now = 0
+  t.mock.method(performance, 'now', () => now)
+  const response = Object.assign(new PassThrough(), { socket: { setTimeout: () => ({ on: () => undefined }) } })
+  const head = { type: 'records', topic: 'T', publisher: 'a', epoch: EPOCH, at: 0 }
+  response.write(frameOf({ type: 'ready', position: 't1' }))
+  response.write(frameOf({ ...head, firstSeq: 1, count: 4, expiry: { ttlMs: 3000, ageMs: 1500, sentAt: 7e6 } }, Buffer.alloc(4)))
+  response.write(frameOf({ ...head, firstSeq: 5, count: 1 }, Buffer.alloc(1)))
+  const seen: string[] = []
+  const api = { bytes: async () => response } as unknown as ApiClient
+  const subscriber = await Subscriber.open(api, ['T'], { onMissed: ({ from, to, reason }) => seen.push(`${from}-${to} ${reason}`) })
+  for await (const { seq } of subscriber) {
+    seen.push(String(seq))
+    now += 1000
+    if (seq === 5) break
+  }
+  assert.deepEqual(seen, ['1', '2', '3-4 expired', '5'])
+})
+
 test('any other refusal ends the worker, which never gives up its token for it', async (t) => {
   const { subscriber, taken } = await replacedAgent(() => 'it names more than 64 topics')
   t.after(() => subscriber.close())

@@ -3,12 +3,13 @@ import { EventEmitter, once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Missed, SlowPolicy, Waiting } from '../../agent/live/topics/topic-api.ts'
 import { MAX_SENT_ENTRIES, Position, positionText, UNKNOWN_EPOCH } from '../../core/live/position.ts'
-import { splitRecords, WORKER_RECORDS_TYPE } from '../../core/live/message-records.ts'
+import { isExpired, splitRecords, WORKER_RECORDS_TYPE } from '../../core/live/message-records.ts'
 import type { ApiClient } from '../client/api-client.ts'
 import { Failure, failure } from '../client/failure.ts'
+import { ConnectionBacklog } from './connection-backlog.ts'
 import { framesOf } from './subscription-frames.ts'
 import { Inbox } from './inbox.ts'
-import { messagesOf, runOf, type Message, type Run } from './message.ts'
+import { expiredFrom, messagesOf, runOf, type Message, type Run } from './message.ts'
 import { topicPath } from './topic-path.ts'
 
 export interface SubscribeOptions {
@@ -83,19 +84,19 @@ export class Subscriber implements AsyncIterable<Message> {
   /** Yields one message at a time. With `as`, each is acknowledged when the next is asked for. Leaving the loop closes the subscription. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Message> {
     const isPlain = this.#options.as === undefined && (this.#options.slow ?? 'wait') === 'wait'
-    for await (const messages of this.batches(isPlain ? BATCH_MESSAGES : 1)) for (const message of messages) yield message
+    for await (const run of this.#runs(isPlain ? BATCH_MESSAGES : 1))
+      for (const message of messagesOf(run)) {
+        if (run.ttlMs > 0 && isExpired(run, performance.now())) {
+          this.#tell(expiredFrom(run, message.seq))
+          break
+        }
+        yield message
+      }
   }
 
   /** The same with many messages at a time, for millions a second. */
   async *batches(maxCount: number = BATCH_MESSAGES): AsyncGenerator<Message[]> {
-    try {
-      for (let run = await this.next(maxCount); run !== undefined; run = await this.next(maxCount)) {
-        yield messagesOf(run)
-        await this.acknowledge()
-      }
-    } finally {
-      this.close()
-    }
+    for await (const run of this.#runs(maxCount)) yield messagesOf(run)
   }
 
   /** Up to `maxCount` of the next messages, still as records. Undefined once the subscription is closed. */
@@ -112,7 +113,7 @@ export class Subscriber implements AsyncIterable<Message> {
       advance(this.#taken, item)
       this.#isWorking ||= item.type === 'records'
       if (item.type === 'records') return item
-      ;(this.#options.onMissed ?? warn)(item)
+      this.#tell(item)
     }
     return undefined
   }
@@ -141,6 +142,21 @@ export class Subscriber implements AsyncIterable<Message> {
   close(): void {
     this.#closing.abort()
     this.#events.emit('change')
+  }
+
+  async *#runs(maxCount: number): AsyncGenerator<Run> {
+    try {
+      for (let run = await this.next(maxCount); run !== undefined; run = await this.next(maxCount)) {
+        yield run
+        await this.acknowledge()
+      }
+    } finally {
+      this.close()
+    }
+  }
+
+  #tell(missed: Missed): void {
+    ;(this.#options.onMissed ?? warn)(missed)
   }
 
   async #run(): Promise<void> {
@@ -172,6 +188,7 @@ export class Subscriber implements AsyncIterable<Message> {
     const headers = { accept: WORKER_RECORDS_TYPE, 'last-event-id': position }
     const response = await this.#api.bytes(path, { headers, signal })
     response.socket.setTimeout(SILENCE_MS).on('timeout', () => (this.#inbox.isFull ? undefined : response.destroy()))
+    const backlog = new ConnectionBacklog()
     for await (const { body, ...head } of framesOf(response)) {
       if (head.type === 'error') return new Failure(head.error)
       if (head.type === 'ready' || head.type === 'position') {
@@ -181,9 +198,17 @@ export class Subscriber implements AsyncIterable<Message> {
         this.#state = 'ready'
         this.#isAgentOld = false
       } else if (head.type === 'waiting') (this.#options.onWaiting ?? warnOfWaiting)(head)
-      else if (head.type !== 'alive') this.#came(head.type === 'records' ? runOf(head, { ...head, body }) : head)
+      else if (head.type === 'records') {
+        const { firstSeq, count, at, expiry } = head
+        const time = expiry ? backlog.localTimeOf(expiry.sentAt, { now: performance.now(), idleMs: idleMs() }) - expiry.ageMs : 0
+        this.#came(runOf(head, { firstSeq, count, at, time, ttlMs: expiry?.ttlMs ?? 0, body }))
+      } else if (head.type !== 'alive') this.#came(head)
       this.#events.emit('change')
-      while (this.#inbox.isFull && !signal.aborted) await once(this.#events, 'change')
+      while (this.#inbox.isFull && !signal.aborted) {
+        const before = idleMs()
+        await once(this.#events, 'change')
+        backlog.paused(idleMs() - before)
+      }
     }
     return this.#gone('it has ended the subscription')
   }
@@ -230,6 +255,11 @@ function warnOfWaiting(waiting: Waiting): void {
 
 function warn(missed: Missed): void {
   process.emitWarning(describeMissed(missed))
+}
+
+/** The time that this thread has spent waiting for events. */
+function idleMs(): number {
+  return performance.nodeTiming.idleTime
 }
 
 function lastSeqOf(item: Run | Missed): number | undefined {

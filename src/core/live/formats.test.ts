@@ -71,7 +71,7 @@ test('records of any length are cut into batches and joined without loss; only a
         assert.ok(body.length <= MAX_BATCH_BODY_BYTES && isStart === (begun.length === 0) && (isStart || count <= 1))
         begun.push(body)
         if (count === 0) continue
-        const [all, rest] = splitRecords({ firstSeq: 1, count, at: 0, body: concatBytes(begun) }, count)
+        const [all, rest] = splitRecords({ firstSeq: 1, count, at: 0, time: 0, ttlMs: 0, body: concatBytes(begun) }, count)
         assert.equal(rest.body.length, 0)
         for (const reader = new RecordReader(all.body); reader.next();) found.push(reader.end - reader.payloadStart)
         begun = []

@@ -5,7 +5,7 @@
 import { concatBytes, copyBytes } from '../lib/bytes.ts'
 import { MAX_BATCH_BODY_BYTES, type Batch } from './batch.ts'
 import { hits, type Clear } from './clears.ts'
-import { MAX_RECORD_BYTES, RecordReader } from './message-records.ts'
+import { isExpired, MAX_RECORD_BYTES, RecordReader } from './message-records.ts'
 
 /** One message with a key. `time`, `at` and `ttlMs` are those of its batch. */
 export interface Value extends Pick<Batch, 'time' | 'at' | 'ttlMs'> {
@@ -191,10 +191,6 @@ export function keyText(bytes: Uint8Array, from: number = 0, to: number = bytes.
   let text = ''
   for (let at = from; at < to; at++) text += String.fromCharCode(bytes[at]!)
   return text
-}
-
-export function isExpired({ time, ttlMs }: Value, now: number): boolean {
-  return ttlMs > 0 && now - time > ttlMs
 }
 
 /** A value as batches: one, or several for a long value. Their `number` counts within the value. */

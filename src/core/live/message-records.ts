@@ -5,7 +5,7 @@
  *     record = varint 2 × payloadBytes + hasKey, [u8 keyBytes, key], payload
  */
 import { concatBytes } from '../lib/bytes.ts'
-import { MAX_BATCH_BODY_BYTES, type Draft } from './batch.ts'
+import { MAX_BATCH_BODY_BYTES, type Batch, type Draft } from './batch.ts'
 
 export const MAX_PAYLOAD_BYTES: number = 16 * 1024 * 1024
 export const MAX_KEY_BYTES = 255
@@ -20,8 +20,11 @@ const NO_KEY = new Uint8Array(0)
 const LINE_FEED = 10
 const CARRIAGE_RETURN = 13
 
+/** Messages expire `ttlMs` after `time`, or never if that is 0. In agents `time` is the publisher's steady time, in a client its own. */
+type Lifetime = Pick<Batch, 'time' | 'ttlMs'>
+
 /** Consecutive messages of one publisher on one topic. */
-export interface Records {
+export interface Records extends Lifetime {
   readonly firstSeq: number
   readonly count: number
   /** The publisher's clock, ms since 1970. */
@@ -105,13 +108,17 @@ export class RecordWriter {
   }
 }
 
+export function isExpired({ time, ttlMs }: Lifetime, now: number): boolean {
+  return ttlMs > 0 && now - time > ttlMs
+}
+
 /** The first `count` of some records, and the rest. Both are views. */
-export function splitRecords({ firstSeq, count: all, at, body }: Records, count: number): [Records, Records] {
+export function splitRecords({ firstSeq, count: all, at, time, ttlMs, body }: Records, count: number): [Records, Records] {
   const reader = new RecordReader(body)
   for (let left = count; left > 0 && reader.next();) left--
   return [
-    { firstSeq, count, at, body: body.subarray(0, reader.end) },
-    { firstSeq: firstSeq + count, count: all - count, at, body: body.subarray(reader.end) },
+    { firstSeq, count, at, time, ttlMs, body: body.subarray(0, reader.end) },
+    { firstSeq: firstSeq + count, count: all - count, at, time, ttlMs, body: body.subarray(reader.end) },
   ]
 }
 

@@ -18,7 +18,7 @@ export class NewestByKey {
   }
 
   /** Takes the next messages of one publisher. */
-  add({ firstSeq, at, body }: Records): void {
+  add({ firstSeq, at, time, ttlMs, body }: Records): void {
     const reader = new RecordReader(body)
     const last = new Map<string, readonly [seq: number, start: number, end: number]>()
     for (let seq = firstSeq; reader.next(); seq++)
@@ -26,7 +26,7 @@ export class NewestByKey {
     for (const [key, [seq, start, end]] of last) {
       this.#bytes += end - start - (this.#newest.get(key)?.body.length ?? 0)
       // A view would keep the whole batch in memory.
-      this.#newest.set(key, { firstSeq: seq, count: 1, at, body: copyBytes(body.subarray(start, end)) })
+      this.#newest.set(key, { firstSeq: seq, count: 1, at, time, ttlMs, body: copyBytes(body.subarray(start, end)) })
     }
   }
 

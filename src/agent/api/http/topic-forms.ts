@@ -1,6 +1,7 @@
 /**
  * The four forms in which a subscription is written: JSON lines, server-sent events, WebSocket frames, and frames with records
- * (docs/specs/16-chains.md §7). A batch is encoded once for each form, however many subscribers get it.
+ * (docs/specs/16-chains.md §7). A batch is encoded once for each form, however many subscribers get it. Only a frame
+ * with messages that expire is made for each subscriber, because it tells their age.
  */
 import { RECORDS_TYPE, type Records } from '../../../core/live/message-records.ts'
 import { messageLines } from '../../live/topics/message-lines.ts'
@@ -14,7 +15,7 @@ export interface Form {
   readonly contentType: string
   /** See `Outlet`. */
   readonly maxEntries: number
-  records(source: Source, records: Records, position: Progress): Written
+  records(source: Source, records: Records, position: Progress, ageMs: number): Written
   notice(notice: Notice, position: Progress): Written
   readonly beat: Written
 }
@@ -66,10 +67,17 @@ export const WEB_SOCKET: Form = {
   beat: PING_FRAME,
 }
 
+const sharedFrame = shared((source, { firstSeq, count, at, body }) => frame({ type: 'records', ...source, firstSeq, count, at }, body))
+
 export const RECORD_FRAMES: Form = {
   contentType: RECORDS_TYPE,
   maxEntries: Infinity,
-  records: shared((source, { firstSeq, count, at, body }) => frame({ type: 'records', ...source, firstSeq, count, at }, body)),
+  records(source, records, _position, ageMs) {
+    const { firstSeq, count, at, ttlMs, body } = records
+    if (ttlMs === 0) return sharedFrame(source, records)
+    const expiry = { ttlMs, ageMs: Math.max(0, Math.floor(ageMs)), sentAt: Math.floor(performance.now()) }
+    return frame({ type: 'records', ...source, firstSeq, count, at, expiry }, body)
+  },
   notice: (notice) => frame(notice),
   beat: frame({ type: 'alive' }),
 }

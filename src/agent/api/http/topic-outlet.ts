@@ -65,8 +65,8 @@ class FormOutlet implements Outlet {
     return this.#out.writableNeedDrain || !this.#isOpen
   }
 
-  records(source: Source, records: Records, position: Progress): void {
-    this.#write(this.#form.records(source, records, position))
+  records(source: Source, records: Records, position: Progress, ageMs: number): void {
+    this.#write(this.#form.records(source, records, position, ageMs))
   }
 
   notice(notice: Notice, position: Progress): void {

@@ -1,6 +1,6 @@
 /** Finds the values with which a subscriber begins when it asks for the last value of each key. One instance serves one subscription. */
-import { isExpired, type Value } from '../../../core/live/last-values.ts'
-import type { Records } from '../../../core/live/message-records.ts'
+import type { Value } from '../../../core/live/last-values.ts'
+import { isExpired, type Records } from '../../../core/live/message-records.ts'
 import { stampOf } from '../../../core/live/retained.ts'
 import { fail, type PolycastError } from '../../base/errors.ts'
 import { pause } from '../../base/waiting.ts'
@@ -72,6 +72,6 @@ export class KeyedStart {
   }
 }
 
-function recordsOf({ seq, at, record }: Value): Records {
-  return { firstSeq: seq, count: 1, at, body: record }
+function recordsOf({ seq, at, time, ttlMs, record }: Value): Records {
+  return { firstSeq: seq, count: 1, at, time, ttlMs, body: record }
 }

@@ -29,7 +29,7 @@ export interface Outlet {
   /** The most entries beside a bookmark. Infinity if the client knows no bookmarks. */
   readonly maxEntries: number
   /** The position is the one behind the records, or behind the notice. */
-  records(source: Source, records: Records, position: Progress): void
+  records(source: Source, records: Records, position: Progress, ageMs: number): void
   notice(notice: Notice, position: Progress): void
   /** Shows proxies and the client that the connection lives. */
   beat(): void
@@ -160,11 +160,11 @@ export class Subscription implements ReaderOwner, Watcher {
     else this.#whenStarted(() => this.#move(epoch, seq - 1))
   }
 
-  records(source: Source, records: Records, hasMore: boolean): void {
+  records(source: Source, records: Records, now: number, hasMore: boolean): void {
     if (hasMore) this.#outlet!.gather()
     this.#move(source.epoch, records.firstSeq + records.count - 1)
     this.#counters.delivered += records.count
-    this.#outlet!.records(source, records, this.#progress)
+    this.#outlet!.records(source, records, this.#progress, now - records.time)
   }
 
   missed(missed: Missed): void {
@@ -336,14 +336,21 @@ export class Subscription implements ReaderOwner, Watcher {
     try {
       if (this.#wish.isLastPerKey !== true) {
         const older = await start.beforeLog(chain, cursor.stopped)
-        return cursor.stopped.aborted ? undefined : reader.beginWith(older, () => void cursor.seek(where))
+        return cursor.stopped.aborted
+          ? undefined
+          : reader.beginWith(
+              older,
+              () => chain.now(),
+              () => void cursor.seek(where),
+            )
       }
       const found = await start.newest(chain, cursor.stopped, (error) => this.waiting(source, error))
       if (found === undefined || cursor.stopped.aborted) return
       // Messages from after the subscriber's start all come, so a topic that is younger is read whole.
       if (isLate && chain.head.bornAt - found.offsetMs > this.#since) return await cursor.seek(() => ({ seq: 1 }))
       if (found.lostBelow > 1) this.missed({ type: 'missed', ...source, from: 1, to: found.lostBelow - 1, reason: 'gone' })
-      reader.beginWith(found.values, () => void cursor.seek(() => ({ seq: found.nextSeq })))
+      const now = (): number => this.#chains.host.time.now() + found.offsetMs
+      reader.beginWith(found.values, now, () => void cursor.seek(() => ({ seq: found.nextSeq })))
     } catch (error) {
       if (!cursor.stopped.aborted) this.end(asPolycastError(error))
     }

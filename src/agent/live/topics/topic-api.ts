@@ -64,8 +64,20 @@ export interface MessageLine extends Source {
 /** A line of a subscription that is no message. */
 export type Notice = Ready | Checkpoint | Missed | Waiting | { type: 'error'; error: ErrorBody }
 
+/** The lifetime of messages that expire. The clocks of publisher and client may differ, so it has an age and not a deadline. */
+interface Expiry {
+  ttlMs: number
+  /** Their age when the frame was sent. */
+  ageMs: number
+  /** When the frame was sent, by a steady clock of the agent that has no fixed origin. */
+  sentAt: number
+}
+
 /** The head of a frame in the binary form. Records follow a head of the type `records`. */
-export type FrameHead = Notice | { type: 'alive' } | (Source & { type: 'records'; firstSeq: number; count: number; at: number })
+export type FrameHead =
+  | Notice
+  | { type: 'alive' }
+  | (Source & { type: 'records'; firstSeq: number; count: number; at: number; expiry?: Expiry })
 
 /** The publishers whose retained values were cleared. A pending one could not be reached, and gets the clear when it is back. */
 export interface Cleared {

@@ -2,7 +2,7 @@
 import { concatBytes } from '../../../core/lib/bytes.ts'
 import { MAX_BATCH_BODY_BYTES, type Batch, type Tip } from '../../../core/live/batch.ts'
 import { NewestByKey, SLOW_MS } from '../../../core/live/newest-by-key.ts'
-import { MAX_RECORD_BYTES, splitRecords, type Records } from '../../../core/live/message-records.ts'
+import { isExpired, MAX_RECORD_BYTES, splitRecords, type Records } from '../../../core/live/message-records.ts'
 import type { Chain } from '../chains/chain.ts'
 import type { Place } from '../chains/chain-messages.ts'
 import { Cursor, type CursorReader } from '../chains/cursor.ts'
@@ -17,7 +17,8 @@ export interface ReaderOwner {
   hasRoom(reader: TopicReader): boolean
   /** The first message that is wanted has this number. */
   placed(source: Source, seq: number): void
-  records(source: Source, records: Records, hasMore: boolean): void
+  /** `now` is the publisher's steady time. */
+  records(source: Source, records: Records, now: number, hasMore: boolean): void
   missed(missed: Missed): void
   waiting(source: Source, error: PolycastError): void
   end(error: PolycastError): void
@@ -61,11 +62,15 @@ export class TopicReader implements CursorReader {
     return false
   }
 
-  /** Hands out the values of keys before the cursor has a place. `then` is called once the subscriber has had room for all of them. */
-  beginWith(values: readonly Records[], then: () => void): void {
+  /**
+   * Hands out the values of keys before the cursor has a place. `now` gives the publisher's steady time.
+   * `then` is called once the subscriber has had room for all of them.
+   */
+  beginWith(values: readonly Records[], now: () => number, then: () => void): void {
     let next = 0
     this.#handValues = () => {
-      while (next < values.length && this.#owner.hasRoom(this)) this.#owner.records(this.source, values[next++]!, next < values.length)
+      while (next < values.length && this.#owner.hasRoom(this))
+        this.#owner.records(this.source, values[next++]!, now(), next < values.length)
       if (next < values.length) return
       this.#handValues = undefined
       then()
@@ -95,11 +100,11 @@ export class TopicReader implements CursorReader {
     this.#takenTime = batch.time
     const records = this.#whole(batch)
     if (records === undefined) return
-    const isExpired = batch.ttlMs > 0 && this.#chain.now() - batch.time > batch.ttlMs
+    const hasExpired = isExpired(batch, this.#chain.now())
     if (this.#catchingUp !== undefined) {
-      if (!isExpired) this.#catchingUp.newest.add(records)
+      if (!hasExpired) this.#catchingUp.newest.add(records)
       if (this.#catchingUp.newest.isFull || batch.number + 1 >= this.#catchingUp.until) this.#caughtUp()
-    } else if (isExpired) {
+    } else if (hasExpired) {
       this.#leaveOut(records.firstSeq, 'gone')
       this.#leaveOut(records.firstSeq + records.count, 'expired')
     } else this.#hand(records, 'gone')
@@ -145,7 +150,8 @@ export class TopicReader implements CursorReader {
     const known = this.#seq - records.firstSeq
     if (known >= records.count) return
     this.#seq = records.firstSeq + records.count
-    this.#owner.records(this.source, known > 0 ? splitRecords(records, known)[1] : records, this.#seq < this.#chain.tip.seq)
+    const unknown = known > 0 ? splitRecords(records, known)[1] : records
+    this.#owner.records(this.source, unknown, this.#chain.now(), this.#seq < this.#chain.tip.seq)
   }
 
   #leaveOut(to: number, reason: Missed['reason']): void {

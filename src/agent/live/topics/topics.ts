@@ -89,7 +89,10 @@ export class Topics {
     const draftsAfter = (written: number): Draft[] =>
       written === 0
         ? drafts
-        : (draftsOf(splitRecords({ firstSeq: 0, count, at: 0, body: records }, written)[1].body, options.ttlMs) as Draft[])
+        : (draftsOf(
+            splitRecords({ firstSeq: 0, count, at: 0, time: 0, ttlMs: 0, body: records }, written)[1].body,
+            options.ttlMs,
+          ) as Draft[])
     const { number, seq } = await (options.writer === undefined
       ? chain.append(drafts)
       : this.#writers.append(chain, options.writer, draftsAfter))
