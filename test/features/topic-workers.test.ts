@@ -13,7 +13,7 @@ test('a worker and the signals to its process group', async (all) => {
   const agent = await cluster.start('a')
   await publish(agent, 'jobs?lines=true', '1\n2')
 
-  /** Starts a worker whose job has a child that waits for `release`. Both hold its output, so the result comes only when they have ended. */
+  /** Starts a worker whose job has a child that waits for `release`. Both hold the output, so the result waits for their end. */
   async function atWork(t: TestContext, name: string): Promise<RunningCli & { release: () => Promise<void> }> {
     const file = path.join(cluster.directory, `release-${name}`)
     const job = `(echo begun; until [ -e ${file} ] || [ ! -d ${cluster.directory} ]; do sleep 0.05; done; echo done) & wait`

@@ -140,6 +140,17 @@ test('three agents and their topics', async (all) => {
     assert.equal((await publish(a, 'json', '{"payloadBase64":"/w=="}\r\n\r\n', 'application/x-ndjson')).firstSeq, 1)
   })
 
+  await all.test('an argument keeps its bytes, also if they are not UTF-8', { skip: process.platform !== 'linux' }, async (t) => {
+    await shell(t, a, `polycast pub latin $'caf\\xe9'; polycast pub latin $'caf\\xef\\xbf\\xbd'`)
+    const [latin, replaced] = messagesIn(linesOf(await shell(t, a, 'polycast sub latin --from 0 --count 2 --json')))
+    assert.deepEqual([latin?.payloadBase64, replaced?.payload], [Buffer.from('café', 'latin1').toString('base64'), 'caf\ufffd'])
+  })
+
+  await all.test('a directory as standard input is refused', async (t) => {
+    for (const flag of ['', '--lines'])
+      assert.match(await refusal(t, a, `polycast pub folder ${flag} < ${cluster.directory}`, 2), /Standard input is a directory/)
+  })
+
   await all.test('lines as Windows and editors save them are the same messages', async (t) => {
     const text = '\ufeffeins\r\n\r\nzwölf'
     for (const bytes of [Buffer.from(text), Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()]) {
@@ -194,7 +205,7 @@ test('three agents and their topics', async (all) => {
     await publish(a, 'late?ttl=1h', 'last')
     await accountedUpTo(() => linesOf(running.printed()), 4)
     // On a busy machine the first job may expire too.
-    const [{ from = 0, to, reason } = {}] = missedIn(linesOf(running.printed()))
+    const { from, to, reason } = missedIn(linesOf(running.printed()))[0] ?? assert.fail('all jobs have run')
     assert.deepEqual([from <= 2, to, reason], [true, 3, 'expired'])
   })
 

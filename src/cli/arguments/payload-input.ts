@@ -1,4 +1,6 @@
 /** Bytes for the cluster: from an argument, or from standard input. */
+import { createReadStream, fstatSync } from 'node:fs'
+import type { Readable } from 'node:stream'
 import type { GivenBytes } from '../../agent/api/http/gossip-api.ts'
 import { failure } from '../client/failure.ts'
 
@@ -14,14 +16,21 @@ export async function givenBytes(argument: string | undefined, maxBytes: number 
   return { payload: (await readInput(maxBytes)).toString('base64') }
 }
 
-/** Standard input to its end. Errors: usage (too long). */
+/** Standard input to its end. Errors: usage (too long, or a directory). */
 export async function readInput(maxBytes: number = MAX_INPUT_BYTES): Promise<Buffer> {
   const pieces: Buffer[] = []
   let bytes = 0
-  for await (const piece of process.stdin as AsyncIterable<Buffer>) {
+  for await (const piece of (await standardInput()) as AsyncIterable<Buffer>) {
     bytes += piece.length
     if (bytes > maxBytes) throw await failure('usage', { reason: `Standard input has more than ${maxBytes} bytes.` })
     pieces.push(piece)
   }
   return Buffer.concat(pieces)
+}
+
+/** Use it in the place of `process.stdin`, which is empty for a directory or a block device. Errors: usage. */
+export async function standardInput(): Promise<Readable> {
+  const stats = fstatSync(0)
+  if (stats.isDirectory()) throw await failure('usage', { reason: 'Standard input is a directory. Give a file or a pipe.' })
+  return stats.isBlockDevice() ? createReadStream('', { fd: 0 }) : process.stdin
 }

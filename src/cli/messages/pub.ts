@@ -1,12 +1,13 @@
 /** `polycast pub`. */
 import type { Published } from '../../agent/live/topics/topic-api.ts'
+import { pathToBytes } from '../../core/lib/path-bytes.ts'
 import { MAX_PAYLOAD_BYTES } from '../../core/live/message-records.ts'
 import { AgentReturn } from '../client/agent-return.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { failure } from '../client/failure.ts'
 import { count, printable } from '../terminal/formatting.ts'
-import { readInput } from '../arguments/payload-input.ts'
+import { readInput, standardInput } from '../arguments/payload-input.ts'
 import { topicPath } from '../topics/topic-path.ts'
 import { wholeLines } from './line-batches.ts'
 import { onAbort } from '../../agent/base/waiting.ts'
@@ -28,8 +29,15 @@ export async function pub(context: Context, topic: string, payload: string | und
   const path = await topicPath(topic, { lines, key, ttl, report })
   const isGiven = payload !== undefined && payload !== '-'
   if (lines === true && !isGiven) return tell(context, await publishLines(context, path))
-  const bytes = isGiven ? Buffer.from(payload) : await readInput(MAX_PAYLOAD_BYTES)
+  const bytes = isGiven ? bytesOf(context, payload) : await readInput(MAX_PAYLOAD_BYTES)
   return tell(context, await context.api.json<Published>('POST', path, { bytes, isFrequent: true }))
+}
+
+/** The bytes of an argument. Those that are not UTF-8 are known only on Linux, where `exactArguments` keeps them as it does for paths. */
+function bytesOf(context: Context, payload: string): Uint8Array {
+  if (process.platform !== 'linux' && payload.includes('\ufffd'))
+    context.note('polycast: the payload has U+FFFD, perhaps in the place of bytes that are not UTF-8; give those on standard input\n')
+  return pathToBytes(payload)
 }
 
 /** Waits for an agent that restarts, and repeats the request that got no answer. Its number keeps the agent from writing it twice. */
@@ -39,7 +47,7 @@ async function publishLines(context: Context, path: string): Promise<Published> 
   const [agent, id] = [new AgentReturn(context), crypto.randomUUID()]
   let all: Published | undefined
   let number = 0
-  for await (const bytes of wholeLines(process.stdin)) {
+  for await (const bytes of wholeLines(await standardInput())) {
     const request = { bytes, isFrequent: true, headers: { 'polycast-writer': `${id}:${number++}` } }
     all = sum(all, await agent.answerTo(() => context.api.json<Published>('POST', path, request)))
   }
