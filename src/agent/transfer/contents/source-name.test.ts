@@ -31,7 +31,12 @@ test('credentials of a URL become a header, those of a malformed one are not sho
     (parseGetSource('https://ann:x@h/', { Authorization: 'Bearer t' }) as { headers: Record<string, string> }).headers['authorization'],
     'Bearer t',
   )
-  for (const malformed of ['https://ann:secret@h:99999/', 'ftp://ann:a/secret@h/', 'https://ann:a@secret#1@h/', `ftp://ann:${'secret'.repeat(2000)}@h/`]) {
+  for (const malformed of [
+    'https://ann:secret@h:99999/',
+    'ftp://ann:a/secret@h/',
+    'https://ann:a@secret#1@h/',
+    `ftp://ann:${'secret'.repeat(2000)}@h/`,
+  ]) {
     assert.throws(
       () => parseGetSource(malformed),
       (error) => error instanceof Error && !error.message.includes('secret'),
