@@ -127,7 +127,10 @@ export class Chains {
       await markAsOriginal(mark)
     } catch (error) {
       const reason = explainError(error)
-      options.log.warn({ logCode: 'chain-not-written', path: mark, reason }, 'the topics could not be marked as the original')
+      options.log.warn(
+        { logCode: 'chain-not-written', path: mark, reason },
+        'the file that reveals a restored copy of the topics was not written',
+      )
     }
     return chains
   }

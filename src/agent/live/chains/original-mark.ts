@@ -5,10 +5,11 @@
  * The mark is a file that holds its own inode number and time of creation, which no copy keeps. Each start writes a new one, so rsync does
  * not pass over it as unchanged. A snapshot of a whole file system keeps both values, and is not noticed.
  */
-import type { BigIntStats } from 'node:fs'
-import { mkdir, open, readFile, rename, rm, stat } from 'node:fs/promises'
+import { fstatSync, type BigIntStats } from 'node:fs'
+import { mkdir, readFile, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
+import { replaceWith, writeFully } from '../../transfer/store/disk/files.ts'
 
 /** False without a mark, as in the directory of an older version. Errors: data-dir-unusable. */
 export async function isCopied(path: string): Promise<boolean> {
@@ -22,17 +23,8 @@ export async function isCopied(path: string): Promise<boolean> {
 
 /** Marks the present files as the original. Throws errno errors. */
 export async function markAsOriginal(path: string): Promise<void> {
-  const aside = `${path}.new`
   await mkdir(dirname(path), { recursive: true, mode: 0o700 })
-  await rm(aside, { force: true })
-  const file = await open(aside, 'wx', 0o600)
-  try {
-    await file.writeFile(identityOf(await file.stat({ bigint: true })))
-    await file.sync()
-  } finally {
-    await file.close()
-  }
-  await rename(aside, path)
+  await replaceWith(path, (fd) => writeFully(fd, [Buffer.from(identityOf(fstatSync(fd, { bigint: true })))], 0), 0o600)
   // Without statx, Node gives the time of the last change as that of the creation. Every start would look like one of a copy.
   if (await isCopied(path)) await rm(path)
 }

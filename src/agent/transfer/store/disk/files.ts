@@ -117,7 +117,7 @@ export async function replaceFile(path: string, bytes: Uint8Array | Iterable<Uin
 }
 
 /** Has `fill` write a temporary file, which is then synced and renamed to `path`. */
-async function replaceWith(path: string, fill: (fd: number) => Promise<void>, mode?: number): Promise<void> {
+export async function replaceWith(path: string, fill: (fd: number) => Promise<void>, mode?: number): Promise<void> {
   const aside = `${path}.new-${randomName()}`
   try {
     await withFile(aside, 'wx', (fd) => fill(fd).then(() => syncFile(fd)), mode)
