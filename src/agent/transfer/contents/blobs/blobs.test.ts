@@ -288,10 +288,12 @@ test('coordinators that are restarted know the reader and the holders', async (t
 
 test('a new member that becomes the first coordinator learns from the others what is there', async (t) => {
   const bed = await BlobBed.open(t, NODES)
-  const bytes = randomBytes(10 * KIB)
+  // Fixed bytes, because the digest decides which member comes first.
+  const bytes = Buffer.alloc(10 * KIB, 10)
   const { source, order } = bed.blob(bytes)
   await bed.during(get(bed, 'n1', order))
-  for (let more = 1; bed.coordinators(order.digest)[0]!.startsWith('n'); more++) await bed.start(`m${more}`)
+  await bed.start('late')
+  assert.equal(bed.coordinators(order.digest)[0], 'late')
   const asking = NODES.filter((name) => name !== 'n1')
   for (const got of await bed.during(Promise.all(asking.map((name) => get(bed, name, order))))) assert.ok(got.equals(bytes))
   assert.equal(source.fetches, 1)
