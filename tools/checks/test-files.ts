@@ -180,12 +180,11 @@ function summarise(context: Context, run: TestRun, child: ChildResult, records: 
 
 /** A fault of the process itself, beyond the tests that it reported. */
 function complaintAbout(child: ChildResult, failed: number, counted: readonly TestRecord[]): string | undefined {
-  if (child.isOverLimit) {
-    const last = counted.at(-1)
-    const place = last === undefined ? 'No test has ended' : `The last test that ended: ${last.file ?? ''}:${last.line ?? 0} ${last.name}`
+  const last = counted.at(-1)
+  const place = last === undefined ? 'No test has ended' : `The last test that ended: ${last.file ?? ''}:${last.line ?? 0} ${last.name}`
+  if (child.isOverLimit)
     return `not over after ${Math.round(child.ms / 1000)} s and killed: a test hangs, or something it opened (server, timer, child) still is. ${place}`
-  }
-  if (child.status !== 0 && failed === 0) return `exit code ${child.status}, although every test that ended had passed`
+  if (child.status !== 0 && failed === 0) return `exit code ${child.status}, although every test that ended had passed. ${place}`
   if (counted.length === 0) return 'it ran no test'
   if (child.leftProcesses) return 'it left processes behind (killed now)'
   return undefined
