@@ -56,9 +56,9 @@ export class Downloads {
   constructor(state: PeerState, host: DownloadHost, now: number) {
     this.#state = state
     this.#host = host
-    this.#requests = new Requests(state, host)
-    this.#lateness = new Lateness(state, now)
     this.#withheld = new WithheldRuns(state)
+    this.#requests = new Requests(state, host, this.#withheld)
+    this.#lateness = new Lateness(state, now)
     this.#ratedAt = now
   }
 
@@ -340,7 +340,7 @@ export class Downloads {
   cancelAsked(parent: Neighbour, mask: number): void {
     const state = this.#state
     const runs = [...this.#requests.runs()].filter((run) => (mask >>> state.stripeOf(run)) & 1)
-    if (runs.length > 0) this.#withheld.cancel(parent, runs)
+    this.#withheld.cancel(parent, runs)
   }
 
   /** Requests runs from a neighbour, and cancels them at the parents that would push them. */
@@ -357,7 +357,7 @@ export class Downloads {
         chunk = to
       }
       const parent = state.parentOf(state.stripeOf(run))
-      if (parent === undefined || parent === neighbour || this.#withheld.has(run)) continue
+      if (parent === undefined || this.#withheld.has(run)) continue
       appendTo(covered, parent, run)
     }
     if (ranges.length > 0) state.send(neighbour.id, { type: 'request', ranges })

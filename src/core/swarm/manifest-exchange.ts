@@ -25,8 +25,8 @@ export class ManifestExchange {
   readonly #state: PeerState
   readonly #subscribe: (neighbour: Neighbour, now: number) => void
   #parent: string | undefined
-  /** The planned parent was silent. The plan is ignored until entries arrive again. */
-  #isStalled = false
+  /** The planned parent that was silent. It is not preferred until entries arrive again. */
+  #silent: string | undefined
   #grewAt: number
 
   /** @param subscribe sends a neighbour a new subscription, if it has changed */
@@ -47,7 +47,7 @@ export class ManifestExchange {
   /** Called when plan or neighbours change. Chooses the parent of the first stripe, or the first neighbour if that stripe has none. */
   prefer(neighbour: Neighbour, now: number): void {
     const { parents, neighbours } = this.#state
-    if (parents.length === 0 || this.#isStalled) return
+    if (parents.length === 0 || neighbour.id === this.#silent) return
     const isServed = this.#parent !== undefined && neighbours.has(this.#parent)
     if (parents[0] === neighbour.id || (parents[0] === undefined && !isServed)) this.#choose(neighbour.id, now)
   }
@@ -59,7 +59,7 @@ export class ManifestExchange {
 
   grew(now: number): void {
     this.#grewAt = now
-    this.#isStalled = false
+    this.#silent = undefined
   }
 
   neighbourGone(neighbour: Neighbour, now: number): void {
@@ -68,13 +68,16 @@ export class ManifestExchange {
 
   tick(now: number): void {
     if (this.#state.content.isComplete || now - this.#grewAt <= STALL_MS) return
-    if (now - this.#grewAt > this.#patienceMs()) this.#replace(now)
+    if (now - this.#grewAt <= this.#patienceMs()) return
+    this.#silent = this.#state.parents[0]
+    this.#replace(now)
   }
 
   #patienceMs(): number {
-    const { content, pace } = this.#state
+    const { content, neighbours, options, pace } = this.#state
     if (this.#ahead().length > 0) return Math.min(MAX_STALL_MS, Math.max(STALL_MS, STALL_TIMES * pace.firstMs))
-    if (this.#state.options.isLive === true) return Infinity
+    // If the origin is quiet, so is its source. No other neighbour would get the next entries sooner.
+    if (options.isLive === true || neighbours.get(this.#parent ?? '')?.isOrigin === true) return Infinity
     return content.knownChunks === 0 ? BEGINNING_STALL_MS : QUIET_STALL_MS
   }
 
@@ -99,7 +102,6 @@ export class ManifestExchange {
     const isOther = ({ id }: Neighbour): boolean => id !== this.#parent
     const others = [...neighbours.values()].filter(isOther)
     const list = [this.#ahead().filter(isOther), others.filter(({ isOrigin }) => isOrigin), others].find(({ length }) => length > 0) ?? []
-    this.#isStalled = true
     this.#grewAt = now
     if (list.length === 0) {
       if (this.#parent !== undefined && !neighbours.has(this.#parent)) this.#parent = undefined

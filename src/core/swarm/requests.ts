@@ -11,6 +11,7 @@
  */
 import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
+import type { WithheldRuns } from './withheld-runs.ts'
 
 interface Asked {
   readonly from: string
@@ -36,12 +37,14 @@ export class Requests {
   count = 0
   readonly #state: PeerState
   readonly #host: RequestsHost
+  readonly #withheld: WithheldRuns
   /** Runs that were asked for. */
   readonly #asked: Map<number, Asked> = new Map()
 
-  constructor(state: PeerState, host: RequestsHost) {
+  constructor(state: PeerState, host: RequestsHost, withheld: WithheldRuns) {
     this.#state = state
     this.#host = host
+    this.#withheld = withheld
   }
 
   /** Runs under way. */
@@ -78,19 +81,23 @@ export class Requests {
     this.count++
   }
 
-  /** A run has arrived, by any route. Cancels it at the other neighbours that were asked. Returns whether it had been requested. */
+  /**
+   * A run has arrived, by any route. Cancels it at the other neighbours that were asked, also where it was a probe: they will hear that it
+   * is here, and skip it. Returns whether it had been requested.
+   */
   arrived(neighbour: Neighbour | undefined, run: number, now: number): boolean {
     const state = this.#state
-    if (neighbour?.triedWith === run) this.#forget(neighbour, run)
-    if (!this.#asked.delete(run)) return false
+    let wasAsked = false
     for (const other of state.neighbours.values()) {
       const askedAt = other.outstanding.get(run)
       if (askedAt === undefined) continue
+      wasAsked = true
       if (now - askedAt > this.#timeoutMs(other) / 2) other.isWaitedFor = true
       this.#forget(other, run)
       if (other !== neighbour) state.send(other.id, { type: 'cancel', ranges: state.rangesOf([run]) })
     }
-    return true
+    this.#asked.delete(run)
+    return wasAsked
   }
 
   /** A neighbour said that it lacks a run that was requested from it. */
@@ -165,7 +172,8 @@ export class Requests {
     }
     if (overdue.length === 0) return false
     for (const run of overdue) this.#forget(neighbour, run)
-    state.cancel(neighbour, overdue)
+    // If the neighbour is their parent, it will not push them either.
+    this.#withheld.cancel(neighbour, overdue)
     if (!isSilent) return false
     neighbour.snub(now, timeoutMs)
     const most = isUnproven(neighbour) ? state.limits.maxStrikesUnproven : state.limits.maxStrikes

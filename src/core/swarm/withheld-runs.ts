@@ -32,10 +32,11 @@ export class WithheldRuns {
     this.#runs.delete(run)
   }
 
-  /** Tells the parent of these runs not to push them. */
+  /** Tells the parent of these runs not to push them. Runs requested from that parent are left out, because a cancel ends a request too. */
   cancel(parent: Neighbour, runs: readonly number[]): void {
-    for (const run of runs) this.#runs.add(run)
-    this.#state.cancel(parent, runs)
+    const fromOthers = runs.filter((run) => !parent.outstanding.has(run))
+    for (const run of fromOthers) this.#runs.add(run)
+    if (fromOthers.length > 0) this.#state.cancel(parent, fromOthers)
   }
 
   /** A neighbour says that it will not push these chunks. */

@@ -105,6 +105,18 @@ test('everybody is told a parent for each stripe, with its address', () => {
   }
 })
 
+test('a new child of the origin is told of the earlier ones, also of those in other zones', () => {
+  const tracker = trackerWith({ extraNeighbours: 0 })
+  announce(tracker, 'far', 0, { zone: 'other' })
+  assert.deepEqual(parentsIn(plansOf(tracker).get('far')!), ['origin', 'origin'])
+  announce(tracker, 'near', 10)
+  const plan = plansOf(tracker).get('near')!
+  assert.deepEqual(
+    plan.peers.map(({ id }) => id),
+    ['origin', 'far'],
+  )
+})
+
 test('the tracker reports its peers as they announced themselves', () => {
   const tracker = trackerWith()
   announce(tracker, 'p0', 0, { zone: 'rack', haveBytes: 7 })

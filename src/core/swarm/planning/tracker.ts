@@ -104,6 +104,8 @@ const BRISK_GAP_MS = 40
 const MAX_SLOWNESS = 64
 /** An accusation cannot be checked, so one peer is believed only this often. */
 const MAX_ACCUSATIONS = 4
+/** The most recent children of the origin that are named to a new one. */
+const MAX_ROOTS = 6
 
 interface Tracked {
   readonly id: string
@@ -152,6 +154,8 @@ export class SwarmTracker {
   #medianAt: number = -Infinity
   /** Ids in the order of joining, for picking extra neighbours. */
   #ids: string[] = []
+  /** The peers that were last planned as children of the origin, the most recent at the end. */
+  #roots: string[] = []
 
   constructor(options: TrackerOptions) {
     this.#options = options
@@ -431,6 +435,12 @@ export class SwarmTracker {
     }
     const parents = peer.node.parents.map((parent) => (parent === undefined ? -1 : index(parent.id)))
     for (const id of peer.extra) index(id)
+    if (peer.node.parents.includes(this.#forest.origin)) {
+      // The origin withholds the chunks that it gave to earlier children. Those may be in another zone, and so no neighbours.
+      const earlier = this.#roots.filter((id) => id !== peer.id && !this.#distrusted.has(id)).slice(-MAX_ROOTS)
+      for (const id of earlier) index(id)
+      this.#roots = [...earlier, peer.id]
+    }
     return { type: 'plan', runChunks, stripes: this.#limits.stripes, parents, peers }
   }
 }
