@@ -27,6 +27,6 @@ test('a path is relative to the directory as it is called, in whatever encoding'
   const folder = mkdtempSync(join(tmpdir(), 'polycast-paths-'))
   t.after(() => rmSync(folder, { recursive: true }))
   mkdirSync(Buffer.from(join(folder, 'été'), 'latin1'))
-  assert.equal(run("await absolutePath('a')", '', `${folder}/\\351t\\351`), `${folder}/\udce9t\udce9/a`)
-  assert.equal(run("await absolutePath('/b')", '', `${folder}/\\351t\\351`), '/b')
+  assert.equal(run("await absolutePath('a', 'send')", '', `${folder}/\\351t\\351`), `${folder}/\udce9t\udce9/a`)
+  assert.equal(run("await absolutePath('/b', 'send')", '', `${folder}/\\351t\\351`), '/b')
 })

@@ -6,6 +6,7 @@
 import { readFileSync, readlinkSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { resolve } from 'node:path'
+import { failure } from '../client/failure.ts'
 
 const LOST = '\ufffd'
 const LONE_SURROGATE = /\p{Surrogate}/u
@@ -24,8 +25,12 @@ export async function exactArguments(argv: readonly string[]): Promise<readonly 
   })
 }
 
-/** The absolute path for one that was typed here. */
-export async function absolutePath(path: string): Promise<string> {
+/**
+ * The absolute path for one that was typed here, as the argument of `taker`. An empty one is refused: it comes from a variable that is not
+ * set, and would resolve to the working directory. Errors: usage.
+ */
+export async function absolutePath(path: string, taker: string): Promise<string> {
+  if (path === '') throw await failure('usage', { reason: `${taker} needs a path, and was given an empty one.` })
   const directory = process.cwd()
   const exact = directory.includes(LOST) ? bytesOf(() => readlinkSync('/proc/self/cwd', { encoding: 'buffer' })) : undefined
   if (exact === undefined) return resolve(path)

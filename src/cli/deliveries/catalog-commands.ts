@@ -26,7 +26,9 @@ export async function exportCatalog(context: Context, file: string, options: { r
     }
   }
   // Without --overwrite a file stays: `export`, typed instead of `import`, would replace it by the catalog of an empty cluster.
-  await (file === '-' ? context.copyOut(pieces()) : writePrivate(await absolutePath(file), pieces(), options.overwrite === true))
+  await (file === '-'
+    ? context.copyOut(pieces())
+    : writePrivate(await absolutePath(file, 'catalog export'), pieces(), options.overwrite === true))
   const end = JSON.parse(tail.trimEnd().split('\n').at(-1) ?? '') as ExportEnd
   const text = `exported ${countsText(end.exported)}${end.running === 0 ? '' : `; left out ${deliveries(end.running)} still running`}\n`
   if (file === '-') context.note(text)
@@ -35,7 +37,10 @@ export async function exportCatalog(context: Context, file: string, options: { r
 
 /** `catalog import`. */
 export async function importCatalog(context: Context, file: string): Promise<void> {
-  const result = await upload(context, file === '-' ? process.stdin : await openInput(await absolutePath(file), 'an export'))
+  const result = await upload(
+    context,
+    file === '-' ? process.stdin : await openInput(await absolutePath(file, 'catalog import'), 'an export'),
+  )
   const unchanged = result.unchanged === 0 ? '' : `; the cluster has ${result.unchanged} more already, the same or newer`
   context.report(result, () => `imported ${countsText(result.imported)}${unchanged}\n`)
 }

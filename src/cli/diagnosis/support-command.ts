@@ -34,7 +34,7 @@ export async function support(given: string | undefined, options: SupportOptions
   if (given === '-' && process.stdout.isTTY) throw await failure('usage', { reason: 'An archive is not written to a terminal.' })
   const folder = `polycast-support-${hostname().replace(/[^\w.-]/g, '_')}-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}`
   const file = given ?? `${folder}.tar.gz`
-  const path = file === '-' ? undefined : await absolutePath(file)
+  const path = file === '-' ? undefined : await absolutePath(file, 'support')
   if (path !== undefined) await mustBeNew(path)
   const parts = await collect(options, timeoutMs)
   const { fileOf, packArchive } = await import('../../agent/operations/archives/tar-gzip.ts')

@@ -15,7 +15,7 @@ import { ApiSource } from './api-source.ts'
 import { ArrivingCopy } from './arriving-copy.ts'
 import { EarlyFile } from './early-file.ts'
 import { absolutePath } from '../arguments/exact-paths.ts'
-import { Failure, failure } from '../client/failure.ts'
+import { Failure } from '../client/failure.ts'
 
 const READER_EVERY_MS = 50
 
@@ -33,8 +33,7 @@ const HOST: OutputHost = {
  * standard output. Fails before anything is fetched if the path cannot be written.
  */
 export async function checkOutput(typed: string): Promise<string> {
-  if (typed === '') throw await failure('usage', { reason: '-o needs a path, and was given an empty one.' })
-  const path = await absolutePath(typed)
+  const path = await absolutePath(typed, '-o')
   if (descriptorOf(path) === 1) return '-'
   const isInto = typed.endsWith('/') && path !== '/'
   await worded(isInto ? `${path}/NAME` : path, async () => {

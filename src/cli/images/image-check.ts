@@ -37,10 +37,10 @@ async function check(context: Context, reference: string | undefined, options: C
     import('../../engines/proof/mirror-client.ts'),
     import('../../engines/proof/test-pull.ts'),
   ])
-  const machine = Machine.here(options.root === undefined ? '/' : await absolutePath(options.root))
+  const machine = Machine.here(options.root === undefined ? '/' : await absolutePath(options.root, '--root'))
   const checked = await checkEngines(machine, {
     runtime: options.runtime ?? 'auto',
-    config: options.config === undefined ? undefined : await absolutePath(options.config),
+    config: options.config === undefined ? undefined : await absolutePath(options.config, '--config'),
     mirror: options.mirror,
     reference,
   })

@@ -20,9 +20,9 @@ export async function imageSetup(options: SetupOptions): Promise<number> {
   const { chooseMirror, exposureOf } = await import('../../engines/mirror-address.ts')
   const report = await wordedForEngines(async () => {
     const [{ setUp }, { Machine }] = await Promise.all([import('../../engines/setup.ts'), import('../../engines/machine.ts')])
-    return setUp(Machine.here(options.root === undefined ? '/' : await absolutePath(options.root)), {
+    return setUp(Machine.here(options.root === undefined ? '/' : await absolutePath(options.root, '--root')), {
       runtime: options.runtime ?? 'auto',
-      config: options.config === undefined ? undefined : await absolutePath(options.config),
+      config: options.config === undefined ? undefined : await absolutePath(options.config, '--config'),
       mirror: options.mirror,
       chooseMirror,
       registries: options.registry ?? [],

@@ -63,6 +63,7 @@ export async function send(source: string, options: SendOptions): Promise<number
     if (options.watch === true && options.dryRun === true)
       throw await failure('usage', { reason: '--dry-run cannot be combined with --watch.' })
     if (options.watch !== true && options.pause !== undefined) throw await failure('usage', { reason: '--pause needs --watch.' })
+    if (options.dest === '') context.note('polycast: --dest is empty, so members write the source under its own name\n')
     await refuseEmptyRelease(given, options)
     const body = await uploadIfMeant(context, given, options).catch((error: unknown) => {
       if (!context.interrupted.aborted || (error instanceof Failure && error.body.code === 'upload-timeout')) throw error
@@ -260,6 +261,6 @@ async function stepFields(options: SendOptions): Promise<Partial<SendOrder>> {
 /** An existing path wins, because a file's name may look like a content id. */
 async function sourceOf(text: string): Promise<string> {
   if (/^[a-z][a-z0-9+.-]*:\/\//i.test(text)) return text
-  const path = await absolutePath(text)
+  const path = await absolutePath(text, 'send')
   return !(await isThere(path)) && (/^[0-9a-f]{8,64}$/i.test(text) || text.startsWith('name:')) ? text : path
 }

@@ -46,7 +46,7 @@ export async function backup(file: string, options: BackupOptions): Promise<numb
   const pieces = interruptible(made)
   try {
     if (file === '-') await pipeline(pieces, process.stdout, { end: false })
-    else await writePrivate(await absolutePath(file), pieces, options.overwrite === true)
+    else await writePrivate(await absolutePath(file, 'backup'), pieces, options.overwrite === true)
   } catch (error) {
     throw await withOwnAdvice(error)
   }
@@ -60,7 +60,7 @@ export async function restore(file: string, options: RestoreOptions): Promise<nu
   const { parseAddress } = await import('../../agent/base/addresses.ts')
   const ask = (options.ask ?? []).flatMap((address) => parseAddress(address, DEFAULT_SWARM_PORT) ?? [])
   if (ask.length < (options.ask?.length ?? 0)) throw await failure('usage', { reason: '--ask takes HOST or HOST:PORT.' })
-  const input = file === '-' ? process.stdin : await openInput(await absolutePath(file), 'a backup')
+  const input = file === '-' ? process.stdin : await openInput(await absolutePath(file, 'restore'), 'a backup')
   const source = { file: file === '-' ? 'Standard input' : file, bytes: interruptible(piecesOf(input, file)) }
   try {
     if (options.check === true) {
