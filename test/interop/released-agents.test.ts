@@ -9,6 +9,7 @@ import { test, type TestContext } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { SendOrder } from '#src/agent/deliveries/orders/sending/orders.js'
+import { PROTOCOL } from '#src/agent/cluster/membership/protocol.js'
 import type { ErrorBody } from '#src/agent/base/errors.js'
 import type { DeliveryList } from '#src/agent/api/http/api.js'
 import { MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
@@ -46,6 +47,9 @@ test('old and new agents deliver to each other, and share events, state and depa
   const main = buildRelease(VERSION_0_1, path.join(cluster.directory, 'release'))
   const agents = await cluster.startAll(['old1', 'new1', 'old2', 'new2'], (name) => (name.startsWith('old') ? { main } : {}))
   const [old1, new1, old2, new2] = agents
+  // The second new agent may have heard of the first one from an old agent.
+  const protocols = Object.fromEntries((await new2!.members()).map(({ name, protocol }) => [name, protocol]))
+  assert.deepEqual(protocols, { old1: 0, new1: PROTOCOL, old2: 0, new2: PROTOCOL })
 
   for (const sender of [old1!, new1!]) {
     const others = agents.filter((agent) => agent !== sender)

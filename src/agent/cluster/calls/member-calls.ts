@@ -9,6 +9,7 @@ import { fail, isPolycastError } from '../../base/errors.ts'
 import { formatAddress } from '../../base/addresses.ts'
 import type { Member } from '../membership/member.ts'
 import type { Membership } from '../membership/membership.ts'
+import { hasFeature, type Feature } from '../membership/protocol.ts'
 import { checked } from './call-fields.ts'
 import type { NodeCall } from './node-call.ts'
 import { assert } from '../../../core/lib/assert.ts'
@@ -141,6 +142,11 @@ export class Calls {
   isLive(name: string): boolean {
     const member = this.member(name)
     return member !== undefined && isLive(member)
+  }
+
+  /** Whether a member has an ability, by its protocol number. A member that this node does not know has none. */
+  supports(name: string, feature: Feature): boolean {
+    return hasFeature(this.member(name)?.protocol ?? 0, feature)
   }
 
   /** The version of Polycast that a member announces. Agents of 0.1 announce none. */

@@ -11,6 +11,7 @@ import type { Member, TagsChange } from '../membership/member.ts'
 import { changedTags, tagsProblem } from '../membership/member.ts'
 import type { ArgumentsOf, MethodName, ResultOf } from '../../base/threads/thread-port.ts'
 import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
+import { PROTOCOL } from '../membership/protocol.ts'
 import { DEFAULT_SERF_LIMITS } from '../../../core/gossip/serf/serf-types.ts'
 import type { Coordinate } from '../../../core/gossip/codec/serf-messages.ts'
 import type { ReachEntry } from '../../../core/multicast/reach/reach-types.ts'
@@ -114,6 +115,7 @@ export class GossipClient implements Gossip {
       incarnation: 1,
       versions: [],
       isPolycast: true,
+      protocol: PROTOCOL,
       changedAt: Date.now(),
       lastRttMs: undefined,
     })

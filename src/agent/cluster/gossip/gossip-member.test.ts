@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { GossipMember } from './gossip.ts'
-import { asMember, MemberCopies } from './gossip-member.ts'
+import { asMember, MemberCopies, memberOf } from './gossip-member.ts'
+import { versionsWith } from './protocol-versions.ts'
 
 function member(name: string, tags: Record<string, string>): GossipMember {
   return {
@@ -14,10 +15,23 @@ function member(name: string, tags: Record<string, string>): GossipMember {
     incarnation: 1,
     versions: [1, 5, 2, 2, 5, 5],
     isPolycast: true,
+    protocol: 0,
     changedAt: 1,
     lastRttMs: undefined,
   }
 }
+
+test("the protocol number comes from an agent's versions, and a Serf agent has none", () => {
+  const record = { name: 'n', address: Uint8Array.of(127, 0, 0, 1), port: 7946, status: 'alive', isSuspect: false, incarnation: 1 } as const
+  const seen = (tags: Record<string, string>, protocol: number): unknown => {
+    const times = { statusTime: 0, changedAt: 0, lastRttMs: undefined }
+    const known = memberOf({ ...record, ...times, tags: new Map(Object.entries(tags)), versions: versionsWith(protocol) }, 0)
+    return [asMember(known).protocol, known.versions]
+  }
+  assert.deepEqual(seen({ polycast: '7947' }, 3), [3, [1, 5, 2, 2, 5, 5]])
+  assert.deepEqual(seen({ polycast: '7947' }, 0), [0, [1, 5, 2, 2, 5, 5]])
+  assert.deepEqual(seen({}, 3), [0, [1, 5, 2, 2, 8, 5]])
+})
 
 test('members that say the same share it, and each is what it was', () => {
   const copies = new MemberCopies()

@@ -4,11 +4,13 @@ import type { SerfMember } from '../../../core/gossip/serf/serf-types.ts'
 import { isSeedBy } from '../membership/member.ts'
 import type { Member } from '../membership/member.ts'
 import type { GossipMember } from './gossip.ts'
+import { splitVersions } from './protocol-versions.ts'
 import { ipText } from '../../base/ip-bytes.ts'
 
 /** A member of the machine, with the time of its last change in ms since 1970. */
 export function memberOf(member: SerfMember, changedAt: number): GossipMember {
-  const { name, address, port, tags, status, isSuspect, incarnation, versions, lastRttMs } = member
+  const { name, address, port, tags, status, isSuspect, incarnation, versions = [], lastRttMs } = member
+  const isPolycast = tags.has(POLYCAST_TAG)
   return {
     name,
     address: ipText(address),
@@ -17,8 +19,8 @@ export function memberOf(member: SerfMember, changedAt: number): GossipMember {
     status,
     isSuspect,
     incarnation,
-    versions: [...(versions ?? [])],
-    isPolycast: tags.has(POLYCAST_TAG),
+    ...(isPolycast ? splitVersions(versions) : { versions: [...versions], protocol: 0 }),
+    isPolycast,
     changedAt: Math.round(changedAt),
     lastRttMs,
   }
@@ -51,7 +53,7 @@ function once<T>(values: Map<string, T>, key: string, value: T): T {
 }
 
 /** A member as selectors, deliveries and `polycast members` see it: without the tag that Polycast sets itself. */
-export function asMember({ name, address, port, tags, status, isSuspect, incarnation }: GossipMember): Member {
+export function asMember({ name, address, port, tags, status, isSuspect, incarnation, protocol }: GossipMember): Member {
   const own = ownTags(tags)
   return {
     name,
@@ -62,6 +64,7 @@ export function asMember({ name, address, port, tags, status, isSuspect, incarna
     tags: own,
     incarnation,
     isSeed: isSeedBy(own),
+    protocol,
   }
 }
 

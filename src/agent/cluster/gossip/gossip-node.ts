@@ -12,6 +12,7 @@ import type { LogEntry } from '../../base/coded-log.ts'
 import { onListingFailure } from '../network/interfaces.ts'
 import { GossipMachine, type GossipInput, type GossipOutput } from '../../../core/gossip/gossip-machine.ts'
 import { isPolycast, POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
+import { PROTOCOL } from '../membership/protocol.ts'
 import { sameEndpoint } from '../../../core/gossip/swim/endpoint.ts'
 import { Keyring } from '../../../core/gossip/codec/keyring.ts'
 import type { Endpoint } from '../../../core/gossip/codec/memberlist-messages.ts'
@@ -178,7 +179,7 @@ export class GossipNode {
         endpoint: { address, port },
         tags: tagsOf(tags, swarmPort),
         profile: GOSSIP_PROFILES[profile],
-        ...this.#sockets.machineOptions(),
+        ...this.#sockets.machineOptions(PROTOCOL),
         instance: randomBytes(4).readUInt32BE(),
         generation,
         wallClockMs: Date.now() < EARLIEST_CLOCK_MS ? undefined : Date.now(),

@@ -35,6 +35,7 @@ import type { Keyring } from '../../../core/gossip/codec/keyring.ts'
 import type { SerfOptions } from '../../../core/gossip/serf/serf-types.ts'
 import { Random } from '../../../core/lib/random.ts'
 import { aesGcm, randomNonce } from '../../base/keys/gossip-cipher.ts'
+import { versionsWith } from './protocol-versions.ts'
 
 /** The machine's inputs from the network. */
 export type TransportInput = Extract<SwimInput, { type: 'packet' | 'send-failed' | 'stream-opened' | 'stream-answered' | 'stream-failed' }>
@@ -60,7 +61,6 @@ export interface GossipSocketsOptions {
   readonly onUnreadable: (from: string, kind: 'packet' | 'stream', reason: string) => void
 }
 
-const VERSIONS = [1, 5, 2, 2, 5, 5] as const
 const RECEIVE_BUFFER_BYTES = 2 * 1024 * 1024
 const MIN_RECEIVE_BUFFER_BYTES = 64 * 1024
 /** Attempts to find a port that is free for both protocols. */
@@ -102,10 +102,10 @@ export class GossipSockets {
     this.#isV6 = options.bind.includes(':')
   }
 
-  /** The options that every machine on these sockets gets. */
-  machineOptions(): Pick<SerfOptions, 'versions' | 'random' | 'messageBytes' | 'packetBytes'> {
+  /** The options that every machine on these sockets gets. `protocol` is the protocol number that it announces. */
+  machineOptions(protocol: number): Pick<SerfOptions, 'versions' | 'random' | 'messageBytes' | 'packetBytes'> {
     return {
-      versions: VERSIONS,
+      versions: versionsWith(protocol),
       random: new Random(randomBytes(16).toString('hex')),
       messageBytes: (message) => this.#encode(message).length + PART_OVERHEAD_BYTES,
       packetBytes: packetRoom(this.#options.framing, true, DEFAULT_PACKET_BYTES),

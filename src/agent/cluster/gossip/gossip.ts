@@ -30,6 +30,8 @@ export interface GossipMember {
   readonly versions: readonly number[]
   /** True for a Polycast node, false for a plain Serf agent. */
   readonly isPolycast: boolean
+  /** Polycast's protocol number; 0 for a Serf agent, and for agents before 0.3.0. */
+  readonly protocol: number
   /** When it changed last, ms since 1970. */
   readonly changedAt: number
   readonly lastRttMs: number | undefined

@@ -22,6 +22,8 @@ export interface Member {
   readonly incarnation: number
   /** See `isSeedBy`. */
   readonly isSeed: boolean
+  /** Its protocol number (`protocol.ts`). */
+  readonly protocol: number
 }
 
 /** Whether these tags announce a seed: by role=seed, or by seed=yes beside another role. Agents of all versions read seeds this way. */

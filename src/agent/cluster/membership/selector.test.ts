@@ -5,7 +5,7 @@ import type { Member } from './member.ts'
 import { isReceiver, matches, namesOf, parseSelector } from './selector.ts'
 
 function member(name: string, tags: Record<string, string>): Member {
-  return { name, address: '127.0.0.1', gossipPort: 1, swarmPort: 2, status: 'alive', tags, incarnation: 1, isSeed: false }
+  return { name, address: '127.0.0.1', gossipPort: 1, swarmPort: 2, status: 'alive', tags, incarnation: 1, protocol: 0, isSeed: false }
 }
 
 const WEB_EU = member('n1', { role: 'web', zone: 'eu' })

@@ -13,6 +13,7 @@ test('a member is told as Serf tells it', () => {
     incarnation: 3,
     versions: [1, 5, 2, 3, 6, 4],
     isPolycast: false,
+    protocol: 0,
     changedAt: 0,
     lastRttMs: undefined,
   } as const

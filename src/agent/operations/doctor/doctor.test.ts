@@ -15,7 +15,7 @@ const OLD_REPORT = Buffer.from('{"heardAgoMs":3,"heldUps":[],"healthScore":0}')
 
 function memberOf(name: string, at: number): Member {
   const address = `10.0.0.${at + 1}`
-  return { name, address, gossipPort: 7946, swarmPort: 7947, status: 'alive', tags: {}, incarnation: 1, isSeed: false }
+  return { name, address, gossipPort: 7946, swarmPort: 7947, status: 'alive', tags: {}, incarnation: 1, protocol: 0, isSeed: false }
 }
 
 /** A fake cluster, as seen by the doctor of its first member. */

@@ -4,7 +4,7 @@ import type { Member, MemberStatus } from '../../cluster/membership/member.ts'
 import { seedFindings } from './seed-findings.ts'
 
 function said(statuses: Record<string, MemberStatus>): string {
-  const place = { address: '10.0.0.1', gossipPort: 1, swarmPort: 2, tags: {}, incarnation: 1 }
+  const place = { address: '10.0.0.1', gossipPort: 1, swarmPort: 2, tags: {}, incarnation: 1, protocol: 0 }
   const members = Object.entries(statuses).map(([name, status]): Member => ({ ...place, name, status, isSeed: name.startsWith('s') }))
   return seedFindings(members)
     .map(({ sentence, advice }) => `${sentence} ${advice}`)

@@ -37,7 +37,17 @@ class Members {
     this.#records = records
     this.#directory = directory
     this.#members = names.map((name, index) => ({
-      ...{ name, address: `10.0.0.${index}`, gossipPort: 1, swarmPort: 2, status: 'alive', tags: {}, incarnation: 1, isSeed: index === 0 },
+      ...{
+        name,
+        address: `10.0.0.${index}`,
+        gossipPort: 1,
+        swarmPort: 2,
+        status: 'alive',
+        tags: {},
+        incarnation: 1,
+        protocol: 0,
+        isSeed: index === 0,
+      },
     }))
   }
 

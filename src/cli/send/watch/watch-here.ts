@@ -15,7 +15,7 @@ export async function sparingSource(order: SendOrder, agent: AgentInfo): Promise
   const { isReceiver, parseSelector } = await import('../../../agent/cluster/membership/selector.ts')
   const selector = parseSelector(order.selector)
   // A selector looks at name and tags, and at whether the member has a port for deliveries.
-  const self: Member = { ...agent, address: '', gossipPort: 0, swarmPort: 1, status: 'alive', incarnation: 0 }
+  const self: Member = { ...agent, address: '', gossipPort: 0, swarmPort: 1, status: 'alive', incarnation: 0, protocol: 0 }
   if (!isReceiver(selector, self, agent.name, order.here)) return order
   const { wantedPath } = await import('../../../agent/deliveries/orders/receiving/destination.ts')
   const { dest = '', name = basename(order.source) } = order

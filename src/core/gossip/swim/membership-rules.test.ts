@@ -65,6 +65,17 @@ test('a restarted member refutes the state of its predecessor', () => {
   assert.equal(script.takeOutputs('refuted').length, 0, 'its own word comes back')
 })
 
+test('a member that comes back with other versions is reported as updated', () => {
+  const script = new ScriptedMachine().meet('a', 'b')
+  const versions = [1, 5, 2, 2, 9, 5] as const
+  script.hear(aliveOf('b', { incarnation: 2, versions }))
+  script.hear(aliveOf('b', { incarnation: 3, versions }))
+  assert.deepEqual(
+    script.takeOutputs('updated').map(({ member }) => member.versions),
+    [versions],
+  )
+})
+
 test('of what a member says of itself only the newer counts', () => {
   const script = new ScriptedMachine().meet('a', aliveOf('b', { incarnation: 3 }))
   script.hear(aliveOf('b', { incarnation: 3, meta: META }))

@@ -100,6 +100,8 @@ export class MembershipRules {
     if (message.incarnation <= member.incarnation && (isSame || !isMoved)) return
     const lastState = member.state
     const hasOtherMeta = !equalBytes(member.meta, message.meta)
+    // An agent that is upgraded before anybody misses it differs in its versions only.
+    const hasOtherVersions = !sameVersions(message.versions ?? member.versions, member.versions)
     this.#state.suspicions.end(member.node)
     // A refutation races against the suspicion, so gossip it urgently.
     if (lastState === 'suspect') this.#state.isUrgent = true
@@ -114,7 +116,7 @@ export class MembershipRules {
     if (isNews && known === undefined) this.#state.wave.joined(table.size, now)
     if (lastState === 'dead' || lastState === 'left') return this.#state.emit({ type: 'joined', member: recordOf(member) })
     if (lastState === 'suspect') this.#state.emit({ type: 'cleared', member: recordOf(member) })
-    if (hasOtherMeta || isMoved) this.#state.emit({ type: 'updated', member: recordOf(member) })
+    if (hasOtherMeta || hasOtherVersions || isMoved) this.#state.emit({ type: 'updated', member: recordOf(member) })
   }
 
   /** Whether another node may take over this member's name. */

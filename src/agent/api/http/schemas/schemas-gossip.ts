@@ -45,6 +45,7 @@ const maybe = <T>(schema: z.ZodType<T>): z.ZodType<T | undefined> => optional(sc
 const MAX_TEXT = 512 * 1024
 const tagMap = z.record(text.max(256), text.max(1024))
 const name = text.min(1).max(256)
+const protocol = z.int().describe("Polycast's protocol number; 0 for an agent of Serf, and for agents before 0.3.0")
 
 const listedMember: z.ZodType<ListedMember> = answer('Member', 'A node as this node sees it.', {
   name: text,
@@ -55,6 +56,7 @@ const listedMember: z.ZodType<ListedMember> = answer('Member', 'A node as this n
   tags: z.record(text, text),
   incarnation: z.int(),
   isSeed: z.boolean(),
+  protocol,
   isSuspect: optional(z.boolean().describe('it does not answer, and has some time left to show that it lives')),
   isPolycast: optional(z.boolean().describe('another Polycast node, not just an agent of Serf')),
   changedAt: optional(time),
@@ -77,6 +79,7 @@ const gossipMember: z.ZodType<GossipMember> = answer('GossipMember', 'A member a
   incarnation: z.int(),
   versions: z.array(z.int()).describe("least, greatest and spoken version of memberlist's protocol, then of Serf's"),
   isPolycast: z.boolean(),
+  protocol,
   changedAt: time,
   lastRttMs: maybe(milliseconds),
 })

@@ -5,7 +5,7 @@ import { MAX_GATHERED, MemberCoalescer, UserEventCoalescer } from './coalescer.t
 import type { GossipMember, MemberEvent, UserEventRecord } from '../gossip.ts'
 
 function member(name: string): GossipMember {
-  const rest = { incarnation: 1, versions: [], isPolycast: true, changedAt: 0, lastRttMs: undefined }
+  const rest = { incarnation: 1, versions: [], isPolycast: true, protocol: 0, changedAt: 0, lastRttMs: undefined }
   return { name, address: '10.0.0.1', port: 7946, tags: {}, status: 'alive', isSuspect: false, ...rest }
 }
 

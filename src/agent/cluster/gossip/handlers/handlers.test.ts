@@ -95,7 +95,7 @@ class Bed {
 }
 
 function member(name: string, tags: Record<string, string>): GossipMember {
-  const rest = { incarnation: 1, versions: [], isPolycast: true, changedAt: 0, lastRttMs: undefined }
+  const rest = { incarnation: 1, versions: [], isPolycast: true, protocol: 0, changedAt: 0, lastRttMs: undefined }
   return { name, address: '10.0.0.2', port: 7946, tags, status: 'alive', isSuspect: false, ...rest }
 }
 

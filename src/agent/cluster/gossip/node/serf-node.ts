@@ -118,7 +118,7 @@ export class SerfNode {
         endpoint: { address, port },
         tags: new Map(Object.entries(tags)),
         profile: GOSSIP_PROFILES[profile],
-        ...this.#sockets.machineOptions(),
+        ...this.#sockets.machineOptions(0),
         keyring: this.#keyring,
       },
       this.#clock.now(),

@@ -4,6 +4,7 @@
  * Each node sees the actions of the others at once. Queries are answered only by the tests' listeners. It refuses the same things as
  * gossip: events, queries and tags that are too large, and key operations without encryption.
  */
+import { PROTOCOL } from '../../membership/protocol.ts'
 import type { Coordinate, QueryFilter } from '../../../../core/gossip/codec/serf-messages.ts'
 import { compileExpression } from '../../../../core/gossip/serf/expression.ts'
 import { fail } from '../../../base/errors.ts'
@@ -53,6 +54,7 @@ export class FakeGossipCluster {
       incarnation: 1,
       versions: VERSIONS,
       isPolycast: true,
+      protocol: PROTOCOL,
       changedAt: Date.now(),
       lastRttMs: undefined,
     }

@@ -2,6 +2,7 @@
  * One node on a fake membership, which receives its own events. Every live member that a query is meant for acknowledges it, and those in
  * `answers` answer it.
  */
+import { PROTOCOL } from '../../membership/protocol.ts'
 import { onAbort } from '../../../base/waiting.ts'
 import type { Finding } from '../examination/findings.ts'
 import { fail } from '../../../base/errors.ts'
@@ -88,6 +89,7 @@ export class FakeGossip extends FakeNodeGossip {
       incarnation,
       versions: [1, 5, 2, 2, 5, 4],
       isPolycast: true,
+      protocol: PROTOCOL,
       changedAt: 1_700_000_000_000,
       lastRttMs: name === this.self.name ? undefined : 1.25,
     }))

@@ -59,7 +59,7 @@ export class SimulatedCluster implements BoardSources {
     this.#nodes = Array.from({ length: nodeCount }, (_, index) => {
       const zone = index % ZONES.length
       const fate = fateOf(index)
-      const place = { address: `10.${zone}.${index >> 8}.${index & 255}`, gossipPort: 7946, swarmPort: 7947, incarnation: 1 }
+      const place = { address: `10.${zone}.${index >> 8}.${index & 255}`, gossipPort: 7946, swarmPort: 7947, incarnation: 1, protocol: 0 }
       const tags = { role: 'web', zone: ZONES[zone]! }
       const member: Member = { ...place, name: nameOf(index), status: fate === 'dies' ? 'dead' : 'alive', tags, isSeed: false }
       return { member, fate, doneAt: index <= nodeCount / 2 ? 0.3 + 0.15 * random.float() : 0.4 + 0.6 * (zone / 6 + random.float() / 2) }

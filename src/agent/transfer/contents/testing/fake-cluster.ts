@@ -11,6 +11,7 @@
  * Time on the wire is not modelled.
  */
 import { mkdir } from 'node:fs/promises'
+import { PROTOCOL } from '../../../cluster/membership/protocol.ts'
 import { join } from 'node:path'
 import { fail } from '../../../base/errors.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
@@ -31,6 +32,8 @@ export class FakeCluster {
   readonly failures: Map<string, Error> = new Map()
   /** Members that say nothing of their version, as agents of 0.1. */
   readonly unversioned: Set<string> = new Set()
+  /** The protocol numbers of older members. They count from the member's next start. */
+  readonly protocols: Map<string, number> = new Map()
   /** Members whose certificate has the role seed. */
   readonly seedRoles: Set<string> = new Set()
   /** The tags in the certificates, by the node's name. */
@@ -85,6 +88,7 @@ export class FakeCluster {
       tags,
       incarnation: (before?.incarnation ?? 0) + 1,
       isSeed: tags['role'] === 'seed',
+      protocol: this.protocols.get(name) ?? (this.unversioned.has(name) ? 0 : PROTOCOL),
     }
     const node = new FakeNode(this, member, new FakeMembership(this, name), disk)
     this.members.set(name, member)

@@ -1,0 +1,23 @@
+/**
+ * The protocol number, which says what an agent can do for other agents (docs/specs/04-gossip.md §3).
+ *
+ * The number is part of a member's record, so it is known as soon as the member is. A caller chooses its calls and fields by it, and never
+ * learns an ability by trying and failing. A new ability gets a row, with a higher number than any released agent announces.
+ */
+
+/** The protocol number that brought each ability. Agents before 0.3.0 announce none, which counts as 0. */
+const FEATURES = {
+  /** The agent announces its protocol number. */
+  'protocol-number': 1,
+} as const
+
+/** An ability that older agents lack. */
+export type Feature = keyof typeof FEATURES
+
+/** The number that this agent announces. */
+export const PROTOCOL: number = Math.max(...Object.values(FEATURES))
+
+/** Whether an agent of this protocol number has an ability. */
+export function hasFeature(protocol: number, feature: Feature): boolean {
+  return protocol >= FEATURES[feature]
+}
