@@ -24,6 +24,8 @@ const PLAYERS = { ffmpeg: 'ffmpeg', mpv: 'mpv', cvlc: 'vlc-bin vlc-plugin-base',
 const SERVERS = { serf: 'serf', etcd: 'etcd-server', promtool: 'prometheus', nginx: 'nginx-light', vsftpd: 'vsftpd' }
 const AVAHI = { 'avahi-daemon': 'avahi-daemon', 'avahi-browse': 'avahi-utils', 'dbus-daemon': 'dbus-daemon' }
 
+export const STORM_PROGRAMS: Programs = { debian: { ...NAMESPACES, nft: 'nftables', rsync: 'rsync' }, services: {}, conda: {} }
+
 export const INTEROP_PROGRAMS: Programs = {
   debian: { ...NAMESPACES, ...COMPRESSORS, ...SHELLS },
   services: { ...ENGINE_HOST, ...ENGINES, ...PLAYERS, ...SERVERS },

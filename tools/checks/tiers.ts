@@ -2,7 +2,7 @@
 import { checkAllScenarios, checkDocs, checkSampleScenarios } from './built.ts'
 import { runOnNewerNodes } from './newer-node.ts'
 import type { Context, Part } from './part.ts'
-import { INSTALL_PROGRAMS, INTEROP_PROGRAMS, TESTBED_PROGRAMS } from './programs.ts'
+import { INSTALL_PROGRAMS, INTEROP_PROGRAMS, STORM_PROGRAMS, TESTBED_PROGRAMS } from './programs.ts'
 import { checkComments, checkFormat, checkImports, checkLinks, checkLint, checkUnused } from './static.ts'
 import { findPureTests, findTestFiles, runEach, runPure, runWhole } from './test-files.ts'
 import { runTestbed } from './testbed.ts'
@@ -10,8 +10,9 @@ import { runTestbed } from './testbed.ts'
 /**
  * Stages run one after the other, and the parts of a stage side by side. Later stages do not wait for the background. Its simulations run
  * at the lowest priority until the end. Its tests write much to the disk, so they take normal turns and are over long before the testbed.
+ * The storm fills two cores by itself, so it has a stage of its own.
  */
-export const STAGES = ['quick', 'background', 'newer', 'loopback', 'testbed'] as const
+export const STAGES = ['quick', 'storm', 'background', 'newer', 'loopback', 'testbed'] as const
 
 export interface Tier {
   readonly name: string
@@ -39,6 +40,7 @@ export const QUICK: Tier = {
 
 export const TIERS: readonly Tier[] = [
   QUICK,
+  tierOf('storm', { ...folderPart('storm', 'random orders and faults, and the comparison with rsync'), programs: STORM_PROGRAMS }),
   {
     name: 'exhaustive',
     stage: 'background',
