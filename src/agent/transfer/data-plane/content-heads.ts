@@ -1,7 +1,7 @@
 /** Heads of contents: new ones, and those that tickets and other nodes give, which are checked against their ids. */
 import { createPublicKey, generateKeyPairSync, randomBytes, sign, verify as verifyEd25519, type KeyObject } from 'node:crypto'
 import { isWireError, Manifest, ManifestAuthor, type ManifestAuthorOptions, type VerifySignature } from '../../../core/content/index.ts'
-import { equalBytes } from '../../../core/lib/bytes.ts'
+import { equalBytes, toHex } from '../../../core/lib/bytes.ts'
 import { blake3 } from './blake3.ts'
 
 const ED25519_SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex')
@@ -27,6 +27,13 @@ export function manifestOf(head: Uint8Array, swarmId: Uint8Array): Manifest | un
     if (!isWireError(manifest) && equalBytes(manifest.swarmId, swarmId)) return manifest
   }
   return undefined
+}
+
+/** The head that hashes to a swarm's id, in base64: the root for the content id, and else the growing header. */
+export function headOf(manifest: Manifest, swarmId: string): string | undefined {
+  const contentId = manifest.contentId()
+  const head = contentId !== undefined && toHex(contentId) === swarmId ? manifest.rootBytes() : manifest.headerBytes
+  return head && Buffer.from(head).toString('base64')
 }
 
 /** The author of a new growing content, with a key that is made for it. */

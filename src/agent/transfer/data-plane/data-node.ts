@@ -140,12 +140,11 @@ export class DataNode {
       trees,
       settings: options.source,
       downloadLimit: this.#downloadLimit,
-      begin: (stored, receivers) => sessions.open(stored, true, [], { receivers }),
+      begin: (stored, swarmId, receivers) => sessions.open(stored, true, [], { swarmId, receivers }),
       readsFrom: (session, source) => sessions.meters.readsFrom(session, source),
       bringing: (stored) => sessions.bringing(stored),
       signAgain: (signerId, keys) => owner.call('signAgain', signerId, keys),
       nextPiece: (feedId) => owner.call('nextPiece', feedId),
-      isGiven: (swarmId) => sessions.get(swarmId) !== undefined,
     })
     sessions.meters.restore(this.#earlier.transfers)
     sessions.details.restore(this.#earlier.details)

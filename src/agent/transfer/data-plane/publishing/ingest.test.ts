@@ -57,7 +57,8 @@ test('all chunks that have ended are handed on while the source pauses', async (
     await goOn
     yield BYTES.subarray(half)
   }
-  const { stored, sealed } = await read(t, parts())
+  const { session, sealed } = await read(t, parts())
+  const { stored } = session
   const ended = chunksOf(BYTES.subarray(0, half), stored.manifest.averageBytes).lengths.length - 1
   await until(() => stored.manifest.knownChunks === ended)
   release()

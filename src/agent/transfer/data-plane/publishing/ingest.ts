@@ -21,12 +21,13 @@ import { ingestDownload, ingestFiles, suitsLanes } from './lane-inputs.ts'
 import { streamChunker, StreamIngest } from './stream-ingest.ts'
 
 export interface Ingested {
-  readonly stored: StoredContent
-  /** Base64 of the growing header or the root. */
-  readonly header: string
+  readonly session: Session
   /** Settles with the content once all of it is in the store and sealed. */
   readonly sealed: Promise<{ contentId: string; totalBytes: number }>
 }
+
+/** Begins to give a content to others, in the swarm of that id. */
+type Begin = (stored: StoredContent, swarmId: string) => Session
 
 /** At most this much is read whole before anybody hears of it. */
 export const WHOLE_BYTES: number = 1024 * 1024
@@ -37,14 +38,14 @@ export const WHOLE_BYTES: number = 1024 * 1024
  * @param begin makes the session of the content; called once, before the first chunk of a growing content, after the last one
  *   of a small one
  */
-export async function ingest(stream: Reading, store: Store, begin: (stored: StoredContent) => Session): Promise<Ingested> {
+export async function ingest(stream: Reading, store: Store, begin: Begin): Promise<Ingested> {
   const { totalBytes, known } = stream
   if (known !== undefined) return ingestKnown(stream, known, store, begin)
   if (totalBytes !== undefined && totalBytes <= WHOLE_BYTES && stream.download === undefined) return ingestWhole(stream, store, begin)
   return ingestGrowing(stream, store, begin)
 }
 
-async function ingestWhole(stream: Reading, store: Store, begin: (stored: StoredContent) => Session): Promise<Ingested> {
+async function ingestWhole(stream: Reading, store: Store, begin: Begin): Promise<Ingested> {
   const bytes = await readUpTo(stream.meter.measure(stream.chunks))
   const digest = DigestCheck.of(stream)
   digest?.update(bytes)
@@ -64,7 +65,7 @@ async function ingestKnown(
   { name, origin }: Reading,
   { manifest, source }: NonNullable<IngestStream['known']>,
   store: Store,
-  begin: (stored: StoredContent) => Session,
+  begin: Begin,
 ): Promise<Ingested> {
   const stored = await store.create(manifest, { name, source }).catch((error: unknown) => {
     source.placement.letGo()
@@ -81,12 +82,7 @@ async function ingestKnown(
 }
 
 /** Has `fill` bring all chunks of a sealed content, unless it is complete already, and begins its session. */
-async function completeAtOnce(
-  stored: StoredContent,
-  manifest: Manifest,
-  begin: (stored: StoredContent) => Session,
-  fill: () => Promise<void>,
-): Promise<Ingested> {
+async function completeAtOnce(stored: StoredContent, manifest: Manifest, begin: Begin, fill: () => Promise<void>): Promise<Ingested> {
   const release = stored.hold('a publication')
   try {
     if (!stored.isComplete) {
@@ -94,15 +90,14 @@ async function completeAtOnce(
       await fill()
       await stored.finish()
     }
-    begin(stored)
+    const contentId = toHex(manifest.swarmId)
+    return { session: begin(stored, contentId), sealed: Promise.resolve({ contentId, totalBytes: manifest.knownBytes }) }
   } finally {
     release()
   }
-  const sealed = Promise.resolve({ contentId: toHex(manifest.contentId()!), totalBytes: manifest.knownBytes })
-  return { stored, header: Buffer.from(manifest.rootBytes()!).toString('base64'), sealed }
 }
 
-async function ingestGrowing(stream: Reading, store: Store, begin: (stored: StoredContent) => Session): Promise<Ingested> {
+async function ingestGrowing(stream: Reading, store: Store, begin: Begin): Promise<Ingested> {
   const { totalBytes, mediaType, treeBytes, origin, download } = stream
   const author = newAuthor({ averageBytes: averageChunkBytes(totalBytes), mediaType, treeBytes, expectedBytes: totalBytes })
   const isForLanes = origin !== undefined && suitsLanes(totalBytes, origin.files.count)
@@ -116,7 +111,7 @@ async function ingestGrowing(stream: Reading, store: Store, begin: (stored: Stor
       opened?.placement.letGo()
       throw error
     })
-  const session = begin(stored)
+  const session = begin(stored, stored.id)
   const stopUsing = session.use()
   const read = (): Promise<void> => {
     if (download !== undefined) return ingestDownload(stream, download, author, session)
@@ -132,7 +127,7 @@ async function ingestGrowing(stream: Reading, store: Store, begin: (stored: Stor
     .finally(stopUsing)
   // Callers that wait get the error. If nobody waits, the session has still been failed.
   sealed.catch(() => undefined)
-  return { stored, header: Buffer.from(author.headerBytes).toString('base64'), sealed }
+  return { session, sealed }
 }
 
 /** Ends the manifest once the source is read, or fails the session. */

@@ -10,7 +10,7 @@ import { unlessAborted } from '../../../base/waiting.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import { openFileSource } from '../../sources/file-source.ts'
 import { DEFAULT_MEDIA_TYPE } from '../../sources/location.ts'
-import { blake3 } from '../blake3.ts'
+import { headOf } from '../content-heads.ts'
 import type { PublishedContent, PublishInput, PublishOptions, Ticket, VerifiedContent } from '../data-plane.ts'
 import type { DataNodeOwner } from '../data-plane-protocol.ts'
 import { ingest } from './ingest.ts'
@@ -30,11 +30,9 @@ export interface PublishingHost extends UrlInputsHost {
   readonly trees: TreeInputs
   readonly nextPiece: DataNodeOwner['nextPiece']
   /** Begins to give the content to others, about `receivers` of them. */
-  readonly begin: (stored: StoredContent, receivers: number | undefined) => Session
+  readonly begin: (stored: StoredContent, swarmId: string, receivers: number | undefined) => Session
   /** Names the meter of the source that a session's content is read from. */
   readonly readsFrom: (session: Session, source: SourceMeter) => void
-  /** Whether somebody is given the content by this id. */
-  readonly isGiven: (swarmId: string) => boolean
   /** Where others find this node. */
   readonly address: () => string
 }
@@ -109,15 +107,15 @@ export class Publishing {
       throw fail('source-failed', { url: location, reason: `it has ${stream.totalBytes} bytes, and a content may have ${MAX_TOTAL_BYTES}` })
     const begun = version?.()
     const named = { ...stream, name: name ?? stream.name, isForImages, meter, signal: abort.signal }
-    const { stored, header, sealed } = await ingest(named, this.#host.store(), (stored) => {
-      const session = this.#host.begin(stored, receivers)
-      this.#host.readsFrom(session, meter)
-      return session
+    const { session, sealed } = await ingest(named, this.#host.store(), (stored, swarmId) => {
+      const giving = this.#host.begin(stored, swarmId, receivers)
+      this.#host.readsFrom(giving, meter)
+      return giving
     })
+    const { stored, swarmId } = session
     this.#running.set(stored.id, { abort, wantedAt: performance.now() })
-    const swarmId = this.#swarmIdOf(stored, header)
     const { diskBytes, warnings = [] } = stream
-    const ticket: Ticket = { swarmId, trackers: [this.#host.address()], name: named.name, header }
+    const ticket: Ticket = { swarmId, trackers: [this.#host.address()], name: named.name, header: headOf(stored.manifest, swarmId)! }
     if (diskBytes !== undefined) ticket.diskBytes = diskBytes
     onBegun({ ticket, warnings, ...(begun === undefined ? {} : { version: begun }) })
     try {
@@ -131,12 +129,6 @@ export class Publishing {
     } finally {
       this.#running.delete(stored.id)
     }
-  }
-
-  /** The id that the head hashes to: of a growing header or of a root. */
-  #swarmIdOf(stored: StoredContent, header: string): string {
-    const id = Buffer.from(blake3(Buffer.from(header, 'base64'))).toString('hex')
-    return this.#host.isGiven(id) ? id : stored.id
   }
 
   async #open(input: AnyInput, order: UrlOrder): Promise<OpenedInput | undefined> {

@@ -3,12 +3,11 @@
  * It also answers other nodes that ask for a head.
  */
 import type { Manifest } from '../../../../core/content/index.ts'
-import { equalBytes } from '../../../../core/lib/bytes.ts'
 import { fail } from '../../../base/errors.ts'
 import type { Store } from '../../store/contract.ts'
 import type { LinkCalls } from '../links/link-calls.ts'
 import type { Caller, CompletedTransfer, FetchOptions, ProgressListener, Ticket } from '../data-plane.ts'
-import { manifestOf } from '../content-heads.ts'
+import { headOf, manifestOf } from '../content-heads.ts'
 import type { Link } from '../links/link.ts'
 import type { TreeInputs } from '../publishing/tree-inputs.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
@@ -133,10 +132,9 @@ export class Fetching {
     const swarmId = String(asked.swarmId)
     if (passes?.admits(from.name, swarmId, Buffer.from(String(asked.proofs), 'hex')) === false) throw sessions.notHere(swarmId)
     const manifest = store().find(swarmId)?.manifest
-    const isByContentId = manifest !== undefined && equalBytes(manifest.contentId() ?? new Uint8Array(0), Buffer.from(swarmId, 'hex'))
-    const head = isByContentId ? manifest.rootBytes() : manifest?.headerBytes
+    const head = manifest && headOf(manifest, swarmId)
     if (head === undefined) throw sessions.notHere(swarmId)
-    return Buffer.from(head).toString('base64')
+    return head
   }
 
   /** Keeps the pass of a ticket once the ticket has led to the content's head. A content that is whole here needs no pass. */
