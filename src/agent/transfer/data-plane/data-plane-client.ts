@@ -2,6 +2,7 @@
  * The main thread's end of the data plane: turns the calls of its thread into the `DataPlane` interface.
  * `rest/` starts and ends the thread.
  */
+import { X509Certificate } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { Worker } from 'node:worker_threads'
@@ -9,7 +10,9 @@ import type { LogFunction } from '../../base/coded-log.ts'
 import { asPolycastError, fail, type PolycastError } from '../../base/errors.ts'
 import { handOver, type Remote } from '../../base/threads/thread-port.ts'
 import { systemClock, type Clock } from '../../base/time/clock.ts'
+import { unlessAborted } from '../../base/waiting.ts'
 import type { TrustMaterial } from '../../security/certificates/material.ts'
+import { identityOf } from '../../security/certificates/peer-check.ts'
 import type { ContentInfo } from '../store/content-info.ts'
 import type {
   Caller,
@@ -33,6 +36,7 @@ import type {
 } from './data-plane.ts'
 import { noteRead, takeSpare } from './buffers/discard.ts'
 import { LivePlane } from './live/live-plane.ts'
+import { callerOf, makeCall, type CalledNode, type OutgoingCall } from './links/call-checks.ts'
 import type { MemberPlace } from './links/member-places.ts'
 import type { TransferFacts } from './meters/transfer-facts.ts'
 import { PlaneThread } from './rest/plane-thread.ts'
@@ -248,20 +252,27 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
   async call(address: string, method: string, params: unknown, { signal, ...options }: CallOptions): Promise<unknown> {
     signal?.throwIfAborted()
     const { self } = this.#thread
+    const call = { address, method, params, ...options }
     const isSelf = options.member === undefined ? address === self.address : options.member === self.name
-    if (!isSelf) {
-      if (options.member !== undefined) this.expectCalls([{ name: options.member, address }])
-      return this.#thread.part('calls').call('call', { address, method, params, ...options }, signal)
-    }
+    if (isSelf) return makeCall(call, () => this.#reachSelf(call), signal).catch((error: unknown) => Promise.reject(asPolycastError(error)))
+    if (options.member !== undefined) this.expectCalls([{ name: options.member, address }])
+    return this.#thread.part('calls').call('call', call, signal)
+  }
+
+  /** A call to this node needs no link, and so starts no thread. */
+  async #reachSelf({ method, params }: OutgoingCall): Promise<CalledNode> {
     // As before a call of another node, the watches get the count of sent bytes first.
     await this.#thread.peek(
       (thread) => thread.part('sessions').call('reportSent'),
       () => undefined,
     )
-    try {
-      return structuredClone(await this.#serve(method, structuredClone(params), self))
-    } catch (error) {
-      throw asPolycastError(error)
+    const { self, settings } = this.#thread
+    const identity = settings.trust && identityOf(new X509Certificate(settings.trust.certificate))
+    const from = callerOf(self.name, self.address, identity)
+    return {
+      name: self.name,
+      identity,
+      send: async (signal) => asSent(await unlessAborted(this.#serve(method, asSent(params), from), signal)),
     }
   }
 
@@ -363,6 +374,11 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
     if (waitMs > 0) await once(this.#declared, method, { signal: AbortSignal.timeout(Math.ceil(waitMs)) }).catch(() => undefined)
     return this.#handlers.get(method)
   }
+}
+
+/** A value as it arrives over a link. */
+function asSent(value: unknown): unknown {
+  return JSON.parse(JSON.stringify(value ?? null))
 }
 
 /** Makes a call that lasts until its signal aborts, and returns the function that aborts it. */

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { readFile, rename, stat, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { unlessAborted } from '../../../base/waiting.ts'
-import { checkFixedTags } from '../../data-plane/links/node-calls.ts'
+import { checkFixedTags } from '../../data-plane/links/call-checks.ts'
 import type {
   Caller,
   CallOptions,

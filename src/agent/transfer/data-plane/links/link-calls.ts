@@ -13,6 +13,7 @@ import { parseJson } from '../../../../core/lib/unknown-values.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
 import { deserialiseError, fail, serialiseError } from '../../../base/errors.ts'
 import type { Caller } from '../data-plane.ts'
+import { callerOf } from './call-checks.ts'
 import type { Link } from './link.ts'
 import { SWARM_CALL_TIMEOUTS_MS, type SwarmCalls } from './swarm-calls.ts'
 
@@ -83,9 +84,7 @@ export class LinkCalls {
       const params = parseJson(input.text(MAX_CALL_BODY_BYTES))
       const meant = input.done() ? this.#self : input.text(MAX_NAME_BYTES)
       if (input.failed || !input.done() || params === undefined) return link.close('its call is not understood')
-      const role = link.peer?.identity.role === 'seed' ? { hasSeedRole: true } : {}
-      const fixedTags = link.peer?.identity.tags
-      const from: Caller = { name: link.name, address: link.remote!.address, ...role, ...(fixedTags && { fixedTags }) }
+      const from = callerOf(link.name, link.remote!.address, link.peer?.identity)
       void this.#serve(link, id, meant, () => this.#handler(method, params, from, link))
       return
     }

@@ -142,6 +142,21 @@ test('a health check, a request for a certificate, a call to itself and new sett
   assert.equal(node.logged('starts'), 0)
 })
 
+test('a call to itself carries the role of its certificate, and is refused and timed like any other', async (t) => {
+  const trust = new ClusterTrust()
+  const { plane, address } = await open(t, 'a', { trust: trust.material('a') })
+  plane.onCall('who', async (_params, from) => from)
+  plane.onCall('hang', () => new Promise(() => undefined))
+  const asSeed = { ...CALL, needsSeedRole: true }
+  await assert.rejects(plane.call(address, 'who', {}, asSeed), { code: 'not-a-seed' })
+  await plane.setTrust(trust.material('a', { role: 'seed' }))
+  assert.deepEqual(await plane.call(address, 'who', {}, asSeed), { name: 'a', address, hasSeedRole: true })
+  await assert.rejects(plane.call(address, 'hang', {}, { timeoutMs: 1 }), { code: 'member-unreachable' })
+  const abort = new AbortController()
+  plane.onCall('give-up', () => new Promise(() => abort.abort()))
+  await assert.rejects(plane.call(address, 'give-up', {}, { ...CALL, signal: abort.signal }), { code: 'cancelled' })
+})
+
 test('a node that expects to call a member has its thread start, unless a secured node does not know the address', options, async (t) => {
   const trust = new ClusterTrust()
   const [a, b, c] = await Promise.all(['a', 'b', 'c'].map((name) => open(t, name, { trust: trust.material(name) })))

@@ -1,0 +1,55 @@
+/**
+ * The rules of every call, whether it goes over a link or to this node itself: its timeout, the demands on the called node's certificate,
+ * and what the handler learns from the caller's certificate.
+ */
+import { fail } from '../../../base/errors.ts'
+import { onAbort, unlessAborted } from '../../../base/waiting.ts'
+import type { Identity } from '../../../security/certificates/material.ts'
+import type { Caller, CallOptions } from '../data-plane.ts'
+
+export interface OutgoingCall extends Omit<CallOptions, 'signal'> {
+  readonly address: string
+  readonly method: string
+  readonly params: unknown
+}
+
+/** The node that a call has reached. */
+export interface CalledNode {
+  readonly name: string
+  /** From its certificate, in a secured cluster. */
+  readonly identity: Identity | undefined
+  readonly send: (signal: AbortSignal) => Promise<unknown>
+}
+
+/** Makes a call to the node that `reach` finds. Errors: member-unreachable, not-a-seed, tag-not-certified, and the node's own. */
+export async function makeCall(
+  { address, method, needsSeedRole, allowedTags, timeoutMs }: OutgoingCall,
+  reach: () => Promise<CalledNode>,
+  signal: AbortSignal | undefined,
+): Promise<unknown> {
+  const abort = new AbortController()
+  const unlisten = onAbort(signal, () => abort.abort(fail('cancelled', { reason: `while ${method} was under way` })))
+  const timer = setTimeout(() => {
+    abort.abort(fail('member-unreachable', { address, reason: `no answer to ${method} within ${timeoutMs} ms` }))
+  }, timeoutMs)
+  try {
+    const { name, identity, send } = await unlessAborted(reach(), abort.signal)
+    if (needsSeedRole === true && identity?.role !== 'seed') throw fail('not-a-seed', { name })
+    checkFixedTags(name, identity?.tags, allowedTags)
+    return await send(abort.signal)
+  } finally {
+    clearTimeout(timer)
+    unlisten()
+  }
+}
+
+/** A node as the handler of its call sees it. */
+export function callerOf(name: string, address: string, identity: Identity | undefined): Caller {
+  return { name, address, ...(identity?.role === 'seed' && { hasSeedRole: true }), ...(identity?.tags && { fixedTags: identity.tags }) }
+}
+
+/** Refuses a member whose certificate has a tag that a call does not allow. Errors: tag-not-certified. */
+export function checkFixedTags(name: string, fixed: Caller['fixedTags'] = {}, allowed: CallOptions['allowedTags'] = {}): void {
+  for (const [key, value] of Object.entries(fixed))
+    if (Object.hasOwn(allowed, key) && !allowed[key]!.includes(value)) throw fail('tag-not-certified', { name, key, value })
+}
