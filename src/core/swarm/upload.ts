@@ -97,7 +97,8 @@ function chooseNext(neighbour: Neighbour, have: Bitfield, known: number, runChun
 function takeAsked(neighbour: Neighbour, have: Bitfield, runChunks: number): ChunkRange | undefined {
   const { asked, served } = neighbour
   while (asked.length > 0) {
-    const end = asked[0]! + asked[1]!
+    // The manifest may know more chunks than `have` covers yet.
+    const end = Math.min(asked[0]! + asked[1]!, have.length)
     let first = have.nextSet(asked[0]!)
     while (first < end && served.has(first)) first = have.nextSet(served.nextClear(first))
     if (first >= end) {

@@ -151,12 +151,12 @@ export class DataNode {
     this.sessions = sessions
     this.fetching = fetching
     this.publishing = publishing
-    this.contents = new StoreOperations({ ...node, sessions, fetching, publishing, lanes: this.#lanes.pool })
+    this.contents = new StoreOperations({ ...node, sessions, fetching, lanes: this.#lanes.pool })
     this.supplying = new Supplying(async (swarmId) => {
       await fetching.joining(swarmId)?.catch(() => undefined) // The transfer reports its own failure.
       return sessions.get(swarmId)
     })
-    this.intake = new UploadIntake({ ...node, sessions, maxFiles: options.maxDirectoryFiles })
+    this.intake = new UploadIntake({ ...node, maxFiles: options.maxDirectoryFiles })
     this.parts = new LiveParts({
       ...node,
       begin: (stored) => sessions.open(stored, true, []),
@@ -179,7 +179,6 @@ export class DataNode {
       limits: storeLimits,
       otherBytes: this.#earlier.otherBytes,
       runBatch: this.#fileThreads.runBatch,
-      isNeeded: (ids) => ids.some((id) => this.sessions.isDelivered(id)),
       partialMaxAgeMs: partialKeepMs > 0 ? partialKeepMs : Infinity,
       onEvent: (event) => this.#storeEvent(event),
     })

@@ -314,7 +314,7 @@ export interface DataPlane extends ContentOperations {
   fetch(ticket: Ticket, options?: FetchOptions): Transfer
   /** Begins to supply bytes of a content that is being fetched. Until that ends, peers are asked only for skipped or wrong chunks. */
   supply(swarmId: string): ContentSupply
-  /** Follows a swarm of which this node is the tracker. The returned function unsubscribes. */
+  /** Follows a swarm of which this node is the tracker. The store keeps its content until the returned function is called. */
   watchSwarm(swarmId: string, listener: SwarmListener): () => void
   /**
    * Marks a delivery of a content as running until the returned function is called. The store keeps the content, and this node sends it at

@@ -1,12 +1,16 @@
 /** One content that is published, fetched, changed and collected at the same time, on data nodes in the test's own thread. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { mkdir, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { filesIdle, gate, until } from '../../base/testing/test-time.ts'
 import { TICK_MS } from '../sources/source-file.ts'
+import { Content } from '../store/stored-content.ts'
 import type { Ticket } from './data-plane.ts'
+import type { Link } from './links/link.ts'
+import type { Session } from './sessions/session.ts'
 import { fetch, openNode, type TestNode } from './testing/thread-node.ts'
 
 const MIB = 1024 * 1024
@@ -33,4 +37,138 @@ test('a directory that is published again from its index has a ticket that a new
   const second = await publish(origin, path)
   assert.equal((await fetch(receiver, second)).contentId, first.contentId)
   assert.equal(second.swarmId, first.contentId, 'its files were not read again')
+})
+
+/** Changes a file in place, and keeps its length. */
+function overwrite(path: string): Promise<void> {
+  return writeFile(path, randomBytes(2 * MIB), { flag: 'r+' })
+}
+
+/** The ticket of a content that its node has published before, and whose session has ended since. */
+async function known(origin: TestNode, path: string): Promise<Ticket> {
+  const { swarmId, contentId, name } = await publish(origin, path)
+  origin.node.sessions.get(swarmId)!.end('it was idle')
+  return { swarmId: contentId, trackers: [origin.address], name }
+}
+
+/** Begins a fetch from a tracker that sends no chunks until `resume` is called. */
+async function heldUp(t: TestContext, tracker: TestNode, receiver: TestNode, ticket: Ticket) {
+  const { sessions, contents } = tracker.node
+  await contents.track(ticket.swarmId)
+  const session = sessions.get(ticket.swarmId)!
+  const waiting = new Set<Link>()
+  const heldBack = t.mock.method(session, 'sendNext', (link: Link) => (waiting.add(link), 0))
+  const fetched = fetch(receiver, ticket)
+  fetched.catch(() => undefined) // The test awaits it later.
+  await until(() => [...waiting].some(({ name }) => name === 'receiver'))
+  const resume = (): void => {
+    heldBack.mock.restore()
+    for (const link of waiting) sessions.pump.offer(link, session)
+    sessions.pump.fillAll()
+  }
+  return { fetched, resume }
+}
+
+for (const when of ['before', 'while'])
+  test(`a node that has begun a fetch ${when} it publishes the same bytes completes the fetch, and serves them`, async (t) => {
+    const [origin, both, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'both'), openNode(t, 'receiver')])
+    const bytes = randomBytes(300_000)
+    const ticket = await publish(origin, await fileOf(origin, 'app', bytes))
+    await origin.node.close()
+    const path = await fileOf(both, 'app', bytes)
+    // The creation of the content waits for the publication, which so finds it under way.
+    const [joined, letJoin] = gate()
+    const opening = t.mock.method(Content.prototype, 'open', async function (this: Content) {
+      await joined
+      opening.mock.restore()
+      return this.open()
+    })
+    const fetched = fetch(both, ticket)
+    if (when === 'before') {
+      letJoin()
+      await until(() => both.node.sessions.get(ticket.swarmId) !== undefined)
+    }
+    const publishing = publish(both, path)
+    await filesIdle()
+    letJoin()
+    assert.equal((await fetch(receiver, await publishing)).contentId, ticket.contentId)
+    assert.equal((await fetched).contentId, ticket.contentId)
+  })
+
+test('a small file is published from its own bytes if a delivered file with the same ones has been edited', async (t) => {
+  const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver')])
+  const path = await fileOf(origin, 'app', randomBytes(100_000))
+  const { contentId } = await publish(origin, path)
+  await origin.node.contents.output(contentId, join(origin.directory, 'delivered'), {})
+  await fileOf(origin, 'delivered', Buffer.from('edited'))
+  assert.equal((await fetch(receiver, await publish(origin, path))).contentId, contentId)
+})
+
+test('a tracker whose file is overwritten sends its receivers away, also if it has not read the file for this swarm', async (t) => {
+  const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver')])
+  const path = await fileOf(origin, 'app', randomBytes(2 * MIB))
+  const { fetched, resume } = await heldUp(t, origin, receiver, await known(origin, path))
+  await overwrite(path)
+  resume()
+  await assert.rejects(fetched, { code: 'content-not-found', message: /on origin/ })
+})
+
+test('a fetch goes on with its own tracker when the tracker of another ticket has lost the content', async (t) => {
+  const [first, second, receiver] = await Promise.all([openNode(t, 'first'), openNode(t, 'second'), openNode(t, 'receiver')])
+  const bytes = randomBytes(2 * MIB)
+  const path = await fileOf(first, 'app', bytes)
+  const intact = await known(second, await fileOf(second, 'app', bytes))
+  const { fetched, resume } = await heldUp(t, first, receiver, await known(first, path))
+  const other = fetch(receiver, intact)
+  await receiver.node.fetching.joining(intact.swarmId)
+  await overwrite(path)
+  resume()
+  await assert.rejects(fetched, { code: 'content-not-found' })
+  assert.equal((await other).contentId, intact.swarmId)
+})
+
+test('a tracker that fetches its own lost content fails at once, and so do its receivers', async (t) => {
+  const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver')])
+  const path = await fileOf(origin, 'app', randomBytes(2 * MIB))
+  const ticket = await known(origin, path)
+  const { fetched } = await heldUp(t, origin, receiver, ticket)
+  await rm(path)
+  await assert.rejects(fetch(origin, ticket), { code: 'content-not-found' })
+  await assert.rejects(fetched, { code: 'content-not-found' })
+  await assert.rejects(fetch(origin, ticket), { code: 'content-not-found' }, 'and without a session, as after a restart')
+})
+
+test('a tracker that has lost its file relies on a complete peer only while that has the content', async (t) => {
+  const [origin, holder, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'holder'), openNode(t, 'receiver')])
+  const path = await fileOf(origin, 'app', randomBytes(2 * MIB))
+  const ticket = await known(origin, path)
+  await fetch(holder, ticket)
+  const [tracking, holding] = [origin, holder].map(({ node }) => node.sessions.get(ticket.swarmId)!) as [Session, Session]
+  await until(() => tracking.trackedPeers().some(({ isComplete }) => isComplete))
+  await holder.node.contents.output(ticket.swarmId, join(holder.directory, 'delivered'), {})
+  t.mock.method(holding, 'sendNext', () => 0)
+  await overwrite(path)
+  const refused = assert.rejects(fetch(receiver, ticket), { code: 'content-not-found' })
+  await until(() => tracking.hasLost)
+  assert.equal(tracking.isEnded, false)
+  await rm(join(holder.directory, 'delivered'))
+  await holder.node.contents.content(ticket.swarmId)
+  await refused
+})
+
+test('the content of a delivery outlasts its twin and a collection, and is merged after the delivery', async (t) => {
+  const origin = await openNode(t, 'origin')
+  const { sessions, contents } = origin.node
+  const bytes = randomBytes(2 * MIB)
+  const ordered = await publish(origin, await fileOf(origin, 'one', bytes))
+  const over = new AbortController()
+  void sessions.deliver(ordered.swarmId, 0, over.signal)
+  sessions.get(ordered.swarmId)!.end('it was idle')
+  const twin = await publish(origin, await fileOf(origin, 'two', bytes))
+  await filesIdle()
+  assert.equal((await contents.content(ordered.swarmId))?.state, 'complete')
+  over.abort()
+  await until(() => origin.node.stats()['store.contents'] === 1)
+  void sessions.deliver(twin.swarmId, 0, t.signal)
+  assert.equal((await contents.gc([])).removed, 0)
 })

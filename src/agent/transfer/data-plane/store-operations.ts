@@ -1,4 +1,4 @@
-/** The real `ContentOperations`, which documents each method. They go to the store, and respect the sessions that use a content. */
+/** The real `ContentOperations`, which documents each method. */
 import { unlessAborted } from '../../base/waiting.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
@@ -10,14 +10,12 @@ import { manifestOf } from './content-heads.ts'
 import type { LanePool } from './lanes/lane-pool.ts'
 import type { OutputRequest, OutputResult } from './output-request.ts'
 import { pieceEnds, readPiece, type PieceRequest } from './piece-reading.ts'
-import type { Publishing } from './publishing/publishing.ts'
 import type { SwarmSessions } from './sessions/swarm-sessions.ts'
 import type { TransferFacts } from './meters/transfer-facts.ts'
 
 export interface StoreOperationsHost {
   readonly sessions: SwarmSessions
   readonly fetching: Fetching
-  readonly publishing: Publishing
   readonly lanes: LanePool
   readonly store: () => Store
 }
@@ -128,31 +126,15 @@ export class StoreOperations implements ContentOperations {
   }
 
   async remove(id: string, options: { force?: boolean } = {}): Promise<void> {
-    const { sessions, fetching, publishing } = this.#host
-    const force = options.force === true
-    const stored = this.#store.find(id)
-    for (const session of sessions.all().filter((one) => one.stored === stored)) {
-      const isUsed = fetching.isUsing(session) || sessions.isWatched(session.swarmId) || publishing.isRunning(session.stored.id)
-      if (force || !isUsed) session.end('the content was removed')
-    }
-    await this.#store.remove(id, { force })
+    return this.#store.remove(id, options)
   }
 
-  /** A session holds its content for a while after its last use. Such sessions are ended first, so that their contents can go. */
   async gc(needed: readonly string[]): Promise<{ removed: number; bytes: number }> {
-    const { sessions, publishing } = this.#host
-    for (const session of sessions.all()) {
-      const isNeeded = needed.includes(session.swarmId) || sessions.isWatched(session.swarmId) || publishing.isRunning(session.stored.id)
-      if (!isNeeded && !session.isUsed(performance.now())) session.end('the content was removed')
-    }
     return this.#store.gc(needed)
   }
 
   async verify(id: string): Promise<{ chunks: number; bad: number[] }> {
-    const stored = this.#store.find(id)
-    const result = await this.#store.verify(id)
-    for (const session of this.#host.sessions.all()) if (session.stored === stored && result.bad.length > 0) session.lost(result.bad)
-    return result
+    return this.#store.verify(id)
   }
 
   get #store(): Store {

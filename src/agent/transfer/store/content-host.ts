@@ -26,7 +26,7 @@ export interface ContentHost<Content> {
   loaded(content: Content): void
   /** Where the content lies, or whether it is complete, has changed. */
   changed(content: Content): void
-  /** Whether a running delivery needs the content. */
+  /** See `Store.need`. */
   isNeeded(content: Content): boolean
   /**
    * A path at which the content is the last or the previous version, and the number of later versions there. Undefined if there is none.

@@ -59,6 +59,12 @@ export class ContentTable {
     return contentId === undefined ? [] : [...(this.#byContentId.get(contentId) ?? [])]
   }
 
+  /** All contents with that swarm id or content id. */
+  ofEitherId(id: string): Content[] {
+    const known = this.#contents.get(id)
+    return [...new Set([...(known === undefined ? [] : [known]), ...this.ofContentId(id)])]
+  }
+
   /** Takes a content out. */
   remove(content: Content): void {
     const { id, contentId = '' } = content

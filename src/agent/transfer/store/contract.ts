@@ -23,8 +23,6 @@ export interface StoreOptions {
   limits?: Partial<StoreLimits>
   /** See `Store.setOtherBytes`. Default: 0. */
   readonly otherBytes?: number
-  /** Whether a running delivery needs a content, given its swarm id and content id. Such a content is not evicted. */
-  isNeeded?: (ids: readonly string[]) => boolean
   /** How long an unused partial content is kept. Default: 7 days. */
   partialMaxAgeMs?: number
   /** Runs batches of calls for many small files in another thread. Without this, they run in the store's own. */
@@ -81,6 +79,11 @@ export interface Store {
   create(manifest: Manifest, info: NewContent): Promise<StoredContent>
   /** Whether something is at a path, and the store does not have the content that was last written there. */
   hasUnknownFiles(path: string): Promise<boolean>
+  /**
+   * Keeps the content of a swarm id or content id until the returned function is called, also one that is not here yet. It is not
+   * evicted, collected, replaced or merged with a twin meanwhile. With a `user`, `remove` refuses it too, and names that user.
+   */
+  need(id: string, user?: string): () => void
   /** Removes a content. One that is pinned or in use needs `force`. */
   remove(id: string, options?: { force?: boolean }): Promise<void>
   pin(id: string): Promise<void>
@@ -89,7 +92,7 @@ export interface Store {
    * Marks a content as a base from which image layers are made, so it is kept longer. Has no effect on contents that are not for images.
    */
   setImageBase(id: string, isBase: boolean): Promise<void>
-  /** Removes the leftovers of crashes, and all contents that are not pinned, held or listed in `needed`. */
+  /** Removes the leftovers of crashes, and all contents that are not pinned, in use or listed in `needed`. */
   gc(needed?: readonly string[]): Promise<{ removed: number; bytes: number }>
   /** Reads and verifies all present chunks of a content. Bad ones are dropped from `have`, so that they are fetched again. */
   verify(id: string): Promise<{ chunks: number; bad: number[] }>
@@ -187,17 +190,22 @@ export interface StoredContent {
   touch(): void
   /**
    * Protects the content from eviction until the returned function is called. A refused removal names `user`.
-   * With `idle`, the content may still be evicted while the holder is idle.
+   * A `follower` is told of each change, and protects the content only while it uses it.
    */
-  hold(user?: string, idle?: IdleHold): () => void
+  hold(user?: string, follower?: ContentFollower): () => void
 }
 
-/** A holder that does not need its content all the time. */
-export interface IdleHold {
-  /** Whether the content may be evicted now. */
+/** A holder that has state of its own about a content, which others may fill, damage or remove meanwhile. */
+export interface ContentFollower {
+  /** Whether the content may be evicted or collected now. */
   isIdle(): boolean
-  /** Called when the content was evicted. */
-  end(): void
+  /** Whether something on this node waits for the content, so that `remove` needs `force`. */
+  isWaiting(): boolean
+  /** The manifest has grown, or the content has become complete. The call may come in the middle of the follower's own change. */
+  grew(): void
+  /** These chunks have left `have`. */
+  lost(chunks: readonly number[]): void
+  removed(): void
 }
 
 /** How much contents may take. All are bytes, or up to 1 a share of the disk; 0 is none. */

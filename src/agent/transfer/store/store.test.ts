@@ -318,16 +318,12 @@ test('beyond the quota the least recently used content is evicted, and pinned or
 })
 
 test('the content of a running delivery stays, regardless of its holder', async (context) => {
-  const needed = new Set<string>()
   let now = 0
-  const { store } = await openSample(context, temporaryDirectory(context), {
-    now: () => ++now,
-    isNeeded: (ids) => ids.some((id) => needed.has(id)),
-  })
+  const { store } = await openSample(context, temporaryDirectory(context), { now: () => ++now })
   const { id } = await put(store, sampleOf('a'), 'a')
   await put(store, sampleOf('b'), 'b')
   await store.setLimits({ quota: store.usedBytes(), keepFree: 0 })
-  needed.add(id)
+  store.need(id)
   assert.equal(store.contents()[0]?.kept, 'in-use')
   await put(store, sampleOf('c'), 'c')
   assert.deepEqual(

@@ -3,6 +3,9 @@
  * It knows nothing of the network or of deliveries: the data plane calls it. One thread of one process uses it and holds the directory's
  * lock.
  *
+ * The store owns its contents, whoever fetches, publishes or uploads them. It alone decides whether one may go (`Content.mayGo`), and it
+ * tells the followers of a content about every change.
+ *
  *   DIR/lock, DIR/reserve          lock.ts
  *   DIR/journal                    journal.ts: which contents are complete or pinned, and when they were used
  *   DIR/contents/ID/data           the bytes: a plain file, with holes while it is partial
@@ -31,6 +34,7 @@ import { fail, isPolycastError } from '../../base/errors.ts'
 import { fromErrno, rethrow } from '../../base/errno.ts'
 import { Asides } from './asides.ts'
 import { ContentIndex } from './content-index.ts'
+import { ContentNeeds } from './content-needs.ts'
 import { ContentTable } from './content-table.ts'
 import type { NewContent, Store, StoredContent, StoreEvent, StoreOptions, StoreLimits } from './contract.ts'
 import { OpenFiles } from './disk/data-file.ts'
@@ -109,12 +113,12 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   readonly #table: ContentTable = new ContentTable()
   readonly #order: EvictionOrder<Content> = new EvictionOrder()
   readonly #versions: LastVersions
-  readonly #isNeeded: (ids: readonly string[]) => boolean
+  readonly #needs: ContentNeeds = new ContentNeeds()
   readonly #room: Room
   readonly #imageRoom: ImageRoom<Content>
   /** Contents that could not be looked at: left as they are, and remembered as the journal had them. */
   readonly #unreadable: Map<string, ContentRecord | undefined> = new Map()
-  readonly #creating: Map<string, Promise<StoredContent>> = new Map()
+  readonly #creating: Map<string, Promise<Content>> = new Map()
   readonly #removing: Map<string, Promise<void>> = new Map()
   /** Complete contents whose manifest is in memory, the least recently used first. */
   readonly #loaded: Set<Content> = new Set()
@@ -137,7 +141,6 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     this.#lock = lock
     this.#found = found
     this.#versions = new LastVersions(found.versions)
-    this.#isNeeded = options.isNeeded ?? ((): boolean => false)
     const eviction = {
       order: this.#order,
       expiredBefore: () => this.now() - (options.partialMaxAgeMs ?? DEFAULT_PARTIAL_MAX_AGE_MS),
@@ -203,17 +206,20 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     const id = toHex(manifest.swarmId)
     const contentId = manifest.contentId()
     const existing = this.find(id) ?? (contentId === undefined ? undefined : this.find(toHex(contentId)))
-    if (existing !== undefined) {
-      await existing.recovered()
-      if (existing.isRemoved) return this.create(manifest, info)
-      existing.load().absorb(manifest)
-      await existing.manifestGrew()
-      existing.touch()
-      return existing
+    if (existing === undefined && !this.#creating.has(id))
+      this.#creating.set(
+        id,
+        this.#create(id, manifest, info).finally(() => this.#creating.delete(id)),
+      )
+    const content = existing ?? (await this.#creating.get(id)!)
+    await content.recovered()
+    if (!content.isRemoved && (existing !== undefined || content.manifest !== manifest)) {
+      content.load().absorb(manifest)
+      await content.manifestGrew()
+      content.touch()
     }
-    const creating = this.#creating.get(id) ?? this.#create(id, manifest, info).finally(() => this.#creating.delete(id))
-    this.#creating.set(id, creating)
-    return creating
+    // Nobody holds the content yet, so it may have been evicted or collected meanwhile.
+    return content.isRemoved ? this.create(manifest, info) : content
   }
 
   async hasUnknownFiles(path: string): Promise<boolean> {
@@ -222,12 +228,21 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     return (await fs.promises.lstat(nativePath(path)).catch(() => undefined)) !== undefined
   }
 
+  need(id: string, user?: string): () => void {
+    const end = this.#needs.add(id, user)
+    return () => {
+      end()
+      for (const content of this.#table.ofEitherId(id)) this.released(content)
+    }
+  }
+
   async remove(id: string, options: { force?: boolean } = {}): Promise<void> {
     this.checkUsable()
     const content = this.#get(id)
     if (options.force !== true) {
       if (content.isPinned) throw fail('content-pinned', { id })
-      if (content.isHeld) throw fail('content-in-use', { id, user: content.users })
+      const users = new Set([...content.users, ...this.#needs.usersOf(content)])
+      if (users.size > 0) throw fail('content-in-use', { id, user: [...users].join(', ') })
     }
     await this.#remove(content)
   }
@@ -261,7 +276,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     let removed = 0
     let bytes = 0
     for (const content of [...this.#table.values()]) {
-      if (content.isHeld || !content.mayGo || needed.includes(content.id) || needed.includes(content.contentId ?? '')) continue
+      if (!content.mayGo || needed.includes(content.id) || needed.includes(content.contentId ?? '')) continue
       bytes += content.reservedBytes
       await this.#remove(content)
       removed++
@@ -373,7 +388,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   }
 
   isNeeded(content: Content): boolean {
-    return this.#isNeeded([content.id, ...(content.contentId === undefined ? [] : [content.contentId])])
+    return this.#needs.has(content)
   }
 
   versionOf(content: Content): ReturnType<LastVersions['of']> {
@@ -404,7 +419,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     if (!this.#isClosed) this.#inBackground(`leave ${content.id} where it came from`, content.location.leave())
   }
 
-  /** A source that was published twice gives two growing contents. Once both are complete, only one is kept. */
+  /** A source that was published twice gives two growing contents. Once both are complete and unused, only one is kept. */
   released(content: Content): void {
     if (this.#isClosed || content.isHeld || content.isRemoved) return
     if (this.#isReplaced(content)) return this.#inBackground(`forget ${content.id}`, this.#remove(content))
@@ -412,7 +427,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     const [twin] = this.#table.twins(content)
     // A content that has borrowed chunks cannot be the one that stays.
     const [gone, kept] = twin === undefined || twin.loans.isEmpty ? [content, twin] : [twin, content]
-    if (kept?.loans.isEmpty !== true) return
+    if (kept?.loans.isEmpty !== true || this.isNeeded(gone)) return
     this.#inBackground(`keep one of ${gone.id} and ${kept.id}`, this.#merge(gone, kept))
   }
 
@@ -507,7 +522,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     }
   }
 
-  async #create(id: string, manifest: Manifest, info: NewContent): Promise<StoredContent> {
+  async #create(id: string, manifest: Manifest, info: NewContent): Promise<Content> {
     await this.#removing.get(id)
     const content = Content.begin(join(this.#contentsDirectory, id), manifest, info, this)
     try {
@@ -550,13 +565,14 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     if (content.isPinned && !twin.isPinned && !twin.isRemoved) await this.#setPinned(twin.id, true)
     // The twin may have gone meanwhile, even in favour of this content. Nothing is awaited between this check and the removal.
     if (twin.isRemoved) this.released(content)
-    else if (!content.isHeld && twin.stamp !== undefined) await this.#remove(content)
+    else if (!content.isHeld && !this.isNeeded(content) && twin.stamp !== undefined) await this.#remove(content)
   }
 
   /** Takes a content out of the table at once, and removes its files asynchronously. */
   #remove(content: Content): Promise<void> {
     if (content.isRemoved) return this.#removing.get(content.id) ?? Promise.resolve()
     this.#forget(content)
+    for (const follower of content.followers) follower.removed()
     const removed = this.#removeFiles(content).finally(() => this.#removing.delete(content.id))
     this.#removing.set(content.id, removed)
     return removed
@@ -582,9 +598,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
 
   #evict(content: Content): Promise<void> {
     this.report({ type: 'evicted', id: content.contentId ?? content.id, name: content.name, bytes: content.reservedBytes })
-    const removed = this.#remove(content)
-    content.endIdleHolds()
-    return removed
+    return this.#remove(content)
   }
 
   /** Whether a path is one of the store's own, which no output may replace. */

@@ -21,7 +21,7 @@ import { fromErrno, rethrow } from '../../base/errno.ts'
 import { ContentFiles } from './content-files.ts'
 import type { ContentHost } from './content-host.ts'
 import { ContentPages } from './content-pages.ts'
-import type { IdleHold, NewContent, StoredContent } from './contract.ts'
+import type { ContentFollower, NewContent, StoredContent } from './contract.ts'
 import type { Place } from './chunk-index.ts'
 import { DataFile } from './disk/data-file.ts'
 import { closeFile, hasOtherNames, openFile, shortenFile } from './disk/files.ts'
@@ -83,7 +83,7 @@ export class Content implements StoredContent, ContentState {
   readonly pages: ContentPages = new ContentPages(this)
   readonly #host: ContentHost<Content>
   readonly #writes: WriteQueue
-  readonly #holders: Set<{ readonly user: string; readonly idle: IdleHold | undefined }> = new Set()
+  readonly #holders: Set<{ readonly user: string; readonly follower: ContentFollower | undefined }> = new Set()
   /** Undefined while the content is unloaded. */
   #files: ContentFiles | undefined
   /** The data file's stamp when the store was closed cleanly. */
@@ -190,13 +190,13 @@ export class Content implements StoredContent, ContentState {
   /** Whether nobody needs it. */
   get mayGo(): boolean {
     if (this.isPinned) return false
-    for (const { idle } of this.#holders) if (idle?.isIdle() !== true) return false
+    for (const { follower } of this.#holders) if (follower?.isIdle() !== true) return false
     return !this.#host.isNeeded(this)
   }
 
-  /** Tells the idle holders that the content is gone. */
-  endIdleHolds(): void {
-    for (const { idle } of [...this.#holders]) idle?.end()
+  /** A copy, because a follower may let go when it is told of a change. */
+  get followers(): ContentFollower[] {
+    return [...this.#holders].flatMap(({ follower }) => follower ?? [])
   }
 
   get laterVersions(): number | undefined {
@@ -219,9 +219,9 @@ export class Content implements StoredContent, ContentState {
     return this.#files !== undefined
   }
 
-  /** The names of the holders, for a message. */
-  get users(): string {
-    return [...new Set([...this.#holders].map((holder) => holder.user))].join(', ')
+  /** The names of the holders that refuse a removal by request. */
+  get users(): string[] {
+    return [...this.#holders].filter(({ follower }) => follower?.isWaiting() !== false).map(({ user }) => user)
   }
 
   /** Bytes of chunks that are there; 0 for a partial content that was not looked at yet. */
@@ -311,6 +311,7 @@ export class Content implements StoredContent, ContentState {
     if (this.stamp !== undefined) return
     const { manifest, manifestFile } = this.load()
     this.#takeFields(manifest)
+    for (const follower of this.followers) follower.grew()
     await this.#host.reserve(this)
     await manifestFile.save(mayWait)
   }
@@ -487,8 +488,8 @@ export class Content implements StoredContent, ContentState {
     this.#host.touched(this)
   }
 
-  hold(user = 'a transfer', idle?: IdleHold): () => void {
-    const holder = { user, idle }
+  hold(user = 'a transfer', follower?: ContentFollower): () => void {
+    const holder = { user, follower }
     if (!this.isHeld) this.pages.retry()
     this.#holders.add(holder)
     return () => {
@@ -533,6 +534,7 @@ export class Content implements StoredContent, ContentState {
     // The journal comes first. After a crash in between, the content is partial, so all its claims are verified.
     this.stamp = undefined
     this.#reportBad(bad.length)
+    for (const follower of this.followers) follower.lost(bad)
     await this.#host.record(this, true)
     await files.haveFile.replace(files.have)
   }
@@ -616,6 +618,7 @@ export class Content implements StoredContent, ContentState {
     const ownBytes = placements[0]?.start ?? this.totalBytes ?? 0
     const stamp = await this.#syncAll(ownBytes).catch(this.#onDiskError)
     this.#checkUsable()
+    if (!this.isComplete) throw this.#incomplete() // a reader has dropped chunks during the sync
     if (stamp.bytes !== ownBytes) throw this.#damage(`its data file has ${stamp.bytes} bytes instead of ${ownBytes}`)
     this.#takenBytes = diskBytes(this.directory)
     this.stamp = stamp
@@ -626,6 +629,7 @@ export class Content implements StoredContent, ContentState {
       throw error
     }
     this.dest = this.present = undefined
+    for (const follower of this.followers) follower.grew()
     this.#host.completed(this)
   }
 

@@ -15,6 +15,7 @@ import { readUpTo } from '../../sources/read-up-to.ts'
 import { blake3 } from '../blake3.ts'
 import { newAuthor } from '../content-heads.ts'
 import type { Session } from '../sessions/session.ts'
+import { isWhole } from '../sessions/swarm-sessions.ts'
 import { DigestCheck } from './digest-check.ts'
 import type { IngestStream, Reading } from './ingest-stream.ts'
 import { ingestDownload, ingestFiles, suitsLanes } from './lane-inputs.ts'
@@ -57,6 +58,7 @@ async function ingestWhole(stream: Reading, store: Store, begin: Begin): Promise
   if (digest !== undefined) stream.onVerified?.({ contentId: toHex(manifest.contentId()!), bytes })
   const stored = await store.create(manifest, { name: stream.name, isForImages: stream.isForImages })
   return completeAtOnce(stored, manifest, begin, async () => {
+    // The bytes may lie in a delivered file that has been edited. The write brings them back into the store.
     if (bytes.length > 0) await stored.write(0, entries.lengths.length, [bytes])
   })
 }
@@ -85,7 +87,7 @@ async function ingestKnown(
 async function completeAtOnce(stored: StoredContent, manifest: Manifest, begin: Begin, fill: () => Promise<void>): Promise<Ingested> {
   const release = stored.hold('a publication')
   try {
-    if (!stored.isComplete) {
+    if (!(await isWhole(stored))) {
       await stored.manifestGrew()
       await fill()
       await stored.finish()

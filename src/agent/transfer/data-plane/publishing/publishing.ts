@@ -55,10 +55,6 @@ export class Publishing {
     return this.#urls.figures
   }
 
-  isRunning(id: string): boolean {
-    return this.#running.has(id)
-  }
-
   /** Stops the readings that no node has wanted for a while, because a source may be endless. */
   stopUnwanted(isWanted: (id: string) => boolean): void {
     const now = performance.now()

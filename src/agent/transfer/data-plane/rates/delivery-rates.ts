@@ -40,11 +40,6 @@ export class DeliveryRates {
     }
   }
 
-  /** Whether a delivery of the content is under way. */
-  isUnderWay(swarmId: string): boolean {
-    return (this.#contents.get(swarmId)?.rates.size ?? 0) > 0
-  }
-
   /** Removes the limit of a content. */
   lift(swarmId: string): void {
     this.#rated(swarmId).limit.set(0)

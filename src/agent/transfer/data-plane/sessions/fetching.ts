@@ -49,6 +49,24 @@ export class Fetching {
 
   /** Resolves once the content is whole and synced. See `DataPlane.fetch`. */
   async fetch(ticket: Ticket, options: FetchOptions, onProgress: ProgressListener, signal: AbortSignal): Promise<CompletedTransfer> {
+    const release = this.#host.store().need(ticket.swarmId)
+    try {
+      for (;;) {
+        const completed = await this.#fetchInSession(ticket, options, onProgress, signal)
+        if (completed !== undefined) return completed
+      }
+    } finally {
+      release()
+    }
+  }
+
+  /** Undefined if the session has ended for a reason that does not concern this ticket. All tickets of a swarm share one session. */
+  async #fetchInSession(
+    ticket: Ticket,
+    options: FetchOptions,
+    onProgress: ProgressListener,
+    signal: AbortSignal,
+  ): Promise<CompletedTransfer | undefined> {
     const transfer: RunningTransfer = { swarmId: ticket.swarmId, joining: this.join(ticket, options, signal), onProgress }
     this.#transfers.add(transfer)
     this.#host.wake()
@@ -60,6 +78,11 @@ export class Fetching {
       const stopUsing = session.use()
       try {
         await session.completed(signal)
+      } catch (error) {
+        const { refusedBy } = session.peers
+        const isOfAnother = refusedBy !== undefined && !ticket.trackers.includes(refusedBy)
+        if (signal.aborted || !(session.isReplaced || isOfAnother)) throw error
+        return undefined
       } finally {
         stopUsing(signal.aborted)
       }
@@ -79,23 +102,23 @@ export class Fetching {
     }
   }
 
-  /** The session of a ticket's swarm: the running one, or a new one. */
+  /** The session of a ticket's swarm: the running one, or a new one. Errors: content-not-found, and those of the store. */
   async join(ticket: Ticket, { isForImages, dest }: FetchOptions, signal: AbortSignal): Promise<Session> {
     const { sessions, passes, store, address } = this.#host
     const { swarmId, pass, multicastWaitMs } = ticket
     const trackers = ticket.trackers.filter((tracker) => tracker !== address())
     const isNewPass = pass !== undefined && passes?.has(swarmId, pass) === false
     const told = isNewPass ? await this.#takePass({ ...ticket, pass }, trackers, signal) : undefined
-    const running = sessions.get(swarmId)
-    if (running !== undefined && (!running.isFinished || (await isWhole(running.stored)))) {
-      running.peers.addTrackers(trackers)
-      return running
-    }
-    running?.end('files that held the content were changed')
     const stored = store().find(swarmId)
+    await stored?.recovered()
+    const isHere = stored !== undefined && (await isWhole(stored))
+    const running = sessions.get(swarmId)
+    if (!isHere && running?.hasLost === true) running.giveUp()
+    const isUnderWay = running?.isEnded === false
+    // The ticket names only this node, so nobody would bring the missing chunks.
+    if (!isHere && !isUnderWay && trackers.length === 0 && ticket.trackers.length > 0) throw sessions.notHere(swarmId)
     if (stored !== undefined) {
-      await stored.recovered()
-      if (!(await isWhole(stored))) await stored.location.reclaim()
+      if (!isHere && !isUnderWay) await stored.location.reclaim()
       return sessions.open(stored, false, trackers, { swarmId, multicastWaitMs })
     }
     const manifest = told ?? (await this.#manifestBy(ticket, trackers, signal))
@@ -108,11 +131,6 @@ export class Fetching {
   /** The pending session of a transfer that was just ordered; undefined if no transfer of this swarm is at that stage. */
   joining(swarmId: string): Promise<Session> | undefined {
     return [...this.#transfers].find((transfer) => transfer.swarmId === swarmId && transfer.session === undefined)?.joining
-  }
-
-  /** Whether a transfer waits for this session. */
-  isUsing(session: Session): boolean {
-    return [...this.#transfers].some((transfer) => transfer.session === session)
   }
 
   /** Whether `tick` has anything to do. */

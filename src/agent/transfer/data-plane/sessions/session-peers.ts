@@ -18,6 +18,8 @@ export type PeersOutput = TrackerOutput | Exclude<PeerOutput, { type: 'write' | 
 export class SessionPeers {
   /** Set on the node that plans the swarm. */
   tracker: SwarmTracker | undefined
+  /** The address of the tracker that has ended the session with an error. */
+  refusedBy: string | undefined
   readonly contact: TrackerContact
   readonly #session: SessionState
   /** The link to each of the machine's neighbours, by name. */
@@ -199,7 +201,10 @@ export class SessionPeers {
     link.forget(session.swarmId)
     if (this.contact.link === link) {
       const error = errorIn(reason)
-      if (error !== undefined && !session.isFinished) return session.fail(error)
+      if (error !== undefined && !session.isFinished) {
+        this.refusedBy = this.contact.address
+        return session.fail(error)
+      }
       this.contact.lost()
     }
     session.flush()

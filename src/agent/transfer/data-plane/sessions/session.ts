@@ -4,6 +4,9 @@
  *
  * This file has the session's life and its sending. `session-peers.ts` deals with the other nodes, and `session-intake.ts` with the
  * chunks that come.
+ *
+ * The store owns the content, and a session follows it. A publication, an upload or another session may fill the content, and the
+ * machine's files that hold it may change.
  */
 import { Random } from '../../../../core/lib/random.ts'
 import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
@@ -77,6 +80,10 @@ export class Session implements SessionState {
   isEnded = false
   /** Why it ended, where that is a fault. */
   error: PolycastError | undefined
+  /** It has ended because the whole content is here by another way. */
+  isReplaced = false
+  /** This node is the tracker, and chunks that it has offered are gone. */
+  hasLost = false
   readonly #driver: MachineDriver<PeerInput, PeerOutput | TrackerOutput>
   readonly #releaseHold: () => void
   readonly #end: AbortController = new AbortController()
@@ -85,6 +92,8 @@ export class Session implements SessionState {
   #idleSince: number
   #givenUpAt = Infinity
   #isFinishing = false
+  /** A peer has asked for a chunk that is gone. */
+  #isLossFelt = false
 
   constructor({ host, swarmId, stored, isOrigin, trackers, multicastWaitMs, receivers }: SessionOptions) {
     this.host = host
@@ -103,8 +112,11 @@ export class Session implements SessionState {
     )
     this.lanes = this.#openLanes()
     this.#releaseHold = stored.hold('a transfer', {
-      isIdle: () => !this.isUsed(host.now()) && !host.isFollowed(swarmId),
-      end: () => this.end('the content was removed'),
+      isIdle: () => !this.isUsed(host.now()),
+      isWaiting: () => this.isWanted,
+      grew: () => queueMicrotask(() => this.#catchUp()),
+      lost: (chunks) => this.#lost(chunks),
+      removed: () => this.end('the content was removed'),
     })
     const view = new ManifestView(stored.manifest, Buffer.from(swarmId, 'hex'), () => this.#persistManifest(), receivers)
     this.view = view
@@ -264,12 +276,6 @@ export class Session implements SessionState {
     this.arrivals.look()
   }
 
-  /** Chunks turned out damaged on disk. */
-  lost(chunks: readonly number[]): void {
-    for (const chunk of chunks) this.peer.handle({ type: 'lost', firstChunk: chunk, count: 1 }, this.host.now())
-    this.flush()
-  }
-
   message(link: Link, message: SwarmMessage, slab: Slab): void {
     if (this.isEnded) return
     if (message.type !== 'data') return this.peers.message(link, message)
@@ -280,6 +286,29 @@ export class Session implements SessionState {
   linkClosed(link: Link): void {
     this.io.forget(link)
     this.peers.linkClosed(link)
+  }
+
+  // ---- changes of the stored content ----
+
+  /** Tells the machine of the entries and chunks that others have put into the store. */
+  #catchUp(): void {
+    if (this.isEnded || this.peer.isDone) return
+    const { manifest, isComplete } = this.stored
+    if (this.peer.have.length < manifest.knownChunks || isComplete) this.manifestGrew()
+    if (isComplete && !this.peer.isDone) this.appended(0, manifest.knownChunks)
+  }
+
+  /**
+   * A session that is fetching gets lost chunks again. A finished one does not, because no order wants them. A tracker stays as long as
+   * its peers can do without those chunks.
+   */
+  #lost(chunks: readonly number[]): void {
+    const isSource = this.isOrigin && this.stored.placedAt !== undefined
+    if (this.view.isLive || (!this.isFinished && !isSource)) {
+      for (const chunk of chunks) this.peer.handle({ type: 'lost', firstChunk: chunk, count: 1 }, this.host.now())
+      this.flush()
+    } else if (this.peers.tracker === undefined) this.end('files that held the content were changed')
+    else this.hasLost = true
   }
 
   // ---- sending ----
@@ -308,7 +337,8 @@ export class Session implements SessionState {
     if (payload !== undefined) link.sendData(this.swarmId, firstChunk, count, payload)
     // The peer is told, and asks another one.
     else link.send(this.swarmId, { type: 'lost', ranges: [firstChunk, count] })
-    if (payload === undefined) this.#sourceChanged(firstChunk, count)
+    this.#isLossFelt ||= payload === undefined && this.hasLost
+    this.checkSupply()
     this.#offer(link)
     if (!link.isClosed) this.host.refill(link)
   }
@@ -317,19 +347,33 @@ export class Session implements SessionState {
     if (!this.isEnded && !link.isClosed) this.host.offer(link, this)
   }
 
-  /** Fails the session if a source file was changed while it was sent and no receiver has all of it, because none can complete it. */
-  #sourceChanged(firstChunk: number, count: number): void {
-    const { placedAt, have } = this.stored
-    if (!this.isOrigin || placedAt === undefined || have.hasRange(firstChunk, count)) return
-    if (this.trackedPeers().some((peer) => peer.isComplete)) return
-    this.#endWith(fail('path-changed', { path: placedAt }))
-  }
-
   // ---- the end ----
 
   /** Aborts when the session ends, with its error or with `cancelled`. */
   get ended(): AbortSignal {
     return this.#end.signal
+  }
+
+  /** Ends the session if it cannot serve a complete content: it has told its peers of a loss, or is still fetching a twin. */
+  yieldTo(complete: StoredContent): void {
+    if (!this.hasLost && (complete === this.stored || this.peer.isDone)) return
+    this.isReplaced = true
+    this.end('the whole content is here now')
+  }
+
+  /** Gives up if peers wait for chunks that this tracker has lost, and no peer has all of the content. */
+  checkSupply(): void {
+    if (this.#isLossFelt && !this.trackedPeers().some(({ isComplete }) => isComplete)) this.giveUp()
+  }
+
+  /** Ends the session of a tracker that has lost chunks. The error makes its receivers ask for another ticket at once. */
+  giveUp(): void {
+    const { swarmId: id, isOrigin, stored, host } = this
+    const path = isOrigin ? stored.placedAt : undefined
+    if (this.isEnded) return
+    this.#endWith(
+      path === undefined ? fail('content-not-found', { id, where: `on ${host.name} any more` }) : fail('path-changed', { path }),
+    )
   }
 
   /** Ends the session for a fault, unless it has finished. */

@@ -37,8 +37,6 @@ export interface SessionHost<Session> {
   uploadLimitOf(swarmId: string): RateLimit
   /** The upload limit for all contents together; Infinity for none. */
   uploadBytesPerSec(): number
-  /** Whether somebody on this node follows the content's swarm. */
-  isFollowed(swarmId: string): boolean
   /** Bytes were sent by multicast: the upload rate holds for all together. */
   uploaded(bytes: number): void
   peerDropped(name: string, swarmId: string, reason: string): void

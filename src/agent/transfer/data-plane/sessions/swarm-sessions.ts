@@ -122,13 +122,14 @@ export class SwarmSessions {
     return this.all().find((session) => session.stored === stored && session.isWanted)
   }
 
-  /** Begins the session of a swarm, or returns the running one. */
+  /** Begins the session of a swarm, or returns the running one if that can still give or get the content. */
   open(
     stored: StoredContent,
     isOrigin: boolean,
     trackers: readonly string[],
     { swarmId = stored.id, multicastWaitMs = 0, receivers }: SessionStart = {},
   ): Session {
+    if (stored.isComplete) this.#sessions.get(swarmId)?.yieldTo(stored)
     const existing = this.#sessions.get(swarmId)
     if (existing !== undefined) {
       if (isOrigin) existing.peers.becomeTracker()
@@ -148,14 +149,18 @@ export class SwarmSessions {
 
   // ---- watches and rates ----
 
-  /** Reports the progress of a swarm, now and at each tick, until the signal aborts. */
+  /** Reports the progress of a swarm, now and at each tick, and keeps its content, until the signal aborts. */
   watch(swarmId: string, listener: SwarmListener, signal: AbortSignal): Promise<void> {
     const session = this.#sessions.get(swarmId)
     const watch: Watch = { swarmId, listener, session, sentBytes: session?.sentBytes ?? 0, reportedBytes: 0 }
     this.#watches.add(watch)
     this.#host.wake()
     this.#report(watch)
-    return whenAborted(signal, () => this.#watches.delete(watch))
+    const release = this.#host.store().need(swarmId, 'a transfer')
+    return whenAborted(signal, () => {
+      this.#watches.delete(watch)
+      release()
+    })
   }
 
   /** Reports the counts of sent bytes that have changed. It leaves out the peers, of which there may be thousands. */
@@ -166,7 +171,7 @@ export class SwarmSessions {
     }
   }
 
-  isWatched(swarmId: string): boolean {
+  #isWatched(swarmId: string): boolean {
     return [...this.#watches].some((watch) => watch.swarmId === swarmId)
   }
 
@@ -176,11 +181,11 @@ export class SwarmSessions {
     const session = this.#sessions.get(swarmId)
     if (session !== undefined) this.meters.begin(session)
     this.rateChanged(session)
-    return whenAborted(signal, () => end() && this.#lastDeliveryEnded(swarmId))
-  }
-
-  isDelivered(swarmId: string): boolean {
-    return this.#rates.isUnderWay(swarmId)
+    const release = this.#host.store().need(swarmId)
+    return whenAborted(signal, () => {
+      if (end()) this.#lastDeliveryEnded(swarmId)
+      release()
+    })
   }
 
   rateChanged(...sessions: (Session | undefined)[]): void {
@@ -284,6 +289,7 @@ export class SwarmSessions {
       this.#underWay.note(session, now())
       this.meters.tick(session)
       session.lanes.tick()
+      session.checkSupply()
       if (session.isGivenUp(now())) session.end('the transfer was cancelled')
       else if (session.isIdle(now())) session.end('the session was idle for too long')
     }
@@ -292,7 +298,7 @@ export class SwarmSessions {
   /** Whether a content of the store is watched here, or another node is fetching it from this one. */
   isWanted(id: string): boolean {
     const given = this.all().filter(({ stored }) => stored.id === id)
-    return given.some((session) => this.isWatched(session.swarmId) || session.trackedPeers().some(({ isComplete }) => !isComplete))
+    return given.some((session) => this.#isWatched(session.swarmId) || session.trackedPeers().some(({ isComplete }) => !isComplete))
   }
 
   underWay(): SwarmUnderWay[] {
@@ -345,7 +351,6 @@ export class SwarmSessions {
       offer: (link, session) => this.pump.offer(link, session),
       refill: (link) => this.pump.fill(link),
       uploaded: (bytes) => host.uploadLimit.take(bytes),
-      isFollowed: (swarmId) => this.isWatched(swarmId),
       uploadLimitOf: (swarmId) => this.#rates.limitOf(swarmId),
       uploadBytesPerSec: () => host.uploadLimit.bytesPerSec,
       peerDropped: (peer, swarmId, reason) => {

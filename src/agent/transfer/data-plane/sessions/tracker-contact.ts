@@ -17,6 +17,8 @@ export interface TrackerContactOptions {
 
 /** The link to the tracker of one swarm. */
 export class TrackerContact {
+  /** The address of the tracker that was last reached. */
+  address: string | undefined
   readonly #options: TrackerContactOptions
   readonly #dials: TrackerDials
   #link: Link | undefined
@@ -67,6 +69,7 @@ export class TrackerContact {
       const link = await this.#options.dial(address)
       if (this.#dials.isOver) return
       this.#link = link
+      this.address = address
       this.#dials.reached()
       this.#options.onUp(link)
     } catch {

@@ -11,13 +11,12 @@ import { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { equalBytes } from '../../../../core/lib/bytes.ts'
 import { fail } from '../../../base/errors.ts'
 import type { Store, StoredContent } from '../../store/contract.ts'
-import { isWhole, type SwarmSessions } from '../sessions/swarm-sessions.ts'
+import { isWhole } from '../sessions/swarm-sessions.ts'
 import { decodeManifest, proofOf, runsWithin } from './upload-format.ts'
 import { MAX_WINDOW_BYTES, type ChunkRun, type UploadPlan } from './upload-plan.ts'
 
 export interface UploadIntakeHost {
   readonly store: () => Store
-  readonly sessions: Pick<SwarmSessions, 'all'>
   /** The option max-directory-files. */
   readonly maxFiles: number
 }
@@ -124,15 +123,12 @@ export class UploadIntake {
     if (!account.settled.isFull())
       throw fail('bad-request', { reason: `chunk ${account.settled.nextClear(0)} was neither sent nor proved` })
     for (const [chunk, original] of account.originals) if (!have.has(chunk)) await stored.write(chunk, 1, [await stored.read(original, 1)])
-    const { maxFiles, sessions } = this.#host
+    const { maxFiles } = this.#host
     // The limit counts files and directories separately.
     if (treeEntryCount(await stored.readBytes(0, Math.min(manifest.treeBytes, TREE_HEAD_BYTES))) > 2 * maxFiles)
       throw fail('too-many-files', { path: stored.info().name, limit: maxFiles })
     await stored.finish()
     stored.touch()
-    // The session of an earlier, failed fetch does not know the new chunks.
-    for (const session of sessions.all())
-      if (session.stored === stored && !session.isFinished && !session.isWanted) session.end('the content was uploaded')
   }
 
   /** Lets the store evict the content again. Its chunks stay. */
