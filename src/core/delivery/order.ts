@@ -21,8 +21,10 @@ export interface Order {
   steps?: { readonly undoes?: string }
   /** For an undo: the id of the release that the members return to. Without it, each member goes back by its own history. */
   returnsTo?: string
-  /** For a release or an undo: its position in the history of its destination. */
+  /** Its position among all orders, and in the history of its destination. */
   rank?: number
+  /** The rank is from an `OrderClock`. Older agents rank only releases, and by their wall clocks. */
+  isRanked?: true
   rollout?: Rollout
   /** Set if the order also serves members that come later. `through` means that all initial members have a receipt. */
   standing?: 'beginning' | 'through'
@@ -113,6 +115,11 @@ export function applyChange(order: Order, change: OrderChange): void {
 /** The steady time at which an order was given. Orders of earlier versions have only the clock's time, where the steady time began. */
 export function givenAtOf({ givenAt, createdAt }: Pick<Order, 'givenAt' | 'createdAt'>): number {
   return givenAt ?? createdAt
+}
+
+/** The rank of an order, if it is from an `OrderClock`. */
+export function rankOf({ rank, isRanked }: Pick<Order, 'rank' | 'isRanked'> = {}): { rank: number; isRanked: true } | undefined {
+  return rank !== undefined && isRanked === true ? { rank, isRanked } : undefined
 }
 
 function setUntold(order: Order, untold: string[]): void {

@@ -9,6 +9,8 @@
 const FEATURES = {
   /** The agent announces its protocol number. */
   'protocol-number': 1,
+  /** It answers `orders.time`, and compares orders by their ranks. */
+  'order-ranks': 1,
 } as const
 
 /** An ability that older agents lack. */

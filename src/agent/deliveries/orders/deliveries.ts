@@ -24,6 +24,7 @@ import type { ClusterDeliveries } from './failover/cluster-deliveries.ts'
 import type { ApiPlace } from './failover/failover-messages.ts'
 import { Inbounds } from './receiving/inbound.ts'
 import { Payloads } from './payloads.ts'
+import { Ranks } from './ranks.ts'
 import type { DeliveryObserver, MulticastReach } from './sending/outbound.ts'
 import { Supplies } from './sending/supply.ts'
 import { SupplyRates } from './sending/supply-rates.ts'
@@ -109,7 +110,9 @@ export class Deliveries {
     this.payloads = new Payloads({ ...node, publications, acquisitions, callTimeoutMs }, join(dataDirectory, 'payloads'))
     const supplies = new Supplies({ calls, time, publications, openings, s3 })
     this.#gets = new Gets({ dataPlane, ledger, clock, time, log, publications, acquisitions })
+    const ranks = new Ranks({ ...node, ledger })
     this.inbounds = new Inbounds({
+      ranks,
       dataPlane,
       ledger,
       calls,
@@ -127,7 +130,7 @@ export class Deliveries {
     })
     this.#rates = new SupplyRates({ dataPlane, calls, clock, log, callTimeoutMs })
     const { guard, decisions, apiPlace, graceMs = DEFAULT_GRACE_MS, timeoutMs = 0 } = options
-    const common = { dataPlane, ledger, calls, clock, time, log, guard, supplies, closing }
+    const common = { dataPlane, ledger, calls, clock, time, log, guard, supplies, ranks, closing }
     const outbounds = new Outbounds({
       ...{ ...common, publications, transfers, records, decisions, apiPlace, graceMs, callTimeoutMs },
       rates: this.#rates,

@@ -150,12 +150,14 @@ export interface OfferParams {
   /** The attributes of a single file, if the origin knows its source. */
   attributes?: FileAttributes
   placing?: Placing
-  /** Orders of one sender are compared by series and number. Orders of different senders are compared by their age. */
+  /** For the comparison with orders of older agents, and at them: by series and number within one sender, and otherwise by age. */
   order?: { series: string; number: number; ageMs: number }
   /** For an undo: the content to return to. Version 0.2 ignores it, and goes back by its own history. */
   target?: { contentId: string; isTree: boolean }
-  /** For a release: its position in the history of the destination. */
+  /** Its position among all orders. Older agents rank only releases, and by their wall clocks. */
   rank?: number
+  /** The time of the coordinator's `OrderClock`. It is there only if the rank is from such a clock. */
+  orderTime?: number
   /** The order stays in force. */
   isStanding?: true
   /** The time of the member's failed receipt, if a standing order tries again. */
@@ -185,6 +187,7 @@ const offerParams: z.ZodType<OfferParams> = z.object({
   order: z.exactOptional(z.object({ series: z.string().min(1).max(64), number: bytes, ageMs: time })),
   target: z.exactOptional(z.object({ contentId: hex, isTree: z.boolean() })),
   rank: z.exactOptional(time),
+  orderTime: z.exactOptional(time),
   isStanding: z.exactOptional(z.literal(true)),
   retryOf: z.exactOptional(time),
   remainingMs: z.exactOptional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
@@ -260,7 +263,14 @@ export interface ReleaseInUse {
 }
 const releaseInUse: z.ZodType<ReleaseInUse> = z.object({ path: z.exactOptional(path), contentId: z.exactOptional(hex) })
 
+/** `orders.time`: both nodes tell the time of their `OrderClock`, if that runs. */
+export interface TimeParams {
+  time?: number
+}
+const timeParams: z.ZodType<TimeParams> = z.object({ time: z.exactOptional(time) })
+
 // The calls.
+export const ORDERS_TIME: NodeCall<TimeParams, TimeParams> = nodeCall('orders.time', timeParams, timeParams)
 export const RELEASE_IN_USE: NodeCall<{ dest: string }, ReleaseInUse> = nodeCall('release.in-use', z.object({ dest: path }), releaseInUse)
 export const DELIVERY_OFFER: NodeCall<OfferParams, StandingResult> = nodeCall('delivery.offer', offerParams, standingResult)
 export const DELIVERY_PLACE: NodeCall<OfferParams, StandingResult> = nodeCall('delivery.place', offerParams, standingResult)

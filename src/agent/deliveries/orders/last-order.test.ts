@@ -17,6 +17,11 @@ async function send(bed: Bed, from: string, bytes: Buffer, order: object = {}): 
   return bed.of(from).send({ source, selector: 'name=r', dest: 'app', timeoutMs: 60 * MINUTE, ...order })
 }
 
+async function deliver(bed: Bed, from: string, bytes: Buffer): Promise<void> {
+  const { ended } = await send(bed, from, bytes)
+  await ended
+}
+
 /** Waits until an order has ended at the receiver, and makes sure that it is the older one. */
 async function isSuperseded(bed: Bed, old: Delivery, by: Delivery): Promise<void> {
   await passUntil(bed.clock, () => old.info().state !== 'running')
@@ -90,9 +95,7 @@ test('an order that arrives later, from a sender that was cut off, does not writ
 test('a later order wins over one of a sender whose clock is years ahead', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'r'])
   bed.clockError.set('n1', YEARS)
-  await (
-    await send(bed, 'n1', OLD)
-  ).ended
+  await deliver(bed, 'n1', OLD)
   await pass(bed.clock, 1_000)
   const later = await send(bed, 'n2', NEW)
   await later.ended
@@ -102,9 +105,7 @@ test('a later order wins over one of a sender whose clock is years ahead', async
 
 test('a sender that has lost its data and whose clock went back is heard all the same', async (t) => {
   const bed = await Bed.open(t, ['n1', 'r'])
-  await (
-    await send(bed, 'n1', OLD)
-  ).ended
+  await deliver(bed, 'n1', OLD)
   bed.crash('n1')
   await rm(join(bed.directory, 'n1', 'catalog'))
   bed.clockError.set('n1', -YEARS)
@@ -114,6 +115,107 @@ test('a sender that has lost its data and whose clock went back is heard all the
   await later.ended
   assert.equal(later.info().state, 'done', JSON.stringify(later.info().members))
   assert.deepEqual(await bed.delivered('r', 'app'), NEW)
+})
+
+/** Holds back a node's offers, as a member does that stands still. Returns the function that lets it go on. */
+function holdOffers(bed: Bed, at: string, from: string): () => void {
+  const [held, release] = gate()
+  const { handlers } = bed.node(at)
+  const take = handlers.get('delivery.offer')!
+  handlers.set('delivery.offer', async (params, caller) => {
+    if (caller.name === from) await held
+    return take(params, caller)
+  })
+  return release
+}
+
+test('an offer that is delayed, and written first, does not supersede an order that was given later', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2', 'r'])
+  const [takeOld, takeNew] = [holdOffers(bed, 'r', 'n1'), holdOffers(bed, 'r', 'n2')]
+  const old = await send(bed, 'n1', OLD)
+  await pass(bed.clock, 1_500)
+  const later = await send(bed, 'n2', NEW)
+  await pass(bed.clock, 1_500)
+  takeOld()
+  await old.ended
+  takeNew()
+  await later.ended
+  assert.equal(later.info().state, 'done', JSON.stringify(later.info().members))
+  assert.deepEqual(await bed.delivered('r', 'app'), NEW)
+})
+
+test('members that get two simultaneous orders in opposite sequence end with the same one', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2', 'r', 's'])
+  const releases = [holdOffers(bed, 'r', 'n1'), holdOffers(bed, 's', 'n2')]
+  const to = { selector: 'name=r,name=s' }
+  const both = await Promise.all([send(bed, 'n1', OLD, to), send(bed, 'n2', NEW, to)])
+  await until(() => both.every((one) => one.info().members.some(({ state }) => state === 'ended')))
+  for (const release of releases) release()
+  await Promise.all(both.map(({ ended }) => ended))
+  assert.deepEqual(await bed.delivered('r', 'app'), await bed.delivered('s', 'app'))
+})
+
+test('an order wins over one that has just ended, whatever the clocks say and although the only seed is gone', async (t) => {
+  const bed = await Bed.open(t, [])
+  const senders = { seed1: YEARS, n1: -60 * MINUTE, n2: -YEARS, n3: 0 }
+  await bed.start('r')
+  for (const [index, [name, errorMs]] of Object.entries(senders).entries()) {
+    bed.clockError.set(name, errorMs)
+    await bed.start(name, name === 'seed1' ? { role: 'seed' } : {})
+    const bytes = index % 2 === 0 ? OLD : NEW
+    await deliver(bed, name, bytes)
+    assert.deepEqual(await bed.delivered('r', 'app'), bytes, name)
+    bed.kill(name)
+  }
+})
+
+test('the ranks of a cluster go on rising after all its agents have restarted with other clocks', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2', 'r'])
+  bed.clockError.set('n1', YEARS)
+  await deliver(bed, 'n1', OLD)
+  await pass(bed.clock, 1_000)
+  bed.clockError.clear()
+  for (const name of ['n1', 'n2', 'r']) bed.crash(name)
+  for (const name of ['n2', 'r']) await bed.start(name)
+  await deliver(bed, 'n2', NEW)
+  assert.deepEqual(await bed.delivered('r', 'app'), NEW)
+})
+
+test('a sender that could ask nobody for the time learns it from the member that calls its order superseded', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'r'])
+  bed.clockError.set('n1', YEARS)
+  await deliver(bed, 'n1', NEW)
+  bed.kill('n1')
+  await bed.start('n2')
+  cut(bed, 'n2', 'r')
+  const blind = await send(bed, 'n2', OLD)
+  bed.cluster.cuts.clear()
+  await passUntil(bed.clock, () => blind.info().state !== 'running')
+  assert.equal(receiptOf(blind.info(), 'r').error?.code, 'delivery-superseded')
+  await pass(bed.clock, 100)
+  cut(bed, 'n2', 'r')
+  const again = await send(bed, 'n2', OLD)
+  bed.cluster.cuts.clear()
+  await passUntil(bed.clock, () => again.info().state !== 'running')
+  assert.deepEqual(await bed.delivered('r', 'app'), OLD)
+})
+
+test('a member that tells an impossible time blocks no order', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2', 'r'])
+  bed.node('r').handlers.set('orders.time', () => Promise.resolve({ time: Number.MAX_SAFE_INTEGER }))
+  await bed.node('r').call(bed.node('n1').address, 'orders.time', { time: Number.MAX_SAFE_INTEGER }, { timeoutMs: 1_000 })
+  for (const [name, bytes] of [['n1', OLD] as const, ['n2', NEW] as const]) {
+    await deliver(bed, name, bytes)
+    assert.deepEqual(await bed.delivered('r', 'app'), bytes)
+  }
+})
+
+test('an agent without the clock of orders is not asked for its time', async (t) => {
+  const bed = await Bed.open(t, ['n1'])
+  bed.cluster.protocols.set('r', 0)
+  await bed.start('r')
+  await deliver(bed, 'n1', NEW)
+  assert.ok(!bed.cluster.calls.includes('n1>r orders.time'))
 })
 
 test('a later order that was cancelled or failed gives way to the one before', async (t) => {
@@ -166,9 +268,7 @@ test('orders of an earlier version, which have no number, count as they arrive',
   await offer('second', NEW)
   assert.deepEqual(await bed.delivered('r', 'app'), NEW)
   await pass(bed.clock, 1_000)
-  await (
-    await send(bed, 'n1', OLD)
-  ).ended
+  await deliver(bed, 'n1', OLD)
   assert.deepEqual(await bed.delivered('r', 'app'), OLD)
   await pass(bed.clock, 1_000)
   await offer('third', NEW)

@@ -40,6 +40,6 @@ test('a history keeps its last 100 entries in order, and its last ten good relea
   assert.deepEqual(historyOf(entries.toReversed()), [...entries.slice(10, 20), ...entries.slice(50)])
 })
 
-test('a new entry ranks above all others, even if the clock is behind', () => {
-  assert.deepEqual([nextRank([], 7), nextRank([{ rank: 3 }], 7), nextRank([{ rank: 90 }, { rank: 3 }], 7)], [7, 7, 91])
+test('a new entry ranks above all others', () => {
+  assert.deepEqual([nextRank([]), nextRank([{ rank: 90 }, { rank: 3 }])], [0, 91])
 })

@@ -20,9 +20,9 @@ export function historyOf<Entry extends ReleaseEntry>(entries: Iterable<Entry>):
   return sorted.filter((entry, index) => index >= sorted.length - MAX_ENTRIES || good.has(entry))
 }
 
-/** The rank of a new entry. It is above all earlier ones, however wrong the clocks of the ordering nodes are. */
-export function nextRank(history: readonly Pick<ReleaseEntry, 'rank'>[], now: number): number {
-  return Math.max(now, ...history.map(({ rank }) => rank + 1))
+/** The lowest rank that is above all entries. Older agents have ranked theirs by clocks that may be wrong. */
+export function nextRank(history: readonly Pick<ReleaseEntry, 'rank'>[]): number {
+  return Math.max(0, ...history.map(({ rank }) => rank + 1))
 }
 
 export function stepsOf<Entry extends ReleaseEntry>(history: readonly Entry[]): Step<Entry>[] {

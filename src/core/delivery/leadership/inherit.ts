@@ -1,5 +1,5 @@
 /** Merges the replica of an order with its new coordinator's own knowledge. `own` is the order as that node had it in an earlier term. */
-import { givenAtOf } from '../order.ts'
+import { givenAtOf, rankOf } from '../order.ts'
 import type { OrderEnd } from '../order.ts'
 import { isAbsent, isHelpedByTicket } from '../receipt.ts'
 import type { MemberReceipt } from '../receipt.ts'
@@ -23,7 +23,8 @@ export function inherit(replica: Led, own: ReplicatedOrder | undefined, now: num
   for (const name of again) members[name] = null
   // A receiver that has failed begins again only with a higher attempt, and the last coordinator may have raised it without a write.
   const attempt = replica.attempt + (again.length > 0 ? 2 : 0)
-  const order: Led = { ...rest, ...(isOrigin ? { givenAt: givenAtOf(own) } : {}), members, attempt }
+  // The copy of an older standby lacks the rank.
+  const order: Led = { ...rest, ...(isOrigin ? { givenAt: givenAtOf(own) } : {}), ...rankOf(own), members, attempt }
   const end = again.length > 0 ? undefined : (ended ?? (own?.ended?.isCancelled === true ? own.ended : undefined))
   if (end === undefined) return order
   // A cancel that this node took while it was cut off has still to reach the members.

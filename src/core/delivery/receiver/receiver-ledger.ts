@@ -1,4 +1,5 @@
 /** The durable state of a receiver: its deliveries, and the last writes to each destination. Replaying the recorded entries restores it. */
+import { rankOf } from '../order.ts'
 import { WrittenPlaces } from './written-places.ts'
 import type { GivenOrder, WrittenRecord } from './written-places.ts'
 
@@ -95,9 +96,9 @@ export function coordinatorOf({ driver, origin }: Pick<Inbound<unknown, unknown>
 }
 
 /** An order as it is compared with others. */
-export function givenOrderOf(record: Inbound<{ readonly rank?: number }, unknown>): GivenOrder {
+export function givenOrderOf(record: Inbound<Pick<GivenOrder, 'rank' | 'isRanked'>, unknown>): GivenOrder {
   const { id, origin, order, rank, receivedAt, givenAt = receivedAt } = record
-  return { id, from: origin.name, ...order, ...(rank !== undefined && { rank }), givenAt, arrivedAt: receivedAt }
+  return { id, from: origin.name, ...order, ...(rank !== undefined && { rank }), ...rankOf(record), givenAt, arrivedAt: receivedAt }
 }
 
 function forgetOldest<T>(map: Map<string, T>, limit: number, mayGo: (value: T) => boolean): void {

@@ -12,8 +12,9 @@ export interface OrderTerms {
   readonly dest: string
   /** The destination as the check has resolved it. */
   readonly path?: string
-  /** For a release: its position in the history of the destination. */
+  /** As in `Order`. */
   readonly rank?: number
+  readonly isRanked?: true
   /** The order stays in force, so the member checks after each start that it still has the content. */
   readonly isStanding?: true
   readonly placing?: { readonly dryRun?: true }

@@ -7,6 +7,7 @@
  * rivals.ts keeps two rollouts to one destination apart.
  */
 import { assert } from '../../lib/assert.ts'
+import { rankOf } from '../order.ts'
 import { isLoss, wasTooLate } from '../receipt.ts'
 import { ReceiptReports } from './receipt-reports.ts'
 import { cancelled, ReceiverContext, superseded } from './receiver-context.ts'
@@ -316,8 +317,8 @@ function keyOf(call: CoordinatorCall): string {
   return JSON.stringify([call.id, originOf(call)])
 }
 
-/** The record of an offer. A later attempt keeps the times of the first. */
-function inboundOf<Terms, Receipt extends OrderOutcome>(
+/** The record of an offer. A later attempt keeps the times and the rank of the first. */
+function inboundOf<Terms extends OrderTerms, Receipt extends OrderOutcome>(
   offer: Offer<Terms>,
   terms: Terms,
   known: Inbound<Terms, Receipt> | undefined,
@@ -326,6 +327,7 @@ function inboundOf<Terms, Receipt extends OrderOutcome>(
   const { id, from, lead, attempt, order, remainingMs, retryOf } = offer
   return {
     ...terms,
+    ...rankOf(known),
     id,
     origin: known?.origin ?? { name: originOf(offer), address: from.address },
     ...(lead === undefined ? {} : { driver: { name: from.name, address: from.address, term: lead.term } }),

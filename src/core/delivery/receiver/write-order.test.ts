@@ -62,3 +62,23 @@ test('orders from before a boot of unknown length do not win over those of other
   assert.equal(order.newerAt('/srv/app', { ...given('b', 1, 20), arrivedAt: 60 })?.id, 'a-5')
   assert.equal(order.newerAt('/srv/app', { ...given('a', 4, 90), arrivedAt: 101 })?.id, 'a-5')
 })
+
+test('ranked orders are compared by their ranks and then their ids, whatever their ages and senders', () => {
+  const { order, wrote } = open(100)
+  const ranked = (by: GivenOrder, rank: number): GivenOrder => ({ ...by, rank, isRanked: true })
+  wrote('/srv/app', ranked(given('b', 5, 50), 7))
+  assert.equal(order.newerAt('/srv/app', ranked(given('c', 1, 900_000), 6))?.id, 'b-5')
+  assert.equal(order.newerAt('/srv/app', ranked(given('a', 1, 1), 8)), undefined)
+  assert.equal(order.newerAt('/srv/app', ranked(given('a', 1, 60), 7))?.id, 'b-5')
+  assert.equal(order.newerAt('/srv/app', ranked(given('c', 1, 40), 7)), undefined)
+  assert.equal(order.isContested('/srv/app', ranked(given('a', 1, 50), 8)), false)
+})
+
+test("an older agent's order is compared with a ranked one by age, even if it has a rank by its own clock", () => {
+  const { order, wrote } = open()
+  wrote('/srv/app', { ...given('a', 5, 50_000), rank: 1e15, isRanked: true })
+  assert.equal(order.newerAt('/srv/app', given('b', 1, 50_001)), undefined)
+  assert.equal(order.newerAt('/srv/app', { ...given('b', 1, 70_000), rank: 3 }), undefined)
+  assert.equal(order.newerAt('/srv/app', given('b', 1, 49_000))?.id, 'a-5')
+  assert.equal(order.isContested('/srv/app', given('b', 1, 49_000)), true)
+})

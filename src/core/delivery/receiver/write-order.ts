@@ -3,16 +3,17 @@
  * however long each takes and whenever it arrives. Nested destinations count as one. A newer order for a directory wins over an older one
  * for a path inside it. An older order for the directory is written, but spares the paths that newer orders wrote inside.
  *
- * Two orders of one sender are compared by its own numbers, which survive its restarts. Different senders have no common clock. Each order
- * therefore carries its age, which gives it a steady time on this node that neither side's clock can move. An order of an earlier version
- * has no number and no age, and counts as given when it arrived. After a shutdown of unknown length, every new arrival counts as newer than
- * the earlier writes of other senders. docs/specs/03-deliveries.md §4.
+ * Orders are compared by their ranks, so all members decide alike. Orders of older agents have no such rank. Within one sender they are
+ * compared by its numbers, and otherwise by their ages, which each member can only estimate. An order without an age counts as given when
+ * it arrived. After a shutdown of unknown length, every new arrival counts as newer than the earlier writes of other senders.
+ * docs/specs/03-deliveries.md §4.
  */
+import { rankOf } from '../order.ts'
 import type { GivenOrder, WrittenPlaces, WrittenRecord } from './written-places.ts'
 
 /** An offer may take this long to arrive, so the time of an order is uncertain by this much. */
 const CONTESTED_MS = 60_000
-/** Ages are only as exact as a call is fast. Releases that are closer than this are compared by rank, on which all members agree. */
+/** Ages are only as exact as a call is fast. Releases of older agents that are closer than this are compared by rank. */
 const CLOSE_MS = 10_000
 
 /** Decides the order of writes to paths outside of the store. */
@@ -59,15 +60,18 @@ export class WriteOrder {
     return [...inside]
   }
 
-  /** Whether another sender's order of about the same time has written there. The caller then needs a more exact time for its order. */
+  /** Whether a write there is close in time, and must be compared by age. The caller then needs a more exact time for its order. */
   isContested(path: string, order: GivenOrder): boolean {
-    const isRival = ({ from, givenAt }: WrittenRecord): boolean => from !== order.from && Math.abs(givenAt - order.givenAt) < CONTESTED_MS
+    const isRival = (written: GivenOrder): boolean =>
+      written.from !== order.from && byRank(written, order) === undefined && Math.abs(written.givenAt - order.givenAt) < CONTESTED_MS
     return [...this.#written.around(path), ...this.#written.inside(path)].some(isRival)
   }
 
   /** Whether the first order was given after the second. */
   isNewer(written: GivenOrder, order: GivenOrder): boolean {
     if (written.id === order.id && written.from === order.from) return false
+    const isHigher = byRank(written, order)
+    if (isHigher !== undefined) return isHigher
     if (written.from === order.from && written.series !== undefined && written.series === order.series)
       return (written.number ?? 0) > (order.number ?? 0)
     if (written.arrivedAt < this.#reliableFromMs && order.arrivedAt >= this.#reliableFromMs) return false
@@ -75,6 +79,13 @@ export class WriteOrder {
       return written.givenAt > order.givenAt
     return written.rank === order.rank ? written.id > order.id : written.rank > order.rank
   }
+}
+
+/** Whether the first order ranks higher; undefined if one is of an older agent. */
+function byRank(one: GivenOrder, other: GivenOrder): boolean | undefined {
+  const [a, b] = [rankOf(one), rankOf(other)]
+  if (a === undefined || b === undefined) return undefined
+  return a.rank === b.rank ? one.id > other.id : a.rank > b.rank
 }
 
 /** Whether a path is the other one or below it. */

@@ -8,9 +8,10 @@ export interface GivenOrder {
   /** The sender's number of the order, and the series that it counts in; a sender that has lost its data begins another. */
   readonly series?: string
   readonly number?: number
-  /** For a release: its position in the history of the destination. */
+  /** As in `Order`. */
   readonly rank?: number
-  /** Steady times of the receiver: when it was given, and when it arrived. */
+  readonly isRanked?: true
+  /** Steady times of the receiver: when it was given, by its age, and when it arrived. They count only against orders of older agents. */
   readonly givenAt: number
   readonly arrivedAt: number
 }

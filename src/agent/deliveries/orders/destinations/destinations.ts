@@ -34,6 +34,8 @@ interface Parts {
   readonly inUseHere: (params: { dest: string }) => Promise<ReleaseInUse>
 }
 
+export type NewRelease = Pick<OrderRecord, 'dest' | 'name' | 'selector' | 'steps'>
+
 const CALLS_AT_ONCE = 64
 const CALL_TIMEOUT_MS = 5_000
 
@@ -44,17 +46,17 @@ export class Destinations {
     this.#parts = parts
   }
 
-  /** The rank of a new release, and the shared paths of the release before it that it lacks. Never rejects. */
-  async placeInHistory(order: OrderRecord): Promise<Pick<OrderRecord, 'rank' | 'unshared'>> {
+  /** The lowest rank that a new release may have, and the shared paths of the release before it that it lacks. Never rejects. */
+  async placeInHistory(order: NewRelease): Promise<{ leastRank: number; unshared: string[] }> {
     const { archive, ledger } = this.#parts
     const dest = destOf(order)
     const own = [...ledger.orders.values()].filter((one) => isRelease(one) && destOf(one) === dest)
     const history = historyOf(await archive.quickly(dest))
-    const rank = nextRank([...history, ...own.map(({ createdAt, rank = createdAt }) => ({ rank }))], order.createdAt)
+    const leastRank = nextRank([...history, ...own.map(({ createdAt, rank = createdAt }) => ({ rank }))])
     const shared = order.steps?.shared ?? []
     const before = desiredOf(groupOf(history, order.selector, this.membersOf()))?.settings.steps?.shared ?? []
     const unshared = before.filter((path) => !shared.some((one) => isWithin(one, `${path}/`)))
-    return unshared.length === 0 || order.steps?.undoes !== undefined ? { rank } : { rank, unshared }
+    return { leastRank, unshared: order.steps?.undoes === undefined ? unshared : [] }
   }
 
   /** Whether an undo has taken a release back. Errors: member-unreachable. */

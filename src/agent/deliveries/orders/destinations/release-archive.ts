@@ -39,7 +39,7 @@ interface Parts {
 
 /** Running releases whose last archived stage is remembered. */
 const MAX_STAGES = 2_000
-/** A new release does not wait longer for the history. Its rank then comes from this node's clock. */
+/** A new release does not wait longer for the history. Its rank then comes from the clock of orders alone. */
 const QUICK_READ_MS = 500
 
 export class ReleaseArchive {

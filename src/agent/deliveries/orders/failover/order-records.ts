@@ -90,6 +90,7 @@ const shown = z.object({
   steps: optional(steps),
   returnsTo: optional(deliveryId),
   rank: optional(time),
+  isRanked: yes,
   unshared: optional(z.array(text)),
   hasStoodWell: yes,
   image: optional(orderedImage),

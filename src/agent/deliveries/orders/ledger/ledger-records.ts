@@ -1,5 +1,6 @@
 /** The records of a node's ledger, and its limits. */
 import type { Lead } from '../../../../core/delivery/lead.ts'
+import type { OrderTime } from '../../../../core/delivery/order-clock.ts'
 import type { Rollout } from '../../../../core/delivery/order.ts'
 import type { Inbound, ReceiverEntry } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 import type { ErrorBody } from '../../../base/errors.ts'
@@ -75,8 +76,10 @@ export interface OrderRecord {
   steps?: Steps
   /** For an undo: the id of the release that the members return to. Without it, each member goes back by its own history. */
   returnsTo?: string
-  /** For a release or an undo: its position in the history of its destination. */
+  /** Its position among all orders, and in the history of its destination. Dry runs and image pulls have none. */
   rank?: number
+  /** The rank is from an `OrderClock`. Older agents rank only releases, and by their wall clocks. */
+  isRanked?: true
   /** The paths that the release before this one had shared, and that this one does not. */
   unshared?: readonly string[]
   /** The release had worked on the initial members of a standing order. */
@@ -116,9 +119,11 @@ export interface InboundTerms {
   path?: string
   target?: { contentId: string; isTree: boolean }
   rank?: number
+  isRanked?: true
   isStanding?: true
-  /** Only for the check of the offer; it is not recorded. */
+  /** These two are only for the check of the offer; they are not recorded. */
   isTree?: boolean
+  orderTime?: number
   attributes?: FileAttributes
   placing?: Placing
   /** The limit on the rate at which this node relays the content; undefined for no limit. */
@@ -166,6 +171,7 @@ export type LedgerRecord =
   | { t: 'get'; get: GetRecord }
   | { t: 'get-ended'; id: string; at: number; isCancelled: boolean; result?: GetResult; error?: ErrorBody }
   | { t: 'time'; mark: TimeMark }
+  | { t: 'order-time'; last: OrderTime }
   | { t: 'series'; id: string }
 
 /** Limits on the history. Running work is always kept. */

@@ -2,6 +2,7 @@
 import type { KnownName } from '../../../transfer/contents/known-contents.ts'
 import { Packed } from '../../../base/packed.ts'
 import type { TimeMark } from '../../../base/time/steady-time.ts'
+import type { OrderTime } from '../../../../core/delivery/order-clock.ts'
 import { applyChange } from '../../../../core/delivery/order.ts'
 import type { OrderChange } from '../../../../core/delivery/order.ts'
 import { ReceiverLedger } from '../../../../core/delivery/receiver/receiver-ledger.ts'
@@ -34,6 +35,7 @@ export class LedgerState {
   readonly received: ReceiverLedger<InboundTerms, Receipt>
   readonly gets: Map<string, GetRecord> = new Map()
   time: TimeMark | undefined
+  orderTime: OrderTime | undefined
   series: string = ''
   readonly #limits: LedgerLimits
   /** The members of ended orders, which `order.members` unpacks on demand. */
@@ -139,6 +141,9 @@ export class LedgerState {
       case 'time':
         this.time = record.mark
         return
+      case 'order-time':
+        this.orderTime = record.last
+        return
       case 'series':
         this.series = record.id
         return
@@ -151,6 +156,7 @@ export class LedgerState {
   /** The state as the fewest records that give it. */
   *records(): Generator<LedgerRecord> {
     if (this.time !== undefined) yield { t: 'time', mark: this.time }
+    if (this.orderTime !== undefined) yield { t: 'order-time', last: this.orderTime }
     if (this.series !== '') yield { t: 'series', id: this.series }
     for (const [url, name] of this.names) yield { t: 'name', url, ...name }
     for (const [digest, contentId] of this.digests) yield { t: 'digest', digest, contentId }

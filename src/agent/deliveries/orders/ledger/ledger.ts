@@ -13,6 +13,7 @@ import type { Receipt } from '../delivery-info.ts'
 import type { KnownContents, KnownName } from '../../../transfer/contents/known-contents.ts'
 import { RecordLog } from '../../../base/files/record-log.ts'
 import type { TimeMark } from '../../../base/time/steady-time.ts'
+import type { OrderTime } from '../../../../core/delivery/order-clock.ts'
 import type { ReceiverEntry, ReceiverLedger } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 
 const NOBODY: ReadonlySet<string> = new Set()
@@ -64,6 +65,11 @@ export class Ledger implements KnownContents {
   /** The last mark of the node's steady time. */
   get time(): TimeMark | undefined {
     return this.#state.time
+  }
+
+  /** The last value of the clock that ranks orders. */
+  get orderTime(): OrderTime | undefined {
+    return this.#state.orderTime
   }
 
   /** Identifies the sequence of this node's order numbers. A new ledger begins a new series. */

@@ -29,6 +29,7 @@ import {
 import type { CancelParams, CancelResult, OfferParams, ReleaseInUse, StandingResult } from '../delivery-messages.ts'
 import type { InboundTerms } from '../ledger/ledger-records.ts'
 import { wordsOf } from '../order-words.ts'
+import type { Ranks } from '../ranks.ts'
 import { deliveredRecords, lossOf } from './audit.ts'
 import { isInside, resolveWithin } from './destination.ts'
 import { checkPlace } from './place-checks.ts'
@@ -38,6 +39,7 @@ import type { ReceivingParts } from './order-kind.ts'
 interface Parts extends Omit<ReceivingParts, 'releases' | 'writes'> {
   /** Deliveries that are received at the same time; more are refused as `overloaded` and offered again by their coordinator. */
   readonly maxInbound: number
+  readonly ranks: Ranks
 }
 
 type Input = ReceiverInput<InboundTerms, Receipt>
@@ -49,6 +51,7 @@ const PASSING_REFUSALS: ReadonlySet<string> = new Set(['overloaded', 'shutting-d
 /** The deliveries that this node receives. */
 export class Inbounds {
   readonly #parts: ReceivingParts
+  readonly #ranks: Ranks
   readonly #driver: MachineDriver<Input, Output, Receiver<InboundTerms, Receipt>>
   readonly #runs = new Map<number, InboundRun>()
   readonly #requests = new Map<number, { resolve: (result: unknown) => void; reject: (error: Error) => void }>()
@@ -65,6 +68,7 @@ export class Inbounds {
     const releases = (): Promise<Releases> =>
       (loaded ??= import('../../releases/releases.ts').then(({ Releases }) => new Releases(parts, deliveredRecords(parts))))
     this.#parts = { ...parts, releases, writes: { count: 0 } }
+    this.#ranks = parts.ranks
     const receiver = new Receiver({
       ledger: ledger.received,
       random: new Random(randomBytes(16).toString('hex')),
@@ -239,9 +243,10 @@ export class Inbounds {
   }
 
   /** Refuses an order without the right to it, or with an impossible destination, before anything is fetched. */
-  async #check({ id, terms: { isTree, ...terms } }: Offer<InboundTerms>, origin: string): Promise<InboundTerms> {
+  async #check({ id, terms: { isTree, orderTime, ...terms } }: Offer<InboundTerms>, origin: string): Promise<InboundTerms> {
     const { calls, guard, destRoots } = this.#parts
     const within = guard?.check(wordsOf({ id, ...terms }, origin), terms.signed, calls.self)
+    if (terms.rank !== undefined && orderTime !== undefined && this.#ranks.observe(Math.max(terms.rank, orderTime))) terms.isRanked = true
     // A dry run makes these checks later, without creating directories. An image has no destination.
     if (terms.placing?.dryRun !== true && terms.image === undefined) {
       const place = await resolveWithin(destRoots, { ...terms, isTree }, within).catch((error: unknown) => {

@@ -22,9 +22,10 @@ import type { OrderRecord } from '../ledger/ledger-records.ts'
 import { stepsOf } from '../rolling/steps.ts'
 import type { StepWishes } from '../rolling/steps.ts'
 import { isRelease } from '../destinations/archived-release.ts'
-import type { Destinations } from '../destinations/destinations.ts'
+import type { Destinations, NewRelease } from '../destinations/destinations.ts'
 import { prepareUndo } from '../destinations/undo.ts'
 import type { UndoOrder } from '../destinations/undo.ts'
+import type { Ranks } from '../ranks.ts'
 import { isMadeId, newId } from '../ids.ts'
 import type { Outbound, OutboundParts } from './outbound.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
@@ -88,6 +89,7 @@ export interface SendOrder extends StepWishes, ChoiceWishes {
 export type OrderedPlacing = Omit<Placing, 'spare' | 'dryRun' | 'isUnprivileged'>
 
 interface Parts extends Pick<OutboundParts, 'ledger' | 'calls' | 'clock' | 'time' | 'guard' | 'dataPlane' | 'supplies' | 'closing'> {
+  readonly ranks: Ranks
   readonly outbounds: Outbounds
   readonly destinations: Destinations
   readonly dataDirectory: string
@@ -181,7 +183,7 @@ export class Orders {
 
   /** Takes a release back. `text` and the errors are those of `prepareUndo`; also overloaded. */
   async undo(text: string, order: UndoOrder, signer?: OrderSigner): Promise<Delivery> {
-    const { clock, destinations } = this.#parts
+    const { clock } = this.#parts
     const { cluster } = this.#outbounds
     this.#outbounds.mustHaveRoom()
     const abort = new AbortController()
@@ -189,7 +191,7 @@ export class Orders {
     const createdAt = clock.now()
     const timeoutMs = order.timeoutMs ?? (planned.standing === undefined ? this.#parts.timeoutMs : 0)
     const record: OrderRecord = { id: newId('undo', createdAt), createdAt, givenAt: this.#nextGivenAt(), timeoutMs, ...planned }
-    Object.assign(record, await destinations.placeInHistory(record))
+    Object.assign(record, await this.#rank(record, Object.keys(record.members)))
     if (record.standing !== undefined) record.replaces = await cluster.standingLike(record)
     return this.#outbounds.begin(record, { source: planned.source, supply, abort, signer })
   }
@@ -262,6 +264,9 @@ export class Orders {
     const { selector, names, timeoutMs } = this.#receiversOf(order, isStanding, signer)
     this.#parts.calls.expect(names)
     const source = parseSendSource(order.source, order.headers, order.sourceKey, order.s3, order.hub)
+    const target = { name: order.name ?? expectedName(source), selector: order.selector, dest: order.dest ?? '' }
+    // The rank is that of this moment, however long the source takes to open.
+    const ranked = isDryRun ? undefined : this.#rank({ ...target, ...steps }, names)
     if (guard !== undefined && source.kind === 'path') await refuseSecrets(dataDirectory, source.path)
     const shape = await this.#shapeOf(source)
     if (source.kind === 'id' && order.uploaded !== undefined) shape.attributes = order.uploaded
@@ -274,9 +279,7 @@ export class Orders {
     const record: OrderRecord = {
       id,
       source: withoutHeaders(source),
-      name: order.name ?? expectedName(source),
-      selector: order.selector,
-      dest: order.dest ?? '',
+      ...target,
       createDirectories: order.createDirectories === true,
       ...shape,
       ...(placing === undefined ? {} : { placing }),
@@ -296,7 +299,6 @@ export class Orders {
       members: Object.fromEntries([...names].map((name) => [name, null])),
     }
     Object.assign(record, sparing(record))
-    if (isRelease(record)) Object.assign(record, await this.#parts.destinations.placeInHistory(record))
     const given = { source, isKept, since: time.now() - ageMs, signer }
     const opening = orCancelled(this.#outbounds.openSource(record, abort.signal, given), abort.signal)
     const supply = await within(clock, Math.min(OPENING_MS[source.kind], timeoutMs || Infinity), opening)
@@ -304,6 +306,7 @@ export class Orders {
       Object.assign(record, supply.terms, { ticket: supply.ticket, isTracker: supply.isTracker, warnings: supply.warnings ?? [] })
       delete record.opening
     }
+    Object.assign(record, await ranked)
     if (isStanding) record.replaces = await this.#outbounds.cluster.standingLike(record)
     return this.#outbounds.begin(record, {
       source,
@@ -312,6 +315,16 @@ export class Orders {
       signer,
       isSame: (other) => isSameTarget(other, order),
     })
+  }
+
+  /** The rank of a new order. A release also ranks above the history of its destination. Never rejects. */
+  async #rank(order: NewRelease, receivers: Iterable<string>): Promise<Pick<OrderRecord, 'rank' | 'isRanked' | 'unshared'>> {
+    const { ranks, destinations } = this.#parts
+    const placed = isRelease(order) ? destinations.placeInHistory(order) : undefined
+    const least = placed?.then(({ leastRank }) => leastRank)
+    const rank = await ranks.give(receivers, least)
+    const { unshared = [] } = (await placed) ?? {}
+    return { rank, isRanked: true, ...(unshared.length > 0 && { unshared }) }
   }
 
   /** Errors: selector-invalid, selector-empty, and those of `OrderGuard.checkSigner`. */

@@ -71,6 +71,7 @@ export class Outbound {
   readonly #followers = new Followers()
   /** Follows the delivery at its new coordinator, after this node has stepped down. */
   #watched: WatchedDelivery | undefined
+  #hasCaughtUp = false
   #unwatch: (() => void) | undefined
   #resolveEnded: () => void = () => undefined
   #resolveFinished: () => void = () => undefined
@@ -228,6 +229,7 @@ export class Outbound {
       }
       case 'receipt':
         observer.receipt(output.receipt)
+        if (output.receipt.error?.code === 'delivery-superseded') this.#catchUpWith(output.receipt.member)
         return this.#followers.tell({ event: 'receipt', id, receipt: output.receipt })
       case 'at-rest':
         return this.#followers.tell(lastEventOf(this.info())!)
@@ -292,6 +294,12 @@ export class Outbound {
       renewed: () => this.handle({ type: 'supply' }),
       progress: (members) => this.handle({ type: 'progress', members }),
     })
+  }
+
+  /** The member may know a later time than all that were asked for the rank. The order then wins if it is given again. */
+  #catchUpWith(member: string): void {
+    if (!this.#hasCaughtUp) void this.#parts.ranks.exchange(member)
+    this.#hasCaughtUp = true
   }
 
   #watchMembers(): void {

@@ -20,12 +20,14 @@ import type { OfferParams } from '../delivery-messages.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { termsOf, wordsOf } from '../order-words.ts'
+import type { Ranks } from '../ranks.ts'
 import type { Supply } from './supply.ts'
 import type { SupplyLine } from './supply-line.ts'
 import type { ImageKind } from '../image-kind.ts'
 
 export interface ReceiverCallParts extends Pick<Node, 'calls' | 'time' | 'log' | 'closing'> {
   readonly ledger: Ledger
+  readonly ranks: Ranks
   readonly callTimeoutMs: number
   readonly images: () => Promise<ImageKind>
   /** In a secured cluster. */
@@ -96,7 +98,7 @@ function selectedTagsOf(order: OrderRecord): Record<string, string[]> {
 }
 
 function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTracker }: Supply, isInvited: boolean): Omit<OfferParams, 'id'> {
-  const { calls, ledger, time, guard } = parts
+  const { calls, ledger, time, ranks, guard } = parts
   const { series, number } = order.lead ?? { series: ledger.series, number: givenAtOf(order) }
   const signed = order.signed ?? guard?.sign(wordsOf(order, calls.selfName), termsOf(order))
   const ageMs = time.now() - givenAtOf(order)
@@ -113,6 +115,7 @@ function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTrack
     ...(order.placing === undefined ? {} : { placing: order.placing }),
     ...(order.returnsTo === undefined ? {} : { target: { contentId: order.contentId ?? '', isTree: order.isTree !== false } }),
     ...(order.rank === undefined ? {} : { rank: order.rank }),
+    ...(order.isRanked === true && { orderTime: Math.max(order.rank ?? 0, ranks.now() ?? 0) }),
     ...(order.standing === undefined ? {} : { isStanding: true }),
     order: { series, number, ageMs: Math.max(0, ageMs) },
     ...(order.timeoutMs === 0 ? {} : { remainingMs: Math.max(0, order.timeoutMs - ageMs) }),
