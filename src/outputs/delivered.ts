@@ -16,18 +16,19 @@ import { pathToBytes } from '../core/lib/path-bytes.ts'
 import { appendTo } from '../core/lib/multimaps.ts'
 import type { Look, Stamp } from './disk/look.ts'
 import { hasSameBytes } from './disk/look.ts'
+import type { GivenMode } from './disk/rights.ts'
 import { closing } from './disk/closing.ts'
 
 /** One file, directory or link that a delivery has written. */
-export interface DeliveredEntry {
+export interface DeliveredEntry extends GivenMode {
   /** `entered` is the machine's own link to a directory, with delivered files behind it. */
   readonly kind: 'file' | 'directory' | 'symlink' | 'entered'
-  /** The permission bits that the source had. */
-  readonly mode: number
   /** For a file: its stamp after the delivery. */
   readonly stamp?: Stamp | undefined
   /** For a file: the `OutputSource.rangeId` of its bytes. */
   readonly rangeId?: string | undefined
+  /** For a file: the checksum of its bytes (file-bytes.ts), if the output has seen them. */
+  readonly checksum?: number | undefined
   /** For a symbolic link: its target. */
   readonly target?: string | undefined
   /** The change that the output was about to make: write the entry, replace one that was changed locally, or remove it. */
@@ -62,13 +63,16 @@ const MAX_BYTES = 1024 * 1024 * 1024
 const LINES_AT_A_TIME = 8192
 const DECIMAL = /^-?\d+$/
 
-/** The entry that still matches `found`; undefined if no delivery put it there or it was changed since. */
+/** The entry that `found` still looks like. Before a file is removed, local-changes.ts takes a closer look. */
 export function findDelivered(entries: readonly DeliveredEntry[], found: Look, target?: string): DeliveredEntry | undefined {
-  return entries.find((entry) => {
-    if (entry.kind !== found.kind) return false
-    if (entry.kind === 'file') return entry.stamp !== undefined && hasSameBytes(found, entry.stamp)
-    return entry.kind !== 'symlink' || entry.target === target
-  })
+  return entries.find((entry) => matchesStamp(entry, found, target))
+}
+
+/** Whether `found` has the entry's kind, and its size and mtime or its target. */
+export function matchesStamp(entry: DeliveredEntry, found: Look, target?: string): boolean {
+  if (entry.kind !== found.kind) return false
+  if (entry.kind === 'file') return entry.stamp !== undefined && hasSameBytes(found, entry.stamp)
+  return entry.kind !== 'symlink' || entry.target === target
 }
 
 /** The records of one agent. */
@@ -163,10 +167,14 @@ function nameOf(dest: string): string {
 
 type Row = [path: string, kind: DeliveredEntry['kind'], mode: number, mark: Mark | null, ...rest: (string | number | null)[]]
 
-export function formatLine(path: string, { kind, mode, mark, stamp, rangeId, target }: DeliveredEntry): string {
-  const row: Row = [path, kind, mode, mark ?? null]
+/** New fields go to the end of a line, where an earlier version ignores them. */
+export function formatLine(path: string, entry: DeliveredEntry): string {
+  const { kind, mode, mark, stamp, rangeId, checksum, target, givenMode, ownMode } = entry
+  // In an array, JSON writes undefined as null.
+  const row: unknown[] = [path, kind, mode, mark]
   if (kind === 'symlink') row.push(target ?? '')
-  if (kind === 'file' && stamp !== undefined) row.push(stamp.bytes, stamp.inode, stamp.mtimeNs, stamp.ctimeNs, rangeId ?? null)
+  if (kind === 'file') row.push(stamp?.bytes, stamp?.inode, stamp?.mtimeNs, stamp?.ctimeNs, rangeId, checksum)
+  if (kind === 'file' || kind === 'directory') row.push(givenMode, ownMode)
   return JSON.stringify(row)
 }
 
@@ -182,10 +190,16 @@ export function parseLine(line: string): (DeliveredEntry & { readonly path: stri
     if (stamp !== undefined && !(DECIMAL.test(stamp.inode) && DECIMAL.test(stamp.mtimeNs) && DECIMAL.test(stamp.ctimeNs))) return undefined
     const rangeId = typeof row[8] === 'string' ? row[8] : undefined
     const target = kind === 'symlink' ? String(row[4]) : undefined
-    return { path: row[0], kind, mode: row[2], mark: row[3] ?? undefined, stamp, rangeId, target }
+    const modes = kind === 'file' ? 10 : 4
+    const [checksum, givenMode, ownMode] = [numberOf(row[9]), numberOf(row[modes]), numberOf(row[modes + 1])]
+    return { path: row[0], kind, mode: row[2], mark: row[3] ?? undefined, stamp, rangeId, checksum, target, givenMode, ownMode }
   } catch {
     return undefined
   }
+}
+
+function numberOf(field: unknown): number | undefined {
+  return typeof field === 'number' ? field : undefined
 }
 
 /** Undefined if a line is damaged. */

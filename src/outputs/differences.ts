@@ -1,9 +1,10 @@
-/** Compares a destination with the record of its last delivery. It needs no content, and reads no file. */
+/** Compares a destination with the record of its last delivery. It needs no content. */
 import { dirname, join } from 'node:path'
 import { findDelivered } from './delivered.ts'
 import type { DeliveredRecords } from './delivered.ts'
 import { lookAt } from './disk/look.ts'
 import { readLink } from './disk/directory.ts'
+import { compareWithRecord } from './local-changes.ts'
 import { nativePath } from './native-path.ts'
 import { forEachOf } from './parallel.ts'
 
@@ -19,9 +20,9 @@ const LOOKS_AT_ONCE = 16
 
 /**
  * Undefined if there is no record. A link in the place of a file or a directory is no difference: hooks put links to the machine's own
- * settings and data there.
+ * settings and data there. With `mayRead`, it also finds the edits that have kept a file's size and mtime.
  */
-export async function differencesAt(dest: string, records: DeliveredRecords): Promise<Differences | undefined> {
+export async function differencesAt(dest: string, records: DeliveredRecords, mayRead: boolean = false): Promise<Differences | undefined> {
   const record = await records.read(dest)
   if (record === undefined) return undefined
   const counts = { total: 0, missing: 0, changed: [] as string[] }
@@ -41,8 +42,11 @@ export async function differencesAt(dest: string, records: DeliveredRecords): Pr
     const found = await look(path)
     if (found === undefined) return void counts.missing++
     if (found.kind === 'symlink' && entries.every(({ kind }) => kind !== 'symlink')) return
-    const target = found.kind === 'symlink' ? await readLink(nativePath(join(dest, path))) : undefined
-    if (findDelivered(entries, found, target) === undefined) counts.changed.push(path)
+    const at = nativePath(join(dest, path))
+    const isChanged = mayRead
+      ? (await compareWithRecord(record, path, at, found)) === 'other'
+      : findDelivered(entries, found, found.kind === 'symlink' ? await readLink(at) : undefined) === undefined
+    if (isChanged) counts.changed.push(path)
   })
   return counts
 }

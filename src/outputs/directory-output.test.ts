@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { OutputFailure } from './failures.ts'
 import { writeOutput, type OutputOptions, type Written } from './output.ts'
+import { koffi } from './testing/attributes.ts'
 import { mount, SampleHost, temporaryDirectory, treeOf, type Files, type SampleSource } from './testing/sample-source.ts'
 
 interface Bed {
@@ -177,6 +178,19 @@ test('with replace the directory is another one afterwards, and how much goes is
   assert.deepEqual(listed(site), { key: 'new' })
   assert.notEqual(fs.statSync(site).ino, ino)
   assert.equal(fs.statSync(join(site, 'key')).mode & 0o777, 0o600, 'a secret stays one')
+})
+
+test('with replace the directory is never missing', async (context) => {
+  const { site, deliver } = makeBed(context)
+  if (koffi === undefined) return context.skip('NOT TESTED: there is no koffi')
+  await deliver({ index: 'v1' })
+  const { rename } = fs.promises
+  context.mock.method(fs.promises, 'rename', async (from: fs.PathLike, to: fs.PathLike) => {
+    await rename(from, to)
+    assert.ok(fs.existsSync(join(site, 'index')))
+  })
+  await deliver({ index: 'v2' }, { placing: { replace: true } })
+  assert.deepEqual(listed(site), { index: 'v2' })
 })
 
 test('spared paths stay, regardless of the source and of their writer', async (context) => {

@@ -14,6 +14,9 @@ export type Refusal =
       readonly code: 'too-many-removals'
       readonly params: { readonly path: string; readonly removed: number; readonly files: number; readonly limit: string }
     }
+  | { readonly code: 'no-space'; readonly params: { readonly path: string; readonly neededBytes: number; readonly freeBytes: number } }
+  // The failure's `cause` says why.
+  | { readonly code: 'dest-unfinished'; readonly params: { readonly path: string } }
   | { readonly code: 'content-damaged'; readonly params: { readonly id: string; readonly reason: string } }
 
 /** An output was refused, or one of its system calls failed. */
@@ -47,6 +50,9 @@ export function notWritable(path: string, reason: string, cause?: unknown): Outp
 /** The reason given when a file system treats two names of the source as one. */
 export const TAKEN_FOR_ANOTHER = 'its file system takes the name for that of another file of the source'
 
+/** The reason given when the ordered owner or rights cannot be set. */
+export const NOT_TO_THEM = 'the user that runs the agent may not give files to that owner or group'
+
 /** Runs `work`, and attaches `path` to any system error. */
 export async function about<T>(path: string, work: () => Promise<T>): Promise<T> {
   try {
@@ -60,4 +66,15 @@ export async function about<T>(path: string, work: () => Promise<T>): Promise<T>
 export function errnoName(error: unknown): string | undefined {
   if (error instanceof OutputFailure && error.refusal === undefined) return errnoName(error.cause)
   return error instanceof Error && 'syscall' in error ? errorCode(error) : undefined
+}
+
+/** Whether an error says that an entry or a directory above it is missing, or has been replaced. */
+export function isGone(error: unknown): boolean {
+  return ['ENOENT', 'ENOTDIR', 'ELOOP'].includes(errnoName(error) ?? '')
+}
+
+/** Rethrows all errors but those of `isGone`. */
+export function goneOrThrow(error: unknown): 'gone' {
+  if (isGone(error)) return 'gone'
+  throw error
 }

@@ -1,5 +1,9 @@
-/** Writes and compares the bytes of files: a new file with holes for zeros, an existing file in place, and a file against the content. */
+/**
+ * Writes and compares the bytes of files: a new file with holes for zeros, an existing file in place, and a file against the content.
+ * A checksum is the CRC-32 of a file. It only has to show a later edit, and a hash would take longer than the write.
+ */
 import type { FileHandle } from 'node:fs/promises'
+import { crc32 } from 'node:zlib'
 import { withoutZeros } from './disk/holes.ts'
 import type { Job, FileCopy } from './job.ts'
 import type { OutputSource, Range } from './output-source.ts'
@@ -24,14 +28,21 @@ export async function writeSynced(
   }
 }
 
-/** Fills a new, empty file; blocks of zeros become holes. */
-export async function writeNew(handle: FileHandle, source: ByteReader, range: Range, copy?: FileCopy): Promise<void> {
-  let written = 0
+/** Fills a new, empty file, and returns its checksum. Blocks of zeros become holes. */
+export async function writeNew(handle: FileHandle, source: ByteReader, range: Range, copy?: FileCopy): Promise<number> {
+  let [written, checksum] = [0, 0]
   for await (const [piece, at] of pieces(source, range)) {
+    checksum = crc32(piece, checksum)
     written = (await writeSparse(handle, piece, at)) ?? written
     await copy?.wrote(at, piece.length)
   }
   if (written < range.bytes) await handle.truncate(range.bytes)
+  return checksum
+}
+
+/** Yields, piece by piece, how many bytes `writeNew` would write. */
+export async function* solidBytes(source: ByteReader, range: Range): AsyncGenerator<number> {
+  for await (const [piece, at] of pieces(source, range)) yield withoutZeros([piece], at).reduce((sum, { bytes }) => sum + bytes, 0)
 }
 
 /** Writes a piece to a new part of a file, except for its blocks of zeros. Returns where the last write ended, if there was one. */
@@ -70,19 +81,34 @@ export async function writeInto(handle: FileHandle, source: ByteReader, range: R
   await handle.truncate(range.bytes)
 }
 
-/** Whether an opened file has exactly these bytes. */
-export async function hasBytes(handle: FileHandle, source: ByteReader, range: Range): Promise<boolean> {
+/** The checksum of an opened file that has exactly these bytes; undefined if it has others. */
+export async function checksumIfEqual(handle: FileHandle, source: ByteReader, range: Range): Promise<number | undefined> {
   const buffer = Buffer.allocUnsafe(Math.min(PIECE_BYTES, range.bytes))
+  let checksum = 0
   for await (const [piece, at] of pieces(source, range)) {
-    const there = buffer.subarray(0, piece.length)
-    for (let read = 0; read < there.length;) {
-      const { bytesRead } = await handle.read(there, read, there.length - read, at + read)
-      if (bytesRead === 0) return false
-      read += bytesRead
-    }
-    if (!there.equals(piece)) return false
+    if (!(await readAll(handle, buffer.subarray(0, piece.length), at)).equals(piece)) return undefined
+    checksum = crc32(piece, checksum)
   }
-  return true
+  return checksum
+}
+
+/** The checksum of the first bytes of an opened file. */
+export async function checksumOf(handle: FileHandle, bytes: number): Promise<number> {
+  const buffer = Buffer.allocUnsafe(Math.min(PIECE_BYTES, bytes))
+  let checksum = 0
+  for (let at = 0; at < bytes; at += PIECE_BYTES) checksum = crc32(await readAll(handle, buffer.subarray(0, bytes - at), at), checksum)
+  return checksum
+}
+
+/** Fills a buffer, and returns it. It is shorter if the file ends before. */
+async function readAll(handle: FileHandle, buffer: Buffer, position: number): Promise<Buffer> {
+  let read = 0
+  while (read < buffer.length) {
+    const { bytesRead } = await handle.read(buffer, read, buffer.length - read, position + read)
+    if (bytesRead === 0) break
+    read += bytesRead
+  }
+  return buffer.subarray(0, read)
 }
 
 /** Yields the range's bytes in pieces, each with its offset in the range. A piece is valid until the next one is asked for. */

@@ -18,8 +18,13 @@ export interface OutputSource {
   rangeId(offset: number, length: number): string | undefined
   /** The looks at files of the destination that the source took a moment ago, if it has any. Each is given only once. */
   takeRecentLooks?(): Pick<FileList, 'paths' | 'looks'> | undefined
-  /** Stops reading these ranges from the destination's files, because they are about to be replaced. */
-  detach?(ranges: readonly Range[]): Promise<void>
+  /**
+   * Stops reading these ranges from the destination's files, because they are about to be replaced. Without `isRequired`, a source that
+   * has no room for copies may go on reading them there.
+   */
+  detach?(ranges: readonly Range[], isRequired: boolean): Promise<void>
+  /** The most bytes that new files can take on the disk of a directory, including those that the source would free for them. */
+  roomAt?(path: string): Promise<number>
   /** Makes the new file `path` with the whole content without copying its bytes; false, and no file, where that is not possible. */
   cloneTo(path: string): Promise<boolean>
   /**

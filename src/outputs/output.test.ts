@@ -6,8 +6,9 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { OutputFailure } from './failures.ts'
 import { writeOutput, type OutputOptions, type Written } from './output.ts'
+import { asNobody } from './testing/as-nobody.ts'
 import { koffi, readableBy } from './testing/attributes.ts'
-import { mount, SampleHost, SampleSource, temporaryDirectory, treeOf } from './testing/sample-source.ts'
+import { mount, SampleHost, SampleSource, temporaryDirectory, treeOf, type Files } from './testing/sample-source.ts'
 
 interface Bed {
   readonly root: string
@@ -232,18 +233,6 @@ test('a directory of a lower layer of an overlay is filled, and replaced', async
   assert.equal(fs.readFileSync(join(app, 'old'), 'utf8'), 'a file now')
 })
 
-/** Writes as a user other than root, and returns the output of that process. */
-function asNobody(source: string, dest: string, records?: string): string {
-  const script = `
-    const { writeOutput } = await import('${import.meta.dirname}/output.js')
-    const { SampleHost, SampleSource, treeOf } = await import('${import.meta.dirname}/testing/sample-source.js')
-    const plain = { begin: async () => {}, end: async () => {}, isReserved: () => false, tell: () => {} }
-    const host = ${records === undefined ? 'plain' : `new SampleHost('${records}')`}
-    await writeOutput(${source}, '${dest}', { overwrite: true }, host)`
-  const args = ['--input-type=module', '--eval', script]
-  return spawnSync(process.execPath, args, { uid: 65534, gid: 65534, encoding: 'utf8', cwd: '/' }).stderr
-}
-
 test('a user who may write a file but not its directory writes into it', onlyRoot, async (context) => {
   const { root } = makeBed(context)
   fs.chmodSync(root, 0o755)
@@ -251,10 +240,10 @@ test('a user who may write a file but not its directory writes into it', onlyRoo
   fs.chmodSync(join(root, 'conf'), 0o664)
   fs.chownSync(join(root, 'conf'), 0, 65534)
   fs.writeFileSync(join(root, 'root-only'), 'old', { mode: 0o644 })
-  const source = "new SampleSource(Buffer.from('new'))"
-  assert.equal(asNobody(source, join(root, 'conf')), '')
+  const write = (name: string) => asNobody({ source: 'new', dest: join(root, name), records: join(root, 'records') }).error ?? ''
+  assert.equal(write('conf'), '')
   assert.equal(fs.readFileSync(join(root, 'conf'), 'utf8'), 'new')
-  assert.match(asNobody(source, join(root, 'root-only')), /EACCES/)
+  assert.match(write('root-only'), /EACCES/)
   assert.equal(fs.readFileSync(join(root, 'root-only'), 'utf8'), 'old')
   assert.deepEqual(fs.readdirSync(root).toSorted(), ['conf', 'root-only'])
 })
@@ -266,7 +255,7 @@ test(
     const { root } = makeBed(context)
     const [site, records] = [join(root, 'site'), join(root, 'records')]
     fs.chownSync(root, 65534, 65534)
-    const deliver = (files: object) => asNobody(`treeOf(${JSON.stringify({ d: { directory: 0o555 }, ...files })})`, site, records)
+    const deliver = (files: Files) => asNobody({ source: { d: { directory: 0o555 }, ...files }, dest: site, records }).error ?? ''
     assert.equal(deliver({ 'd/a': 'v1', 'd/old/b': 'v1' }), '')
     const { ino } = fs.statSync(join(site, 'd', 'a'))
     assert.equal(deliver({ 'd/a': 'v2', 'd/new': 'v2' }), '')
@@ -282,7 +271,7 @@ test(
 )
 
 test('a file that is protected from changes is found before anything is written, and stays', onlyRoot, async (context) => {
-  const { root, write, host } = makeBed(context)
+  const { root, write } = makeBed(context)
   const site = join(root, 'site')
   const protect = (sign: string, name: string) => spawnSync('chattr', [sign, join(site, name)]).status === 0
   await write(treeOf({ a: 'v1', log: 'v1', z: 'v1' }), site)
@@ -293,11 +282,11 @@ test('a file that is protected from changes is found before anything is written,
       await assert.rejects(write(next, site), refusedAs('dest-not-writable', /protected from changes/))
       const texts = ['a', 'log', 'z'].map((name) => fs.readFileSync(join(site, name), 'utf8'))
       assert.deepEqual(texts, ['v1', 'v1', 'v1'])
-      if (sign === 'i') await write(treeOf({ a: 'v2', z: 'v2' }), site)
+      if (sign === 'i') assert.deepEqual((await write(treeOf({ a: 'v2', z: 'v2' }), site)).files.left, { count: 1, paths: ['log'] })
     } finally {
       protect(`-${sign}`, 'log')
     }
   }
   assert.deepEqual(fs.readdirSync(site), ['a', 'log', 'z'])
-  assert.deepEqual(host.events, [{ what: 'kept', path: site, files: 1 }])
+  assert.equal((await write(treeOf({ a: 'v2', z: 'v2' }), site)).files.removed, 1, 'it goes once it may')
 })

@@ -4,10 +4,9 @@
  * docs/operating/deliveries.md explains this for operators.
  *
  *   unchanged.ts  sets aside the files that are as the last delivery left them
- *   plan.ts       compares the content with the disk, and refuses impossible changes
+ *   plan.ts       compares the content with the disk, and refuses changes that could not be finished
  *   staging.ts    writes the new files beside their destinations
  *   commit.ts     renames them into place, and removes the files of earlier deliveries that the content lacks
- *   whole-directory.ts      plans a directory that is replaced in one step
  *
  * The destination's parent directory is opened once, and everything happens relative to it (directory.ts). Links are followed below `roots`
  * and nowhere else. Without roots, the destination itself is never followed, and links inside a delivered directory may only lead to places
@@ -24,18 +23,18 @@ import { errnoName, notWritable, OutputFailure } from './failures.ts'
 import { shownPath, type Job, type OutputHost, type Step, type PlannedEntry } from './job.ts'
 import { Mounts } from './disk/mounts.ts'
 import type { NativePath } from './native-path.ts'
-import type { OutputSource } from './output-source.ts'
+import type { OutputSource, Range } from './output-source.ts'
 import type { OutputRequest, PlacedFiles } from './placing.ts'
-import { followLinks, makePlan } from './phases/plan.ts'
+import { followLinks } from './phases/entry-steps.ts'
+import { checkRoom } from './phases/needed-room.ts'
+import { checkFeasible, checkRemovalLimit, makePlan } from './phases/plan.ts'
 import { plannedEntries } from './phases/planned-entries.ts'
 import { ReadOnly } from './read-only.ts'
-import { checkRemovalLimit } from './phases/removal-limit.ts'
 import { inherit, orderedRights } from './disk/rights.ts'
 import { deliveredButSpared, withoutSpared } from './spared.ts'
 import { setAttributes, Staging } from './phases/staging.ts'
 import { Turns } from './place-turns.ts'
 import { divideByChange } from './phases/unchanged.ts'
-import { planWhole } from './whole-directory.ts'
 
 /** How a content is to be written out. */
 export interface OutputOptions extends OutputRequest {
@@ -52,6 +51,8 @@ export interface Written {
   readonly files: PlacedFiles
 }
 
+type Place = Pick<Job, 'parent' | 'name' | 'directories' | 'roots' | 'isRelease'>
+
 const turns = new Turns()
 
 /**
@@ -63,41 +64,34 @@ export async function writeOutput(source: OutputSource, dest: string, options: O
   if (basename(path) === '') throw OutputFailure.refused({ code: 'dest-exists-as-directory', params: { path } })
   return atDestination(path, options, (place) =>
     turns.at(shownPath(place, ''), async () => {
-      const { placing: ordered = {}, spared = [] } = options
-      // Replacing the directory whole would lose the spared paths, so it is updated in place with `delete` instead.
-      const placing = ordered.replace === true && spared.length > 0 ? { ...ordered, replace: false, delete: true } : ordered
-      const rights = await orderedRights(placing, options.umask ?? 0, path)
-      const { unchanged, entries, record } = await divideByChange(
-        { ...place, source, host, placing, rights, spared },
-        withoutSpared(plannedEntries({ source, attributes: options.attributes }, await readTree(source)), spared),
-        await host.records?.readLines(shownPath(place, '')),
-      )
-      const before = deliveredButSpared(record && parseRecord(record), spared)
-      const job: Job = {
-        ...place,
-        source,
-        host,
-        placing,
-        attributes: options.attributes,
-        rights,
-        mayReplace: options.overwrite === true,
-        spared,
-        mounts: await Mounts.read(),
-        before,
-        unchanged,
-        readOnly: new ReadOnly(place.name, before),
-      }
+      const { job, entries } = await openJob(place, source, await readTree(source), options, host)
       return run(job, entries)
     }),
   )
 }
 
+/** Gathers the facts that a plan is made from. `entries` are those of the content that may need a step. */
+export async function openJob(
+  place: Place,
+  source: OutputSource,
+  tree: readonly TreeEntry[],
+  options: OutputOptions,
+  host: OutputHost,
+): Promise<{ job: Job; entries: readonly PlannedEntry[] }> {
+  const { placing: ordered = {}, spared = [], attributes } = options
+  const path = shownPath(place, '')
+  // Replacing the directory whole would lose the spared paths, so it is updated in place with `delete` instead.
+  const placing = ordered.replace === true && spared.length > 0 ? { ...ordered, replace: false, delete: true } : ordered
+  const known = { ...place, source, host, placing, attributes, spared, rights: await orderedRights(placing, options.umask ?? 0, path) }
+  const all = withoutSpared(plannedEntries(known, tree), spared)
+  const { unchanged, entries, record } = await divideByChange(known, all, await host.records?.readLines(path))
+  const before = deliveredButSpared(record && parseRecord(record), spared)
+  const readOnly = new ReadOnly(place.name, before)
+  return { job: { ...known, mayReplace: options.overwrite === true, mounts: await Mounts.read(), before, unchanged, readOnly }, entries }
+}
+
 /** Runs `work` while the destination's parent and the directories below it are open. */
-export async function atDestination<T>(
-  path: string,
-  request: OutputRequest,
-  work: (place: Pick<Job, 'parent' | 'name' | 'directories' | 'roots' | 'isRelease'>) => Promise<T>,
-): Promise<T> {
+export async function atDestination<T>(path: string, request: OutputRequest, work: (place: Place) => Promise<T>): Promise<T> {
   const given = request.roots && (await Roots.find(request.roots))
   const isRelease = request.isRelease === true
   const { parent, name } = await findDestination(path, given, isRelease)
@@ -143,34 +137,42 @@ async function readTree(source: OutputSource): Promise<readonly TreeEntry[]> {
 }
 
 async function run(job: Job, entries: readonly PlannedEntry[]): Promise<Written> {
-  const isTree = job.source.treeBytes > 0
-  const whole = isTree && job.placing.replace === true ? await planWhole(job, entries) : undefined
-  const steps = whole?.steps ?? (await makePlan(job, entries))
-  await checkRemovalLimit(job, steps)
-  if (whole !== undefined) job.host.tell({ what: 'replacing', path: shownPath(job, ''), removes: whole.removes })
+  const { source } = job
+  const plan = await makePlan(job, entries)
+  const { steps } = plan
+  checkRemovalLimit(job, plan)
+  await checkFeasible(job, plan)
+  if (plan.isWhole) job.host.tell({ what: 'replacing', path: shownPath(job, ''), removes: plan.removals.files.count })
   const staging = new Staging(job)
   try {
     await staging.prepare(steps)
-    await job.source.detach?.(steps.flatMap(({ action, entry, offset }) => (action === 'keep' ? [] : { offset, bytes: entry.bytes })))
+    await source.detach?.(rangesOf(steps, 'make'), false)
+    // These are read while the destination changes.
+    await source.detach?.(rangesOf(steps, 'fill'), true)
     const [first] = steps
-    if (!isTree && first?.action === 'make') {
-      if (await staging.cloneFile(first)) return { method: 'reflink', files: await new Commit(job, steps, staging).run() }
+    // Neither of these ways takes room.
+    if (source.treeBytes === 0 && first?.action === 'make') {
+      if (await staging.cloneFile(first)) return { method: 'reflink', files: await new Commit(job, plan, staging).run() }
       if (await takeCopy(job, first, staging))
-        return { method: 'move', files: await new Commit(job, [{ ...first, action: 'given' }], staging).run() }
+        return { method: 'move', files: await new Commit(job, { ...plan, steps: [{ ...first, action: 'given' }] }, staging).run() }
     }
-    job.source.staysIn?.(job.unchanged.files)
+    await checkRoom(job, steps)
+    source.staysIn?.(job.unchanged.files)
     await staging.make(steps)
-    const files = await new Commit(job, steps, staging).run()
-    return { method: 'copy', files: whole === undefined ? files : { ...files, removed: whole.removes } }
+    return { method: 'copy', files: await new Commit(job, plan, staging).run() }
   } catch (error) {
     // Overlay file systems cannot rename a directory of a lower layer. It is then updated in place with `delete`.
-    if (whole === undefined || errnoName(error) !== 'EXDEV') throw error
+    if (!plan.isWhole || errnoName(error) !== 'EXDEV') throw error
   } finally {
     await staging.syncs.close()
     await staging.clear()
     await job.readOnly.close(job.directories)
   }
   return run({ ...job, placing: { ...job.placing, replace: false, delete: true } }, entries)
+}
+
+function rangesOf(steps: readonly Step[], action: Step['action']): Range[] {
+  return steps.flatMap((step) => (step.action === action ? { offset: step.offset, bytes: step.entry.bytes } : []))
 }
 
 /** Asks the source to give its own copy away as the output file. */

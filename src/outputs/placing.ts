@@ -60,6 +60,8 @@ export interface PlacedFiles {
   removed: number
   /** The written files that had been changed on this machine since the last delivery. */
   changedHere: number
+  /** Entries that should have been removed and could not be. The new version is in place all the same. */
+  left?: PathList
 }
 
 /** Paths below a destination. `paths` has only the first ones of a long list. */
@@ -79,6 +81,8 @@ export interface Preview {
   unchanged: number
   /** Bytes of the written and replaced files that are not in their place yet. Fewer may travel, if the machine has them elsewhere. */
   lackingBytes: number
+  /** Entries that should be removed and cannot be. */
+  left?: PathList
 }
 
 /** How an output ended. */

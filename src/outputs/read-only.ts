@@ -5,19 +5,9 @@
 import * as fs from 'node:fs'
 import type { Delivered } from './delivered.ts'
 import type { Directories, Directory } from './disk/directory.ts'
-import { errnoName } from './failures.ts'
+import { isOwn } from './disk/permissions.ts'
 
 const MAY_WRITE = 0o200
-
-/** Whether this user may make, rename and remove names in a directory, if need be by `ReadOnly.open`. */
-export async function mayChange(directory: Directory, isDelivered: boolean): Promise<boolean> {
-  try {
-    await fs.promises.access(directory.at('.'), fs.constants.W_OK)
-    return true
-  } catch (error) {
-    return errnoName(error) === 'EACCES' && isDelivered && (await fs.promises.stat(directory.at('.'))).uid === process.geteuid?.()
-  }
-}
 
 /** The directories that one output has made writable. */
 export class ReadOnly {
@@ -32,16 +22,16 @@ export class ReadOnly {
   }
 
   /** Whether a delivery made this directory. `home` is relative to the destination's parent. */
-  isDelivered(home: string): boolean {
+  mayOpen(home: string): boolean {
     const path = home === this.#name ? '' : home.slice(this.#name.length + 1)
     return home !== '' && !home.startsWith('/') && (this.#before?.entries.get(path)?.some(({ kind }) => kind === 'directory') ?? false)
   }
 
   /** Makes a directory writable for this user. */
   async open(home: string, directory: Directory): Promise<void> {
-    if (process.geteuid?.() === 0 || this.#modes.has(home) || !this.isDelivered(home)) return
+    if (process.geteuid?.() === 0 || this.#modes.has(home) || !this.mayOpen(home)) return
     const { mode, uid } = await fs.promises.stat(directory.at('.'))
-    if ((mode & MAY_WRITE) !== 0 || uid !== process.geteuid?.()) return
+    if ((mode & MAY_WRITE) !== 0 || !isOwn({ uid })) return
     await fs.promises.chmod(directory.at('.'), (mode & 0o7777) | MAY_WRITE)
     this.#modes.set(home, mode & 0o7777)
   }

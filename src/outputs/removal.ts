@@ -2,8 +2,9 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { namesIn, type Directory } from './disk/directory.ts'
-import { errnoName } from './failures.ts'
+import { errnoName, isGone } from './failures.ts'
 import { lookAt, type Look } from './disk/look.ts'
+import { isOwn, unlinkingIn, type MayUnlink } from './disk/permissions.ts'
 import type { NativePath } from './native-path.ts'
 import { closing } from './disk/closing.ts'
 
@@ -28,45 +29,70 @@ export async function findStaying(parent: Directory, name: string, found: Look, 
 
 /**
  * Removes the entries at or below a name that may go. A directory stays if anything in it stays. Returns how many files and links were
- * removed.
+ * removed. With `onStuck`, an entry that cannot be removed is reported by its real path, and the removal goes on.
  */
-export async function remove(parent: Directory, name: string, found: Look, mayGo: MayGo): Promise<number> {
-  if (!(await mayGo(join(parent.real, name), found))) return 0
-  if (found.kind !== 'directory') {
-    await fs.promises.unlink(parent.at(name))
-    return 1
-  }
-  const removed = await closing(parent.child(name), async (directory) => {
-    await openUp(directory, found)
-    let count = 0
-    for (const [inside, look] of await looksIn(directory)) count += await remove(directory, inside, look, mayGo)
-    return count
-  })
-  await removeIfEmpty(parent, name)
-  return removed
-}
-
-/** How many files and links there are under a name. */
-export async function countFiles(parent: Directory, name: string, found: Look): Promise<number> {
-  let count = 0
-  await forEachRemovable(parent, name, found, ALL_MAY_GO, () => count++)
-  return count
-}
-
-/** Calls back with the real path of each file and link that `remove` would remove. */
-export async function forEachRemovable(
+export async function remove(
   parent: Directory,
   name: string,
   found: Look,
   mayGo: MayGo,
-  visit: (path: string) => void,
-): Promise<void> {
+  onStuck?: (path: string) => void,
+): Promise<number> {
+  let removed = 0
+  /** Returns whether the entry is gone. */
+  const visit = async (directory: Directory, inside: string, look: Look): Promise<boolean> => {
+    const path = join(directory.real, inside)
+    try {
+      if (!(await mayGo(path, look))) return false
+      if (look.kind === 'directory') {
+        const isEmpty = await closing(directory.child(inside), (child) => whileOpenedUp(child, look, () => holdsForAll(child, visit)))
+        if (isEmpty) await removeIfEmpty(directory, inside)
+        return isEmpty
+      }
+      await fs.promises.unlink(directory.at(inside))
+      removed++
+      return true
+    } catch (error) {
+      if (isGone(error)) return true
+      if (onStuck === undefined || errnoName(error) === undefined) throw error
+      onStuck(path)
+      return false
+    }
+  }
+  await visit(parent, name, found)
+  return removed
+}
+
+/**
+ * Does what `remove` does, but only looks. `meet` gets the real path of each entry that would be removed or would be stuck. `mayUnlink` is
+ * that of `parent`. Returns whether the name would be gone.
+ */
+export async function foreseeRemoval(
+  parent: Directory,
+  name: string,
+  found: Look,
+  mayGo: MayGo,
+  mayUnlink: MayUnlink,
+  meet: (path: string, found: Look, isStuck: boolean) => void,
+): Promise<boolean> {
   const path = join(parent.real, name)
-  if (!(await mayGo(path, found))) return
-  if (found.kind !== 'directory') return visit(path)
-  await closing(parent.child(name), async (directory) => {
-    for (const [inside, look] of await looksIn(directory)) await forEachRemovable(directory, inside, look, mayGo, visit)
-  })
+  if (!(await mayGo(path, found))) return false
+  const wouldBeEmpty = async (directory: Directory): Promise<boolean> => {
+    const mayUnlinkInside = await unlinkingIn(directory, true)
+    return holdsForAll(directory, (_, inside, look) => foreseeRemoval(directory, inside, look, mayGo, mayUnlinkInside, meet))
+  }
+  let isStuck = false
+  try {
+    if (found.kind === 'directory' && !(await closing(parent.child(name), wouldBeEmpty))) return false
+  } catch (error) {
+    if (isGone(error)) return true
+    if (errnoName(error) !== 'EACCES') throw error
+    // The owner of an unreadable directory can open it up. Its files cannot be counted before that.
+    isStuck = !isOwn(found)
+  }
+  isStuck ||= !(await mayUnlink(name, found))
+  meet(path, found, isStuck)
+  return !isStuck
 }
 
 /** Removes a directory in which nothing is left. */
@@ -106,10 +132,25 @@ async function openUpAll(path: string): Promise<void> {
     if (entry.isDirectory()) await openUpAll(join(path, entry.name))
 }
 
-/** Makes a directory that this user owns writable, so that its entries can be removed. */
-async function openUp(directory: Directory, found: Look): Promise<void> {
-  if ((found.mode & 0o700) === 0o700 || process.geteuid?.() !== found.uid) return
+/** Runs `work` while a directory of this user is readable and writable. Its mode is restored, because it may stay. */
+async function whileOpenedUp<T>(directory: Directory, found: Look, work: () => Promise<T>): Promise<T> {
+  if ((found.mode & 0o700) === 0o700 || !isOwn(found)) return work()
   await fs.promises.chmod(directory.at(''), found.mode | 0o700)
+  try {
+    return await work()
+  } finally {
+    await fs.promises.chmod(directory.at(''), found.mode)
+  }
+}
+
+/** Calls `visit` for every entry of a directory, and returns whether all calls gave true. */
+async function holdsForAll(
+  directory: Directory,
+  visit: (directory: Directory, name: string, found: Look) => Promise<boolean>,
+): Promise<boolean> {
+  let holds = true
+  for (const [name, look] of await looksIn(directory)) holds = (await visit(directory, name, look)) && holds
+  return holds
 }
 
 async function looksIn(directory: Directory): Promise<[name: string, look: Look][]> {

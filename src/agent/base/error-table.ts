@@ -339,6 +339,12 @@ export const ERRORS = {
     advice: 'Check owner, mode and mount of its directory for the user that runs the agent; nothing was left there half-written.',
     status: 403,
   },
+  'dest-unfinished': {
+    message: '{path} has been changed, and may have files of both versions. {reason}.',
+    advice: 'Fix that cause, and send again: the next delivery finishes the change.',
+    status: 500,
+    isRetryable: true,
+  },
   'dest-behind-release-link': {
     message: '{path} is a symbolic link in a release, pointing to {target}. Deliveries do not write through such links.',
     advice: 'To change the shared files, give their own path as --dest. To change the release, send it with --release.',

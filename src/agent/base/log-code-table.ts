@@ -443,6 +443,12 @@ export const LOG_CODES = {
     advice: 'Fix the cause in the field reason, and send again. Finished members download nothing.',
     page: 'docs/operating/deliveries.md',
   },
+  'old-files-left': {
+    level: 'warn',
+    meaning: 'A delivery has put its new version in place, and could not remove some old files.',
+    advice: 'Remove the paths in the field left by hand. They belong to another user, or are protected or mounted.',
+    page: 'docs/operating/deliveries.md',
+  },
   'delivery-refused-here': {
     level: 'warn',
     meaning: 'This node has refused a delivery before it fetched anything, for example because it cannot write the destination.',

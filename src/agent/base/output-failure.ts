@@ -1,6 +1,6 @@
 /** Converts failures of src/outputs to PolycastErrors. That room names error codes, but cannot import the table. */
 import { OutputFailure } from '../../outputs/failures.ts'
-import { fail, type ErrorParams, type PolycastError } from './errors.ts'
+import { fail, noRoom, type ErrorParams, type PolycastError } from './errors.ts'
 import { fromErrno } from './errno.ts'
 import { type ErrorCode } from './error-table.ts'
 
@@ -8,6 +8,9 @@ import { type ErrorCode } from './error-table.ts'
 export function wordedFailure(error: unknown, dest: string): PolycastError {
   if (!(error instanceof OutputFailure)) return fromErrno(error, { doing: 'write-dest', path: dest })
   const { refusal, path, cause } = error
+  if (refusal?.code === 'no-space') return noRoom(refusal.params.path, refusal.params.neededBytes, refusal.params.freeBytes)
+  if (refusal?.code === 'dest-unfinished')
+    return fail('dest-unfinished', { ...refusal.params, reason: wordedFailure(cause, dest).message.replace(/\.$/, '') }, cause)
   if (refusal !== undefined) return fail<ErrorCode>(refusal.code, refusal.params as ErrorParams<ErrorCode>, cause)
   return fromErrno(cause, { doing: 'write-dest', path: path ?? dest })
 }

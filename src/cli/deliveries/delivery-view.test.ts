@@ -31,6 +31,8 @@ test('a receipt says what somebody on the machine may miss, and nothing of the r
   assert.equal(line({}), receiptLine(receipt))
   assert.match(line({ removed: 1 }), /\/srv\/x {2}1 file removed\n$/)
   assert.match(line({ removed: 20, changedHere: 2 }), / {2}2 files changed there replaced, 20 files removed\n$/)
+  const left = { count: 3, paths: ['cache/page'] }
+  assert.match(line({ left }), /in place, but 3 old files could not be removed:\n {2}left +cache\/page\n {2}left +… and 2 more\n$/)
 })
 
 test('where many fail for one reason, the first ones say why', () => {

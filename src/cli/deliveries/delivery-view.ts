@@ -4,7 +4,8 @@ import type { Context } from '../client/context.ts'
 import { explain } from '../client/failure.ts'
 import { count, formatBytes, formatDuration, formatRate, formatTime, printable } from '../terminal/formatting.ts'
 import { bar, percent } from '../terminal/live-lines.ts'
-import { previewSummary } from './preview-view.ts'
+import { namesText } from '../terminal/outcome-view.ts'
+import { pathLines, previewSummary } from './preview-view.ts'
 import { TransferPace } from '../../core/lib/transfer-pace.ts'
 
 const STATE_WORDS: Partial<Record<DeliveryMember['state'], string>> = {
@@ -144,7 +145,7 @@ export function receiptLines(isVerbose: boolean, { undoes }: Pick<DeliveryInfo, 
     counts.set(code, before + 1)
     const isExplained = isVerbose || before < MAX_EXPLAINED
     const line = undoes !== undefined && receipt.status === 'done' ? undoLine(receipt) : receiptLine(receipt, isExplained)
-    return line + (isVerbose || (isExplained && receipt.status !== 'done') ? hookLines(receipt) : '')
+    return line + leftLines(receipt) + (isVerbose || (isExplained && receipt.status !== 'done') ? hookLines(receipt) : '')
   }
 }
 
@@ -152,6 +153,16 @@ function undoLine({ member, path, previousPath, totalBytes, differingFiles }: Re
   const what = previousPath !== undefined && previousPath !== path ? 'switched back' : totalBytes > 0 ? 'delivered' : 'unchanged'
   const differs = differingFiles === undefined ? '' : `  differs from the release: ${count(differingFiles, 'file')} changed or missing`
   return `${printable(member)}: done  ${what}${path === undefined ? '' : `  ${printable(path)}`}${differs}\n`
+}
+
+/** The most left paths that are shown for one member. */
+const MAX_LEFT_SHOWN = 5
+
+function leftLines({ files }: Receipt): string {
+  if (files?.left === undefined) return ''
+  const { paths, count: all } = files.left
+  const head = `  the new version is in place, but ${count(all, 'old file')} could not be removed:\n`
+  return head + pathLines('left', { paths: paths.slice(0, MAX_LEFT_SHOWN), count: all })
 }
 
 /** The output of its hooks, indented. */
@@ -234,10 +245,11 @@ export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
   const ids = isVerbose ? `delivery ${delivery.id}\n${content}` : ''
   const here = leftOut === undefined ? '' : `${printable(leftOut)}: not included, as the order was given here; --here includes it\n`
   if (delivery.isDryRun === true) return `${here}${previewSummary(delivery)}${ids}`
-  const standing = standingLines(delivery)
+  const untidy = members.filter(({ receipt }) => receipt?.files?.left !== undefined).map(({ name }) => name)
+  const notes = (untidy.length === 0 ? '' : `old files could not be removed on ${namesText(untidy)}\n`) + standingLines(delivery)
   if (delivery.undoes !== undefined) {
     const target = delivery.returnsTo === undefined ? '' : `; the release is ${printable(delivery.returnsTo)}`
-    return `${printable(delivery.name)} is rolled back on ${done} of ${count(members.length, 'member')}${time}${target}\n${standing}${ids}`
+    return `${printable(delivery.name)} is rolled back on ${done} of ${count(members.length, 'member')}${time}${target}\n${notes}${ids}`
   }
-  return `${here}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${formatBytes(totalBytes)}${time}${sent}\n${standing}${ids}`
+  return `${here}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${formatBytes(totalBytes)}${time}${sent}\n${notes}${ids}`
 }

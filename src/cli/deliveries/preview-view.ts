@@ -18,12 +18,13 @@ export function previewSummary({ members }: DeliveryInfo): string {
   return `${shown.join('')}dry run: ${done} of ${count(members.length, 'member')} would accept it; nothing was changed\n`
 }
 
-function previewText({ written, replaced, adjusted, removed, unchanged, lackingBytes }: Preview): string {
+function previewText({ written, replaced, adjusted, removed, unchanged, lackingBytes, left = { count: 0, paths: [] } }: Preview): string {
   const lists = [
     ['write', written],
     ['replace', replaced],
     ['adjust', adjusted],
     ['remove', removed],
+    ['leave', left],
   ] as const
   const changes = lists.filter(([, list]) => list.count > 0)
   if (changes.length === 0) return `up to date, ${count(unchanged, 'file')} unchanged\n`
@@ -32,7 +33,7 @@ function previewText({ written, replaced, adjusted, removed, unchanged, lackingB
   return head + changes.map(([verb, list]) => pathLines(verb, list)).join('')
 }
 
-function pathLines(verb: string, { paths, count: all }: PathList): string {
+export function pathLines(verb: string, { paths, count: all }: PathList): string {
   const shown = [...paths.map(printable), ...(all > paths.length ? [`… and ${all - paths.length} more`] : [])]
   return shown.map((path) => `  ${verb.padEnd(7)}  ${path}\n`).join('')
 }

@@ -1,5 +1,6 @@
 /** The mount points that this process sees, from `/proc/self/mountinfo` (proc_pid_mountinfo(5)); none where there is no such file. */
 import { readFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { isWithin } from './directory.ts'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
 
@@ -19,6 +20,11 @@ export class Mounts {
   /** Whether something is mounted at a real path: a directory, or a single file. */
   has(real: string): boolean {
     return this.#points.has(real)
+  }
+
+  /** The nearest mount point at or above a real path. */
+  above(real: string): string {
+    return this.#points.has(real) || real === dirname(real) ? real : this.above(dirname(real))
   }
 
   /** The first mount point at or below a real path. */

@@ -1,5 +1,5 @@
 /**
- * Decides the owner and permissions of a written file. The order takes precedence, then the settings of the file that is replaced, then the
+ * Decides the owner and permissions of a written file. The order takes precedence, then the settings that the machine has made, then the
  * source's.
  */
 import * as fs from 'node:fs'
@@ -45,6 +45,8 @@ export async function orderedRights(placing: Placing, umask: number, path: strin
 /** The rights that one file or directory is to have. */
 export interface Rights {
   readonly mode: number
+  /** See `GivenMode`. */
+  readonly ownMode?: number | undefined
   /** Undefined if the writing user or the parent directory decides. */
   readonly uid: number | undefined
   readonly gid: number | undefined
@@ -55,20 +57,38 @@ export interface Rights {
   readonly isUnprivileged?: true
 }
 
-/**
- * The rights of an entry that has the bits `mode` at the source and replaces `found`. `delivered` are the source's bits at the previous
- * delivery.
- */
+/** The permission bits of an entry at its last delivery. */
+export interface GivenMode {
+  /** Those of the source. */
+  readonly mode: number
+  /** Those that the delivery left it with; undefined if they are unknown. */
+  readonly givenMode?: number | undefined
+  /** The last bits that the machine or an order chose for it. Undefined if it has only ever had those of its source. */
+  readonly ownMode?: number | undefined
+}
+
+/** Whether an entry still has the bits that a delivery left it with. The set-gid bit of a directory is left to the machine. */
+export function hasGivenMode(kind: 'file' | 'directory', found: number, { givenMode }: GivenMode): boolean {
+  return givenMode !== undefined && ((found ^ givenMode) & ~(kind === 'directory' ? 0o2000 : 0)) === 0
+}
+
+/** The rights of an entry that has the bits `mode` at the source and replaces `found`. */
 export function rightsFor(
   ordered: OrderedRights,
   kind: 'file' | 'directory',
   mode: number,
   found: Pick<Look, 'mode' | 'uid' | 'gid'> | undefined,
-  delivered?: number,
+  delivered?: GivenMode,
 ): Rights {
-  const fresh = found === undefined ? mode & ~ordered.umask : keptMode(mode, found.mode, delivered)
+  const orderedMode = ordered.mode !== undefined && kind === 'directory' ? enterable(ordered.mode) : ordered.mode
+  const isAsGiven = found !== undefined && delivered !== undefined && hasGivenMode(kind, found.mode, delivered)
+  const ownMode = orderedMode ?? (isAsGiven ? delivered.ownMode : found?.mode)
+  const isOfSource = found === undefined || ownMode === undefined
+  // The machine gets its own bits back when the source that took them away has them again.
+  const regained = mode & ~(delivered?.mode ?? mode) & (ownMode ?? 0)
   return {
-    mode: ordered.mode === undefined ? fresh : kind === 'directory' ? enterable(ordered.mode) : ordered.mode,
+    mode: orderedMode ?? (isOfSource ? mode & ~ordered.umask : keptMode(mode, found.mode | regained, delivered?.mode)),
+    ownMode,
     uid: ordered.uid ?? found?.uid,
     gid: ordered.gid ?? found?.gid,
     isModeOrdered: ordered.mode !== undefined,
@@ -78,7 +98,7 @@ export function rightsFor(
 }
 
 /**
- * The bits that a replaced file keeps. The machine decides who may read and write it, and the source can only take rights away. It takes
+ * The bits that a file keeps whose mode the machine has chosen. The source can only take the rights to read and write away. It takes
  * away the bits that it has lost since the last delivery. If no earlier delivery is known, a class that may not read at the source loses
  * all its bits. A file that is executable at the source becomes executable for the classes that may read it.
  */

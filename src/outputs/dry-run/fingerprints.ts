@@ -33,6 +33,8 @@ export interface Fingerprints {
   readonly entries: readonly TreeEntry[]
   /** Whether these are the bytes of a block. The blocks of all files are counted through from 0. */
   matches(block: number, bytes: Uint8Array): boolean
+  /** Whether a block of this length has only zeros. */
+  isZero(block: number, length: number): boolean
 }
 
 /** Reads a content once, and yields its encoded fingerprints. Rejects with the errors of reading, or if the tree is damaged. */
@@ -72,9 +74,15 @@ export function decodeFingerprints(bytes: Buffer): Fingerprints | undefined {
   const blocks = entries?.reduce((sum, entry) => sum + blocksOf(entry), 0) ?? 0
   if (entries === undefined || bytes.length !== HEAD_BYTES + treeBytes + blocks * DIGEST_BYTES) return undefined
   const digests = bytes.subarray(HEAD_BYTES + treeBytes)
-  const matches = (block: number, found: Uint8Array): boolean =>
-    digestOf(found).equals(digests.subarray(block * DIGEST_BYTES, (block + 1) * DIGEST_BYTES))
-  return { treeBytes, totalBytes, entries, matches }
+  const has = (block: number, digest: Buffer): boolean => digest.equals(digests.subarray(block * DIGEST_BYTES, (block + 1) * DIGEST_BYTES))
+  const ofZeros = digestOf(Buffer.alloc(BLOCK_BYTES))
+  return {
+    treeBytes,
+    totalBytes,
+    entries,
+    matches: (block, found) => has(block, digestOf(found)),
+    isZero: (block, length) => has(block, length === BLOCK_BYTES ? ofZeros : digestOf(Buffer.alloc(length))),
+  }
 }
 
 export function blocksOf({ bytes }: TreeEntry): number {

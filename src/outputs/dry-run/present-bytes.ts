@@ -1,6 +1,7 @@
 /**
  * Stands in for the content in the plan of a dry run, which has only its fingerprints. A block that a file of the destination has is read
- * from that file. Any other block reads as the opposite of the file's bytes. So the plan finds exactly those files equal that are.
+ * from that file. A block of zeros reads as such, and any other as the opposite of the file's bytes. So the plan finds exactly those
+ * files equal that are.
  */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -17,13 +18,15 @@ export class PresentBytes implements OutputSource {
   readonly id: string = ''
   readonly totalBytes: number
   readonly treeBytes: number
+  readonly roomAt: (path: string) => Promise<number>
   readonly #prints: Fingerprints
   readonly #dest: string
   /** The files that have bytes, each with the number of its first block, and their offsets in the content. */
   readonly #files: { readonly entry: TreeEntry; readonly block: number }[] = []
   readonly #offsets: number[] = []
 
-  constructor(prints: Fingerprints, dest: string) {
+  constructor(prints: Fingerprints, dest: string, roomAt: (path: string) => Promise<number>) {
+    this.roomAt = roomAt
     this.totalBytes = prints.totalBytes
     this.treeBytes = prints.treeBytes
     this.#prints = prints
@@ -41,9 +44,9 @@ export class PresentBytes implements OutputSource {
   async readBytes(offset: number, length: number): Promise<Uint8Array> {
     const parts: Uint8Array[] = []
     for (let at = offset; at < offset + length;) {
-      const { bytes, begin, isRight } = await this.#blockAt(at)
+      const { bytes, begin, block, isRight } = await this.#blockAt(at)
       const part = bytes.subarray(at - begin, offset + length - begin)
-      parts.push(isRight ? part : part.map((byte) => ~byte))
+      parts.push(isRight ? part : this.#prints.isZero(block, bytes.length) ? part.fill(0) : part.map((byte) => ~byte))
       at += part.length
     }
     return Buffer.concat(parts)
@@ -68,14 +71,15 @@ export class PresentBytes implements OutputSource {
   readonly liesAt: () => never = writesNothing
 
   /** The destination's bytes for the block that holds an offset of the content, filled up with zeros. */
-  async #blockAt(offset: number): Promise<{ bytes: Buffer; begin: number; isRight: boolean }> {
+  async #blockAt(offset: number): Promise<{ bytes: Buffer; begin: number; block: number; isRight: boolean }> {
     const at = lastAtMost(this.#offsets, offset)
     const file = { ...this.#files[at]!, offset: this.#offsets[at]! }
     const index = Math.floor((offset - file.offset) / BLOCK_BYTES)
     const position = index * BLOCK_BYTES
     const bytes = Buffer.alloc(Math.min(BLOCK_BYTES, file.entry.bytes - position))
     const isWhole = (await readInto(bytes, join(this.#dest, file.entry.path), position)) === bytes.length
-    return { bytes, begin: file.offset + position, isRight: isWhole && this.#prints.matches(file.block + index, bytes) }
+    const block = file.block + index
+    return { bytes, begin: file.offset + position, block, isRight: isWhole && this.#prints.matches(block, bytes) }
   }
 }
 

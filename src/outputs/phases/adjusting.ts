@@ -8,9 +8,9 @@ export function needsChange(
   { action, entry, found, rights }: Pick<Step, 'action' | 'entry' | 'found' | 'rights'>,
 ): boolean {
   if (action !== 'keep' || found === undefined) return false
-  if (entry.kind === 'symlink') return !isGiven({ ...rights, mode: found.mode }, found)
-  const wantedUs = placing.times === true && entry.kind === 'file' ? entry.modifiedAtUs : undefined
-  return !isGiven(rights, found) || (wantedUs !== undefined && !isTime(found, wantedUs))
+  const wantedUs = placing.times === true && entry.kind !== 'directory' ? entry.modifiedAtUs : undefined
+  if (wantedUs !== undefined && !isTime(found, wantedUs)) return true
+  return !isGiven(entry.kind === 'symlink' ? { ...rights, mode: found.mode } : rights, found)
 }
 
 function isGiven({ mode, uid = -1, gid = -1 }: Rights, found: { mode: number; uid: number; gid: number }): boolean {

@@ -1,26 +1,30 @@
 /**
- * Moves the staged files into place, one rename at a time, new names first. Then removes the files of earlier deliveries that the content
- * lacks. The intended changes are recorded on disk first, so after a crash the next output of the same content continues and counts them
- * all.
+ * Carries out a plan: moves the staged files into place, one rename at a time and new names first, and then removes old ones. The intended
+ * changes are recorded on disk first, so after a crash the next output of the same content continues and counts them all.
  */
 import * as fs from 'node:fs'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
 import { closing } from '../disk/closing.ts'
 import { isTime, needsChange } from './adjusting.ts'
-import { writeInto, writeSynced } from '../file-bytes.ts'
+import { checksumOf, writeInto, writeSynced } from '../file-bytes.ts'
 import { formatLine, type DeliveredEntry } from '../delivered.ts'
 import type { Directory, Base } from '../disk/directory.ts'
-import { about, errnoName, notWritable, OutputFailure } from '../failures.ts'
-import { batchesOf, shownPath, type Job, type Step } from '../job.ts'
-import { lookAt, type Stamp } from '../disk/look.ts'
+import { exchange } from '../disk/name-exchange.ts'
+import { about, errnoName, goneOrThrow, NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
+import { batchesOf, shownPath, splitPath, type Job, type Step } from '../job.ts'
+import { lookAt, type Look, type Stamp } from '../disk/look.ts'
+import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
+import { isOwn } from '../disk/permissions.ts'
 import type { PlacedFiles } from '../placing.ts'
-import { mayGoWith } from './plan.ts'
-import { countFiles, remove } from '../removal.ts'
+import { mayGoWith } from './entry-steps.ts'
+import type { Plan } from './plan.ts'
+import { remove } from '../removal.ts'
+import type { Removals } from './removals.ts'
 import { setOwnerOfLink, setRights, setTime, setTimeAt } from '../disk/rights.ts'
-import { NOT_TO_THEM, setAttributes, type Staging } from './staging.ts'
+import { setAttributes, type Staging } from './staging.ts'
 import { inBatches, tellPlaces } from './step-batches.ts'
-import { findExcluded, findStale, goneOrThrow, Sweep } from './sweep.ts'
+import { Sweep } from './sweep.ts'
 
 const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 /** Errors of a rename onto a name that another process has taken in the meantime. */
@@ -30,19 +34,36 @@ const TAKEN: readonly (string | undefined)[] = ['EEXIST', 'ENOTEMPTY', 'ENOTDIR'
 export class Commit {
   readonly #job: Job
   readonly #steps: readonly Step[]
+  readonly #removals: Removals
   readonly #staging: Staging
+  readonly #sweep: Sweep
   readonly #homes: Set<string> = new Set()
   /** The stamps of the entries that batches have renamed. */
   readonly #renamed: Map<Step, Stamp> = new Map()
-  #removed = 0
+  /** The entries that were moved out of the way and could not be removed. */
+  #stranded: string[] = []
+  #hasChanged = false
 
-  constructor(job: Job, steps: readonly Step[], staging: Staging) {
+  constructor(job: Job, { steps, removals }: Plan, staging: Staging) {
     this.#job = job
     this.#steps = steps
+    this.#removals = removals
     this.#staging = staging
+    this.#sweep = new Sweep(job, removals)
   }
 
+  /** A failure of the destination after its first change is `dest-unfinished`. */
   async run(): Promise<PlacedFiles> {
+    try {
+      await this.#run()
+      return this.#count()
+    } catch (error) {
+      if (!this.#hasChanged || !(error instanceof OutputFailure || errnoName(error) !== undefined)) throw error
+      throw OutputFailure.refused({ code: 'dest-unfinished', params: { path: shownPath(this.#job, '') } }, error)
+    }
+  }
+
+  async #run(): Promise<void> {
     const isTree = this.#job.source.treeBytes > 0
     // A single file needs no record in advance. It changes in one step, and its stamp shows whether that happened.
     if (isTree && this.#hasNews()) await this.#note(true)
@@ -56,11 +77,10 @@ export class Commit {
     }
     const written = this.#steps.filter(({ entry, action }) => entry.kind === 'file' && action !== 'keep')
     await tellPlaces(this.#job, written, (step) => [step.below, this.#finalStamp(step)])
-    await this.#staging.clear()
+    this.#stranded = (await this.#staging.clear()).map((path) => relative(shownPath(this.#job, ''), path))
     if (isTree) await this.#settle()
     await this.#syncHomes()
     if (this.#hasNews()) await this.#note(false)
-    return this.count()
   }
 
   async #syncHomes(): Promise<void> {
@@ -73,17 +93,18 @@ export class Commit {
 
   /** Removes stale files, then gives directories their rights, innermost first. Nothing changes in them after that. */
   async #settle(): Promise<void> {
-    const sweep = new Sweep(this.#job, this.#steps)
-    await sweep.run()
-    for (const home of sweep.homes) this.#homes.add(home)
-    this.#removed += sweep.removed
+    await this.#sweep.run()
+    for (const home of this.#sweep.homes) this.#homes.add(home)
+    this.#hasChanged ||= this.#sweep.removed > 0
     await this.#job.readOnly.close(this.#job.directories)
     const isUnfinished = (step: Step): boolean =>
-      step.record?.kind === 'directory' && (this.#job.placing.times === true || needsChange(this.#job, step))
+      step.entry.kind === 'directory' &&
+      step.record?.kind !== 'entered' &&
+      (this.#job.placing.times === true || needsChange(this.#job, step))
     for (const step of this.#steps.filter(isUnfinished).reverse()) await this.#in(step, (at) => this.#finish(at, step))
   }
 
-  /** Gives a delivered directory its rights and, now that its entries are final, its time. */
+  /** Gives a directory its rights and, now that its entries are final, its time. */
   async #finish(parent: Directory, step: Step): Promise<void> {
     if (step.action === 'keep') await this.#adjust(parent, step)
     const { modifiedAtUs } = step.entry
@@ -93,17 +114,21 @@ export class Commit {
   }
 
   /** Counts the files by outcome, including those that an interrupted output had written. */
-  count(): PlacedFiles {
+  #count(): PlacedFiles {
     const files = this.#steps.filter(({ entry }) => entry.kind !== 'directory')
     const isWritten = (step: Step): boolean => step.action !== 'keep' || step.mark !== undefined || needsChange(this.#job, step)
     const written = files.filter(isWritten).length
     const changedHere = files.filter((step) => (step.action === 'keep' ? step.mark === 'changed' : step.isChangedHere)).length
-    return { written, unchanged: files.length - written + this.#job.unchanged.paths.length, removed: this.#removed, changedHere }
+    const unchanged = files.length - written + this.#job.unchanged.paths.length
+    const removed = this.#removals.displacedCount + this.#removals.resumedCount + this.#sweep.removed
+    const left = new PathTally(MAX_LEFT_BYTES)
+    for (const path of [...this.#sweep.left, ...this.#stranded]) left.add(path)
+    return { written, unchanged, removed, changedHere, ...(left.count > 0 && { left: left.list() }) }
   }
 
   #hasNews(): boolean {
-    const { before, placing } = this.#job
-    const isSettled = before !== undefined && !before.isBegun && placing.delete !== true && findStale(this.#job, this.#steps).length === 0
+    const { before } = this.#job
+    const isSettled = before !== undefined && !before.isBegun && this.#removals.dropped.size === 0
     return !isSettled || this.#steps.some((step) => !step.isKnown || needsChange(this.#job, step))
   }
 
@@ -123,6 +148,7 @@ export class Commit {
       const pairs = some.slice(0, end < 0 ? undefined : end).map((step) => [this.#staging.pathOf(step), step.below] as const)
       const looks = await batchesOf(this.#job)('rename', base, pairs)
       this.#homes.add(some[0]!.home)
+      this.#hasChanged ||= looks.length > 0
       for (const [index, look] of looks.entries()) if (look !== false && look !== undefined) this.#renamed.set(some[index]!, look)
       return looks.length
     }
@@ -132,13 +158,19 @@ export class Commit {
   async #place(directory: Directory, step: Step): Promise<void> {
     const { entry, below: name, rights } = step
     this.#homes.add(step.home)
-    const comeBack = step.isInTheWay ? await this.#clearWay(directory, step) : undefined
+    const old = step.isInTheWay ? await lookAt(directory.at(name)) : undefined
+    await (old === undefined ? this.#rename(directory, step) : this.#displace(directory, step, old))
+    this.#hasChanged = true
+    if (entry.kind === 'directory' && (rights.mode & 0o200) === 0) await fs.promises.chmod(directory.at(name), rights.mode)
+  }
+
+  async #rename(directory: Directory, step: Step): Promise<void> {
+    const { entry, below: name } = step
     try {
       const from = directory.at(this.#staging.pathOf(step))
       if (entry.path === '' && !this.#job.mayReplace && entry.kind !== 'directory') await moveToFree(from, directory.at(name))
       else await fs.promises.rename(from, directory.at(name))
     } catch (error) {
-      await comeBack?.()
       if (entry.path === '' && !this.#job.mayReplace && TAKEN.includes(errnoName(error)))
         throw OutputFailure.refused({ code: 'dest-exists', params: { path: shownPath(this.#job, '') } }, error)
       // The file can only be written in place: it is a mount that the mount table did not list, or another user's file in a directory like
@@ -147,24 +179,43 @@ export class Commit {
         throw error
       await this.#fill(directory, step)
     }
-    if (entry.kind === 'directory' && (rights.mode & 0o200) === 0) await fs.promises.chmod(directory.at(name), rights.mode)
   }
 
-  /** Moves the current holder of the name aside, to be removed later. Returns a function that moves it back. */
-  async #clearWay(directory: Directory, { entry, home, below: name }: Step): Promise<(() => Promise<void>) | undefined> {
-    const found = await lookAt(directory.at(name))
-    if (found === undefined) return undefined
-    const old = await this.#staging.openOld(home, directory)
+  /** Puts a staged entry in the place of one that a rename cannot replace. The old one ends in a temporary directory. */
+  async #displace(directory: Directory, step: Step, old: Look): Promise<void> {
+    const path = directory.at(step.below)
+    // A user other than root can only move a directory that is writable.
+    const isReadOnly = old.kind === 'directory' && (old.mode & 0o200) === 0 && isOwn(old)
+    const setMode = (mode: number): Promise<void> => closing(directory.child(step.below), (one) => fs.promises.chmod(one.at(''), mode))
+    if (isReadOnly) await setMode(old.mode | 0o200)
     try {
-      await fs.promises.rename(directory.at(name), directory.at(join(old, name)))
+      if (!(await exchange(directory.at(this.#staging.pathOf(step)), path))) await this.#renameTwice(directory, step, old)
+    } catch (error) {
+      if (isReadOnly) await setMode(old.mode).catch(() => undefined) // the first error says more
+      throw error
+    }
+  }
+
+  /** For a file system that cannot exchange. The name is missing for a moment. */
+  async #renameTwice(directory: Directory, step: Step, old: Look): Promise<void> {
+    const { entry, home, below: name } = step
+    const [staged, path] = [directory.at(this.#staging.pathOf(step)), directory.at(name)]
+    const aside = directory.at(join(await this.#staging.openOld(home, directory), name))
+    try {
+      await fs.promises.rename(path, aside)
     } catch (error) {
       if (errnoName(error) !== 'EXDEV' || entry.path === '') throw error
       // A directory of a lower layer of an overlay file system cannot be renamed.
-      this.#removed += await remove(directory, name, found, mayGoWith(this.#job, entry.path, join(directory.real, name)))
-      return undefined
+      this.#hasChanged = true
+      await remove(directory, name, old, mayGoWith(this.#job, entry.path, join(directory.real, name)))
+      return fs.promises.rename(staged, path)
     }
-    this.#removed += await countFiles(directory, join(old, name), found)
-    return () => fs.promises.rename(directory.at(join(old, name)), directory.at(name))
+    try {
+      await fs.promises.rename(staged, path)
+    } catch (error) {
+      await fs.promises.rename(aside, path)
+      throw error
+    }
   }
 
   /** Overwrites a file in place, because it cannot be replaced. */
@@ -173,6 +224,8 @@ export class Commit {
     await closing(fs.promises.open(directory.at(name), O_RDWR | O_NOFOLLOW | O_NONBLOCK), (handle) =>
       writeSynced(handle, this.#job, async (copy) => {
         await writeInto(handle, this.#job.source, { offset, bytes: entry.bytes }, copy)
+        this.#hasChanged = true
+        this.#staging.checksums.set(step, await checksumOf(handle, entry.bytes))
         setAttributes(this.#job, step, handle.fd, directory)
       }),
     )
@@ -181,13 +234,20 @@ export class Commit {
   /** Gives a kept entry its intended rights and time. */
   async #adjust(directory: Directory, step: Step): Promise<void> {
     if (!needsChange(this.#job, step)) return
-    if (step.entry.kind === 'symlink') return setOwnerOfLink(directory.at(step.below), step.rights)
-    await closing(fs.promises.open(directory.at(step.below), O_RDONLY | O_NOFOLLOW | O_NONBLOCK), async (handle) => {
-      this.#give(handle.fd, step)
-      const { kind, modifiedAtUs } = step.entry
-      if (this.#job.placing.times === true && kind === 'file' && modifiedAtUs !== undefined) setTime(handle.fd, modifiedAtUs)
-      await handle.sync()
-    })
+    const path = directory.at(step.below)
+    const { kind, modifiedAtUs } = step.entry
+    const wantedUs = this.#job.placing.times === true ? modifiedAtUs : undefined
+    if (kind === 'symlink') {
+      setOwnerOfLink(path, step.rights)
+      if (wantedUs !== undefined) setTimeAt(path, wantedUs)
+    } else {
+      await closing(fs.promises.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), async (handle) => {
+        this.#give(handle.fd, step)
+        if (kind === 'file' && wantedUs !== undefined) setTime(handle.fd, wantedUs)
+        await handle.sync()
+      })
+    }
+    this.#hasChanged = true
   }
 
   #give(fd: number, { entry, rights }: Step): void {
@@ -208,12 +268,14 @@ export class Commit {
       const { kind, path } = step.entry
       const stamp = kind !== 'file' ? undefined : (this.#knownStamp(step, isBegun) ?? (isBegun ? undefined : await this.#look(step)))
       const record = this.#recordOf(step, stamp, isBegun)
-      if (isBegun && step.action !== 'keep') for (const known of before?.entries.get(path) ?? []) lines.push(formatLine(path, known))
+      const isChanging = step.action !== 'keep' || needsChange(this.#job, step)
+      if (isBegun && isChanging) for (const known of before?.entries.get(path) ?? []) lines.push(formatLine(path, known))
       if (record !== undefined) lines.push(formatLine(path, record))
     }
-    for (const [path, known] of findExcluded(this.#job, this.#steps)) for (const entry of known) lines.push(formatLine(path, entry))
-    for (const [path, known] of isBegun ? findStale(this.#job, this.#steps) : [])
-      for (const entry of known) lines.push(formatLine(path, { ...entry, mark: 'removed' }))
+    const { excluded, dropped } = this.#removals
+    for (const [path, known] of excluded) for (const entry of known) lines.push(formatLine(path, entry))
+    for (const path of isBegun ? dropped.keys() : this.#lingering())
+      for (const entry of dropped.get(path) ?? []) lines.push(formatLine(path, { ...entry, mark: isBegun ? 'removed' : undefined }))
     const path = shownPath(this.#job, '')
     try {
       await host.records.write(path, { content: source.id, isBegun, at: Date.now(), lines }, source.treeBytes > 0)
@@ -223,12 +285,22 @@ export class Commit {
     }
   }
 
+  /** The paths that stay in the record for a later removal: those that were left, and the directories above these and excluded ones. */
+  #lingering(): Set<string> {
+    const paths = new Set<string>()
+    for (const staying of [...this.#sweep.left, ...this.#removals.excluded.keys()])
+      for (let path = staying; path !== '' && !paths.has(path); [path] = splitPath(path)) paths.add(path)
+    return paths
+  }
+
   #recordOf(step: Step, stamp: Stamp | undefined, isBegun: boolean): DeliveredEntry | undefined {
-    const { entry, offset, record, action, isChangedHere } = step
+    const { entry, offset, record, action, isChangedHere, rights } = step
     if (record === undefined) return undefined
     const mark = !isBegun ? undefined : action === 'keep' ? step.mark : isChangedHere ? 'changed' : 'written'
     const rangeId = entry.kind === 'file' ? (record.rangeId ?? this.#job.source.rangeId(offset, entry.bytes)) : undefined
-    return { kind: record.kind, mode: record.mode, stamp, rangeId, target: record.target, mark }
+    const checksum = record.checksum ?? this.#staging.checksums.get(step)
+    const { kind, mode, target } = record
+    return { kind, mode, stamp, rangeId, checksum, target, mark, givenMode: rights.mode, ownMode: rights.ownMode }
   }
 
   /** The stamp to record for a file, if that takes no look. */

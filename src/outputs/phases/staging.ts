@@ -10,12 +10,13 @@
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
+import { crc32 } from 'node:zlib'
 import type { TreeEntry } from '../../core/content/tree.ts'
 import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
 import { writeNew, writeSynced } from '../file-bytes.ts'
 import { syncDirectory, type Base, type Directory } from '../disk/directory.ts'
 import { DiskSyncs } from '../disk/disk-sync.ts'
-import { about, errnoName, notWritable, TAKEN_FOR_ANOTHER } from '../failures.ts'
+import { about, errnoName, NOT_TO_THEM, notWritable, TAKEN_FOR_ANOTHER } from '../failures.ts'
 import { batchesOf, shownPath, type Job, type Step } from '../job.ts'
 import { lookAt, lookOf, type Stamp } from '../disk/look.ts'
 import { Mounts } from '../disk/mounts.ts'
@@ -33,9 +34,6 @@ const MIN_SHARED_GROUPS = 8
 /** A longer file is written by itself, with the care for the page cache that large contents get. */
 const MAX_BATCHED_FILE_BYTES = 1024 * 1024
 
-/** The reason given when the ordered owner or rights cannot be set. */
-export const NOT_TO_THEM = 'the user that runs the agent may not give files to that owner or group'
-
 /** The staged entries of one output. */
 export class Staging {
   readonly #job: Job
@@ -43,8 +41,9 @@ export class Staging {
   readonly #asides: Map<string, string> = new Map()
   /** All temporary directories, by the path that the host remembers. */
   readonly #opened: Map<string, { home: string; name: string }> = new Map()
-  /** The stamps of the files that were made, by their steps. */
+  /** The stamps and checksums of the files that were made, by their steps. */
   readonly stamps: Map<Step, Stamp> = new Map()
+  readonly checksums: Map<Step, number> = new Map()
   /** Idle buffers for batches. They are shared memory, so another thread gets the bytes without a copy. */
   readonly #buffers: Uint8Array[] = []
   /** It has disks only if the entries are made in batches. The owner closes it. */
@@ -126,7 +125,7 @@ export class Staging {
     await this.#in(step, (path, home) =>
       closing(fs.promises.open(path, 'wx', 0o600), async (handle) => {
         await writeSynced(handle, this.#job, async (copy) => {
-          await writeNew(handle, this.#job.source, { offset, bytes: entry.bytes }, copy)
+          this.checksums.set(step, await writeNew(handle, this.#job.source, { offset, bytes: entry.bytes }, copy))
           setAttributes(this.#job, step, handle.fd, home)
         })
         this.stamps.set(step, lookOf(await handle.stat({ bigint: true })))
@@ -167,17 +166,20 @@ export class Staging {
     return this.#open(home, directory, 'old-')
   }
 
-  /** Removes the temporary directories with everything left in them. */
-  async clear(): Promise<void> {
-    if (this.#opened.size === 0) return
+  /** Removes the temporary directories with everything in them. Returns the real paths of the entries that could not be removed. */
+  async clear(): Promise<string[]> {
+    if (this.#opened.size === 0) return []
     // Read the mounts again: one may have appeared in an old directory since, and it must not be emptied.
     const mounts = await Mounts.read()
+    const left: string[] = []
     for (const [path, { home, name }] of this.#opened) {
-      const isGone = await this.#job.directories.in(home, (directory) => isRemoved(directory, name, mounts)).catch(() => false)
-      if (isGone) await this.#job.host.end(path)
+      const stuck = await this.#job.directories.in(home, (directory) => removeAside(directory, name, mounts)).catch(() => [path])
+      if (stuck.length === 0) await this.#job.host.end(path)
+      for (const one of stuck) left.push(one)
     }
     this.#opened.clear()
     this.#asides.clear()
+    return left
   }
 
   async #open(home: string, directory: Directory, kind: '' | 'old-'): Promise<string> {
@@ -248,6 +250,7 @@ export class Staging {
       modifiedAtUs: placing.times === true ? step.entry.modifiedAtUs : undefined,
     }))
     const stamps = await batchesOf(this.#job)('write', base, files, buffer, this.syncs.covers(steps[0]!.home))
+    for (const [index, { at, bytes }] of files.entries()) this.checksums.set(steps[index]!, crc32(buffer.subarray(at, at + bytes)))
     this.#buffers.push(buffer)
     for (const [index, stamp] of stamps.entries()) this.stamps.set(steps[index]!, stamp)
     return stamps.length
@@ -283,10 +286,13 @@ function whyNot(errno: string, kind: TreeEntry['kind']): string | undefined {
   return undefined
 }
 
-async function isRemoved(directory: Directory, name: string, mounts: Mounts): Promise<boolean> {
+/** Returns the real paths of the entries that stay. */
+async function removeAside(directory: Directory, name: string, mounts: Mounts): Promise<string[]> {
+  const stuck: string[] = []
   const found = await lookAt(directory.at(name))
-  if (found !== undefined) await remove(directory, name, found, (path) => Promise.resolve(!mounts.has(path)))
-  return (await lookAt(directory.at(name))) === undefined
+  const mayGo = (path: string): Promise<boolean> => Promise.resolve(!mounts.has(path))
+  if (found !== undefined) await remove(directory, name, found, mayGo, (path) => stuck.push(path))
+  return stuck.length > 0 || (await lookAt(directory.at(name))) === undefined ? stuck : [join(directory.real, name)]
 }
 
 function isReplacing({ action, found, below }: Step): boolean {

@@ -109,5 +109,5 @@ function isToAdjust(job: Place, { entry }: PlannedEntry, looks: Looks, index: nu
   const { mode, uid, gid } = job.rights
   if (mode === undefined && uid === undefined && gid === undefined && job.placing.times !== true) return false
   const found = looks.at(index) as Look
-  return needsChange(job, { action: 'keep', entry, found, rights: rightsFor(job.rights, 'file', entry.mode, found, entry.mode) })
+  return needsChange(job, { action: 'keep', entry, found, rights: rightsFor(job.rights, 'file', entry.mode, found, entry) })
 }

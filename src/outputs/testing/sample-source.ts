@@ -4,17 +4,19 @@ import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import type { TestContext } from 'node:test'
 import { encodeTree, sortTree, type TreeEntry } from '../../core/content/tree.ts'
 import { concatBytes } from '../../core/lib/bytes.ts'
 import { DeliveredRecords } from '../delivered.ts'
+import { decodeFingerprints, encodeFingerprints } from '../dry-run/fingerprints.ts'
+import { previewOutput, type PreviewRequest } from '../dry-run/preview.ts'
 import type { OutputEvent, OutputHost } from '../job.ts'
 import type { OutputSource } from '../output-source.ts'
 
 /** Files by their paths: text or bytes, a mode with them, a link's target, or a directory. */
-export type Files = Readonly<
-  Record<string, string | Uint8Array | { mode: number; text: string } | { target: string } | { directory: number }>
->
+export type Files = Readonly<Record<string, string | Uint8Array | (Described & { modifiedAtUs?: number })>>
+type Described = { mode: number; text: string } | { target: string } | { directory: number }
 
 /** A content in memory. */
 export class SampleSource implements OutputSource {
@@ -72,19 +74,39 @@ export function treeOf(files: Files): SampleSource {
       const directory = parts.slice(0, depth).join('/')
       if (!entries.has(directory)) entries.set(directory, { kind: 'directory', path: directory, mode: 0o755, bytes: 0 })
     }
+    const time = typeof value === 'object' && 'modifiedAtUs' in value ? { modifiedAtUs: value.modifiedAtUs } : {}
     if (typeof value === 'object' && 'target' in value) {
-      entries.set(path, { kind: 'symlink', path, mode: 0o777, bytes: 0, target: value.target })
+      entries.set(path, { kind: 'symlink', path, mode: 0o777, bytes: 0, target: value.target, ...time })
     } else if (typeof value === 'object' && 'directory' in value) {
-      entries.set(path, { kind: 'directory', path, mode: value.directory, bytes: 0 })
+      entries.set(path, { kind: 'directory', path, mode: value.directory, bytes: 0, ...time })
     } else {
       const own = typeof value === 'string' ? Buffer.from(value) : 'text' in value ? Buffer.from(value.text) : value
       bytes.set(path, own)
-      entries.set(path, { kind: 'file', path, mode: typeof value === 'object' && 'text' in value ? value.mode : 0o644, bytes: own.length })
+      entries.set(path, {
+        kind: 'file',
+        path,
+        mode: typeof value === 'object' && 'text' in value ? value.mode : 0o644,
+        bytes: own.length,
+        ...time,
+      })
     }
   }
   const tree = encodeTree([...entries.values()])
   const parts = sortTree([...entries.values()]).map(({ path }) => bytes.get(path) ?? new Uint8Array(0))
   return new SampleSource(concatBytes([tree, ...parts]), tree.length)
+}
+
+/** A dry run of a content. */
+export async function previewOf(
+  source: OutputSource,
+  dest: string,
+  request: PreviewRequest,
+  { records }: SampleHost,
+): ReturnType<typeof previewOutput> {
+  const read = (offset: number, length: number): Promise<Uint8Array> => source.readBytes(offset, length)
+  const prints = decodeFingerprints(await buffer(encodeFingerprints({ totalBytes: source.totalBytes, isTree: source.treeBytes > 0, read })))
+  const roomAt = async (path: string): Promise<number> => (await source.roomAt?.(path)) ?? Infinity
+  return previewOutput(prints!, dest, request, { records, isReserved: () => false, roomAt })
 }
 
 /** Twelve files: each version has four of its own, four with other bytes, and four that are always the same. */

@@ -64,9 +64,15 @@ const hookResult: z.ZodType<HookResult> = z.object({
   problem: z.exactOptional(z.string().max(8192)),
 })
 
-const placedFiles: z.ZodType<PlacedFiles> = z.object({ written: bytes, unchanged: bytes, removed: bytes, changedHere: bytes })
-
 const pathList = z.object({ count: bytes, paths: z.array(path) })
+const placedFiles: z.ZodType<PlacedFiles> = z.object({
+  written: bytes,
+  unchanged: bytes,
+  removed: bytes,
+  changedHere: bytes,
+  left: z.exactOptional(pathList),
+})
+
 const preview: z.ZodType<Preview> = z.object({
   written: pathList,
   replaced: pathList,
@@ -74,6 +80,7 @@ const preview: z.ZodType<Preview> = z.object({
   removed: pathList,
   unchanged: bytes,
   lackingBytes: bytes,
+  left: z.exactOptional(pathList),
 })
 
 /** In a secured cluster: the signer of an order, and the signed terms. */

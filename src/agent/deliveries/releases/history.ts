@@ -115,7 +115,8 @@ export function addSwitch(history: History, next: Switch): void {
 export const historySchema: LazySchema<History> = lazySchema((z) => {
   const count = z.number().int().min(0)
   const folder = z.string().regex(/^[0-9a-f]{1,12}(-\d+)?$/)
-  const files = z.object({ written: count, unchanged: count, removed: count, changedHere: count }).optional()
+  const left = z.object({ count, paths: z.array(z.string()) }).exactOptional()
+  const files = z.object({ written: count, unchanged: count, removed: count, changedHere: count, left }).optional()
   const hook = z
     .object({
       name: z.string(),

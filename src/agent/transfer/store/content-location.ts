@@ -105,13 +105,13 @@ export class ContentLocation {
   }
 
   /**
-   * Copies the borrowed chunks of some ranges into the data file, durably, unless the disk has no room. So an output that a crash has
-   * interrupted can be finished from this disk alone. Errors: content-incomplete, and those of the data directory.
+   * Copies the borrowed chunks of some ranges into the data file, durably. So an output that a crash has interrupted can be finished from
+   * this disk alone. On a tight disk it is done only with `isRequired`. Errors: content-incomplete, and those of the data directory.
    */
-  async copyLoans(ranges: readonly Range[]): Promise<void> {
+  async copyLoans(ranges: readonly Range[], isRequired: boolean): Promise<void> {
     const content = this.#content
     const { manifest, haveFile } = content.load()
-    if (content.loans.isEmpty || (await isDiskTight(content.directory, manifest))) return
+    if (content.loans.isEmpty || ranges.length === 0 || (!isRequired && (await isDiskTight(content.directory, manifest)))) return
     try {
       for (const range of ranges.filter(({ bytes }) => bytes > 0)) {
         const [first, count] = chunksOf(manifest, range.offset, range.bytes)

@@ -64,7 +64,7 @@ import { writeOutput, type OutputOptions, type Written } from './store-output.ts
 import { rangeIdsOf } from './range-id.ts'
 import { Room } from './space/room.ts'
 import type { ContentHost } from './content-host.ts'
-import { contentsDirectoryOf } from './store-claim.ts'
+import { contentsDirectoryOf, isOfStore } from './store-claim.ts'
 import { Content } from './stored-content.ts'
 
 export type { Store, StoredContent, StoreEvent, StoreOptions } from './contract.ts'
@@ -454,7 +454,8 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       liesAt: handover.liesAt.bind(handover),
       staysIn: handover.staysIn.bind(handover),
       takeRecentLooks: () => content.location.takeRecentLooks(),
-      detach: (ranges) => content.location.copyLoans(ranges),
+      detach: (ranges, isRequired) => content.location.copyLoans(ranges, isRequired),
+      roomAt: handover.roomAt.bind(handover),
     }
     return this.#asides.during((log) =>
       writeOutput(source, dest, options, {
@@ -601,11 +602,8 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     return this.#remove(content)
   }
 
-  /** Whether a path is one of the store's own, which no output may replace. */
   #isOwn(parent: string, name: string): boolean {
-    const directory = (this.#realDirectory ??= fs.realpathSync(this.directory))
-    if (parent === directory) return /^(contents$|placed$|sent$|reserve$|lock($|\.)|journal($|\.))/.test(name)
-    return `${parent}/`.startsWith(`${directory}/contents/`)
+    return isOfStore((this.#realDirectory ??= fs.realpathSync(this.directory)), parent, name)
   }
 
   // In the background.

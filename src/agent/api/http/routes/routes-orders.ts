@@ -304,6 +304,7 @@ export const ORDER_ROUTES: readonly Route[] = [
       'quota-exceeded',
       'dest-missing-directory',
       'dest-not-writable',
+      'dest-unfinished',
       'dest-exists',
       'dest-exists-as-directory',
     ],

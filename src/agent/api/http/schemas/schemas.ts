@@ -159,6 +159,8 @@ const placing: z.ZodType<OrderedPlacing> = named<OrderedPlacing>()(
   }),
 )
 
+const pathList = z.object({ count: z.int(), paths: z.array(text).readonly().describe('only the first ones of a long list') })
+
 const placedFiles: z.ZodType<PlacedFiles> = named<PlacedFiles>()(
   'PlacedFiles',
   'The changes to the files of a destination.',
@@ -167,10 +169,9 @@ const placedFiles: z.ZodType<PlacedFiles> = named<PlacedFiles>()(
     unchanged: z.int().describe('not touched, because they matched the source'),
     removed: z.int().describe('not in the source any more'),
     changedHere: z.int().describe('of those written: ones that somebody had changed on the machine since the last delivery'),
+    left: optional(pathList.describe('old files that could not be removed; the new version is in place all the same')),
   }),
 )
-
-const pathList = z.object({ count: z.int(), paths: z.array(text).readonly().describe('only the first ones of a long list') })
 
 const preview: z.ZodType<Preview> = named<Preview>()(
   'Preview',
@@ -182,6 +183,7 @@ const preview: z.ZodType<Preview> = named<Preview>()(
     removed: pathList,
     unchanged: z.int(),
     lackingBytes: bytes.describe('bytes that are not in their place yet; fewer may travel'),
+    left: optional(pathList.describe('old files that cannot be removed')),
   }),
 )
 

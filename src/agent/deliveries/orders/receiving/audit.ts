@@ -29,8 +29,8 @@ export async function lossOf(parts: ReceivingParts, { path = '', name, steps, re
   return { member, status: 'failed', error, totalBytes, receivedBytes: 0, reusedBytes: 0, durationMs: 0, at: parts.clock.now() }
 }
 
-export function differencesOf(parts: ReceivingParts, path: string): Promise<Differences | undefined> {
-  return differencesAt(path, deliveredRecords(parts))
+export function differencesOf(parts: ReceivingParts, path: string, mayRead?: boolean): Promise<Differences | undefined> {
+  return differencesAt(path, deliveredRecords(parts), mayRead)
 }
 
 /** The data plane's records of the files that deliveries have written. They are only read here. */

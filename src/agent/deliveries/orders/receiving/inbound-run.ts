@@ -127,10 +127,12 @@ export class InboundRun {
     return receipt
   }
 
-  #log({ error, path, receivedBytes, reusedBytes, preview }: Receipt, thrown: PolycastError | undefined): void {
+  #log({ error, path, receivedBytes, reusedBytes, preview, files }: Receipt, thrown: PolycastError | undefined): void {
     const { log } = this.#parts
     const { id, origin, image, name } = this.#record
     const about = { delivery: id, origin: origin.name, ...(image && { image: name }) }
+    if (files?.left !== undefined)
+      log.warn({ logCode: 'old-files-left', ...about, path, left: files.left }, 'old files could not be removed')
     if (error === undefined)
       return log.info({ ...about, path, receivedBytes, reusedBytes }, preview === undefined ? 'received a delivery' : 'answered a dry run')
     const stack = thrown?.code === 'internal' ? { err: thrown.cause ?? thrown } : {}

@@ -108,7 +108,7 @@ export class OrderContent {
   ): Promise<PlacedFiles | undefined> {
     const { attributes, steps, isRepair = false } = this.record
     // Nobody has asked for the repair of a standing order, so it must not undo what has happened on this machine since.
-    const changed = isRepair ? ((await differencesOf(this.parts, path))?.changed ?? []) : []
+    const changed = isRepair ? ((await differencesOf(this.parts, path, true))?.changed ?? []) : []
     const spared = [...given, ...changed.filter((one) => one !== '')]
     const ordered = keepsOthers || isRepair ? { ...this.record.placing, delete: false, replace: false } : this.record.placing
     const placing = isLimited(identityIn(this.record.signed) ?? {}) ? { ...ordered, isUnprivileged: true as const } : ordered

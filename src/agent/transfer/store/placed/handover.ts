@@ -17,7 +17,7 @@ import { fileStampOf } from '../../../../outputs/disk/looks.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
 import { syncDirectory } from '../../../../outputs/disk/directory.ts'
 import { cloneFile, closeFile, hasOtherNames, openFile, replaceFile, shortenFile, syncFile } from '../disk/files.ts'
-import { freeBytes, freeingLater, isSameDisk } from '../space/free-space.ts'
+import { freeBytes, freeingLater, isSameDisk, writableBytes } from '../space/free-space.ts'
 import type { ContentState } from '../content-state.ts'
 import type { OutputSource } from '../store-output.ts'
 import { isWhole, lookAtFile, Placement, realPathIn } from './placement.ts'
@@ -29,7 +29,7 @@ const CUT_BYTES = 4 * 1024 * 1024
 const MAX_PLACEMENTS = 4
 
 /** Hands the store's copy of one content over to one output. */
-export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'liesAt' | 'staysIn'> {
+export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'liesAt' | 'staysIn' | 'roomAt'> {
   readonly #content: ContentState
   readonly #places: string
   /** The written files, in the order in which they were told. */
@@ -110,6 +110,12 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     if (this.#isSettled || this.#content.isPinned) return
     this.#files = files.select(files.nonEmpty())
     this.#staying = this.#files.count
+  }
+
+  async roomAt(path: string): Promise<number> {
+    const content = this.#content
+    const isFreed = !content.isPinned && (await isSameDisk(content.path, path))
+    return (await writableBytes(path)) + (isFreed ? (await fs.promises.stat(content.path)).blocks * 512 : 0)
   }
 
   /** Ends a successful output: drops the store's copy if the files hold all of it. `at` is the destination. */

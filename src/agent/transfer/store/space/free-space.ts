@@ -20,6 +20,8 @@ export interface DiskSpace {
 
 /** Smaller files are freed at once. */
 const MIN_FREED_LATER_BYTES = 64 * 1024 * 1024
+/** Btrfs, ZFS, F2FS and bcachefs, as statfs(2) names them. They may compress, and then hold more than they have free. */
+const COMPRESSING_TYPES: ReadonlySet<number> = new Set([0x9123683e, 0x2fc12fc1, 0xf2f52010, 0xca451a4e])
 /** The files that are being freed in the background. */
 const freeing = new Set<Promise<void>>()
 
@@ -54,6 +56,13 @@ export async function diskSpace(path: string): Promise<DiskSpace> {
 /** Bytes that this user may still write there. */
 export async function freeBytes(path: string): Promise<number> {
   return (await diskSpace(path)).freeBytes
+}
+
+/** The most bytes that this user can possibly write there. Root may also use the space that is reserved for it. */
+export async function writableBytes(path: string): Promise<number> {
+  const { freeBytes: bytes, totalBytes, sizeBytes } = await diskSpace(path)
+  if (bytes === Infinity || COMPRESSING_TYPES.has((await atNearest(path, (there) => fs.promises.statfs(there))).type >>> 0)) return Infinity
+  return bytes + (process.geteuid?.() === 0 ? sizeBytes - totalBytes : 0)
 }
 
 /** Whether two paths are, or will be, on one file system. Rejects with errno errors. */

@@ -1,67 +1,77 @@
 /** A dry run: it fetches the source's fingerprints and compares them with the destination. sending/dry-run.ts has the origin's side. */
-import { basename, join, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { decodeFingerprints, type Fingerprints } from '../../../../../outputs/dry-run/fingerprints.ts'
-import { realPath } from '../../../../../outputs/native-path.ts'
-import type { Preview } from '../../../../../outputs/placing.ts'
+import { lookAt } from '../../../../../outputs/disk/look.ts'
+import { nativePath, realPath } from '../../../../../outputs/native-path.ts'
 import { plainName } from '../../../../../outputs/plain-name.ts'
-import { previewOfNew, previewOutput } from '../../../../../outputs/dry-run/preview.ts'
-import { removalRefusal } from '../../../../../outputs/phases/removal-limit.ts'
+import { previewOutput, type PreviewRequest } from '../../../../../outputs/dry-run/preview.ts'
+import { CURRENT, RELEASES } from '../../../../../outputs/release-links.ts'
 import { fail, isPolycastError, serialiseError } from '../../../../base/errors.ts'
 import { wordedFailure } from '../../../../base/output-failure.ts'
 import { orCancelled } from '../../../../transfer/contents/acquisitions.ts'
 import type { Sealed } from '../../../../transfer/contents/publications.ts'
+import { previewHostOf } from '../../../../transfer/data-plane/preview-host.ts'
 import type { InboundRecord } from '../../ledger/ledger-records.ts'
 import { deliveredRecords } from '../audit.ts'
 import { resolveWithin, wantedPath } from '../destination.ts'
 import type { OrderContent } from '../order-content.ts'
-import type { Fetched, ReceivingParts } from '../order-kind.ts'
+import type { Fetched, Outcome, ReceivingParts } from '../order-kind.ts'
 import { checkPlace } from '../place-checks.ts'
 
 const READ_BYTES = 4 * 1024 * 1024
 /** The longest fingerprints that are read into memory. They describe 16 TiB. */
 const MAX_FINGERPRINTS_BYTES = 256 * 1024 * 1024
 
-/** Errors: those with which the delivery would be refused, content-damaged. Too many removals fail it too, but keep the preview. */
+/** Errors: those with which the delivery would be refused, content-damaged. A plan that would be refused keeps its preview. */
 export async function fetchAndPreview(content: OrderContent): Promise<Fetched> {
   const { parts, record, signal } = content
-  const { path, preview } = await orCancelled(previewFor(parts, record, await content.fetch()), signal)
-  const limit = record.placing?.maxDelete
-  const staying = preview.unchanged + preview.adjusted.count + preview.replaced.count
-  const refusal = limit === undefined ? undefined : removalRefusal(limit, path, preview.removed.count, staying)
-  const failed = refusal === undefined ? {} : ({ status: 'failed', error: serialiseError(wordedFailure(refusal, path)) } as const)
-  return { outcome: { path, preview, ...failed } }
+  return { outcome: await orCancelled(previewFor(parts, record, await content.fetch()), signal) }
 }
 
-async function previewFor(parts: ReceivingParts, record: InboundRecord, content: Sealed): Promise<{ path: string; preview: Preview }> {
-  const { destRoots } = parts
-  const { steps, placing = {}, attributes, within } = record
+async function previewFor(parts: ReceivingParts, record: InboundRecord, content: Sealed): Promise<Outcome> {
   const prints = await readFingerprints(parts, content)
-  const isTree = prints.treeBytes > 0
+  const { path, dest, request } = await chooseDestination(parts, record, prints.treeBytes > 0)
+  const { attributes } = record
+  const host = { ...(await previewHostOf(parts.dataPlane, parts.dataDirectory)), records: deliveredRecords(parts) }
+  try {
+    const { preview, refusal } = await previewOutput(prints, dest, { ...request, ...(attributes && { attributes }) }, host)
+    return { path, preview, ...(refusal && { status: 'failed', error: serialiseError(wordedFailure(refusal, dest)) }) }
+  } catch (error) {
+    throw wordedFailure(error, dest)
+  }
+}
+
+/** `path` is the order's destination, and `dest` is the path that the content is compared with. */
+async function chooseDestination(
+  parts: ReceivingParts,
+  record: InboundRecord,
+  isTree: boolean,
+): Promise<{ path: string; dest: string; request: PreviewRequest }> {
+  const { destRoots } = parts
+  const { steps, placing = {}, within } = record
+  const isRelease = steps?.isRelease === true
   const place = await resolveWithin(destRoots, { ...record, createDirectories: false }, within).catch((error: unknown) => {
     if (!record.createDirectories || !isPolycastError(error, 'dest-missing-directory')) throw error
   })
   if (place === undefined) {
     const path = resolve(destRoots[0] ?? '', wantedPath(record))
-    return { path, preview: previewOfNew(prints, basename(path)) }
+    return { path, dest: await firstMissing(path), request: { placing, name: basename(path) } }
   }
   const { path, roots } = place
   await checkPlace(parts, record, place, isTree)
-  const isRelease = steps?.isRelease === true
+  if (!isRelease) return { path, dest: path, request: { roots, placing } }
   // A release is compared with the one in use, which it replaces as a whole. Before the first release there is no such link.
-  const folder = isRelease ? await realPath(join(path, 'current')).catch(() => undefined) : path
-  if (folder === undefined) return { path, preview: previewOfNew(prints, plainName(record.name)) }
-  const dest = isRelease && !isTree ? join(folder, plainName(record.name)) : folder
-  const request = {
-    roots,
-    isRelease,
-    placing: isRelease ? { ...placing, replace: false, delete: true } : placing,
-    ...(attributes && { attributes }),
-  }
-  try {
-    return { path, preview: await previewOutput(prints, dest, request, deliveredRecords(parts)) }
-  } catch (error) {
-    throw wordedFailure(error, dest)
-  }
+  const name = plainName(record.name)
+  const folder = await realPath(join(path, CURRENT)).catch(() => undefined)
+  if (folder === undefined) return { path, dest: await firstMissing(join(path, RELEASES, record.id)), request: { placing, name } }
+  const request = { roots, isRelease, isComparison: true, placing: { ...placing, replace: false, delete: true } }
+  return { path, dest: isTree ? folder : join(folder, name), request }
+}
+
+/** The outermost missing name on the way to a path. Writing there takes the same permissions and room as writing to the path. */
+async function firstMissing(path: string): Promise<string> {
+  const above = await lookAt(nativePath(dirname(path))).catch(() => undefined) // the plan reports the error
+  return above === undefined ? firstMissing(dirname(path)) : path
 }
 
 async function readFingerprints({ dataPlane }: ReceivingParts, { contentId, totalBytes }: Sealed): Promise<Fingerprints> {

@@ -1,22 +1,18 @@
-/**
- * Plans a directory that is replaced in one step. All of it is written anew, and the old directory goes with everything in it. The number
- * of files that will be lost is reported first.
- */
+/** Plans a directory that is replaced in one step. All of it is written anew, and the old directory goes with everything in it. */
 import { join } from 'node:path'
-import type { TreeEntry } from '../core/content/tree.ts'
-import { findDelivered } from './delivered.ts'
-import type { Directory } from './disk/directory.ts'
-import { checkUnmounted } from './early-checks.ts'
-import { notWritable } from './failures.ts'
-import { splitPath, type Job, type Step, type PlannedEntry } from './job.ts'
-import { lookAt, type Look } from './disk/look.ts'
-import { directoryRights, makeNew, mayGoWith } from './phases/plan.ts'
-import { countFiles, findStaying } from './removal.ts'
-import { rightsFor } from './disk/rights.ts'
-import { closing } from './disk/closing.ts'
+import type { TreeEntry } from '../../core/content/tree.ts'
+import { findDelivered } from '../delivered.ts'
+import type { Directory } from '../disk/directory.ts'
+import { checkUnmounted } from '../early-checks.ts'
+import { notWritable } from '../failures.ts'
+import { splitPath, type Job, type Step, type PlannedEntry } from '../job.ts'
+import { lookAt, type Look } from '../disk/look.ts'
+import { makeNew, mayGoWith, rightsOver } from './entry-steps.ts'
+import { findStaying } from '../removal.ts'
+import { closing } from '../disk/closing.ts'
 
-/** The steps, and how many files and links of the old directory the content lacks; undefined where there is no directory to replace. */
-export async function planWhole(job: Job, entries: readonly PlannedEntry[]): Promise<{ steps: Step[]; removes: number } | undefined> {
+/** Undefined where there is no directory to replace. */
+export async function planWhole(job: Job, entries: readonly PlannedEntry[]): Promise<Step[] | undefined> {
   const { parent, name } = job
   const path = join(parent.real, name)
   const found = await lookAt(parent.at(name))
@@ -34,8 +30,7 @@ export async function planWhole(job: Job, entries: readonly PlannedEntry[]): Pro
       if (look?.kind === 'directory') directories.add(entry.path)
       steps.push(planAnew(job, planned, look))
     }
-    const replaced = steps.filter((step) => step.found !== undefined && step.found.kind !== 'directory').length
-    return { steps, removes: (await countFiles(parent, name, found)) - replaced }
+    return steps
   })
 }
 
@@ -49,10 +44,7 @@ function planAnew(job: Job, planned: PlannedEntry, found: Look | undefined): Ste
   return {
     ...step,
     isInTheWay: entry.path === '',
-    rights:
-      entry.kind === 'directory'
-        ? directoryRights(job, entry, found, (ours ?? known[0])?.mode)
-        : rightsFor(job.rights, 'file', entry.mode, found, (ours ?? known[0])?.mode),
+    rights: rightsOver(job, entry, found),
     isChangedHere: known.length > 0 && ours === undefined,
   }
 }

@@ -1,0 +1,65 @@
+/**
+ * Tells whether this process may make, rename and remove names, without trying it. An answer errs towards yes, and the real call then
+ * reports its own error.
+ */
+import * as fs from 'node:fs'
+import { errnoName } from '../failures.ts'
+import type { NativePath } from '../native-path.ts'
+import type { Directory } from './directory.ts'
+import type { Look } from './look.ts'
+
+const { W_OK, X_OK } = fs.constants
+const STICKY = 0o1000
+/** Bits of capabilities(7). */
+const CAP_DAC_OVERRIDE = 1
+const CAP_FOWNER = 3
+
+/** Whether this user is the owner, and so may change the mode. */
+export function isOwn({ uid }: Pick<Look, 'uid'>): boolean {
+  return uid === process.geteuid?.()
+}
+
+/**
+ * The error that changing the names in a directory would give; undefined if they may be changed. With `mayOpenUp`, a read-only directory
+ * of this user counts as writable.
+ */
+export async function whyUnchangeable(directory: Directory, mayOpenUp: boolean): Promise<unknown> {
+  try {
+    await fs.promises.access(directory.at('.'), W_OK | X_OK)
+    return undefined
+  } catch (error) {
+    if (errnoName(error) !== 'EACCES') return error
+    // access(2) ignores the capabilities of a user other than root.
+    if (process.geteuid?.() !== 0 && hasCapability(CAP_DAC_OVERRIDE)) return undefined
+    return mayOpenUp && isOwn(await fs.promises.stat(directory.at('.'))) ? undefined : error
+  }
+}
+
+/** Whether an entry of one directory may be removed or replaced by a rename. */
+export type MayUnlink = (name: string, found: Look) => Promise<boolean>
+
+/** `mayOpenUp`: as for `whyUnchangeable`. In a sticky directory like /tmp, only owners may remove. */
+export async function unlinkingIn(directory: Directory, mayOpenUp: boolean): Promise<MayUnlink> {
+  if ((await whyUnchangeable(directory, mayOpenUp)) !== undefined) return () => Promise.resolve(false)
+  const stats = await fs.promises.stat(directory.at('.'))
+  const isForOwners = (stats.mode & STICKY) !== 0 && !isOwn(stats) && !hasCapability(CAP_FOWNER)
+  return async (name, found) => (!isForOwners || isOwn(found)) && (found.kind === 'symlink' || !(await isImmutable(directory.at(name))))
+}
+
+/** Whether `chattr +i` protects it. */
+function isImmutable(path: NativePath): Promise<boolean> {
+  return fs.promises.access(path, W_OK).then(
+    () => false,
+    (error: unknown) => errnoName(error) === 'EPERM',
+  )
+}
+
+function hasCapability(bit: number): boolean {
+  try {
+    const mask = /^CapEff:\s*(\w+)$/m.exec(fs.readFileSync('/proc/self/status', 'latin1'))?.[1]
+    if (mask !== undefined) return ((BigInt(`0x${mask}`) >> BigInt(bit)) & 1n) === 1n
+  } catch {
+    // Not Linux, or without /proc.
+  }
+  return process.geteuid?.() === 0
+}

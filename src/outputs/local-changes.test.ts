@@ -1,0 +1,88 @@
+/** An output tells the machine's changes to bytes and modes from its own. */
+import assert from 'node:assert/strict'
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { differencesAt } from './differences.ts'
+import { MIN_BATCH_ENTRIES } from './disk/file-batches.ts'
+import { writeOutput, type OutputOptions } from './output.ts'
+import { SampleHost, SampleSource, temporaryDirectory, treeOf, type Files } from './testing/sample-source.ts'
+
+const modeOf = (path: string): string => (fs.statSync(path).mode & 0o7777).toString(8)
+
+function makeSite(context: TestContext) {
+  const [site, host] = [join(temporaryDirectory(context), 'site'), new SampleHost(temporaryDirectory(context))]
+  const deliver = async (source: Files | string, options: OutputOptions = {}) => {
+    const content = typeof source === 'string' ? new SampleSource(Buffer.from(source)) : treeOf(source)
+    return (await writeOutput(content, site, { overwrite: true, ...options }, host)).files
+  }
+  return { site, host, deliver }
+}
+
+/** Changes a file's first byte, and puts its mtime back. That must be a whole second. */
+function editUnseen(path: string): void {
+  const { mtime, ctimeNs } = fs.statSync(path, { bigint: true })
+  fs.writeFileSync(path, '!', { flag: 'r+' })
+  do fs.utimesSync(path, mtime, mtime)
+  while (fs.statSync(path, { bigint: true }).ctimeNs === ctimeNs)
+}
+
+for (const count of [0, MIN_BATCH_ENTRIES]) {
+  test(`an edit that keeps size and mtime is found, and a chmod is no edit (beside ${count} files)`, async (context) => {
+    const { site, host, deliver } = makeSite(context)
+    const others = Object.fromEntries(Array.from({ length: count }, (_, index) => [`others/${index}`, 'same']))
+    const file = { mode: 0o644, text: 'v1', modifiedAtUs: 1e15 }
+    fs.mkdirSync(site)
+    fs.writeFileSync(join(site, 'found'), 'v1')
+    await deliver({ ...others, edited: file, found: file, here: file, private: file }, { placing: { times: true } })
+    for (const name of ['edited', 'here']) editUnseen(join(site, name))
+    for (const name of ['edited', 'found', 'private']) fs.chmodSync(join(site, name), 0o600)
+    assert.deepEqual((await differencesAt(site, host.records, true))?.changed.toSorted(), ['edited', 'here'])
+    assert.deepEqual(await deliver({ ...others, here: 'v2' }), { written: 1, unchanged: count, removed: 2, changedHere: 1 })
+    assert.equal(fs.readFileSync(join(site, 'edited'), 'utf8'), '!1')
+  })
+}
+
+test('a mode follows its source as far as the machine has not chosen it', async (context) => {
+  const { site, deliver } = makeSite(context)
+  const names = ['new', 'open', 'private', 'touched', 'folder', '.']
+  const modesAfter = async (mode: number, text: string, options?: OutputOptions): Promise<string[]> => {
+    const [file, directory] = [{ mode, text }, mode | ((mode & 0o444) >> 2)]
+    await deliver(
+      { new: file, open: file, private: file, touched: file, folder: { directory } },
+      { attributes: { mode: directory, modifiedAtMs: 0 }, ...options },
+    )
+    return names.map((name) => modeOf(join(site, name)))
+  }
+  await deliver({}, { attributes: { mode: 0o700, modifiedAtMs: 0 } })
+  for (const [name, mode] of Object.entries({ open: 0o644, private: 0o600 })) {
+    fs.writeFileSync(join(site, name), 'of the machine')
+    fs.chmodSync(join(site, name), mode)
+  }
+  assert.deepEqual(await modesAfter(0o600, 'v1'), ['600', '600', '600', '600', '700', '700'])
+  fs.chmodSync(join(site, 'touched'), 0o640)
+  assert.deepEqual(await modesAfter(0o644, 'v1'), ['644', '644', '600', '640', '755', '755'])
+  assert.deepEqual(await modesAfter(0o600, 'v2'), ['600', '600', '600', '600', '700', '755'])
+  assert.deepEqual(await modesAfter(0o644, 'v3', { placing: { replace: true } }), ['644', '644', '600', '640', '755', '755'])
+})
+
+test('neither an ordered mode nor a private file is opened by a later source that names no mode or a wider one', async (context) => {
+  const { site, deliver } = makeSite(context)
+  const mode = (bits: number): OutputOptions => ({ attributes: { mode: bits, modifiedAtMs: 0 } })
+  await deliver('v1', mode(0o600))
+  await deliver('from a URL')
+  assert.equal(modeOf(site), '600')
+  fs.rmSync(site)
+  await deliver('v1', { ...mode(0o600), placing: { mode: '0600' } })
+  await deliver('v2', mode(0o644))
+  assert.equal(modeOf(site), '600')
+})
+
+test('links and directories that are there already get the times of their source', async (context) => {
+  const { site, deliver } = makeSite(context)
+  const source = { link: { target: 'a', modifiedAtUs: 1e15 }, theirs: { directory: 0o755, modifiedAtUs: 1e15 } }
+  fs.mkdirSync(join(site, 'theirs'), { recursive: true })
+  await deliver(source)
+  await deliver(source, { placing: { times: true } })
+  for (const name of ['link', 'theirs']) assert.equal(fs.lstatSync(join(site, name)).mtimeMs, 1e12, name)
+})

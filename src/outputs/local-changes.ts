@@ -1,0 +1,41 @@
+/**
+ * Tells whether the machine has changed an entry since its delivery. Size and mtime usually show that, but an edit may keep both, as in an
+ * encrypted container. Such an edit changes the ctime, and so do chmod, chown and a new hard link. So a file with another ctime is read,
+ * and compared with its recorded checksum.
+ */
+import * as fs from 'node:fs'
+import { matchesStamp, type Delivered } from './delivered.ts'
+import { closing } from './disk/closing.ts'
+import { readLink } from './disk/directory.ts'
+import { isReliable, type Look } from './disk/look.ts'
+import { errnoName } from './failures.ts'
+import { checksumOf } from './file-bytes.ts'
+import type { NativePath } from './native-path.ts'
+
+const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
+
+/** `other`: it was changed, or no delivery wrote it. `unsure`: only its ctime differs, and it is unreadable or has no checksum. */
+export type Likeness = 'same' | 'other' | 'unsure'
+
+/** Compares the entry `path` of a destination, which was `found` at `at`, with the record. */
+export async function compareWithRecord(record: Delivered | undefined, path: string, at: NativePath, found: Look): Promise<Likeness> {
+  const target = found.kind === 'symlink' ? await readLink(at) : undefined
+  const matching = record?.entries.get(path)?.filter((entry) => matchesStamp(entry, found, target)) ?? []
+  if (record === undefined || matching.length === 0) return 'other'
+  if (found.kind !== 'file') return 'same'
+  const hasSameCtime = matching.some(({ stamp }) => stamp?.ctimeNs === found.ctimeNs)
+  if (hasSameCtime && isReliable(found, record.at)) return 'same'
+  const checksums = matching.flatMap(({ checksum }) => checksum ?? [])
+  const checksum = checksums.length === 0 ? undefined : await readChecksum(at, found.bytes)
+  if (checksum === undefined) return hasSameCtime ? 'same' : 'unsure'
+  return checksums.includes(checksum) ? 'same' : 'other'
+}
+
+async function readChecksum(path: NativePath, bytes: number): Promise<number | undefined> {
+  try {
+    return await closing(fs.promises.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), (handle) => checksumOf(handle, bytes))
+  } catch (error) {
+    if (errnoName(error) === undefined) throw error
+    return undefined
+  }
+}

@@ -1,0 +1,388 @@
+/**
+ * Compares the content's entries with the disk, and decides a step for each. Nothing is written yet. Impossible changes are refused here,
+ * with their reason.
+ *
+ * The source's entry normally replaces any existing entry of the same name. There are two exceptions: a directory with files that no
+ * delivery wrote, and anything that is not a file, directory or link. The machine's own links that lead out of the destination are never
+ * replaced, because they were put there on purpose. They are followed if they stay below the roots, and refused otherwise.
+ * Links in a release are never followed: the release's own output replaces them, and any other output is refused.
+ */
+import * as fs from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import type { TreeEntry } from '../../core/content/tree.ts'
+import { closing } from '../disk/closing.ts'
+import { needsChange } from './adjusting.ts'
+import { lookAtAll, MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
+import { checksumIfEqual } from '../file-bytes.ts'
+import { findDelivered, type DeliveredEntry, type Mark } from '../delivered.ts'
+import { Directory, isWithin, readLink, type Roots } from '../disk/directory.ts'
+import { checkKind } from '../early-checks.ts'
+import { about, errnoName, notWritable, OutputFailure, TAKEN_FOR_ANOTHER } from '../failures.ts'
+import { batchesOf, pathIn, shownPath, splitPath, type Job, type Step, type PlannedEntry } from '../job.ts'
+import { isSame, lookAt, type Look } from '../disk/look.ts'
+import type { Looks } from '../disk/looks.ts'
+import { nativePath } from '../native-path.ts'
+import { forEachOf } from '../parallel.ts'
+import { findStaying, type MayGo } from '../removal.ts'
+import { compareWithRecord } from '../local-changes.ts'
+import { unlinkingIn } from '../disk/permissions.ts'
+import { checkNoReleaseLink, MAX_LINKS } from '../release-links.ts'
+import { hasGivenMode, rightsFor, type Rights } from '../disk/rights.ts'
+import { isExcluded, isSpared } from '../spared.ts'
+import { findOneName, foldedPath } from '../spelling.ts'
+
+const LOOKS_AT_A_TIME = 16
+const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
+
+/** Where an entry gets its place. */
+export interface Place {
+  readonly home: string
+  readonly below: string
+}
+
+/** A step for each entry, in their order. */
+export async function planSteps(job: Job, entries: readonly PlannedEntry[]): Promise<Step[]> {
+  const steps: Step[] = []
+  const indexes = new Map(entries.map(({ entry }, index) => [entry.path, index]))
+  const children = new Map<string, PlannedEntry[]>()
+  for (const planned of entries) {
+    if (planned.entry.path === '') continue
+    const [directory] = splitPath(planned.entry.path)
+    const siblings = children.get(directory)
+    if (siblings === undefined) children.set(directory, [planned])
+    else siblings.push(planned)
+  }
+  let looks: Looks | undefined
+  /** `real` is the directory's path if the way to it has no link, so that its entries' looks can be used. */
+  const visit = async (siblings: readonly PlannedEntry[], place: (name: string) => Place, isNew: boolean, real?: string): Promise<void> => {
+    const others = siblings.filter((planned) => {
+      const index = indexes.get(planned.entry.path) as number
+      const at = place(splitPath(planned.entry.path)[1])
+      const isLookedAt = real !== undefined && looks !== undefined && !job.host.isReserved(real, at.below)
+      const step = isNew ? makeNew(job, planned, at, undefined) : isLookedAt ? planByLook(job, planned, at, looks!.at(index)) : undefined
+      if (step !== undefined) steps[index] = step
+      return step === undefined
+    })
+    await forEachOf(others, LOOKS_AT_A_TIME, async (planned) => {
+      const { path } = planned.entry
+      const at = place(splitPath(path)[1])
+      const plan = (directory: Directory): Promise<Step> => planOne(job, planned, directory, at)
+      steps[indexes.get(path) as number] = await about(shownPath(job, path), () => job.directories.in(at.home, plan))
+    })
+    for (const { entry } of siblings) {
+      const inside = children.get(entry.path)
+      if (entry.kind !== 'directory' || inside === undefined) continue
+      const { action, home, below, record } = steps[indexes.get(entry.path) as number] as Step
+      if (action !== 'keep') {
+        await visit(inside, (name) => ({ home, below: `${below}/${name}` }), true)
+        continue
+      }
+      if (entry.path === '' && entries.length >= MIN_BATCH_ENTRIES && job.host.runBatch !== undefined)
+        looks = await lookAtEntries(job, entries)
+      const isPlain = (entry.path === '' || real !== undefined) && record?.kind !== 'entered'
+      const own = pathIn(job, entry.path)
+      await visit(inside, (name) => ({ home: own, below: name }), false, isPlain ? shownPath(job, entry.path) : undefined)
+    }
+  }
+  await visit(
+    entries.filter(({ entry }) => entry.path === ''),
+    () => ({ home: '', below: job.name }),
+    false,
+  )
+  await checkSpellings(job, steps)
+  return steps
+}
+
+function lookAtEntries(job: Job, entries: readonly PlannedEntry[]): Promise<Looks> {
+  const paths = entries.map(({ entry }) => pathIn(job, entry.path))
+  return lookAtAll(batchesOf(job), { ...job.parent.base, shown: shownPath(job, '') }, paths)
+}
+
+/** The step for an entry that is missing, a directory or an untouched file. Undefined for any other, which takes more than a look. */
+function planByLook(job: Job, planned: PlannedEntry, place: Place, found: Look | undefined | false): Step | undefined {
+  if (found === undefined) return makeNew(job, planned, place, undefined)
+  if (found === false || found.kind !== planned.entry.kind) return undefined
+  const known = job.before?.entries.get(planned.entry.path) ?? []
+  if (found.kind === 'directory') return keepDirectory(job, planned, place, found, known)
+  const step = found.kind === 'file' ? planByRecord(job, planned, place, found, known) : undefined
+  return step?.action === 'keep' && mayStay(job, step) ? step : undefined
+}
+
+/** Whether a file with the right bytes may stay. One with other hard links is written anew, so that those keep their rights and times. */
+function mayStay(job: Job, step: Step): boolean {
+  return step.found?.links === 1 || !needsChange(job, step)
+}
+
+/** Refuses two names of the content that the file system treats as one. This check needs an existing file; otherwise staging finds it. */
+async function checkSpellings(job: Job, steps: readonly Step[]): Promise<void> {
+  const known = new Map<string, Place>()
+  // Two names that were both delivered before are not taken for one.
+  const hasNewName = steps.some(({ found, entry }) => found !== undefined && job.before?.entries.has(entry.path) !== true)
+  for (const path of hasNewName ? job.unchanged.paths : []) {
+    const [home, below] = splitPath(pathIn(job, path))
+    known.set(foldedPath(`${home}/${below}`), { home, below })
+  }
+  for (const step of steps) {
+    const { found, home, below, entry } = step
+    if (found === undefined) continue
+    const key = foldedPath(`${home}/${below}`)
+    const other = known.get(key)
+    known.set(key, step)
+    if (other === undefined || other.home !== home) continue
+    const isOne = (await job.directories.in(home, (directory) => findOneName(directory, below, other.below))) !== undefined
+    if (isOne) throw notWritable(shownPath(job, entry.path), TAKEN_FOR_ANOTHER)
+  }
+}
+
+async function planOne(job: Job, planned: PlannedEntry, directory: Directory, place: Place): Promise<Step> {
+  const { entry } = planned
+  const name = place.below
+  const path = join(directory.real, name)
+  if (job.host.isReserved(directory.real, name)) throw notWritable(path, 'it belongs to the store of this agent')
+  const found = await lookAt(directory.at(name))
+  if (found === undefined) return makeNew(job, planned, place, undefined)
+  const known = job.before?.entries.get(entry.path) ?? []
+  checkKind(path, found, entry.path === '' ? entry.kind === 'directory' : undefined)
+  checkMayReplace(job, planned, path, found, known.length > 0)
+  const target = found.kind === 'symlink' ? await readLink(directory.at(name)) : undefined
+  const ours = findDelivered(known, found, target)
+  if (found.kind === 'symlink' && entry.kind !== 'symlink' && ours === undefined) {
+    const behind = await behindLink(job, planned, directory, name)
+    if (behind !== undefined) return behind
+  }
+  if (found.kind === entry.kind) {
+    if (found.kind === 'directory') return keepDirectory(job, planned, place, found, known)
+    if (found.kind === 'symlink' && target === entry.target)
+      return { ...makeNew(job, planned, place, found), action: 'keep', isKnown: ours !== undefined, mark: markOf(job, ours) }
+    if (found.kind === 'file') return planFile(job, planned, directory, place, found, known)
+  }
+  if (found.kind === 'directory') await checkCanGo(job, planned, directory, name, found)
+  if (job.mounts.has(path)) throw notWritable(path, `something is mounted there, and the source has a ${NOUNS[entry.kind]} of that name`)
+  const isInTheWay = found.kind === 'directory' || entry.kind === 'directory'
+  return { ...makeNew(job, planned, place, found), isInTheWay, isChangedHere: known.length > 0 && ours === undefined }
+}
+
+/**
+ * Refuses an entry that may not be replaced. A directory replaces a file only if a delivery wrote that file, or if the order removes the
+ * machine's files anyway. For the destination itself `delete` is not enough: naming the file was probably a mistake.
+ */
+function checkMayReplace(job: Job, { entry }: PlannedEntry, path: string, found: Look, isDelivered: boolean): void {
+  if (entry.path === '' && !job.mayReplace) throw OutputFailure.refused({ code: 'dest-exists', params: { path } })
+  if (found.kind !== 'file' || entry.kind !== 'directory' || isDelivered || job.placing.replace === true) return
+  if (entry.path !== '' && (job.placing.delete === true || job.isRelease)) return
+  throw notWritable(path, 'there is a file of this machine, and the source is a directory')
+}
+
+const NOUNS: Readonly<Record<TreeEntry['kind'], string>> = { file: 'file', directory: 'directory', symlink: 'symbolic link' }
+
+/** A step that creates an entry, in a free place or in place of `found`. */
+export function makeNew(job: Job, { entry, offset }: PlannedEntry, { home, below }: Place, found: Look | undefined): Step {
+  const before = entry.kind === 'symlink' && found?.kind === 'symlink' ? found : undefined
+  const rights = rightsFor(job.rights, entry.kind === 'directory' ? 'directory' : 'file', entry.mode, before)
+  const record = { kind: entry.kind, mode: entry.mode, target: entry.target }
+  // Written out, because spreading objects takes most of the time for thousands of steps.
+  return {
+    entry,
+    offset,
+    home,
+    below,
+    action: 'make',
+    rights,
+    found,
+    record,
+    isInTheWay: false,
+    isChangedHere: false,
+    isKnown: false,
+    mark: undefined,
+  }
+}
+
+/** The mark that an interrupted output of the same content recorded for an existing entry. */
+function markOf({ before, source }: Job, ours: DeliveredEntry | undefined): Mark | undefined {
+  return before?.isBegun === true && before.content === source.id ? ours?.mark : undefined
+}
+
+/** A directory that a delivery made follows the source's rights; one of the machine's own stays as it is. */
+function keepDirectory(job: Job, planned: PlannedEntry, place: Place, found: Look, known: readonly DeliveredEntry[]): Step {
+  const kept: Step = { ...makeNew(job, planned, place, found), action: 'keep' }
+  const record = known.find(({ kind }) => kind === 'directory')
+  if (record === undefined) return { ...kept, rights: asFound(found), record, isKnown: true }
+  const rights = rightsOver(job, planned.entry, found)
+  return {
+    ...kept,
+    rights,
+    isKnown: record.mode === planned.entry.mode && record.givenMode === rights.mode && record.ownMode === rights.ownMode,
+  }
+}
+
+/** The rights of a file or directory that takes the place of `found`, which is of the same kind. */
+export function rightsOver({ rights, before, attributes }: Job, { path, mode }: TreeEntry, found: Look): Rights {
+  const kind = found.kind === 'directory' ? 'directory' : 'file'
+  const known = before?.entries.get(path)?.filter((entry) => entry.kind === kind) ?? []
+  // After an interrupted output the record has the old bits and the new ones.
+  const delivered = known.find((entry) => hasGivenMode(kind, found.mode, entry)) ?? known[0]
+  // A URL has no bits, so its default must not make a private file readable.
+  const isDefault = path === '' && attributes === undefined
+  const last = delivered && (isDefault ? { mode: delivered.mode } : delivered)
+  if (path !== '' || kind === 'file') return rightsFor(rights, kind, mode, found, last)
+  // The destination itself loses no bits. Sources are often made by `mktemp -d`, and must not close a directory that was open to all.
+  const widened = (mode | found.mode) & 0o777
+  return rightsFor(rights, kind, widened, found, { ...last, mode: widened })
+}
+
+function asFound({ mode, uid, gid }: Look): Rights {
+  return { mode, uid, gid, isModeOrdered: false, isOwnerOrdered: false }
+}
+
+/** The step for a file that is there. It is kept if the record shows that it has the right bytes. */
+function planByRecord(job: Job, { entry, offset }: PlannedEntry, place: Place, found: Look, known: readonly DeliveredEntry[]): Step {
+  const ours = findDelivered(known, found)
+  const rangeId = job.source.rangeId(offset, entry.bytes)
+  const isUntouched = ours?.stamp !== undefined && isSame(found, ours.stamp, job.before?.at ?? 0)
+  const isRight = rangeId !== undefined && ours?.rangeId === rangeId && isUntouched && found.bytes === entry.bytes
+  return {
+    entry,
+    offset,
+    home: place.home,
+    below: place.below,
+    action: isRight ? 'keep' : 'make',
+    rights: rightsOver(job, entry, found),
+    found,
+    record: { kind: 'file', mode: entry.mode, rangeId, checksum: isRight ? ours.checksum : undefined },
+    isInTheWay: false,
+    isChangedHere: known.length > 0 && ours === undefined,
+    isKnown: isRight && ours.mode === entry.mode,
+    mark: markOf(job, ours),
+  }
+}
+
+async function planFile(
+  job: Job,
+  planned: PlannedEntry,
+  directory: Directory,
+  place: Place,
+  found: Look,
+  known: readonly DeliveredEntry[],
+): Promise<Step> {
+  const name = place.below
+  const byRecord = planByRecord(job, planned, place, found, known)
+  const { entry } = planned
+  const isToCompare = byRecord.action !== 'keep' && found.bytes === entry.bytes
+  const checksum = isToCompare ? await checksumIfRight(directory, name, job, planned) : byRecord.record?.checksum
+  const isRight = byRecord.action === 'keep' || checksum !== undefined
+  const kept: Step = { ...byRecord, action: 'keep', record: byRecord.record && { ...byRecord.record, checksum } }
+  if (isRight && mayStay(job, kept)) return kept
+  const isChangedHere =
+    byRecord.isChangedHere || (known.length > 0 && (await compareWithRecord(job.before, entry.path, directory.at(name), found)) === 'other')
+  const step: Step = { ...kept, action: 'make', isKnown: false, isChangedHere }
+  // Write in place if the file is a mount point, where a new file would not reach the mount's source. Do the same if this user may write
+  // the file but not rename in its directory.
+  const mayUnlink = await unlinkingIn(directory, job.readOnly.mayOpen(place.home))
+  const isFilled = job.mounts.has(join(directory.real, name)) || !(await mayUnlink(name, found))
+  try {
+    // Avoid opening a program for writing: starting it at that moment would fail with ETXTBSY.
+    if (!isFilled && (found.mode & 0o111) !== 0) await fs.promises.access(directory.at(name), fs.constants.W_OK)
+    else await (await fs.promises.open(directory.at(name), O_RDWR | O_NOFOLLOW | O_NONBLOCK)).close()
+  } catch (error) {
+    if (errnoName(error) === 'EPERM')
+      throw notWritable(join(directory.real, name), 'it is protected from changes (lsattr shows how)', error)
+    // A running program or a read-only file can still be replaced by a rename.
+    if (isFilled) throw error
+  }
+  return isFilled ? { ...step, action: 'fill' } : step
+}
+
+/** Undefined if the file has other bytes than the entry. */
+async function checksumIfRight(
+  directory: Directory,
+  name: string,
+  { source }: Job,
+  { entry, offset }: PlannedEntry,
+): Promise<number | undefined> {
+  try {
+    const opening = fs.promises.open(directory.at(name), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+    return await closing(opening, (handle) => checksumIfEqual(handle, source, { offset, bytes: entry.bytes }))
+  } catch (error) {
+    if (errnoName(error) === 'EACCES') return undefined // an unreadable file is replaced
+    throw error
+  }
+}
+
+/** Refuses to replace a directory with a file or link, unless deliveries wrote everything in it. */
+async function checkCanGo(job: Job, { entry }: PlannedEntry, parent: Directory, name: string, found: Look): Promise<void> {
+  const path = join(parent.real, name)
+  const staying = await findStaying(parent, name, found, mayGoWith(job, entry.path, path))
+  if (staying === undefined) return
+  throw notWritable(
+    path,
+    `it is a directory with files of this machine (${staying}), and the source has a ${NOUNS[entry.kind]} of that name`,
+  )
+}
+
+/**
+ * Decides which entries of a directory may be removed when the source lacks it. Delivered entries may go. With `delete`, everything may go
+ * except mounts, excluded paths and the agent's own files.
+ */
+export function mayGoWith(job: Job, entryPath: string, path: string): MayGo {
+  return async (inside, found) => {
+    const below = `${entryPath}${inside.slice(path.length)}`
+    if (isSpared(job.spared, below) || isExcluded(job.placing, below, found.kind === 'directory')) return false
+    if (job.mounts.has(inside) || job.host.isReserved(dirname(inside), splitPath(inside)[1])) return false
+    if (job.placing.delete === true || found.kind === 'directory') return true
+    return (await compareWithRecord(job.before, below, nativePath(inside), found)) === 'same'
+  }
+}
+
+/** The step for the target of one of the machine's links. Undefined if the link is to be replaced. */
+async function behindLink(job: Job, planned: PlannedEntry, directory: Directory, name: string): Promise<Step | undefined> {
+  const { entry } = planned
+  const path = join(directory.real, name)
+  if (entry.path === '' || job.isRelease) return undefined
+  const end = await followLinks(directory, name, job.roots, entry.kind === 'directory')
+  try {
+    if (isWithin(shownPath(job, ''), join(end.directory.real, end.name))) return undefined
+    await checkNoReleaseLink(directory.real, name)
+    if (entry.kind === 'file') {
+      const place = { home: end.directory.real, below: end.name }
+      if (end.found === undefined) return makeNew(job, planned, place, undefined)
+      if (end.found.kind !== 'file') throw notWritable(path, 'there is a link to something that is not a file')
+      return await planFile(job, planned, end.directory, place, end.found, job.before?.entries.get(entry.path) ?? [])
+    }
+    if (end.found?.kind !== 'directory') throw notWritable(path, 'there is a link that leads to no directory')
+    job.directories.follow(pathIn(job, entry.path))
+    const place = { home: '', below: '' } // never used: the directory exists and stays as it is
+    return { ...makeNew(job, planned, place, end.found), action: 'keep', rights: asFound(end.found), record: { kind: 'entered', mode: 0 } }
+  } finally {
+    await end.directory.close()
+  }
+}
+
+/**
+ * Follows a name through any links. The returned directory is open and below a root, and the caller must close it. With `mayBeRoot`, a link
+ * may lead to a root itself.
+ */
+export async function followLinks(
+  start: Directory,
+  startName: string,
+  roots: Roots,
+  mayBeRoot: boolean = false,
+): Promise<{ directory: Directory; name: string; found: Look | undefined }> {
+  let directory = await Directory.open(start.textAt(''))
+  let name = startName
+  try {
+    for (let links = 0; links < MAX_LINKS; links++) {
+      const found = await lookAt(directory.at(name))
+      if (found?.kind !== 'symlink') return { directory, name, found }
+      const path = resolve(directory.real, await readLink(directory.at(name)))
+      const next = await about(path, () => Directory.open(dirname(path)))
+      await directory.close()
+      directory = next
+      name = splitPath(path)[1]
+      roots.check(mayBeRoot ? join(directory.real, name) : directory.real, join(start.real, startName))
+    }
+    throw Object.assign(new Error('too many links'), { code: 'ELOOP', syscall: 'open' })
+  } catch (error) {
+    await directory.close()
+    throw error
+  }
+}

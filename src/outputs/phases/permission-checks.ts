@@ -1,0 +1,58 @@
+/** Finds the steps of a plan that would fail for a lack of permission. Without this, some would fail after others have changed files. */
+import * as fs from 'node:fs'
+import { closing } from '../disk/closing.ts'
+import type { Directory } from '../disk/directory.ts'
+import type { Look } from '../disk/look.ts'
+import { isOwn, unlinkingIn, whyUnchangeable } from '../disk/permissions.ts'
+import { about, errnoName, NOT_TO_THEM, notWritable } from '../failures.ts'
+import { shownPath, type Job, type Step } from '../job.ts'
+import { needsChange } from './adjusting.ts'
+
+const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
+
+export async function checkPermissions(job: Job, steps: readonly Step[]): Promise<void> {
+  const homes = new Set<string>()
+  const check = (step: Step, work: (home: Directory) => Promise<void>): Promise<void> =>
+    about(shownPath(job, step.entry.path), () => job.directories.in(step.home, work))
+  for (const step of steps) {
+    const { action, home, below, found, isInTheWay } = step
+    if (action === 'make' && !homes.has(home)) {
+      homes.add(home)
+      await check(step, (directory) => checkChangeable(directory, job.readOnly.mayOpen(home)))
+    }
+    if (found === undefined) continue
+    // A file that cannot be replaced is written in place, which its step has already checked.
+    if (action === 'make' && !below.includes('/') && (isInTheWay || found.kind !== 'file'))
+      await check(step, (directory) => checkReplaceable(job, directory, step, found))
+    if (needsChange(job, step) && !isOwn(found) && process.geteuid?.() !== 0)
+      await check(step, (directory) => checkAdjustable(job, directory, step, found))
+  }
+}
+
+async function checkChangeable(directory: Directory, mayOpenUp: boolean): Promise<void> {
+  const error = await whyUnchangeable(directory, mayOpenUp)
+  if (error !== undefined) throw error as Error
+}
+
+async function checkReplaceable(job: Job, directory: Directory, { entry, home, below }: Step, found: Look): Promise<void> {
+  const mayUnlink = await unlinkingIn(directory, job.readOnly.mayOpen(home))
+  if (!(await mayUnlink(below, found))) throw notWritable(shownPath(job, entry.path), 'the user that runs the agent may not replace it')
+  // Moving a directory rewrites its entry `..`.
+  if (found.kind === 'directory') await closing(directory.child(below), (old) => checkChangeable(old, true))
+}
+
+/** Some file servers let others than the owner set rights. So this sets the rights that the entry has already, and sees if that works. */
+async function checkAdjustable(job: Job, directory: Directory, { entry, below, rights }: Step, found: Look): Promise<void> {
+  const path = directory.at(below)
+  const needsMode = rights.isModeOrdered && entry.kind !== 'symlink' && rights.mode !== (found.mode & ~0o2000)
+  try {
+    if (rights.isOwnerOrdered && (rights.uid !== found.uid || rights.gid !== found.gid))
+      await fs.promises.lchown(path, found.uid, found.gid)
+    if (entry.kind === 'symlink') return
+    await closing(fs.promises.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), async (handle) => {
+      if (needsMode) await handle.chmod(found.mode)
+    })
+  } catch (error) {
+    throw errnoName(error) === 'EPERM' ? notWritable(shownPath(job, entry.path), NOT_TO_THEM, error) : error
+  }
+}

@@ -1,0 +1,107 @@
+/** An output either changes nothing or says what it has left, and its dry run foretells which. */
+import assert from 'node:assert/strict'
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { OutputFailure } from '../failures.ts'
+import { writeOutput } from '../output.ts'
+import type { Placing } from '../placing.ts'
+import { asNobody, NOBODY } from '../testing/as-nobody.ts'
+import { previewOf, SampleHost, temporaryDirectory, treeOf, type Files } from '../testing/sample-source.ts'
+
+const onlyRoot = { skip: process.getuid?.() !== 0 && 'only root can act as another user' }
+const modeOf = (path: string): number => fs.statSync(path).mode & 0o7777
+
+/** A destination of a user other than root, with the first version in place. */
+function makeSite(context: TestContext, first: Files) {
+  const root = temporaryDirectory(context)
+  fs.chownSync(root, NOBODY, NOBODY)
+  const [site, records] = [join(root, 'site'), join(root, 'records')]
+  const deliver = (source: Files, placing: Placing = {}) => asNobody({ source, dest: site, records, placing })
+  const foresee = (source: Files, placing: Placing = {}) => asNobody({ source, dest: site, records, placing, isDryRun: true })
+  assert.equal(deliver({ index: 'v1', ...first }).error, undefined)
+  const assertRefused = (source: Files, placing: Placing, reason: RegExp): void => {
+    const { error = '' } = deliver({ index: 'v2', ...source }, placing)
+    assert.match(error, reason)
+    assert.equal(foresee({ index: 'v2', ...source }, placing).error, error)
+    assert.equal(fs.readFileSync(join(site, 'index'), 'utf8'), 'v1')
+  }
+  return { root, site, deliver, foresee, assertRefused }
+}
+
+test('a folder of another user that delete would remove is found before the first change', onlyRoot, (context) => {
+  const { site, deliver, assertRefused } = makeSite(context, {})
+  fs.mkdirSync(join(site, 'cache'))
+  fs.writeFileSync(join(site, 'cache', 'page'), '')
+  assertRefused({}, { delete: true }, /the source lacks cache\/page, and .* may not remove it/)
+  fs.chmodSync(join(site, 'cache'), 0o700)
+  assertRefused({}, { delete: true }, /the source lacks cache, /)
+  assert.equal(deliver({ index: 'v2' }, { delete: true, spare: ['/cache'] }).files?.written, 1)
+})
+
+test('steps that the user may not take are found before the first change', onlyRoot, (context) => {
+  const { site, assertRefused } = makeSite(context, { 'theirs/a': 'v1', z: 'v1' })
+  for (const name of ['theirs', 'z']) fs.chownSync(join(site, name), 0, 0)
+  assertRefused({ 'theirs/new': 'v2' }, {}, /EACCES.*theirs\/new/)
+  assertRefused({ theirs: 'a file now' }, {}, /EACCES.*theirs/)
+  assertRefused({ z: 'v1' }, { mode: '0640' }, /site\/z.*may not give files/)
+})
+
+test('a stale file that cannot be removed is reported as left, and goes once it can', onlyRoot, (context) => {
+  const { site, deliver, foresee } = makeSite(context, { 'old/page': 'v1' })
+  const left = { count: 1, paths: ['old/page'] }
+  fs.chownSync(join(site, 'old'), 0, 0)
+  assert.deepEqual(foresee({ index: 'v2' }).preview?.left, left)
+  assert.deepEqual(deliver({ index: 'v2' }).files, { written: 1, unchanged: 0, removed: 0, changedHere: 0, left })
+  fs.chownSync(join(site, 'old'), NOBODY, NOBODY)
+  assert.deepEqual(deliver({ index: 'v2' }).files, { written: 0, unchanged: 1, removed: 1, changedHere: 0 })
+  assert.deepEqual(fs.readdirSync(site), ['index'])
+})
+
+test('replace says where the files of another user are left', onlyRoot, (context) => {
+  const { site, deliver, foresee } = makeSite(context, {})
+  fs.mkdirSync(join(site, 'cache'))
+  fs.writeFileSync(join(site, 'cache', 'page'), 'of root')
+  assert.deepEqual(foresee({ index: 'v2' }, { replace: true }).preview?.left, { count: 1, paths: ['cache/page'] })
+  const { paths = [] } = deliver({ index: 'v2' }, { replace: true }).files?.left ?? {}
+  assert.deepEqual(
+    paths.map((path) => fs.readFileSync(join(site, path), 'utf8')),
+    ['of root'],
+  )
+  assert.deepEqual(fs.readdirSync(site), ['index'])
+})
+
+test('a read-only folder gives way to a link, and stays read-only where it is spared', onlyRoot, (context) => {
+  const locked = { directory: 0o555 }
+  const { site, deliver } = makeSite(context, { a: locked, 'a/file': 'v1', logs: locked, 'logs/x.log': 'v1', 'logs/other': 'v1' })
+  assert.equal(deliver({ index: 'v2', a: { target: 'index' } }, { delete: true, spare: ['*.log'] }).files?.removed, 2)
+  assert.equal(fs.readlinkSync(join(site, 'a')), 'index')
+  assert.deepEqual([fs.readdirSync(join(site, 'logs')), modeOf(join(site, 'logs'))], [['x.log'], 0o555])
+  assert.equal(deliver({ index: 'v2' }).files?.removed, 2, 'the spared file goes with a later order')
+})
+
+test('a failure after the first change says so', async (context) => {
+  const [site, host] = [join(temporaryDirectory(context), 'site'), new SampleHost(temporaryDirectory(context))]
+  await writeOutput(treeOf({ a: 'v1', b: 'v1' }), site, {}, host)
+  const source = treeOf({ a: 'v2', b: 'v2' })
+  source.onPlace = () => {
+    fs.rmSync(join(site, 'b'), { recursive: true })
+    fs.mkdirSync(join(site, 'b'))
+  }
+  await assert.rejects(writeOutput(source, site, { overwrite: true }, host), { message: 'dest-unfinished' })
+})
+
+test('only the files that are written need room, and their zeros need none', async (context) => {
+  const [site, host] = [join(temporaryDirectory(context), 'site'), new SampleHost(temporaryDirectory(context))]
+  const large = Buffer.alloc(2_000_000, 'x')
+  await writeOutput(treeOf({ large }), site, {}, host)
+  const outcomes = async (files: Files): Promise<unknown[]> => {
+    const source = Object.assign(treeOf(files), { roomAt: () => Promise.resolve(1000) })
+    const { refusal } = await previewOf(source, site, {}, host)
+    const failure = await writeOutput(source, site, { overwrite: true }, host).catch((error: unknown) => error)
+    return [refusal?.message, failure instanceof OutputFailure ? failure.message : undefined]
+  }
+  assert.deepEqual(await outcomes({ large, note: 'new', image: Buffer.alloc(3_000_000) }), [undefined, undefined])
+  assert.deepEqual(await outcomes({ large, copy: large }), ['no-space', 'no-space'])
+  assert.deepEqual(fs.readdirSync(site), ['image', 'large', 'note'])
+})

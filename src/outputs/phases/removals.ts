@@ -1,0 +1,211 @@
+/**
+ * Plans the removals of an output. Three kinds of entries go: those in the way of another type, those that earlier deliveries wrote and the
+ * content lacks (stale ones), and with `delete` all others that the content lacks. Excluded paths stay. It only looks; sweep.ts removes.
+ */
+import { join } from 'node:path'
+import type { DeliveredEntry } from '../delivered.ts'
+import { namesIn, type Directory } from '../disk/directory.ts'
+import { lookAt, type Look } from '../disk/look.ts'
+import { unlinkingIn, type MayUnlink } from '../disk/permissions.ts'
+import { about, errnoName, goneOrThrow } from '../failures.ts'
+import { namedPaths, pathIn, shownPath, splitPath, type Job, type Step } from '../job.ts'
+import { compareWithRecord } from '../local-changes.ts'
+import { PathTally } from '../path-tally.ts'
+import type { PathList } from '../placing.ts'
+import { isInRelease } from '../release-links.ts'
+import { ALL_MAY_GO, foreseeRemoval, type MayGo } from '../removal.ts'
+import { isExcluded } from '../spared.ts'
+import { foldedPath, isRespelled, type Respelling } from '../spelling.ts'
+import { mayGoWith } from './entry-steps.ts'
+
+/** All paths are below the destination. */
+export interface Removals {
+  /** All files and links that go, in any way. */
+  readonly files: PathList
+  /** How many of them go with the entries that are in the way. */
+  readonly displacedCount: number
+  /** The files that an interrupted output of the same content has removed. They count as removed by this one. */
+  readonly resumedCount: number
+  /** The stale files that stay, because the machine has changed them. */
+  readonly keptCount: number
+  /** The stale entries to remove, innermost first, as they were found. */
+  readonly stale: readonly { readonly path: string; readonly found: Look }[]
+  /** With `delete`: the outermost of the other entries to remove. */
+  readonly others: readonly string[]
+  /** With `delete`: the first entry that this user may not remove. */
+  readonly obstacle: string | undefined
+  /** Stale files that this user may not remove. */
+  readonly stuck: readonly string[]
+  /** Entries that this user may move out of the way, but not remove. */
+  readonly stranded: readonly string[]
+  /** Entries that the content has under another spelling. They are renamed instead of removed. */
+  readonly respellings: readonly Respelling[]
+  /** The recorded entries that the content lacks, without the excluded ones. */
+  readonly dropped: ReadonlyMap<string, readonly DeliveredEntry[]>
+  /** The recorded entries that the order excludes. They stay in the record, so that a later order can still remove them. */
+  readonly excluded: ReadonlyMap<string, readonly DeliveredEntry[]>
+}
+
+/** `isWhole`: the destination is a directory that is replaced in one step. */
+export async function planRemovals(job: Job, steps: readonly Step[], isWhole: boolean): Promise<Removals> {
+  const search = new RemovalSearch(job, steps)
+  await search.findDisplaced(isWhole)
+  if (job.source.treeBytes > 0 && !isWhole) {
+    if (job.placing.delete === true) await search.findOthers()
+    await search.findStale()
+  }
+  return search.result()
+}
+
+type Gathered = { -readonly [Key in Exclude<keyof Removals, 'files'>]: Mutable<Removals[Key]> }
+type Mutable<T> = T extends readonly (infer Item)[] ? Item[] : T
+
+class RemovalSearch {
+  readonly #job: Job
+  readonly #steps: readonly Step[]
+  readonly #files = new PathTally()
+  readonly #found: Gathered
+  /** The dropped entries that no search has met yet. A directory comes before its entries. */
+  readonly #unmet: Map<string, readonly DeliveredEntry[]>
+  readonly #unlinking: Map<string, MayUnlink> = new Map()
+  /** The content's paths, keyed by their folded form. */
+  #spellings: Map<string, string> | undefined
+
+  constructor(job: Job, steps: readonly Step[]) {
+    this.#job = job
+    this.#steps = steps
+    const { dropped, excluded } = findUnnamed(job, steps)
+    this.#unmet = new Map([...dropped].sort(([a], [b]) => (a < b ? -1 : 1)))
+    const counts = { displacedCount: 0, resumedCount: 0, keptCount: 0 }
+    this.#found = { ...counts, stale: [], others: [], obstacle: undefined, stuck: [], stranded: [], respellings: [], dropped, excluded }
+  }
+
+  result(): Removals {
+    return { ...this.#found, files: this.#files.list() }
+  }
+
+  async findDisplaced(isWhole: boolean): Promise<void> {
+    // The files of a replaced directory that the content has too are not lost.
+    const replaced = isWhole ? this.#steps.filter(({ entry, found }) => entry.kind !== 'directory' && found !== undefined) : []
+    const returning = new Set(replaced.map(({ entry }) => entry.path))
+    const onStuck = (path: string): void => void this.#found.stranded.push(path)
+    for (const { isInTheWay, found, home, below, entry } of this.#steps) {
+      if (!isInTheWay || found === undefined) continue
+      const how = { mayGo: ALL_MAY_GO, mayUnlink: () => Promise.resolve(true), onStuck, returning }
+      await this.#job.directories.in(home, (directory) => this.#foresee(directory, below, entry.path, found, how))
+    }
+    this.#found.displacedCount = this.#files.count
+  }
+
+  /** Looks through the content's existing directories, except those behind links. */
+  async findOthers(): Promise<void> {
+    const job = this.#job
+    const named = new Set(namedPaths(job, this.#steps))
+    const onStuck = (path: string): void => void (this.#found.obstacle ??= path)
+    for (const { entry, action, record } of this.#steps) {
+      if (entry.kind !== 'directory' || action !== 'keep' || record?.kind === 'entered') continue
+      const home = pathIn(job, entry.path)
+      const search = async (directory: Directory): Promise<void> => {
+        for (const name of await namesIn(directory.at('.'))) {
+          const path = entry.path === '' ? name : `${entry.path}/${name}`
+          const found = named.has(path) ? undefined : await lookAt(directory.at(name))
+          if (found === undefined || (await this.#isRespelled(path))) continue
+          const mayGo = mayGoWith(job, path, join(directory.real, name))
+          if (!(await mayGo(join(directory.real, name), found))) continue
+          this.#found.others.push(path)
+          await this.#foresee(directory, name, path, found, { mayGo, mayUnlink: await this.#unlinkingIn(home, directory), onStuck })
+        }
+      }
+      await about(shownPath(job, entry.path), () => job.directories.in(home, search))
+    }
+  }
+
+  async findStale(): Promise<void> {
+    const { before, source, directories } = this.#job
+    await this.#followEntered()
+    const isResuming = before?.isBegun === true && before.content === source.id
+    for (const [path, entries] of [...this.#unmet].reverse()) {
+      const isFile = entries.some(({ kind }) => kind === 'file' || kind === 'symlink')
+      const [home] = splitPath(pathIn(this.#job, path))
+      const state = await directories
+        .in(home, (directory) => this.#planStale(directory, path, entries))
+        .catch((error: unknown) => (errnoName(error) === 'EACCES' ? 'stuck' : goneOrThrow(error)))
+      if (state === 'stuck' && isFile) this.#found.stuck.push(path)
+      if (state === 'kept') this.#found.keptCount++
+      if (state === 'gone' && isFile && isResuming && entries.some(({ mark }) => mark === 'removed')) this.#found.resumedCount++
+    }
+  }
+
+  async #planStale(directory: Directory, path: string, entries: readonly DeliveredEntry[]): Promise<'planned' | 'kept' | 'stuck' | 'gone'> {
+    const { before, mounts } = this.#job
+    const [home, name] = splitPath(pathIn(this.#job, path))
+    const found = await lookAt(directory.at(name))
+    if (found === undefined || !entries.some(({ kind }) => kind === found.kind)) return 'gone'
+    if (await this.#isRespelled(path)) return 'planned'
+    if ((await compareWithRecord(before, path, directory.at(name), found)) !== 'same') return 'kept'
+    if (mounts.has(join(directory.real, name)) || !(await (await this.#unlinkingIn(home, directory))(name, found))) return 'stuck'
+    this.#found.stale.push({ path, found })
+    if (found.kind !== 'directory') this.#files.add(path)
+    return 'planned'
+  }
+
+  /** Counts the files that would go with a name. */
+  #foresee(
+    directory: Directory,
+    name: string,
+    path: string,
+    found: Look,
+    how: { mayGo: MayGo; mayUnlink: MayUnlink; onStuck: (path: string) => void; returning?: ReadonlySet<string> },
+  ): Promise<unknown> {
+    const real = join(directory.real, name)
+    const meet = (inside: string, look: Look, isStuck: boolean): void => {
+      const below = `${path}${inside.slice(real.length)}`.replace(/^\//, '')
+      // The delivered files behind a link are found by way of its entry.
+      if (this.#unmet.get(below)?.some(({ kind }) => kind === 'entered') !== true) this.#unmet.delete(below)
+      if (isStuck) how.onStuck(below)
+      if (look.kind !== 'directory' && how.returning?.has(below) !== true) this.#files.add(below || name)
+    }
+    return about(real, () => foreseeRemoval(directory, name, found, how.mayGo, how.mayUnlink, meet))
+  }
+
+  async #unlinkingIn(home: string, directory: Directory): Promise<MayUnlink> {
+    const mayUnlink = this.#unlinking.get(home) ?? (await unlinkingIn(directory, this.#job.readOnly.mayOpen(home)))
+    this.#unlinking.set(home, mayUnlink)
+    return mayUnlink
+  }
+
+  /** Lets the job follow the machine's links behind which stale files were delivered. */
+  async #followEntered(): Promise<void> {
+    const { directories } = this.#job
+    for (const [path, entries] of this.#unmet) {
+      if (!entries.some(({ kind }) => kind === 'entered')) continue
+      const link = pathIn(this.#job, path)
+      const isOfRelease = await directories.in(splitPath(link)[0], ({ real }) => isInRelease(real)).catch(goneOrThrow)
+      if (isOfRelease === false) directories.follow(link)
+    }
+  }
+
+  /** Whether `path` is an entry of the content under another spelling. If so, its renaming is planned. */
+  async #isRespelled(path: string): Promise<boolean> {
+    this.#spellings ??= new Map(namedPaths(this.#job, this.#steps).map((named) => [foldedPath(named), named]))
+    const named = this.#spellings.get(foldedPath(path))
+    if (named === undefined || !(await isRespelled(this.#job, { path, named }))) return false
+    this.#found.respellings.push({ path, named })
+    return true
+  }
+}
+
+/** The recorded entries that the content does not name. */
+function findUnnamed({ before, unchanged, placing }: Job, steps: readonly Step[]): Pick<Removals, 'dropped' | 'excluded'> {
+  const dropped = new Map(before?.entries)
+  for (const { entry } of steps) dropped.delete(entry.path)
+  // An interrupted output may have left a second entry for a file that is unchanged.
+  for (const path of dropped.size > 0 ? unchanged.paths : []) dropped.delete(path)
+  const excluded = new Map<string, readonly DeliveredEntry[]>()
+  for (const [path, entries] of dropped) {
+    if (!entries.some(({ kind }) => isExcluded(placing, path, kind === 'directory' || kind === 'entered'))) continue
+    excluded.set(path, entries)
+    dropped.delete(path)
+  }
+  return { dropped, excluded }
+}
