@@ -50,6 +50,8 @@ import { LiveService } from './live/loading/live-service.ts'
 import { logFunctionOf, roomLogger } from './operations/monitoring/log.ts'
 import type { Logger } from './operations/monitoring/log.ts'
 import type { LogTally } from './operations/monitoring/log-tally.ts'
+import { ThreadTroubles } from './operations/monitoring/thread-troubles.ts'
+import { onThreadReport } from './base/threads/thread-reports.ts'
 import { isSeedBy } from './cluster/membership/member.ts'
 import type { Member } from './cluster/membership/member.ts'
 import { LazyMetrics } from './operations/monitoring/lazy-metrics.ts'
@@ -73,7 +75,7 @@ import type { TrustOffice } from './security/trust/trust-office.ts'
 import { WhyService, type WhyParts } from './operations/why/why-service.ts'
 import { dataPlaneSettings, gossipSettings, s3Settings, sourceSettings } from './operations/config/worker-settings.ts'
 import type { Node } from './cluster/node/node.ts'
-import { pause, within } from './base/waiting.ts'
+import { onAbort, pause, within } from './base/waiting.ts'
 
 /** The inputs of `startAgent`. */
 export interface AgentOptions {
@@ -147,6 +149,7 @@ class RunningAgent implements Agent {
   /** All parts share this array, so a reload changes it in place. */
   readonly #destRoots: string[]
   readonly #metrics: LazyMetrics
+  readonly #threads: ThreadTroubles
   readonly #startedAt: number = Date.now()
   readonly #closing = new AbortController()
   readonly #hooks: ShellHooks = new ShellHooks(() => ({
@@ -192,6 +195,13 @@ class RunningAgent implements Agent {
     this.#decisions = decisionsOf(config, this.#closing.signal)
     this.#destRoots = [...config.destRoots]
     this.#metrics = new LazyMetrics(options.version)
+    this.#threads = new ThreadTroubles(this.#log('data-plane'), (thread) =>
+      this.#metrics.add('polycast_thread_restarts_total', 1, { thread }),
+    )
+    onAbort(
+      this.#closing.signal,
+      onThreadReport((report) => this.#threads.note(report)),
+    )
   }
 
   get info(): AgentInfo {
@@ -247,7 +257,7 @@ class RunningAgent implements Agent {
       )
     if (trust !== undefined) tellPlaces(dataPlane, gossip)
     const doctorTrust = async (): Promise<DoctorTrust> => (await import('./operations/doctor/own-trust.ts')).ownTrust(config.dataDirectory)
-    this.#doctor = serveDoctor(gossip, dataPlane, trust && doctorTrust)
+    this.#doctor = serveDoctor(gossip, dataPlane, () => this.#threads.blockages, trust && doctorTrust)
     const relay = this.#createReachRelay(dataPlane, gossip)
     const services = await this.#openServices(dataPlane, gossip, relay)
     if (trust !== undefined) this.#trust = await this.#createCertificateRenewer(dataPlane, gossip, services.node)
@@ -653,7 +663,7 @@ class RunningAgent implements Agent {
         leave: this.#options.onLeave,
         agent: () => this.info,
         readiness: () => {
-          const failure = this.#dataPlane?.failure
+          const failure = this.#dataPlane?.failure ?? this.#threads.blockages[0]
           return failure === undefined ? this.#readiness : { status: 'not-ready', reason: `${failure.code}: ${failure.message}` }
         },
         support: this.#options.support,
@@ -762,6 +772,7 @@ class RunningAgent implements Agent {
   async #renderMetrics(dataPlane: DataPlane, deliveries: NodeServices['deliveries']): Promise<{ text: string; contentType: string }> {
     const metrics = await this.#metrics.made()
     metrics.applyStats(await dataPlane.stats())
+    metrics.set('polycast_threads_blocked', this.#threads.blockages.length)
     metrics.set('polycast_deliveries_running', deliveries.stats().outbound)
     metrics.applyStats(await this.#gossip?.gossipStats())
     metrics.applyStats(await this.#live?.stats())

@@ -114,7 +114,7 @@ export const ROOMS: readonly Room[] = [
     'base',
     'shared by all rooms of the agent: the tables of errors and log codes, clocks, waiting, the driver of machines, addresses, small logs on disk',
   ),
-  agentRoom('threads', 'starts worker threads and carries calls between them'),
+  agentRoom('threads', 'starts worker threads, carries calls between them, and ends those that hang'),
   agentRoom('monitoring', 'the log, and the table of metrics'),
   agentRoom('network', "the machine's interfaces, and the address that other members are told"),
   agentRoom('serving', 'parts of every HTTP server here: listening, checks of the caller, bodies, ranges'),

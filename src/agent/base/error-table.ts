@@ -976,6 +976,13 @@ export const ERRORS = {
     status: 504,
     isRetryable: true,
   },
+  'thread-stuck': {
+    message: 'A transfer thread ({thread}) has stopped answering: {reason}.',
+    advice:
+      'Run it again: received data is kept. For a system call, check dmesg and the disks. Report any other cause, with the output of polycast support.',
+    status: 503,
+    isRetryable: true,
+  },
   'lane-failed': {
     message: 'A transfer thread has failed: {reason}.',
     advice: 'Run it again: received data is kept. If the machine is short of memory or threads, lower the option threads.',

@@ -313,6 +313,24 @@ export const LOG_CODES = {
     advice: 'Follow the field advice. The agent tries again every five seconds, and is not ready until it succeeds.',
     page: 'docs/operating/agents.md#when-transfers-cannot-start',
   },
+  'thread-slow': {
+    level: 'warn',
+    meaning: 'A transfer thread has not answered for 15 s. It gets little of the CPU or has a slow disk, so it is not restarted yet.',
+    advice: 'Check the load of the machine, its swapping and the CPU limit of the agent.',
+    page: 'docs/operating/agents.md#when-a-transfer-thread-hangs',
+  },
+  'thread-blocked': {
+    level: 'error',
+    meaning: 'A transfer thread stays in one system call, and cannot be ended. The agent is not ready until the call returns.',
+    advice: 'Check dmesg, and the disks and file servers of the data directory, the sources and the destinations.',
+    page: 'docs/operating/agents.md#when-a-transfer-thread-hangs',
+  },
+  'thread-restarted': {
+    level: 'error',
+    meaning: 'A transfer thread has stopped answering, and is replaced. The field stack says where it was, if it was in a loop.',
+    advice: 'After thread-blocked, check the disks. Otherwise it is a fault of Polycast: report it with the output of polycast support.',
+    page: 'docs/operating/agents.md#when-a-transfer-thread-hangs',
+  },
   'no-file-descriptors': {
     level: 'warn',
     meaning: 'The agent has no free file descriptor, so it accepts no connections. It goes on when some are free again.',

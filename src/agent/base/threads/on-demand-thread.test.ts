@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
 import { ManualClock } from '../testing/manual-clock.ts'
 import { OnDemandThread } from './on-demand-thread.ts'
+import { hang, LOOP, PROMISE_LOOP, untilGivenUp } from './testing/hangs.ts'
 import type { SampleService } from './testing/sample-service.ts'
 
 test('the thread starts with a call, stays while one runs, and restarts after idleness or a crash', async (t) => {
@@ -46,3 +47,19 @@ test('where the system refuses a thread, only the calls fail', async () => {
   await assert.rejects(thread.call('threadId'), /EAGAIN/)
   await thread.close()
 })
+
+for (const code of [LOOP, PROMISE_LOOP]) {
+  test(`a thread that runs "${code}" is ended with its place, and the next call starts another`, async (t) => {
+    const clock = new ManualClock()
+    const spawn = (): Worker => new Worker(new URL('./testing/sample.worker.js', import.meta.url))
+    const thread = new OnDemandThread<SampleService>({ name: 'test', settings: 'works', spawn, idleMs: 1000, clock })
+    t.after(() => thread.close())
+    const first = await thread.call('threadId')
+    await hang(first, code)
+    const failing = assert.rejects(thread.call('threadId'), { code: 'thread-stuck' })
+    const { name, stack } = await untilGivenUp(t, clock, first)
+    assert.deepEqual([name, /\bhang\b/.test(stack.join())], ['test', true])
+    await failing
+    assert.notEqual(await thread.call('threadId'), first)
+  })
+}

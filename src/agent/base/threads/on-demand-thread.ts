@@ -1,6 +1,6 @@
 /**
  * A worker thread for rare work. The first call starts it, and it ends when no call has run for a while, which frees its memory.
- * A crash rejects the running calls, and the next call starts a new thread.
+ * A crash or a hang rejects the running calls, and the next call starts a new thread.
  */
 import type { Worker } from 'node:worker_threads'
 import { systemClock, type Clock } from '../time/clock.ts'
@@ -63,7 +63,7 @@ export class OnDemandThread<Served> implements Remote<Served> {
 
   #started(): WorkerThread<Served> {
     if (this.#thread?.isRunning === true) return this.#thread
-    this.#thread = new WorkerThread(this.#options.spawn(), this.#options)
+    this.#thread = new WorkerThread(this.#options.spawn(), { ...this.#options, watch: this.#options })
     // The calls that wait for the start are rejected with the same error.
     this.#thread.ready.catch(() => undefined)
     return this.#thread

@@ -90,6 +90,11 @@ export class RestingThread<Thread> {
     this.#arm(Math.min(delayMs, this.#options.restMs))
   }
 
+  /** Forgets a thread that was ended while it was awake. The next work starts another. */
+  lose(): void {
+    if (this.#state.type === 'awake') this.#enter({ type: 'resting' })
+  }
+
   /** Ends the thread for good, after a running start or retirement. Waiting and later work rejects with `shutting-down`. */
   close(): Promise<void> {
     this.#closing ??= this.#close()

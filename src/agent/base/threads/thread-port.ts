@@ -47,6 +47,7 @@ interface CallMessage extends Target {
 type Message =
   | CallMessage
   | ({ readonly type: 'tell' } & Target)
+  | { readonly type: 'ping' }
   | { readonly type: 'abort'; readonly id: number }
   | { readonly type: 'callback'; readonly id: number; readonly at: number; readonly args: unknown[] }
   | { readonly type: 'result'; readonly id: number; readonly result: unknown }
@@ -98,6 +99,11 @@ export class ThreadPort {
     }
   }
 
+  /** Sends a message that does nothing. */
+  ping(): void {
+    this.#post({ type: 'ping' })
+  }
+
   /** Rejects all pending calls with `error`. Later calls reject with `shutting-down`. */
   end(error: PolycastError): void {
     this.#isEnded = true
@@ -134,6 +140,8 @@ export class ThreadPort {
         return void this.#serve(message)
       case 'tell':
         return void this.#invoke(message)
+      case 'ping':
+        return
       case 'abort':
         return this.#abort(message.id)
       case 'callback': {

@@ -5,8 +5,11 @@
  */
 import type { Worker } from 'node:worker_threads'
 import { asPolycastError, fail, type PolycastError } from '../errors.ts'
+import { LifeSigns } from './life-signs.ts'
 import type { ThreadOpener } from './serve-thread.ts'
 import { ThreadPort, type Remote, type ResultOf } from './thread-port.ts'
+import { ThreadProbe } from './thread-probe.ts'
+import { ThreadWatch, type WatchOptions } from './thread-watch.ts'
 
 export interface WorkerThreadOptions {
   /** The thread's name in the message about a crash, such as `data` or `gossip`. */
@@ -17,19 +20,27 @@ export interface WorkerThreadOptions {
   readonly owner?: object
   /** Called once if the thread ends by itself after it was ready. */
   readonly onCrash?: (error: PolycastError) => void
+  /** With these the thread is ended if it stops answering. Its calls then reject with `thread-stuck` or `disk-stalled`. */
+  readonly watch?: WatchOptions
+  /** Called if it was ended for that reason after it was ready. It may not have exited yet. */
+  readonly onStuck?: () => void
 }
 
 type Ready<Served> = Served extends { start: infer Start } ? ResultOf<Start> : undefined
 
 /** One worker that serves an object of the type `Served`. */
 export class WorkerThread<Served> {
-  /** The result of the served object's `start`. If the start fails, it rejects once the thread has ended. */
+  /** The result of the served object's `start`. If the start fails, it rejects once the thread has exited or is stuck. */
   readonly ready: Promise<Ready<Served>>
   readonly remote: Remote<Served>
+  readonly signs: LifeSigns = new LifeSigns()
+  /** Resolves when the thread and its own threads are gone, and their descriptors are closed. */
+  readonly exited: Promise<void>
   readonly #worker: Worker
+  readonly #watch: ThreadWatch | undefined
   readonly #port: ThreadPort
   readonly #options: WorkerThreadOptions
-  #state: 'starting' | 'running' | 'ended' = 'starting'
+  #state: 'starting' | 'running' | 'ended' | 'stuck' = 'starting'
 
   constructor(worker: Worker, options: WorkerThreadOptions) {
     this.#worker = worker
@@ -38,12 +49,19 @@ export class WorkerThread<Served> {
     this.remote = this.#port.remote()
     worker.on('error', (error) => this.fail(asPolycastError(error)))
     worker.on('exit', (code) => this.fail(fail('internal', { reason: `the ${options.name} worker ended with code ${code}` })))
+    this.#watch = options.watch && this.#startWatch(options.watch)
+    this.exited = new Promise((resolve) => worker.once('exit', () => resolve(this.#watch?.end())))
     this.ready = this.#start()
   }
 
   /** Whether it can be called. */
   get isRunning(): boolean {
-    return this.#state !== 'ended'
+    return this.#state === 'starting' || this.#state === 'running'
+  }
+
+  /** See `ThreadWatch.blockage`. */
+  get blockage(): PolycastError | undefined {
+    return this.#watch?.blockage
   }
 
   /** A property of the served object that has methods of its own. */
@@ -73,13 +91,25 @@ export class WorkerThread<Served> {
     if (wasReady) this.#options.onCrash?.(error)
   }
 
+  #startWatch(options: WatchOptions): ThreadWatch {
+    const { signs } = this
+    const giveUp = (error: PolycastError): void => {
+      const wasReady = this.#state === 'running'
+      void this.terminate(error)
+      this.#state = 'stuck'
+      if (wasReady) this.#options.onStuck?.()
+    }
+    const thread = { name: this.#options.name, signs, probe: new ThreadProbe(this.#worker, signs), giveUp }
+    return new ThreadWatch({ ...thread, ping: () => this.#port.ping(), isEnding: () => !this.isRunning }, options)
+  }
+
   async #start(): Promise<Ready<Served>> {
     try {
-      const ready = await this.#port.remote<ThreadOpener>().call('open', this.#options.settings)
+      const ready = await this.#port.remote<ThreadOpener>().call('open', this.#options.settings, this.signs.memory)
       if (this.isRunning) this.#state = 'running'
       return ready as Ready<Served>
     } catch (error) {
-      await this.terminate(asPolycastError(error))
+      if (this.#state !== 'stuck') await this.terminate(asPolycastError(error))
       throw error
     }
   }

@@ -96,6 +96,8 @@ export class RingReader implements AsyncIterable<Uint8Array> {
         Atomics.add(numbers, USED, count)
         const isEmptyEnough = waiting(numbers) <= RING_BYTES / 2
         if (isEmptyEnough && Atomics.exchange(numbers, WRITER_WAITS, 0) !== 0) this.#wakeWriter()
+        // A writer that keeps the ring filled must not keep this thread from its messages, or it would count as stuck.
+        if (at + count === RING_BYTES) await new Promise(setImmediate)
         continue
       }
       if (this.#isOver) return

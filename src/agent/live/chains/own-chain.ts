@@ -10,7 +10,7 @@ import { carriedOver, clearOf, type Clear } from '../../../core/live/clears.ts'
 import type { LastValues } from '../../../core/live/last-values.ts'
 import { emptyAt, removedAt } from '../../../core/live/retention.ts'
 import { joinDrafts } from '../../../core/live/message-records.ts'
-import { fail } from '../../base/errors.ts'
+import { fail, isPolycastError } from '../../base/errors.ts'
 import { Audience } from './audience.ts'
 import { Chain, type Stored } from './chain.ts'
 import type { Head, Place, SharedPart, Where } from './chain-messages.ts'
@@ -247,10 +247,18 @@ export class OwnChain extends Chain {
     if (!this.#values.isLoaded) await this.#values.load(this)
     const batches = this.#number(this.head.kind === 'topic' ? joinDrafts(drafts) : drafts)
     const isBusy = this.#makesBusy(batches) || wasBusy
-    const hasRolled = await this.#parts.roll(wasBusy)
-    if (isBusy && (hasRolled || !wasBusy)) this.announce({ parts: await this.#parts.shareOpen() })
+    const roll = async (): Promise<void> => {
+      const hasRolled = await this.#parts.roll(wasBusy)
+      if (isBusy && (hasRolled || !wasBusy)) this.announce({ parts: await this.#parts.shareOpen() })
+    }
+    await roll()
     if (placing.length > 0) await Promise.all(placing.map((onPlaced) => onPlaced(before)))
-    await this.#parts.append(batches)
+    await this.#parts.append(batches).catch(async (error: unknown) => {
+      // The open part was lost with a stuck thread, and nothing was written.
+      if (!isPolycastError(error, 'content-not-found')) throw error
+      await roll()
+      await this.#parts.append(batches)
+    })
     if (this.head.kind === 'topic')
       this.#values.take(
         batches,

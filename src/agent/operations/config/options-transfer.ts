@@ -132,7 +132,7 @@ export const SWARM_OPTIONS = {
     default: 60_000,
     min: 1000,
     summary: 'how long a transfer waits for a peer that has the missing chunks',
-    doc: 'How long a transfer waits for a peer that has the missing chunks before it fails with transfer-stalled. Raise it where the node that sent a content may be away for long and is expected back; received chunks are kept in any case.',
+    doc: 'How long a transfer waits for a peer that has the missing chunks before it fails with transfer-stalled, and for one call of the disk before it fails with disk-stalled. Raise it where the node that sent a content may be away for long and is expected back; received chunks are kept in any case.',
   },
   uploadRateBytesPerSec: {
     key: 'upload-rate',

@@ -13,12 +13,12 @@ import type { AgentDataPlane } from '../../transfer/data-plane/data-plane-client
 import type { PortAnswer } from '../../transfer/data-plane/data-plane.ts'
 import type { DoctorReport } from '../../cluster/gossip/examination/doctor-report.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
-import type { FindingCode } from '../../cluster/gossip/examination/findings.ts'
+import type { Finding, FindingCode } from '../../cluster/gossip/examination/findings.ts'
 import { DOCTOR_QUERY } from '../../cluster/gossip/examination/doctor-query.ts'
 import type { IncomingQuery } from '../../cluster/gossip/gossip.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { decodeQuestion, decodeReply, encodeQuestion, encodeReply, type Question, type Reply, type ToldRate } from './consultation.ts'
-import { closedToAll, isClosedToAll, portFindings, transfersDown } from './port-findings.ts'
+import { closedToAll, isClosedToAll, portFindings, threadBlocked, transfersDown } from './port-findings.ts'
 import type { FullExamination, FullReport, LinkSpeed, PortTrial } from './report.ts'
 import { INTEREST_MS, machineSpeeds, slowLinks } from './slow-links.ts'
 import { askStanding, type DoctorTrust } from './introductions.ts'
@@ -52,14 +52,21 @@ type DoctorGossip = Pick<GossipClient, 'doctor' | 'members' | 'query' | 'respond
 type DoctorDataPlane = Pick<AgentDataPlane, 'awake' | 'linkRates' | 'swarmPort' | 'transferFacts' | 'tryPort'>
 
 export class Doctor {
+  readonly #blockages: () => readonly PolycastError[]
   readonly #gossip: DoctorGossip
   readonly #dataPlane: DoctorDataPlane
   readonly #trust: (() => Promise<DoctorTrust>) | undefined
   /** Running connection attempts, by the name of the member that asked. */
   readonly #asked: Map<string, Promise<PortAnswer>> = new Map()
 
-  /** `trust` is given in a secured cluster. */
-  constructor(gossip: DoctorGossip, dataPlane: DoctorDataPlane, trust?: () => Promise<DoctorTrust>) {
+  /** `trust` is given in a secured cluster. `blockages` has an error for each thread that is blocked in a system call. */
+  constructor(
+    gossip: DoctorGossip,
+    dataPlane: DoctorDataPlane,
+    trust?: () => Promise<DoctorTrust>,
+    blockages: () => readonly PolycastError[] = () => [],
+  ) {
+    this.#blockages = blockages
     this.#trust = trust
     this.#gossip = gossip
     this.#dataPlane = dataPlane
@@ -82,10 +89,16 @@ export class Doctor {
     if (failure !== undefined) {
       // A report about one target has no place for a finding about this node.
       if (!report.examined.some(({ status }) => status === 'self')) throw failure
-      const finding = transfersDown(this.#gossip.self.name, failure.message, failure.advice)
-      const examined = report.examined.map((one) => (one.status === 'self' ? { ...one, findings: [...one.findings, finding] } : one))
-      return { ...report, examined, links: [], receivers: [] }
+      return {
+        ...withOwnFindings(report, [transfersDown(this.#gossip.self.name, failure.message, failure.advice)]),
+        links: [],
+        receivers: [],
+      }
     }
+    report = withOwnFindings(
+      report,
+      this.#blockages().map((error) => threadBlocked(this.#gossip.self.name, error)),
+    )
     const members = new Map(this.#gossip.members().map((member) => [member.name, member]))
     const tried = report.examined.flatMap(({ name, status, findings }) => {
       const member = members.get(name)
@@ -140,7 +153,7 @@ export class Doctor {
     })
   }
 
-  /** Starts the thread for transfers, and returns the error if it cannot start. */
+  /** Starts the thread for transfers, and returns the error if it cannot start or is blocked. */
   #startFailure(): Promise<PolycastError | undefined> {
     return this.#dataPlane.awake().then(() => undefined, asPolycastError)
   }
@@ -261,4 +274,11 @@ function batchesOf(names: readonly string[]): string[][] {
     bytes += nameBytes
   }
   return batches
+}
+
+function withOwnFindings(report: DoctorReport, own: readonly Finding[]): DoctorReport {
+  return {
+    ...report,
+    examined: report.examined.map((one) => (one.status === 'self' ? { ...one, findings: [...one.findings, ...own] } : one)),
+  }
 }

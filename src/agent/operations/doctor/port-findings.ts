@@ -1,5 +1,6 @@
 /** Turns connection attempts to the ports for deliveries into findings. These are pure functions. */
 import { formatAddress } from '../../base/addresses.ts'
+import type { PolycastError } from '../../base/errors.ts'
 import type { Finding } from '../../cluster/gossip/examination/findings.ts'
 import type { PortTrial } from './report.ts'
 
@@ -42,6 +43,12 @@ export function closedToAll(self: PortOwner, tried: readonly { readonly name: st
 /** The finding that a node's thread for transfers cannot start. It explains why its port does not answer. */
 export function transfersDown(name: string, reason: string, advice = `Run polycast doctor on ${name}, or read its agent's log.`): Finding {
   return { code: 'transfers-down', severity: 'problem', sentence: `${name} can neither send nor receive. ${reason}`, evidence: [], advice }
+}
+
+/** The finding that one of a node's other transfer threads stays in a system call. */
+export function threadBlocked(name: string, { message, advice }: PolycastError): Finding {
+  const sentence = `A transfer thread of ${name} is blocked, and cannot be ended. ${message}`
+  return { code: 'thread-blocked', severity: 'problem', sentence, evidence: [], advice }
 }
 
 function isClosed({ result }: PortTrial['from']): boolean {

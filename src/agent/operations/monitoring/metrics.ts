@@ -63,6 +63,12 @@ export const METRICS = {
     labels: ['level', 'code'],
     help: 'Time since the last warning or error with a log code. Unlike a rate of the counter, it shows a first line too.',
   },
+  polycast_thread_restarts_total: {
+    labels: ['thread'],
+    values: ['data', 'lane', 'multicast', 'layers'],
+    help: 'Transfer threads that stopped answering and were replaced, by their kind.',
+  },
+  polycast_threads_blocked: { help: 'Transfer threads that stay in one system call, as on a dead disk.' },
   polycast_certificate_expiry_timestamp_seconds: {
     help: 'When the certificate of this node expires, in seconds since 1970; 0 in a cluster that is not secured.',
   },

@@ -5,10 +5,9 @@
 import { randomBytes } from 'node:crypto'
 import { formatAddress } from '../../base/addresses.ts'
 import { BusyInterval } from '../../base/time/busy-interval.ts'
-import { fail, serialiseError } from '../../base/errors.ts'
+import { fail } from '../../base/errors.ts'
 import type { DataPlaneStats } from '../../operations/monitoring/metrics.ts'
 import { NodeSessions } from '../../cluster/multicast/session/session-client.ts'
-import { trustedAuthorities } from '../sources/authorities.ts'
 import type { Store, StoreEvent } from '../store/contract.ts'
 import { openStore } from '../store/store.ts'
 import type { Remote } from '../../base/threads/thread-port.ts'
@@ -21,6 +20,7 @@ import { Fetching } from './sessions/fetching.ts'
 import { verifySignature } from './content-heads.ts'
 import { FileThreads } from './lanes/file-threads.ts'
 import { TreeInputs } from './publishing/tree-inputs.ts'
+import { descriptors } from './lanes/descriptors.ts'
 import { NodeLanes } from './lanes/node-lanes.ts'
 import { Applicants } from './links/applicants.ts'
 import { RefusalLog } from './links/refusal-log.ts'
@@ -168,12 +168,10 @@ export class DataNode {
 
   /** Opens the store, and the port unless the main thread holds it. */
   async start(): Promise<{ swarmPort: number }> {
-    const { dataDirectory, storeLimits, partialKeepMs, bind, swarmPort, source, isHosted = false, saved } = this.#options
-    // The operator should learn of an unusable file now, and not at the first source.
-    if (source.caFile !== '' && !isHosted) await trustedAuthorities({ caFile: source.caFile, given: [], environment: process.env })
+    const { dataDirectory, storeLimits, partialKeepMs, bind, swarmPort, isClaimed = false, isHosted = false, saved } = this.#options
     this.#openStore = await openStore({
       directory: dataDirectory,
-      isClaimed: isHosted,
+      isClaimed,
       hash: blake3,
       verify: verifySignature,
       limits: storeLimits,
@@ -205,9 +203,10 @@ export class DataNode {
 
   // ---- rest; see `rest/plane-thread.ts` ----
 
-  /** Takes over a connection that the main thread has accepted. */
+  /** Takes over a connection that the main thread has accepted, by a copy of its descriptor. */
   adopt(fd: number): void {
-    this.#links.adopt(fd)
+    const own = descriptors()!.duplicate(fd)
+    if (own >= 0) this.#links.adopt(own)
   }
 
   /** Gives up the links if nothing is going on. After the result true, only the main thread can give this thread work. */
@@ -234,7 +233,7 @@ export class DataNode {
   /** Whether there is work besides the running calls of the main thread. */
   get #isBusy(): boolean {
     const parts = [this.sessions, this.calls.onLinks, this.intake, this.parts, this.#store, this.#applicants, this.#refusals]
-    return parts.some(({ isBusy }) => isBusy)
+    return [...parts, this.#lanes.pool, this.#fileThreads.pool].some(({ isBusy }) => isBusy)
   }
 
   // ---- settings and figures; `AgentDataPlane` documents them ----
@@ -418,7 +417,6 @@ export class DataNode {
     const logCode = STORE_WARNINGS[event.type === 'output' ? event.what : event.type]
     if (logCode === undefined) this.#log('info', `store: ${type}`, fields)
     else this.#log('warn', `store: ${type}`, { logCode, ...fields })
-    if (type === 'lock-lost') this.#owner.tell('failed', serialiseError(fail('data-dir-lost', { path: this.#options.dataDirectory })))
   }
 
   readonly #log: DataNodeOwner['log'] = (...entry) => this.#owner.tell('log', ...entry)

@@ -1,6 +1,6 @@
 /**
  * The main thread's end of the data plane: turns the calls of its thread into the `DataPlane` interface.
- * `rest/` starts and ends the thread.
+ * `rest/` starts and ends the thread. Calls that a stuck thread has lost are repeated in the next one, where that is safe.
  */
 import { X509Certificate } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
@@ -39,7 +39,7 @@ import { LivePlane } from './live/live-plane.ts'
 import { callerOf, makeCall, type CalledNode, type OutgoingCall } from './links/call-checks.ts'
 import type { MemberPlace } from './links/member-places.ts'
 import type { TransferFacts } from './meters/transfer-facts.ts'
-import { PlaneThread } from './rest/plane-thread.ts'
+import { PlaneThread, repeatIfStuck } from './rest/plane-thread.ts'
 import type { SignObjects } from './publishing/object-urls.ts'
 import type { AnyInput, BegunContent } from './publishing/publishing.ts'
 import type { UploadIntake } from './uploads/upload-intake.ts'
@@ -53,7 +53,7 @@ export interface StartOptions {
   readonly log: LogFunction
   /** Called if the worker ends by itself. The data plane is unusable afterwards. */
   readonly onCrash: (error: PolycastError) => void
-  /** Times the thread's rest. */
+  /** Times the thread's rest and its watch. */
   readonly clock?: Clock
 }
 
@@ -66,7 +66,7 @@ type Handler = (params: unknown, from: Caller) => Promise<unknown>
 export interface AgentDataPlane extends DataPlane {
   readonly live: LivePlane
   readonly intake: Pick<Remote<UploadIntake>, 'call'>
-  /** The reason why the thread cannot start at present. The start is repeated until it succeeds. */
+  /** The reason why the thread cannot start at present, or is blocked. The start is repeated until it succeeds. */
   readonly failure: PolycastError | undefined
   /** Sets the nodes that multicast reaches, and the group's keys with the primary one first. Without encrypted gossip there are no keys. */
   setMulticast(reached: readonly ReachedNode[], keys: readonly Uint8Array[]): void
@@ -114,7 +114,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
         resourceLimits: { maxYoungGenerationSizeMb: Math.max(1, Math.round((3 * options.semiSpaceBytes) / 2 ** 20)) },
       })
     const serve: DataNodeOwner['serve'] = (method, params, from) => this.#serve(method, params, from)
-    const owner: Omit<DataNodeOwner, 'serve' | 'failed'> = {
+    const owner: Omit<DataNodeOwner, 'serve'> = {
       signAgain: (signerId, keys) => this.#signers.get(signerId)?.(keys) ?? Promise.reject(fail('cancelled', { reason: 'it has ended' })),
       nextPiece: async (feedId) => {
         const next = await this.#feeds.get(feedId)?.next()
@@ -138,7 +138,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
   async start(): Promise<AgentDataPlane> {
     await this.#thread.open()
     const contents = this.#thread.part('contents')
-    const forwarded = FORWARDED.map((name) => [name, (...args: never) => contents.call(name, ...args)])
+    const forwarded = FORWARDED.map((name) => [name, (...args: never) => repeatIfStuck(() => contents.call(name, ...args))])
     return Object.assign(this, Object.fromEntries(forwarded) as Forwarded)
   }
 
@@ -152,12 +152,13 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
 
   async read(contentId: string, offset: number, length: number, arriving?: AbortSignal, isEager?: boolean): Promise<Uint8Array> {
     arriving?.throwIfAborted()
-    return noteRead(await this.#thread.part('contents').call('read', contentId, offset, length, arriving, isEager, takeSpare(length)))
+    const contents = this.#thread.part('contents')
+    return noteRead(await repeatIfStuck(() => contents.call('read', contentId, offset, length, arriving, isEager, takeSpare(length))))
   }
 
   /** It needs the thread, which checks the files that hold the content. */
   content(id: string): Promise<ContentInfo | undefined> {
-    return this.#thread.part('contents').call('content', id)
+    return repeatIfStuck(() => this.#thread.part('contents').call('content', id))
   }
 
   async publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent> {
@@ -192,11 +193,18 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
     return new Promise((resolve, reject) => {
       let onOtherVersion = (): void => undefined
       const otherVersion = new Promise<void>((noted) => (onOtherVersion = noted))
-      const onBegun = (begun: BegunContent): void =>
+      // Neither a producer's pieces nor the key of a content that has begun can be had again.
+      let mayRepeat = !('feedId' in input)
+      const onBegun = (begun: BegunContent): void => {
+        mayRepeat = false
         resolve({ ...begun, ticket: this.withPass(begun.ticket), otherVersion, sealed: ended as PublishedContent['sealed'] })
+      }
       // A function can go to the worker only as an argument of its own.
       const [sent, onVerified] = 'url' in input ? [{ ...input, onVerified: undefined }, input.onVerified] : [input, undefined]
-      const ended = this.#thread.part('publishing').call('publish', sent, options, onBegun, onOtherVersion, onVerified)
+      const ended = repeatIfStuck(
+        () => this.#thread.part('publishing').call('publish', sent, options, onBegun, onOtherVersion, onVerified),
+        (tries) => mayRepeat && tries < 2,
+      )
       // Once the content has begun, neither has an effect. A failure that nobody awaits then counts as handled.
       ended.then(() => resolve(undefined), reject)
     })
@@ -213,7 +221,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
       for (const listener of listeners) listener(progress, isWaitingForDisk)
     }
     const abort = new AbortController()
-    const done = this.#thread.part('fetching').call('fetch', ticket, options, onProgress, abort.signal)
+    const done = repeatIfStuck(() => this.#thread.part('fetching').call('fetch', ticket, options, onProgress, abort.signal))
     // A caller that cancels need not await the end.
     done.catch(() => undefined)
     return {
@@ -281,7 +289,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
   }
 
   awake(): Promise<void> {
-    return this.#thread.use(() => Promise.resolve())
+    return this.#thread.awake()
   }
 
   onCall(method: string, handler: Handler): void {
@@ -290,7 +298,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
   }
 
   tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
-    return this.#thread.use((thread) => thread.remote.call('tryPort', address, name, timeoutMs))
+    return repeatIfStuck(() => this.#thread.use((thread) => thread.remote.call('tryPort', address, name, timeoutMs)))
   }
 
   // ---- questions and settings that do not start the thread ----
@@ -385,7 +393,10 @@ function asSent(value: unknown): unknown {
 function untilStopped(call: (signal: AbortSignal) => Promise<unknown>): () => void {
   const abort = new AbortController()
   // It ends with `cancelled`, or with a crash of the thread, which `onCrash` reports.
-  call(abort.signal).catch(() => undefined)
+  repeatIfStuck(
+    () => call(abort.signal),
+    () => !abort.signal.aborted,
+  ).catch(() => undefined)
   return () => abort.abort()
 }
 

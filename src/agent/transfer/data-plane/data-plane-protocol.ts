@@ -1,7 +1,6 @@
 /** The settings of the data plane's thread, and the calls that it may make to the main thread. Its own calls are those of `DataNode`. */
 import type { LogFunction } from '../../base/coded-log.ts'
 import type { RateMode } from '../../../core/multicast/packets/session-types.ts'
-import type { ErrorBody } from '../../base/errors.ts'
 import type { Signatures } from '../sources/s3/signature.ts'
 import type { TrustMaterial } from '../../security/certificates/material.ts'
 import type { StoreLimits } from '../store/contract.ts'
@@ -40,7 +39,9 @@ export interface WorkerOptions {
 
 /** All that one thread starts with. */
 export interface NodeSettings extends WorkerOptions {
-  /** The main thread holds the data directory's lock and the port, so this thread may end for a rest. */
+  /** The main thread holds the data directory's lock. */
+  readonly isClaimed?: boolean
+  /** The main thread holds the port, so this thread may end for a rest. */
   readonly isHosted?: boolean
   /** Left by the last thread. Undefined if the store has not been opened since the agent started. */
   readonly saved?: SavedState | undefined
@@ -79,6 +80,4 @@ export interface DataNodeOwner {
   /** The next piece of the content that the main thread produces under this `feedId`; undefined at its end. */
   nextPiece(feedId: number): Promise<Uint8Array | undefined>
   readonly log: LogFunction
-  /** The data plane cannot go on. */
-  failed(error: ErrorBody): void
 }

@@ -13,7 +13,7 @@ export interface ByteSource {
 }
 
 const RUN_BYTES = 1024 * 1024
-const THREAD_FAILURES = ['shutting-down', 'lane-failed', 'disk-stalled'] as const
+const THREAD_FAILURES = ['shutting-down', 'lane-failed', 'thread-stuck', 'disk-stalled'] as const
 
 /** The chunks that a range of known bytes touches. */
 export function chunksOf(manifest: Manifest, offset: number, length: number): [first: number, count: number] {

@@ -45,7 +45,7 @@ const PROBE_EVERY_MS = 15_000
 /** Limits on concurrent offers. Offers to thousands of members add up to a megabyte, and each receiver then dials its tracker. */
 const LIMITS = { first: 32, least: 16, most: 256, quickMs: 1000 }
 /** After these errors the same offer may be taken a little later. */
-const PASSING = new Set(['member-unreachable', 'shutting-down', 'overloaded', 'delivery-moved'])
+const PASSING = new Set(['member-unreachable', 'shutting-down', 'overloaded', 'delivery-moved', 'thread-stuck'])
 const MISUNDERSTOOD = new Set(['bad-request', 'member-outdated'])
 
 export class Offers<Request> {

@@ -342,6 +342,7 @@ const FINDING_CODES: readonly [FindingCode, ...FindingCode[]] = [
   'shared-link-slow',
   'single-seed',
   'tcp-blocked',
+  'thread-blocked',
   'transfers-down',
   'udp-blocked',
   'udp-blocked-from',

@@ -39,6 +39,7 @@ export type FindingCode =
   | 'shared-link-slow'
   | 'single-seed'
   | 'tcp-blocked'
+  | 'thread-blocked'
   | 'transfers-down'
   | 'udp-blocked'
   | 'udp-blocked-from'

@@ -15,7 +15,7 @@ export class FileThreads {
     this.pool = new LanePool({ ...options, threads: MAX_THREADS })
   }
 
-  /** Errors: disk-stalled, lane-failed, shutting-down. */
+  /** Errors: disk-stalled, thread-stuck, lane-failed, shutting-down. */
   readonly runBatch: RunBatch = (name, ...args) => this.with((thread) => thread.part('batches').call(name, ...(args as never)) as never)
 
   /** Holds a thread while `work` runs. */

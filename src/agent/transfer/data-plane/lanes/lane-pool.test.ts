@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DiskCalls } from './disk-calls.ts'
+import { LifeSigns } from '../../../base/threads/life-signs.ts'
 import { LanePool } from './lane-pool.ts'
 
 test('a lane ends some time after its last content, and a call of the disk is slow once it has lasted', async (t) => {
@@ -18,7 +18,7 @@ test('a lane ends some time after its last content, and a call of the disk is sl
   pass(60_000)
   assert.deepEqual([pool.count, kept.lanes[0]!.isRunning, left.lanes[0]!.isRunning], [1, true, false])
 
-  const running = t.mock.getter(DiskCalls.prototype, 'running', () => 7)
+  const running = t.mock.getter(LifeSigns.prototype, 'running', () => 7)
   assert.equal(pool.slowCall(kept.lanes), undefined)
   pass(3000)
   assert.deepEqual([pool.slowCall(kept.lanes)?.ms, pool.slowCall(left.lanes)], [3000, undefined])

@@ -2,7 +2,7 @@
  * The lanes of a node: worker threads that carry the bytes of large contents (`thread/lane.ts`). A lane starts when a content needs it,
  * and ends some time after its last content. So an idle node has none.
  *
- * Lanes call the disk synchronously. One that stays in such a call is ended and replaced, and its transfers fail.
+ * Lanes call the disk synchronously. One that stays in such a call or in a loop is ended by its watch, and its transfers fail.
  */
 import { Worker } from 'node:worker_threads'
 import { BusyInterval } from '../../../base/time/busy-interval.ts'
@@ -10,7 +10,6 @@ import { asPolycastError, fail, type PolycastError } from '../../../base/errors.
 import { WorkerThread } from '../../../base/threads/worker-thread.ts'
 import { threadTimes } from '../meters/cpu-times.ts'
 import type { ThreadTimes } from '../meters/transfer-facts.ts'
-import { DiskCalls } from './disk-calls.ts'
 import type { Lane } from './thread/lane.ts'
 
 export type LaneThread = WorkerThread<Lane>
@@ -39,10 +38,9 @@ interface Entry {
   readonly thread: LaneThread
   /** Undefined until it has started. */
   times: (() => ThreadTimes) | undefined
-  readonly disk: DiskCalls
   users: number
   usedAt: number
-  /** The call of the disk that it was in at the last check, and since when. */
+  /** The call of the disk that it was in at the last look, and since when. */
   call: number
   calledAt: number
 }
@@ -59,6 +57,7 @@ const YOUNG_MB = 2
 export class LanePool {
   readonly #options: LanePoolOptions
   #entries: Entry[] = []
+  #threads = 0
   #isClosed = false
   readonly #check: BusyInterval = new BusyInterval(() => this.#retire(), { everyMs: CHECK_MS, isBusy: () => this.#entries.length > 0 })
 
@@ -71,6 +70,11 @@ export class LanePool {
     return this.#entries.filter(({ thread }) => thread.isRunning).length
   }
 
+  /** Whether a lane has been ended, and has not exited yet. The thread that owns it cannot exit before it. */
+  get isBusy(): boolean {
+    return this.#threads > this.count
+  }
+
   /** The times of the running lanes since their start. */
   times(): Map<LaneThread, ThreadTimes> {
     return new Map(this.#entries.flatMap(({ thread, times }) => (thread.isRunning && times !== undefined ? [[thread, times()]] : [])))
@@ -80,7 +84,7 @@ export class LanePool {
   slowCall(lanes: readonly LaneThread[]): SlowCall | undefined {
     const now = this.#options.now()
     const entry = this.#entries.find((one) => lanes.includes(one.thread) && callMs(one, now) >= SLOW_CALL_MS)
-    return entry && { path: entry.disk.path, ms: now - entry.calledAt }
+    return entry && { path: entry.thread.signs.path, ms: now - entry.calledAt }
   }
 
   /** Takes up to `wanted` lanes: idle ones first, then new ones, then the least used. Throws `lane-failed` or `shutting-down`. */
@@ -110,7 +114,6 @@ export class LanePool {
   }
 
   #start(): void {
-    const disk = new DiskCalls()
     let worker: Worker
     try {
       worker = new Worker(ENTRY, {
@@ -120,10 +123,12 @@ export class LanePool {
     } catch (error) {
       throw laneFailure(error)
     }
-    const thread = new WorkerThread<Lane>(worker, { name: 'lane', settings: disk.memory })
-    const entry: Entry = { thread, times: undefined, disk, users: 0, usedAt: this.#options.now(), call: 0, calledAt: 0 }
+    const thread = new WorkerThread<Lane>(worker, { name: 'lane', settings: undefined, watch: this.#options })
+    this.#threads++
+    void thread.exited.then(() => this.#threads--)
+    const entry: Entry = { thread, times: undefined, users: 0, usedAt: this.#options.now(), call: 0, calledAt: 0 }
     thread.ready.then(
-      (folder) => (entry.times = () => threadTimes(folder, worker.performance)),
+      () => (entry.times = () => threadTimes(thread.signs.folder, worker.performance)),
       // The calls that wait for the start are rejected with the same error.
       () => undefined,
     )
@@ -132,20 +137,15 @@ export class LanePool {
   }
 
   #retire(): void {
-    const { stallTimeoutMs } = this.#options
     const now = this.#options.now()
-    for (const entry of this.#entries) {
-      const ms = callMs(entry, now)
-      if (ms >= stallTimeoutMs) void entry.thread.terminate(diskStalled({ path: entry.disk.path, ms }))
-      else if (entry.users === 0 && now - entry.usedAt >= IDLE_MS) void entry.thread.terminate()
-    }
+    for (const { thread, users, usedAt } of this.#entries) if (users === 0 && now - usedAt >= IDLE_MS) void thread.terminate()
     this.#entries = this.#entries.filter(({ thread }) => thread.isRunning)
   }
 }
 
 /** Looks at a lane, and returns how long it has been seen in its present call of the disk; 0 if it is in none. */
 function callMs(entry: Entry, now: number): number {
-  const call = entry.disk.running
+  const call = entry.thread.signs.running
   if (call === 0 || call !== entry.call) entry.calledAt = now
   entry.call = call
   return now - entry.calledAt

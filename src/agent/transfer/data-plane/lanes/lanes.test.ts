@@ -20,7 +20,7 @@ import { ClusterTrust } from '../testing/cluster-trust.ts'
 import { fetch, openNode, type TestNode } from '../testing/thread-node.ts'
 import { MIN_LANE_CONTENT_BYTES } from './content-lanes.ts'
 import { descriptors } from './descriptors.ts'
-import { DiskCalls } from './disk-calls.ts'
+import { LifeSigns } from '../../../base/threads/life-signs.ts'
 import { LanePool } from './lane-pool.ts'
 import { NodeLanes } from './node-lanes.ts'
 import { OutgoingBundle } from './outgoing-bundle.ts'
@@ -213,7 +213,7 @@ test('a connection of a lane that breaks ends the link, and the content comes on
   const { ticket } = await bed.publish(origin)
   bed.onFirstRuns = ({ host }) => {
     const { fd } = [...host.lanes.bundles.values()][0]!.connections[0]!
-    descriptors()!.end(descriptors()!.duplicate(fd))
+    descriptors()!.end(descriptors()!.hold(fd))
   }
   await fetch(receiver, ticket)
   await bed.requireCopy(receiver, ticket)
@@ -295,9 +295,9 @@ test('a lane that crashes or hangs fails its transfer, and the next try gets new
   await until(() => sessionOf(stuck, hanging.ticket).lanes.content.running.length > 0)
   for (const { remote } of sessionOf(stuck, hanging.ticket).lanes.content.running)
     t.mock.method(remote, 'call', () => new Promise(() => undefined))
-  t.mock.getter(DiskCalls.prototype, 'running', () => 7)
+  t.mock.getter(LifeSigns.prototype, 'running', () => 7)
   await assert.rejects(hanging.sealed, { code: 'disk-stalled' })
-  assert.equal(stuck.node.stats()['swarm.lanes'], 0)
+  await until(() => stuck.node.stats()['swarm.lanes'] === 0)
 })
 
 test('a receiver whose lane hangs in a write waits for its disk, and names the disk when it gives up', { skip }, async (t) => {
@@ -307,7 +307,7 @@ test('a receiver whose lane hangs in a write waits for its disk, and names the d
   // The sender stops, and the receiver's lanes seem to stay in one call of the disk.
   bed.onFirstRuns = () => {
     t.mock.method(sessionOf(origin, ticket), 'sendNext', () => 0)
-    t.mock.getter(DiskCalls.prototype, 'running', () => 7)
+    t.mock.getter(LifeSigns.prototype, 'running', () => 7)
   }
   const failing = assert.rejects(fetch(receiver, ticket), { code: 'disk-stalled' })
   await until(() => bed.laneBytes.size > 0)

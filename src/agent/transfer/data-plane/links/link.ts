@@ -162,7 +162,7 @@ export class Link implements LinkOutlet {
 
   /** Ends the link, but keeps its connection for a lane. If the process has no descriptor left, the connection ends too. */
   detach(onDetached: (connection: DetachedConnection) => void): void {
-    const fd = descriptors()!.duplicate(descriptorOf(this.socket))
+    const fd = descriptors()!.hold(descriptorOf(this.socket))
     if (fd < 0) return this.close('there is no file descriptor for its lane')
     const key = this.peer && (this.socket as TLSSocket).exportKeyingMaterial(KEY_BYTES, LANE_KEY_LABEL, Buffer.from(this.lane!))
     this.hold()

@@ -4,7 +4,6 @@
  * Linux tells them in /proc/thread-self/schedstat (Documentation/scheduler/sched-stats.rst) and in the file cpu.stat of the control group.
  * Elsewhere the event loop's active time stands for the use, and no waits are known.
  */
-import { readlinkSync } from 'node:fs'
 import { cpuGroupFolders, readSystemFile as read } from '../../../base/process-limits.ts'
 import type { CpuFacts, ThreadTimes } from './transfer-facts.ts'
 
@@ -20,16 +19,6 @@ export function cpuTimes(): CpuFacts {
 export function threadTimes(folder: string | undefined, loop: { eventLoopUtilization(): { active: number } }): ThreadTimes {
   const [runNs = 0, queuedNs = 0] = folder === undefined ? [] : read(`${folder}/schedstat`).split(' ').map(Number)
   return { runMs: runNs > 0 ? runNs / 1e6 : loop.eventLoopUtilization().active, queuedMs: queuedNs / 1e6 }
-}
-
-/** The folder in /proc under which other threads find the calling one. */
-export function ownThreadFolder(): string | undefined {
-  try {
-    return `/proc/${readlinkSync('/proc/thread-self')}`
-  } catch {
-    // This system has no /proc.
-    return undefined
-  }
 }
 
 /** Reads cpu.stat: version 2 of control groups counts microseconds, and version 1 nanoseconds. */

@@ -10,7 +10,7 @@ import { isSettled } from '../../sources/source-file.ts'
 import { fastDirectory } from '../../store/testing/store-fixture.ts'
 import type { Ticket } from '../data-plane.ts'
 import type { WorkerOptions } from '../data-plane-protocol.ts'
-import { DiskCalls } from '../lanes/disk-calls.ts'
+import { LifeSigns } from '../../../base/threads/life-signs.ts'
 import { FileThreads } from '../lanes/file-threads.ts'
 import { openNode } from '../testing/thread-node.ts'
 
@@ -164,7 +164,7 @@ test('a batch that hangs in a call of the disk fails its output, and the next ou
       return work(thread)
     })
   })
-  t.mock.getter(DiskCalls.prototype, 'running', () => 7)
+  t.mock.getter(LifeSigns.prototype, 'running', () => 7)
   await assert.rejects(bed.output(contentId), { code: 'disk-stalled' })
   t.mock.restoreAll()
   assert.deepEqual(fs.readdirSync(dirname(bed.dest)), ['site'])

@@ -108,7 +108,7 @@ export class TreeInputs {
         })
         .catch((error: PolycastError) => {
           // A thread that was ended has not taken its files off the count.
-          if (error.code === 'disk-stalled' || error.code === 'lane-failed') this.#openFiles = newCounter()
+          if (['disk-stalled', 'thread-stuck', 'lane-failed'].includes(error.code)) this.#openFiles = newCounter()
           reject(error)
         })
     })

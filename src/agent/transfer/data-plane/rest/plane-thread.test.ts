@@ -1,5 +1,6 @@
 /** Real data planes whose threads rest by a clock that the test moves. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
@@ -8,8 +9,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { connect as connectTls } from 'node:tls'
+import type { Worker } from 'node:worker_threads'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import { until } from '../../../base/testing/test-time.ts'
+import { hang, LOOP, PROMISE_LOOP, untilGivenUp } from '../../../base/threads/testing/hangs.ts'
 import { JOIN_PROTOCOL } from '../../../security/certificates/join-protocol.ts'
 import { temporaryDirectory } from '../../store/testing/store-fixture.ts'
 import { startDataPlane, type AgentDataPlane } from '../data-plane-client.ts'
@@ -241,4 +244,65 @@ test('a port that is taken and an unusable store fail the start, which leaves th
   await assert.rejects(open(t, 'b', { dataDirectory }), { code: 'data-dir-unusable' })
   await mkdir(join(dataDirectory, 'contents', 'ab'.repeat(32)))
   await assert.rejects(open(t, 'b', { dataDirectory }), { code: 'data-dir-unusable' })
+})
+
+/** Returns a getter of the id of the thread that started last. */
+function lastThread(t: TestContext): () => number {
+  let threadId = 0
+  const note = (worker: Worker): void => void (threadId = worker.threadId)
+  process.on('worker', note)
+  t.after(() => process.off('worker', note))
+  return () => threadId
+}
+
+for (const restMs of [600_000, 0]) {
+  test(`with a rest after ${restMs} ms, a stuck thread is replaced, and its fetch, watch and counters go on`, async (t) => {
+    const origin = await open(t, 'origin')
+    const bytes = randomBytes(2_000_000)
+    const ticket = await publish(origin, bytes)
+    const threadId = lastThread(t)
+    const node = await open(t, 'a', { restMs, downloadRateBytesPerSec: 100_000 })
+    const { plane } = node
+    let reports = 0
+    t.after(plane.watchSwarm(ticket.swarmId, () => reports++))
+    const transfer = plane.fetch(ticket)
+    await new Promise((resolve) => transfer.onProgress(({ haveBytes }) => haveBytes > 0 && resolve(undefined)))
+    const received = (await plane.stats())['link.receivedBytes']!
+    await hang(threadId(), PROMISE_LOOP)
+    const faster = plane.setLimits(loopbackSettings('unused', 'a'))
+    const stats = plane.stats()
+    const call = assert.rejects(plane.call(origin.address, 'any', {}, CALL), { code: 'thread-stuck' })
+    // The thread never takes this connection, which must end all the same.
+    const closed = once(connect(plane.swarmPort, '127.0.0.1').resume(), 'close')
+    await untilGivenUp(t, node.clock, threadId())
+    reports = 0
+    assert.equal((await stats)['link.receivedBytes'], received)
+    const [{ contentId }] = await Promise.all([transfer.done, faster, call, closed, until(() => reports > 0)])
+    assert.deepEqual(Buffer.from(await plane.read(contentId, 0, bytes.length)), bytes)
+    assert.ok((await plane.stats())['link.receivedBytes']! >= bytes.length)
+    assert.equal((await origin.plane.tryPort(node.address, 'a', CALL.timeoutMs)).result, 'answered')
+    await assert.rejects(open(t, 'b', { dataDirectory: join(node.directory, 'data') }), { code: 'data-dir-locked' })
+  })
+}
+
+test('no thread starts while a stuck one cannot exit, and work fails meanwhile', async (t) => {
+  const threadId = lastThread(t)
+  const node = await open(t, 'a', { restMs: 0 })
+  const { plane, clock } = node
+  // A thread's exit waits for its calls of the disk. This one returns when the pipe gets a writer.
+  const pipe = join(node.directory, 'pipe')
+  execFileSync('mkfifo', [pipe])
+  await hang(threadId(), `process.getBuiltinModule('node:fs').open(${JSON.stringify(pipe)}, () => {}); ${LOOP}`)
+  try {
+    const failing = assert.rejects(plane.contents(), { code: 'thread-stuck' })
+    await untilGivenUp(t, clock, threadId())
+    clock.advance(10_000)
+    await failing
+    assert.equal(plane.failure?.code, 'thread-stuck')
+    assert.equal((await plane.stats())['store.contents'], 0)
+  } finally {
+    await writeFile(pipe, '')
+  }
+  await plane.awake()
+  assert.deepEqual([plane.failure, await plane.contents()], [undefined, []])
 })

@@ -2,17 +2,21 @@
  * Runs the data plane's thread only while it is needed (docs/decisions/0015-rest.md).
  *
  * The main thread holds all that must last through a rest: the lock of the data directory, the port, the settings, and the saved state
- * of the last thread. It accepts each connection, and hands its descriptor to the thread. That needs the C library. Without it, or with
- * `restMs` 0, one thread runs from the agent's start to its end, and holds lock and port itself.
+ * of the last thread. It accepts each connection, and hands its descriptor to the thread. That needs the C library. Without it the
+ * thread holds the port itself, and never rests.
+ *
+ * A thread that stops answering is ended by its watch. The next one starts when the old one has exited, and opens the store as after a
+ * crash (docs/decisions/0016-thread-watch.md).
  */
 import type { Worker } from 'node:worker_threads'
 import { formatAddress } from '../../../base/addresses.ts'
-import { asPolycastError, deserialiseError, fail, type PolycastError } from '../../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../../base/errors.ts'
 import { returnFreeMemory } from '../../../base/threads/free-memory.ts'
 import { RestingThread } from '../../../base/threads/resting-thread.ts'
 import type { Remote } from '../../../base/threads/thread-port.ts'
 import { WorkerThread } from '../../../base/threads/worker-thread.ts'
 import type { Clock } from '../../../base/time/clock.ts'
+import { within } from '../../../base/waiting.ts'
 import type { DirectoryLock } from '../../store/lock.ts'
 import { diskSpace, type DiskSpace } from '../../store/space/free-space.ts'
 import { excessBytes, LOOK_MS } from '../../store/space/image-room.ts'
@@ -30,7 +34,7 @@ export interface PlaneThreadOptions {
   readonly settings: WorkerOptions
   readonly spawn: () => Worker
   readonly serve: DataNodeOwner['serve']
-  readonly owner: Omit<DataNodeOwner, 'serve' | 'failed'>
+  readonly owner: Omit<DataNodeOwner, 'serve'>
   /** Called if the thread ends by itself, or another agent takes the data directory. */
   readonly onCrash: (error: PolycastError) => void
   readonly clock: Clock
@@ -42,9 +46,14 @@ type Thread = WorkerThread<DataNode>
 const UPKEEP_MS = 10_000
 /** A start that has failed is repeated after this time, so that the node becomes ready again without a use. */
 const RETRY_MS = 5000
+/** A start fails if the last thread has not exited within this time. */
+const EXIT_MS = 10_000
+/** The metrics wait this long for the thread, and then show its last figures. They are needed most when it does not answer. */
+const STATS_MS = 5000
 
 export class PlaneThread {
   readonly #options: PlaneThreadOptions
+  readonly #isHosted: boolean = PortListener.isPossible
   readonly #canRest: boolean
   readonly #resting: RestingThread<Thread>
   readonly #port: PortListener
@@ -55,7 +64,10 @@ export class PlaneThread {
   #multicast: Parameters<DataNode['setMulticast']> = [[], []]
   /** Undefined until a thread has run, or the store was found empty. */
   #saved: SavedState | undefined
-  /** The thread from its start to its end. */
+  /** Set from a thread's hang until the next start, because that thread could not save its state. */
+  #isSavedOutdated = false
+  #lastStats: SavedState['stats'] = INITIAL_STATE.stats
+  /** The thread from its start until it has exited. */
   #thread: Thread | undefined
   #lock: DirectoryLock | undefined
   #cancelLook: (() => void) | undefined
@@ -67,7 +79,7 @@ export class PlaneThread {
     const { settings, clock } = options
     this.#options = options
     this.#settings = settings
-    this.#canRest = settings.restMs > 0 && PortListener.isPossible
+    this.#canRest = settings.restMs > 0 && this.#isHosted
     this.#resting = new RestingThread({
       start: () => this.#start(),
       windDown: (thread) => thread.remote.call('windDown'),
@@ -79,7 +91,10 @@ export class PlaneThread {
     this.#port = new PortListener({
       settings: () => this.#settings,
       isResting: () => this.#resting.state === 'resting',
-      whenAwake: (handOver) => this.#resting.pass(async (thread) => handOver((fd) => thread.remote.tell('adopt', fd))),
+      adopt: async (fd) => {
+        this.#refuseIfBlocked()
+        await this.#resting.pass((thread) => thread.remote.call('adopt', fd))
+      },
       askSelf: (method, params) => options.serve(method, params, { ...this.self, hasSeedRole: true }),
       log: options.owner.log,
     })
@@ -90,9 +105,9 @@ export class PlaneThread {
     return this.#settings
   }
 
-  /** The reason why the last start of the thread failed; undefined once one has succeeded. */
+  /** The reason why the last start of the thread failed, or why the thread is blocked. */
   get failure(): PolycastError | undefined {
-    return this.#failure
+    return this.#failure ?? this.#thread?.blockage
   }
 
   /** This node as the caller of a call. Its address is empty while it has none. */
@@ -104,8 +119,8 @@ export class PlaneThread {
   /** Takes the data directory and the port. A store that is not empty is opened once, which checks it and repairs it after a crash. */
   async open(): Promise<void> {
     try {
-      if (this.#canRest) await this.#claim()
-      if (this.#saved === undefined) await this.#maintainStore()
+      await this.#claim()
+      if (this.#saved === undefined || !this.#canRest) await this.#maintainStore()
       this.#isOpen = true
     } catch (error) {
       await this.close()
@@ -132,6 +147,12 @@ export class PlaneThread {
     return this.#resting.use(work)
   }
 
+  /** See `DataPlane.awake`. Rejects at once while the thread is blocked. */
+  async awake(): Promise<void> {
+    this.#refuseIfBlocked()
+    await this.use(() => Promise.resolve())
+  }
+
   /** See `DataPlane.expectCalls`. A secured node connects only to the addresses of members. */
   expectCalls(members: readonly MemberPlace[]): void {
     if (!this.#isOpen || this.#resting.state === 'awake') return
@@ -146,10 +167,19 @@ export class PlaneThread {
 
   /** Asks the thread if it runs, and otherwise answers from the saved state. */
   peek<T>(work: (thread: Thread) => Promise<T>, atRest: (saved: SavedState) => T | Promise<T>): Promise<T> {
-    return this.#resting.peek(work, () => atRest(this.#saved ?? INITIAL_STATE))
+    const fromSaved = (): T | Promise<T> => {
+      if (this.#isSavedOutdated && this.#failure !== undefined) throw this.#failure
+      return atRest(this.#saved ?? INITIAL_STATE)
+    }
+    return repeatIfStuck(() => this.#resting.peek(work, fromSaved))
   }
 
-  stats(): Promise<SavedState['stats']> {
+  async stats(): Promise<SavedState['stats']> {
+    const stats = this.failure?.code === 'thread-stuck' ? undefined : await within(this.#options.clock, STATS_MS, this.#askStats())
+    return (this.#lastStats = stats ?? this.#lastStats)
+  }
+
+  #askStats(): Promise<SavedState['stats']> {
     return this.peek(
       (thread) => thread.remote.call('stats'),
       async ({ stats }) => {
@@ -163,9 +193,11 @@ export class PlaneThread {
 
   change(settings: Partial<WorkerOptions>, tell: (node: Remote<DataNode>) => Promise<void>): Promise<void> {
     this.#settings = { ...this.#settings, ...settings }
-    return this.#resting.peek(
-      (thread) => tell(thread.remote),
-      () => undefined,
+    return repeatIfStuck(() =>
+      this.#resting.peek(
+        (thread) => tell(thread.remote),
+        () => undefined,
+      ),
     )
   }
 
@@ -192,6 +224,7 @@ export class PlaneThread {
     const { lock, isEmpty } = await claimStore(dataDirectory, () => this.#lockLost())
     this.#lock = lock
     if (isEmpty) this.#saved = INITIAL_STATE
+    if (!this.#isHosted) return
     const swarmPort = await this.#port.listen()
     this.#settings = { ...this.#settings, swarmPort }
   }
@@ -208,17 +241,19 @@ export class PlaneThread {
   // ---- the thread ----
 
   async #start(): Promise<Thread> {
-    const { spawn, owner, onCrash } = this.#options
+    const { spawn, owner, onCrash, clock } = this.#options
     this.#cancelLook?.()
     this.#cancelRetry?.()
     owner.log('debug', 'the thread for transfers starts', {})
     try {
-      const settings: NodeSettings = { ...this.#settings, isHosted: this.#canRest, saved: this.#saved }
-      const failed: DataNodeOwner['failed'] = (error) => thread.fail(deserialiseError(error))
+      if (this.#thread !== undefined) await this.#awaitExit(this.#thread)
+      const settings: NodeSettings = { ...this.#settings, isClaimed: true, isHosted: this.#isHosted, saved: this.#saved }
       // A call of another node puts off the rest, because more are likely to follow.
       const serve: DataNodeOwner['serve'] = (...call) => this.use(() => this.#options.serve(...call))
-      const thread: Thread = new WorkerThread(spawn(), { name: 'data', settings, owner: { ...owner, serve, failed }, onCrash })
+      const watched = { watch: { stallTimeoutMs: settings.stallTimeoutMs, clock }, onStuck: () => this.#replace(), onCrash }
+      const thread: Thread = new WorkerThread(spawn(), { name: 'data', settings, owner: { ...owner, serve }, ...watched })
       this.#thread = thread
+      void thread.exited.then(() => (this.#thread = undefined))
       thread.remote.tell('setMulticast', ...this.#multicast)
       thread.remote.tell(
         'noteMembers',
@@ -228,11 +263,32 @@ export class PlaneThread {
       this.#settings = { ...this.#settings, swarmPort }
       if (this.#failure !== undefined) owner.log('info', 'the thread for transfers runs again', {})
       this.#failure = undefined
+      this.#isSavedOutdated = false
       return thread
     } catch (error) {
-      this.#thread = undefined
       throw this.#isOpen ? this.#startFailed(asPolycastError(error)) : error
     }
+  }
+
+  #refuseIfBlocked(): void {
+    const blockage = this.#thread?.blockage
+    if (blockage !== undefined) throw blockage
+  }
+
+  /** Two threads must never have the store open at once. */
+  async #awaitExit(thread: Thread): Promise<void> {
+    await within(this.#options.clock, EXIT_MS, thread.exited)
+    if (this.#thread === thread)
+      throw fail('thread-stuck', { thread: 'data', reason: 'it cannot be ended before a system call returns, as on a dead disk' })
+  }
+
+  /** Starts the successor of a stuck thread at once, which clears away half-written outputs. It counts on from the last figures. */
+  #replace(): void {
+    this.#saved = { ...(this.#saved ?? INITIAL_STATE), stats: this.#lastStats }
+    this.#isSavedOutdated = true
+    this.#resting.lose()
+    // A start that fails has been logged, and is repeated.
+    this.#maintainStore().catch(() => undefined)
   }
 
   /** Notes the failure, plans the next try, and returns the error for the work that has waited. */
@@ -252,13 +308,14 @@ export class PlaneThread {
     this.#options.owner.log('debug', 'the thread for transfers ends', {})
     try {
       this.#saved = await thread.remote.call('savedState')
-      await thread.close()
+      this.#lastStats = this.#saved.stats
+      // A disk that hangs may keep the thread from its exit. The next start then fails, and says so.
+      await within(this.#options.clock, this.#settings.stallTimeoutMs, thread.close())
     } catch (error) {
       // The next thread opens the store as after a crash.
       if (thread.isRunning) this.#tellFailure('close the store for a rest', error)
-      await thread.terminate()
+      void thread.terminate()
     }
-    this.#thread = undefined
     returnFreeMemory()
     this.#options.owner.log('debug', 'the thread for transfers rests', {})
     this.#watchDisk()
@@ -295,5 +352,19 @@ export class PlaneThread {
   /** Undefined if the disk cannot be asked. The next use of the store reports that. */
   #disk(): Promise<DiskSpace | undefined> {
     return diskSpace(contentsDirectoryOf(this.#settings.dataDirectory)).catch(() => undefined)
+  }
+}
+
+/**
+ * Does work again that has failed because a thread was stuck. The work may be the cause itself, so by default it is tried only twice.
+ * It must be safe to do after a crash in its middle.
+ */
+export async function repeatIfStuck<T>(work: () => Promise<T>, mayRepeat: (tries: number) => boolean = (tries) => tries < 2): Promise<T> {
+  for (let tries = 1; ; tries++) {
+    try {
+      return await work()
+    } catch (error) {
+      if (!isPolycastError(error, 'thread-stuck') || !mayRepeat(tries)) throw error
+    }
   }
 }

@@ -21,8 +21,8 @@ import { peeking } from './peek.ts'
 export interface PortListenerHost {
   readonly settings: () => WorkerOptions
   readonly isResting: () => boolean
-  /** Calls back once the thread is awake, with the function that gives it a descriptor. Rejects if it cannot start. */
-  readonly whenAwake: (handOver: (adopt: (fd: number) => void) => void) => Promise<void>
+  /** Resolves once the thread has its own copy of a descriptor. Rejects if it cannot start, or is stuck. */
+  readonly adopt: (fd: number) => Promise<void>
   readonly askSelf: AskSelf
   readonly log: LogFunction
 }
@@ -92,12 +92,8 @@ export class PortListener {
   }
 
   async #handOver(socket: Socket): Promise<void> {
-    const handed = this.#host.whenAwake((adopt) => {
-      const fd = descriptors()!.duplicate(descriptorOf(socket))
-      if (fd >= 0) adopt(fd)
-    })
-    // A start that fails has been logged. The other side sees the connection end.
-    await handed.catch(() => undefined)
+    // The failure has been logged. The other side sees the connection end.
+    await this.#host.adopt(descriptorOf(socket)).catch(() => undefined)
     socket.destroy()
   }
 

@@ -8,7 +8,7 @@ import { Chunker } from '../../../../../core/content/index.ts'
 import { fastDirectory, hash, randomBytes } from '../../../store/testing/store-fixture.ts'
 import { CutOrder } from '../cut-order.ts'
 import { leadBytes, type Block, type CutPlan } from '../cut-plan.ts'
-import { DiskCalls } from '../disk-calls.ts'
+import { LifeSigns } from '../../../../base/threads/life-signs.ts'
 import { SharedEntries } from '../shared-entries.ts'
 import { BlockCutter } from './block-cutter.ts'
 import { LaneContent } from './lane-content.ts'
@@ -20,7 +20,7 @@ const BLOCK_BYTES = 5000
 const BYTES = Buffer.concat([randomBytes('first', 15_000), Buffer.alloc(6000), randomBytes('second', 15_000)])
 
 function cutterOf(plan: CutPlan): { cutter: BlockCutter; content: LaneContent } {
-  const tools = { files: new LaneFiles(new DiskCalls()), buffers: new RunBuffers() }
+  const tools = { files: new LaneFiles(new LifeSigns()), buffers: new RunBuffers() }
   const content = new LaneContent(SharedEntries.forContent(BYTES.length, AVERAGE_BYTES), 'origin', tools)
   content.senders = 1
   return { cutter: new BlockCutter(content, plan), content }

@@ -3,11 +3,11 @@ import { closeSync, ftruncateSync, openSync, readFileSync, statSync, writeFileSy
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { fastDirectory, randomBytes } from '../../../store/testing/store-fixture.ts'
-import { DiskCalls } from '../disk-calls.ts'
+import { LifeSigns } from '../../../../base/threads/life-signs.ts'
 import { LaneFiles } from './lane-files.ts'
 
 const MIB = 1024 * 1024
-const files = new LaneFiles(new DiskCalls())
+const files = new LaneFiles(new LifeSigns())
 
 test('zeros stay holes where the file has them, and are written elsewhere', (t) => {
   const bytes = Buffer.concat([randomBytes('first', 1000), Buffer.alloc(4 * MIB), randomBytes('last', 1000)])

@@ -5,12 +5,12 @@ import { nativePath } from '../../../../../outputs/native-path.ts'
 import { fromErrno } from '../../../../base/errno.ts'
 import { fail } from '../../../../base/errors.ts'
 import { READ_FLAGS, type FileRange, type WritableFile } from '../../../store/disk/file-ranges.ts'
-import type { DiskCalls } from '../disk-calls.ts'
+import type { LifeSigns } from '../../../../base/threads/life-signs.ts'
 
 export class LaneFiles {
-  readonly #disk: DiskCalls
+  readonly #disk: LifeSigns
 
-  constructor(disk: DiskCalls) {
+  constructor(disk: LifeSigns) {
     this.#disk = disk
   }
 

@@ -11,11 +11,10 @@ import type { Watched } from '../../../sources/quick-files.ts'
 import type { RangeReader } from '../../../sources/ranges/range-reader.ts'
 import type { FileRange, WritableFile } from '../../../store/disk/file-ranges.ts'
 import type { DetachedConnection } from '../../links/link.ts'
-import { ownThreadFolder } from '../../meters/cpu-times.ts'
 import { DigestCheck, type Digests } from '../../publishing/digest-check.ts'
 import type { TreeReader } from '../../publishing/tree-reader.ts'
 import type { Block, CutBlock, CutPlan } from '../cut-plan.ts'
-import type { DiskCalls } from '../disk-calls.ts'
+import type { LifeSigns } from '../../../../base/threads/life-signs.ts'
 import { SharedEntries } from '../shared-entries.ts'
 import { BlockCutter } from './block-cutter.ts'
 import { LaneContent, type LaneRole, type LaneTools } from './lane-content.ts'
@@ -41,15 +40,10 @@ export class Lane {
   readonly #cutters: Map<number, BlockCutter> = new Map()
   readonly #digests: Map<number, DigestCheck> = new Map()
 
-  constructor(disk: DiskCalls) {
+  constructor(disk: LifeSigns) {
     this.#tools = { files: new LaneFiles(disk), buffers: new RunBuffers() }
     this.#watched = (path, work) => disk.call(path, work)
     this.batches = new FileBatches(this.#watched)
-  }
-
-  /** Returns the thread's folder in /proc, where its times can be read without waking it. */
-  start(): string | undefined {
-    return ownThreadFolder()
   }
 
   /** Knows a content until the signal aborts. */
