@@ -35,7 +35,7 @@ export const BUCKETS = {
 
 /** The known values of labels. */
 export const VALUES: Readonly<
-  Record<'codes' | 'statuses' | 'calls' | 'deliveries' | 'receipts' | 'origins' | 'rebuilds' | 'answers', readonly string[]>
+  Record<'codes' | 'statuses' | 'calls' | 'deliveries' | 'receipts' | 'threads' | 'origins' | 'rebuilds' | 'answers', readonly string[]>
 > = {
   codes: Object.keys(ERRORS),
   statuses: ['alive', 'suspect', 'dead', 'left'],
@@ -46,6 +46,7 @@ export const VALUES: Readonly<
   answers: ['200', '206', '401', '403', '404', '429', '500', '502', '503', 'none'],
   origins: ['registry', 'peers', 'difference', 'disk'],
   rebuilds: ['done', 'slower', 'no-difference', 'overtaken', 'stalled', 'damaged', 'busy', 'failed'],
+  threads: ['data', 'lane', 'multicast', 'layers'],
 }
 
 /** Every metric of the agent, by its name. */
@@ -65,7 +66,7 @@ export const METRICS = {
   },
   polycast_thread_restarts_total: {
     labels: ['thread'],
-    values: ['data', 'lane', 'multicast', 'layers'],
+    values: 'threads',
     help: 'Transfer threads that stopped answering and were replaced, by their kind.',
   },
   polycast_threads_blocked: { help: 'Transfer threads that stay in one system call, as on a dead disk.' },
