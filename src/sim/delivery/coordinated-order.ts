@@ -3,7 +3,7 @@ import type { Answer, Call, CallResult, CoordinatorInput, CoordinatorOutput } fr
 import { Coordinator } from '../../core/delivery/coordinator/coordinator.ts'
 import { toldLead } from '../../core/delivery/lead.ts'
 import type { Job, Result } from '../../core/delivery/leadership/leadership-types.ts'
-import { givenAtOf } from '../../core/delivery/order.ts'
+import { givenAtOf, rankOf } from '../../core/delivery/order.ts'
 import type { DeliveryChecks } from './delivery-checks.ts'
 import { contentOf, DEST, failureOf, goesBackAlone, GRACE_MS, isSelected } from './delivery-model.ts'
 import type { MemberAnswer, MemberCall, SimLife, SimOrder } from './delivery-model.ts'
@@ -141,6 +141,7 @@ export class CoordinatedOrder {
       ...(call.method === 'offer' && { retryOf: call.retryOf }),
       terms: {
         ...{ name: 'app', dest: DEST, ...(steps && { steps }), ...(standing !== undefined && { isStanding: true }) },
+        ...rankOf(order),
         ...(!goesBackAlone(order) && { contentId: contentOf(order) }),
       },
     }

@@ -60,9 +60,13 @@ export class DeliveryChecks {
   isNetworkSound = false
   /** An order that is cancelled around a failover may lack the receipt `done` that a member has sent to the other coordinator. */
   mayLoseLateReceipts = false
+  /** Of two orders that were given closer than this, either may win. It must be the same one on all members. */
+  closeMs = 0
   readonly releases: ReleaseChecks
   readonly #cluster: ObservedCluster
   readonly #orders = new Map<string, Observed>()
+  /** A member that has taken one order for newer than another, by the ids of the two. */
+  readonly #preferences = new Map<string, string>()
 
   constructor(cluster: ObservedCluster) {
     this.#cluster = cluster
@@ -191,8 +195,11 @@ export class DeliveryChecks {
     this.switching(member, id)
     placed.add(member)
     const newer = goesBackAlone(order) ? undefined : this.#lastDoneAt(member)
-    if (newer !== undefined && newer.createdAt > order.createdAt && contentOf(newer) !== contentOf(order))
+    if (newer !== undefined && newer.createdAt > order.createdAt + this.closeMs && contentOf(newer) !== contentOf(order))
       this.fail(`${member} writes ${id} over the later ${newer.id}`)
+    const done = [...this.#orders.values()].filter(({ receipts }) => receipts.get(member)?.status === 'done').map((one) => one.order)
+    // A retry may restore a content that a later order has brought too.
+    if (!done.some((one) => contentOf(one) === contentOf(order))) for (const one of done) this.#prefers(member, order, one)
   }
 
   hookStarted(member: string, id: string): void {
@@ -206,6 +213,8 @@ export class DeliveryChecks {
     const earlier = seen.receipts.get(member)
     if (earlier?.status === 'done' && !isLoss(receipt)) this.fail(`${member} has a second receipt for ${id}`)
     if (earlier !== undefined && receipt.status === 'done' && seen.hasStood) this.releases.counts[isLoss(earlier) ? 'repairs' : 'retries']++
+    if (receipt.error?.code === 'delivery-superseded')
+      this.#prefers(member, this.#of(String(receipt.error.params['newer'])).order, seen.order)
     this.#noteReceipt(seen, member, receipt)
   }
 
@@ -225,6 +234,16 @@ export class DeliveryChecks {
       if (isSelected(name)) this.#checkDestination(name)
     }
     this.releases.end(standing, [...this.#cluster.hosts.keys()].filter(isSelected))
+  }
+
+  /** An undo without a target has no content, and is not compared with the writes of other orders. */
+  #prefers(member: string, winner: SimOrder, loser: SimOrder): void {
+    if (goesBackAlone(winner) || goesBackAlone(loser)) return
+    const choice = `${member} prefers ${winner.id} to ${loser.id}`
+    const other = this.#preferences.get(`${loser.id} ${winner.id}`)
+    if (other !== undefined) this.fail(`members disagree: ${choice}, and ${other} the reverse`)
+    if (loser.createdAt > winner.createdAt + this.closeMs) this.fail(`${choice}, which is later`)
+    this.#preferences.set(`${winner.id} ${loser.id}`, member)
   }
 
   /** A standing order tries a failed member again, so its hook may run again there. */
@@ -260,7 +279,7 @@ export class DeliveryChecks {
     const last = this.#lastDoneAt(member)
     if (last === undefined || isLost || inUse?.contentId === contentOf(last)) return
     // A later order whose hook has failed leaves its file.
-    if ((this.#orders.get(inUse?.id ?? '')?.order.createdAt ?? -Infinity) < last.createdAt)
+    if ((this.#orders.get(inUse?.id ?? '')?.order.createdAt ?? -Infinity) < last.createdAt - this.closeMs)
       this.fail(`${member} ends with ${inUse?.id}, and not with ${last.id}`)
   }
 

@@ -39,7 +39,12 @@ export interface SimRecord extends Ballot {
   readonly isPinned: boolean
 }
 
+export interface ToldTime {
+  readonly time?: number | undefined
+}
+
 export interface SimAgent {
+  readonly ranking: { exchange(told: ToldTime): ToldTime }
   readonly receiving: { serve(call: MemberCall, reply: (reply: Reply<MemberAnswer>) => void): void }
   readonly sending: {
     serve(id: string, request: ReceiverRequest, reply: (reply: Reply<Answer>) => void): void

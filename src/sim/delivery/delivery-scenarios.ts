@@ -22,6 +22,7 @@ const STORM_MS = 60_000
 /** A slow fetch outlasts the faults and the time to settle, so a lost cancel shows as a late write. */
 const SLOW_FETCH_MS = 2 * (STORM_MS + SETTLE_MS)
 const RUN_MS = 6 * SLOW_FETCH_MS
+const HOUR_MS = 3_600_000
 
 const PLAIN: OrderKind = { steps: { hook: 'restart' } }
 const STANDING: OrderKind = { steps: { isRelease: true, hook: 'restart' }, standing: 'beginning' }
@@ -39,11 +40,29 @@ export const DELIVERY_SCENARIOS: readonly DeliveryScenario[] = [
       found(world)
       for (const [index, id] of ['d1', 'd2', 'd3'].entries()) {
         const [at, timeoutMs] = [cluster.random.pick([ORIGIN, 'seed1']), cluster.random.pick([0, 0, 20_000])]
-        // Orders of different senders are compared by their ages, which are only as exact as a call is fast.
+        // Orders of older agents are compared by their ages, which are only as exact as a call is fast.
         cluster.after(index * 3_000 + cluster.between(0, 1_000), () => world.give(at, id, { ...PLAIN, timeoutMs }))
       }
       if (cluster.happens(0.5)) commandAnywhere(world, cluster.between(0, 20_000), 'cancel')
       storm(world)
+    },
+  },
+  {
+    name: 'clocks',
+    what: 'orders of four nodes with wrong clocks, some in the same instant, with or without a storm',
+    stage(world) {
+      const { cluster, checks } = world
+      const senders = [ORIGIN, ...SEEDS]
+      for (const name of senders) world.wallErrorsMs.set(name, cluster.random.pick([0, 50, HOUR_MS, 365 * 24 * HOUR_MS]))
+      found(world)
+      for (let count = 1, atMs = 0; count <= 6; count++, atMs += cluster.random.pick([0, 0, 3, 100, 3_000, 10_000]))
+        cluster.after(atMs, () => world.give(cluster.random.pick(senders), `d${count}`, PLAIN))
+      checks.mayLoseLateReceipts = true
+      if (cluster.happens(0.5)) commandAnywhere(world, cluster.between(0, 20_000), 'cancel')
+      // A node that is cut off before it has been told a time goes by its wall clock, so in a storm members only have to agree.
+      checks.closeMs = cluster.happens(0.5) ? Infinity : 1_000
+      if (checks.closeMs === Infinity) storm(world)
+      else cluster.after(STORM_MS, () => world.calm())
     },
   },
   {
@@ -167,9 +186,10 @@ export const DELIVERY_RUNNABLES: readonly Runnable[] = DELIVERY_SCENARIOS.map((s
     `${runs} runs: ${crashes} crashes, ${failovers} orders with a failover, ${cancels} acknowledged cancels, ${placings} writes, trace ${trace}`,
 }))
 
-/** Runs a scenario once. `log` gets each step. */
+/** Runs a scenario once. `log` gets each step. If the seed ends in `/old`, the orders are those of older agents. */
 export function runDelivery({ stage }: DeliveryScenario, seed: string, log?: (line: string) => void): DeliveryWorld {
-  const world = new DeliveryWorld(seed)
+  const world = new DeliveryWorld(seed.replace(/\/old$/, ''))
+  world.hasOldOrigins = seed.endsWith('/old')
   world.cluster.log = log
   stage(world)
   world.finish(RUN_MS)

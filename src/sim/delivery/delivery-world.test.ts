@@ -24,7 +24,7 @@ for (const { name, what } of DELIVERY_SCENARIOS) {
   })
 }
 
-/** Each seed fails if the rule in the title is taken out of the machines. */
+/** Each seed fails if the rule in the title is taken out of the machines. The seeds were chosen with the orders of older agents. */
 const RULES = {
   'a standby takes an order back for a cancel that was overruled': 'cancel-in-partition/0',
   'a cancel follows a standby that claims the order at the same moment': 'cancel-in-failover/1',
@@ -42,7 +42,16 @@ const RULES = {
   'an undo with a target also serves members that join later': 'releases/101',
 }
 
-for (const [rule, seed] of Object.entries(RULES)) test(rule, () => assert.deepEqual(run(seed).checks.violations, []))
+for (const [rule, seed] of Object.entries(RULES)) {
+  test(rule, () => {
+    for (const one of [seed, `${seed}/old`]) assert.deepEqual(run(one).checks.violations, [], one)
+  })
+}
+
+test('without ranks, members disagree on close orders, and the check finds that', () => {
+  const violations = Array.from({ length: QUICK_RUNS }, (_, index) => run(`clocks/${index}/old`).checks.violations).flat()
+  assert.ok(violations.some((violation) => violation.includes('members disagree')))
+})
 
 test('the same seed gives the same trace', () => {
   assert.equal(run('rolling/1').cluster.traceHash, run('rolling/1').cluster.traceHash)

@@ -1,5 +1,6 @@
 /** A cluster whose nodes run the three machines of src/core/delivery, and the operator who gives it orders. */
 import type { Command } from '../../core/delivery/leadership/leadership-types.ts'
+import type { OrderTime } from '../../core/delivery/order-clock.ts'
 import { Random } from '../../core/lib/random.ts'
 import { DeliveryChecks } from './delivery-checks.ts'
 import { isSelected } from './delivery-model.ts'
@@ -7,6 +8,7 @@ import type { SimAgent, SimLife, SimOrder } from './delivery-model.ts'
 import { DurableLog } from './durable-log.ts'
 import { OrderLedger } from './order-ledger.ts'
 import type { OrderEntry } from './order-ledger.ts'
+import { RankingSide } from './ranking-side.ts'
 import { ReceivingSide } from './receiving-side.ts'
 import type { InboundEntry, Workload } from './receiving-side.ts'
 import { ReplicaModel } from './replica-model.ts'
@@ -30,10 +32,12 @@ interface Disk {
   readonly orders: DurableLog<OrderEntry>
   readonly inbounds: DurableLog<InboundEntry>
   readonly replicas: DurableLog<ReplicaEntry>
+  orderTime?: OrderTime
 }
 
 interface Agent extends SimAgent {
   readonly replicas: ReplicaModel
+  readonly ranking: RankingSide
   readonly sending: SendingSide
   readonly receiving: ReceivingSide
 }
@@ -45,6 +49,10 @@ export const SEEDS: readonly string[] = ['seed1', 'seed2', 'seed3']
 export class DeliveryWorld {
   readonly cluster: DeliveryCluster<SimAgent>
   readonly checks: DeliveryChecks
+  /** Orders have no rank, like those of older agents. */
+  hasOldOrigins = false
+  /** How wrong the wall clocks are, by host. Only a cluster with wrong clocks asks for the time, so the others rank by the true time. */
+  readonly wallErrorsMs: Map<string, number> = new Map()
   readonly #disks = new Map<string, Disk>()
   #options!: WorldOptions
 
@@ -68,11 +76,14 @@ export class DeliveryWorld {
 
   /** Gives an order at a node, if that is up. It goes to the members that the node knows, alive or not. */
   give(at: string, id: string, kind: OrderKind): void {
-    const sending = this.#agentAt(at)?.sending
-    const names = this.names.filter((name) => isSelected(name) && sending?.life.status(name) !== 'unknown')
-    if (names.length === 0) return
+    const agent = this.#agentAt(at)
+    const names = this.names.filter((name) => isSelected(name) && agent?.sending.life.status(name) !== 'unknown')
+    if (agent === undefined || names.length === 0) return
     const members = Object.fromEntries(names.map((name) => [name, null]))
-    sending?.give({ id, timeoutMs: 0, createdAt: this.cluster.now, attempt: 0, members, ...kind })
+    const order = { id, timeoutMs: 0, createdAt: this.cluster.now, attempt: 0, members, ...kind }
+    if (this.hasOldOrigins) return agent.sending.give(order)
+    const asked = this.wallErrorsMs.size === 0 ? [] : agent.replicas.nodes()
+    agent.ranking.give(asked, (rank) => agent.sending.give({ ...order, rank, isRanked: true }))
   }
 
   /** Gives a command at a node, if that is up. `then` follows if the command is acknowledged. */
@@ -152,6 +163,6 @@ export class DeliveryWorld {
     life.after(0, () => receiving.start())
     // A node that restarts answers calls before it has met the other members.
     life.after(life.isFounder ? 0 : this.cluster.between(0, 2_000), () => sending.start())
-    return { replicas, sending, receiving }
+    return { replicas, sending, receiving, ranking: new RankingSide(life, disk, this.wallErrorsMs.get(life.name) ?? 0) }
   }
 }
