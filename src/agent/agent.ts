@@ -668,6 +668,8 @@ class RunningAgent implements Agent {
         },
         support: this.#options.support,
         joined: () => this.#joined,
+        decided: (selector) => gossip.decided(selector),
+        isStopping: () => this.#closing.signal.aborted,
         doctor: async (target) => ({
           ...(await (await this.#doctor!()).examine(target)),
           ...(target === undefined && this.#access !== undefined ? { cluster: seedFindings(gossip.members()) } : {}),

@@ -143,6 +143,7 @@ async function answer(
   const { parts, play } = options
   const liftLimit = limitBody(request, response, REQUEST_TIMEOUT_MS)
   let isEndless = false
+  let isHandling = false
   try {
     if (play !== undefined) {
       admitOrigin(play, request, response)
@@ -166,11 +167,14 @@ async function answer(
     const query = check(route.query, Object.fromEntries(url.searchParams), 'its query')
     const body = route.bodyTypes === undefined ? check(route.body, await readJson(request, route.maxBodyBytes), 'its body') : undefined
     if (route.needsMembers === true) await options.parts.joined()
+    isHandling = route.role !== 'none'
     send(response, await route.handle({ path, query, body, parts, caller, play, raw: request, response, closed: closed.signal }), caller)
   } catch (raw) {
     error = asPolycastError(raw)
     if (error.code === 'internal')
       options.log.error({ logCode: 'polycast-fault', method, route: routePath, err: raw }, 'a request met a fault of Polycast')
+    // A stop aborts the work of a request, which then fails in many ways. Clients repeat a request only after this error.
+    if (isHandling && parts.isStopping()) error = fail('shutting-down', {}, error)
     refused.note(request, error)
     if (isEndless || request.headers['transfer-encoding'] !== undefined) limitBody(request, response, REFUSAL_MS)
     await sendError(response, error, allowed)

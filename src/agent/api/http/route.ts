@@ -49,6 +49,10 @@ export interface ApiParts {
   support(): Promise<SupportData>
   /** Resolves when the members are known, or nobody answers for a while after a start. */
   joined(): Promise<void>
+  /** Resolves when the members of a selector that were there before a restart are known to be alive, down or gone. */
+  decided(selector: string): Promise<void>
+  /** Whether the agent has begun to stop. */
+  isStopping(): boolean
   /** Examines a member or an address, or this node and its members. */
   doctor(target?: string): Promise<FullReport>
   rates(): Rates

@@ -35,6 +35,7 @@ export class Calls {
   /** The steady time at which each member was seen to die. Members that were dead before this node started are missing. */
   readonly #diedAt = new Map<string, number>()
   readonly #now: () => number
+  readonly #closing: AbortSignal | undefined
   /** Callbacks that abort the pending calls to a member, by its name. One listener at the membership serves all calls. */
   readonly #pending = new Map<string, Set<() => void>>()
   /** The handlers of `handleOnceLoaded` by the name of the call; undefined until their part is loaded. */
@@ -49,7 +50,9 @@ export class Calls {
     this.#answer = resolve
   })
 
-  constructor(dataPlane: DataPlane, membership: Membership, now: () => number) {
+  /** `closing` aborts when the node's services stop. */
+  constructor(dataPlane: DataPlane, membership: Membership, now: () => number, closing?: AbortSignal) {
+    this.#closing = closing
     this.#now = now
     this.#dataPlane = dataPlane
     this.#membership = membership
@@ -241,7 +244,12 @@ export class Calls {
   async #serve<P>(params: z.ZodType<P>, handler: CallHandler<P, unknown>, raw: unknown, from: Caller): Promise<unknown> {
     const given = checked(params, raw)
     await this.#answering
-    return this.#withAddressOfNow(await handler(given, from))
+    try {
+      return this.#withAddressOfNow(await handler(given, from))
+    } catch (error) {
+      // The caller has cancelled nothing. It is to ask again, or ask another node.
+      throw this.#closing?.aborted === true && isPolycastError(error, 'cancelled') ? fail('shutting-down', {}, error) : error
+    }
   }
 }
 

@@ -11,6 +11,8 @@ import type { Member, TagsChange } from '../membership/member.ts'
 import { changedTags, tagsProblem } from '../membership/member.ts'
 import type { ArgumentsOf, MethodName, ResultOf } from '../../base/threads/thread-port.ts'
 import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
+import { matches, parseSelector } from '../membership/selector.ts'
+import { pause } from '../../base/waiting.ts'
 import { PROTOCOL } from '../membership/protocol.ts'
 import { DEFAULT_SERF_LIMITS } from '../../../core/gossip/serf/serf-types.ts'
 import type { Coordinate } from '../../../core/gossip/codec/serf-messages.ts'
@@ -44,6 +46,8 @@ import { LargeEvents, RESERVED_PREFIX, type PayloadCarrier } from './events/larg
 import { ReportedEvents } from './events/reported-events.ts'
 import type { FormerMember, GossipOwner, GossipWorkerEvent, GossipWorkerOptions, JoinOutcome } from './gossip-protocol.ts'
 import { Queues } from '../../base/queues.ts'
+
+const DECIDED_POLL_MS = 100
 
 export interface StartGossipOptions {
   /** The thread from `startGossipThread`. */
@@ -98,6 +102,7 @@ export class GossipClient implements Gossip {
   #cancelRejoin: () => void = () => undefined
   /** The members of the previous run, with their addresses. */
   #before: readonly FormerMember[] = []
+  #areAllDecided = false
   #hasLeft = false
   /** Changes of tags run one at a time. */
   readonly #queues = new Queues()
@@ -215,6 +220,20 @@ export class GossipClient implements Gossip {
     unwatch()
     // The answer to this call comes after all member events that the worker has sent so far.
     await this.gossipStats().catch(() => undefined)
+  }
+
+  /**
+   * Resolves when each member of an earlier run that a selector matches is listed or dropped, which takes up to 10 s after a start.
+   * Errors: selector-invalid, shutting-down.
+   */
+  async decided(selector: string): Promise<void> {
+    while (!this.#areAllDecided) {
+      const undecided = await this.#call('undecided')
+      this.#areAllDecided = undecided.length === 0
+      const meant = parseSelector(selector)
+      if (!undecided.some((member) => matches(meant, member))) return
+      await pause(systemClock, DECIDED_POLL_MS)
+    }
   }
 
   async join(addresses: readonly string[]): Promise<number> {

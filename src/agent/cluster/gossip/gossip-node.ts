@@ -601,6 +601,12 @@ export class GossipNode {
     return this.#doctor.tryPorts(name)
   }
 
+  /** As `Serf.undecided`. The members that are decided reach the main thread before the answer. */
+  undecided(): { name: string; tags: Record<string, string> }[] {
+    this.#outbox.flush()
+    return this.#running.serf.undecided().map(({ name, tags }) => ({ name, tags: Object.fromEntries(tags) }))
+  }
+
   stats(): Record<string, number> {
     this.#outbox.flush()
     const { serf, state, broadcast } = this.#running

@@ -45,7 +45,7 @@ export function parseSelector(text: string): Selector {
 }
 
 /** Whether the selector means this member, be it alive or not. */
-export function matches(selector: Selector, member: Member): boolean {
+export function matches(selector: Selector, member: Pick<Member, 'name' | 'tags'>): boolean {
   for (const [key, values] of selector.terms) {
     const value = key === 'name' ? member.name : member.tags[key]
     if (value === undefined || !values.has(value)) return false

@@ -37,7 +37,7 @@ export async function openNode({ membership, uptime, timeMark, ...given }: NodeO
   // Every running call listens to this signal.
   setMaxListeners(0, given.closing)
   const time = new SteadyTime(given.clock, uptime, timeMark)
-  const calls = new Calls(given.dataPlane, membership, () => time.now())
+  const calls = new Calls(given.dataPlane, membership, () => time.now(), given.closing)
   const records = await Records.open(join(given.dataDirectory, 'records'), { ...given, calls, time })
   return { ...given, calls, time, records }
 }

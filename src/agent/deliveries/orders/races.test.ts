@@ -5,6 +5,8 @@ import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 import { fail, serialiseError } from '../../base/errors.ts'
+import { orCancelled } from '../../transfer/contents/acquisitions.ts'
+import { DELIVERY_PROGRESS } from './delivery-messages.ts'
 import { Bed, failsWith, KIB, openTestNode, URL_A } from './testing/test-bed.ts'
 import { gate, until } from '../../base/testing/test-time.ts'
 import { systemUptime } from '../../base/time/steady-time.ts'
@@ -80,6 +82,16 @@ test('an owner that says that the source failed ends a get whose transfer would 
   end(fail('source-short', { url: URL_A, expected: 8192, received: 100 }))
   await assert.rejects(get.done, failsWith('source-short'))
   await until(() => bed.node('n1').transfers.size === 0)
+})
+
+test('a call that the stop of the called node aborts fails with shutting-down', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2'])
+  const { calls, closing, close } = bed.of('n2')
+  calls.handle(DELIVERY_PROGRESS, () => orCancelled(new Promise(() => undefined), closing))
+  const asked = bed.of('n1').calls.call({ name: 'n2' }, DELIVERY_PROGRESS, { id: 'd', haveBytes: 0 }, { timeoutMs: 1000 })
+  await until(() => bed.cluster.calls.includes('n1>n2 delivery.progress'))
+  bed.services.delete('n2')
+  await Promise.all([assert.rejects(asked, failsWith('shutting-down')), close()])
 })
 
 test('only the node that ordered a delivery may change or see it', async (t) => {

@@ -9,9 +9,11 @@
 /** Higher times are invalid. Exact counting ends at 2^53. */
 export const MAX_LAMPORT_TIME: number = 2 ** 52
 
+/** Zero means "never". */
+export const FIRST_LAMPORT_TIME = 1
+
 export class LamportClock {
-  /** Zero means "never", so the first time is 1. */
-  #time = 1
+  #time = FIRST_LAMPORT_TIME
 
   get time(): number {
     return this.#time

@@ -110,6 +110,24 @@ test('others that only remember somebody as well forget nobody', () => {
   assert.ok(script.pushPull({}).statusTimes.get('web3')! > 0)
 })
 
+test('a member is undecided until it is listed or dropped', () => {
+  const script = restarted()
+  const undecided = (): string[] => script.machine.undecided().map(({ name }) => name)
+  assert.deepEqual(undecided(), ['web1', 'web2', 'web3'])
+  script.meet('web1').pushPull({ statusTimes: new Map([['web2', 0]]) })
+  assert.deepEqual(undecided(), ['web2', 'web3'])
+  script.advance(11_000)
+  assert.deepEqual([undecided(), recalled(script)], [[], ['web2']])
+})
+
+test('a new machine that joins makes nobody forgotten', () => {
+  const script = restarted()
+  script.advance(3000)
+  script.meet('new').pushPull({ time: 1, statusTimes: new Map([['new', 0]]) })
+  script.advance(11_000)
+  assert.deepEqual([script.statusOf('web1'), script.statusOf('web2')], ['failed', 'failed'])
+})
+
 test('a member that was already missing when the others came is listed once', () => {
   const script = restarted()
   script.advance(3000)

@@ -7,7 +7,7 @@
  *
  * - A member that another knows, and that is not alive, has failed.
  * - A member that has left is dropped.
- * - A member is also dropped if some sender did not know it and no other did.
+ * - A member is also dropped if some sender did not know it and no other did. A sender that has never been in a cluster does not count.
  * - If there is no member to ask, all count as missing until one says otherwise.
  *
  * The others may have restarted too, as after a power failure. So a member that is only remembered is reported with the time 0, which means
@@ -16,7 +16,8 @@
  * A member without a snapshot learns of the missing ones when it joins. It takes that list only in its first seconds: later, a member that
  * returns from a partition could bring back one that was pruned meanwhile.
  */
-import type { FailedMember } from '../codec/serf-messages.ts'
+import type { FailedMember, SerfState as ToldState } from '../codec/serf-messages.ts'
+import { FIRST_LAMPORT_TIME } from './lamport.ts'
 import type { MemberRules } from './member-rules.ts'
 import type { SerfState } from './serf-state.ts'
 import type { SerfMember } from './serf-types.ts'
@@ -59,6 +60,12 @@ export class Remembered {
     })
   }
 
+  /** The members that are not in the table yet, but may still be listed as failed. */
+  undecided(): { name: string; tags: FormerMember['tags'] }[] {
+    if (this.#dueAt === Infinity) return []
+    return this.names().flatMap((name) => (this.#state.members.has(name) ? [] : { name, tags: this.#open.get(name)!.tags }))
+  }
+
   /** The failed members, for a join; undefined if there are none. Those that are only remembered are left out. */
   failed(now: number): FailedMember[] | undefined {
     const failed = [...this.#state.members.values()].filter(({ status, statusTime }) => status === 'failed' && statusTime > 0)
@@ -70,11 +77,11 @@ export class Remembered {
   }
 
   /** Takes the status times and the failed members from another member's push/pull. The rest of it must have been merged already. */
-  told(statusTimes: ReadonlyMap<string, number>, failed: readonly FailedMember[], now: number): void {
+  told({ time, statusTimes, failedMembers: failed = [] }: ToldState, now: number): void {
     if (!this.#isTold) this.#dueAt = this.#newUntil = now + TOLD_MS
     this.#isTold = true
     if (now < this.#newUntil) for (const member of failed) this.#learn(member, now)
-    for (const name of this.#open.keys()) if (!statusTimes.has(name)) this.#unknown.add(name)
+    if (time !== FIRST_LAMPORT_TIME) for (const name of this.#open.keys()) if (!statusTimes.has(name)) this.#unknown.add(name)
     for (const [name, member] of this.#open) this.#find(name, member, now)
   }
 

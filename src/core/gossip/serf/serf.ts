@@ -175,6 +175,11 @@ export class SerfMachine {
     return name === this.#state.self.name ? this.#vivaldi.own : this.#coordinates.get(name)
   }
 
+  /** The members of an earlier run that are not listed yet, but may turn out to have failed. After some seconds there are none. */
+  undecided(): Pick<SerfMember, 'name' | 'tags'>[] {
+    return this.#remembered.undecided()
+  }
+
   /** The endpoints at which to look for the cluster after a restart, in random order. */
   rejoinEndpoints(): readonly Endpoint[] {
     return this.#rejoinEndpoints

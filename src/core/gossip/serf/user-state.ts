@@ -46,7 +46,7 @@ export function mergeUserState(
   const left = new Set(theirs.leftMembers)
   for (const node of left) rules.leave({ type: 'leave', time: theirs.statusTimes.get(node) ?? 0, node, isPrune: false }, now)
   for (const [node, time] of theirs.statusTimes) if (!left.has(node)) rules.join({ type: 'join', time, node }, now)
-  remembered.told(theirs.statusTimes, theirs.failedMembers ?? [], now)
+  remembered.told(theirs, now)
   if (ignoresOldEvents) events.ring.raiseMinTime(theirs.eventTime)
   events.merge(theirs.events)
 }

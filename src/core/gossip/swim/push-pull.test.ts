@@ -66,6 +66,12 @@ test('a member that another node holds dead or suspect is only suspected here; o
   assert.deepEqual([verdict?.from, verdict?.source], [SELF, 'push-pull'])
 })
 
+test('a suspect that is unknown here becomes a suspect member, and so is listed when it fails', () => {
+  const script = new ScriptedMachine()
+  joinWith(script, tableOf([recordOf('seed'), recordOf('a', 'suspect')]))
+  assert.equal(script.stateOf('a'), 'suspect')
+})
+
 test('a node that the other holds dead refutes that at once, and to that node first', () => {
   const script = new ScriptedMachine()
   joinWith(script, tableOf([recordOf(SELF, 'dead', { incarnation: 3 })]))

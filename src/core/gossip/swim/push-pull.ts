@@ -211,6 +211,8 @@ export class PushPullExchanges {
         return this.#rules.dead({ type: 'dead', incarnation, node, from: node }, 'push-pull', now)
       case 'dead':
       case 'suspect':
+        // A suspect is still a member. memberlist skips an unknown one, and never lists it if it fails.
+        if (state === 'suspect' && this.#state.table.get(node) === undefined) this.#rules.alive({ ...record, type: 'alive' }, now, false)
         return this.#rules.suspect({ type: 'suspect', incarnation, node, from: this.#state.self.node }, 'push-pull', now)
     }
   }

@@ -60,7 +60,10 @@ export const IMAGE_ROUTES: readonly Route[] = [
     body: imageChangeOrder,
     responses: { 200: json('A receipt for each member, also if some have failed.', imageChange) },
     errors: ['image-name-invalid', 'selector-invalid', 'selector-empty'],
-    handle: async ({ parts, body, caller }) => ok(await (await parts.images()).changes.order(body, caller.signer)),
+    async handle({ parts, body, caller }) {
+      if (body.selector !== undefined) await parts.decided(body.selector)
+      return ok(await (await parts.images()).changes.order(body, caller.signer))
+    },
   }),
   route({
     method: 'POST',
@@ -89,6 +92,7 @@ export const IMAGE_ROUTES: readonly Route[] = [
     ],
     async handle(request) {
       const { login, ...order } = request.body
+      await request.parts.decided(order.selector)
       const { pulls } = await request.parts.images()
       const { signer } = request.caller
       const pull = await pulls.order(login === undefined ? { ...order, signer } : { ...order, signer, credential: login })

@@ -91,6 +91,7 @@ export const ORDER_ROUTES: readonly Route[] = [
           reason: "this token may not send the agent's own files; upload yours with polycast send --upload, or send a URL",
         })
       const { deliveries } = request.parts
+      await request.parts.decided(request.body.selector)
       const same = await deliveries.orders.findSame(request.body)
       if (same !== undefined) return replyWith(request, deliveries.cluster.watch(same), () => undefined)
       const isDetached = request.query.reply === 'start'
@@ -234,6 +235,7 @@ export const ORDER_ROUTES: readonly Route[] = [
       'usage',
     ],
     async handle(request) {
+      await request.parts.decided(request.body.selector ?? 'all')
       const undo = await request.parts.deliveries.orders.undo(request.path['id'] ?? '', request.body, request.caller.signer)
       return replyWith(request, undo, () => undefined)
     },

@@ -48,6 +48,8 @@ export class TestApi {
   readonly warnings: Record<string, unknown>[] = []
   isReady: boolean = true
   joined: Promise<void> = Promise.resolve()
+  decided: (selector: string) => Promise<void> = () => Promise.resolve()
+  isStopping = false
   rates: Rates = { upload: 0, download: 0 }
   /** How often the agent was told to leave. */
   leaves: number = 0
@@ -139,6 +141,8 @@ export class TestApi {
         readiness: () => (api.isReady ? { status: 'ready' } : { status: 'not-ready', reason: 'the test says so' }),
         support: () => Promise.resolve({ config: 'name: n1\n', log: [] }),
         joined: () => api.joined,
+        decided: (selector) => api.decided(selector),
+        isStopping: () => api.isStopping,
         metrics: () => Promise.resolve({ text: '# metrics\n', contentType: 'text/plain; version=0.0.4' }),
         openapi: () => Promise.resolve(openapiReference()),
       },

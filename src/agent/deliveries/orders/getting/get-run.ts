@@ -107,11 +107,8 @@ export class RunningGet implements Get {
       return result
     } catch (raw) {
       const wasCancelled = this.#abort.signal.aborted && isPolycastError(raw, 'cancelled')
-      const error = wasCancelled
-        ? this.#isInterrupted
-          ? fail('shutting-down', {})
-          : fail('cancelled', { reason: this.#cancelReason })
-        : asPolycastError(raw)
+      const cause = wasCancelled ? fail('cancelled', { reason: this.#cancelReason }) : asPolycastError(raw)
+      const error = this.#isInterrupted ? fail('shutting-down', {}, raw) : cause
       if (!this.#isInterrupted) {
         await this.#end(wasCancelled, undefined, error)
         log.warn(
