@@ -11,6 +11,8 @@ const FEATURES = {
   'protocol-number': 1,
   /** It answers `orders.time`, and compares orders by their ranks. */
   'order-ranks': 1,
+  /** It answers `delivery.lock` and `delivery.unlock`. */
+  'id-locks': 1,
 } as const
 
 /** An ability that older agents lack. */

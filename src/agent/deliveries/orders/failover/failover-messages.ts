@@ -95,6 +95,8 @@ export interface ApiPlace {
 }
 const apiResult: z.ZodType<ApiPlace> = z.object({ port: z.int().min(1).max(65_535), isTls: z.boolean(), host: z.string().max(64) })
 
+const idParams = z.object({ id: deliveryId })
+
 /** Whether the called node coordinates a delivery, or has done so to its end. */
 export const DELIVERY_DRIVES: NodeCall<{ id: string; isBelowFloor?: boolean }, { drives: boolean }> = nodeCall(
   'delivery.drives',
@@ -110,3 +112,10 @@ export const DELIVERIES_INDEX: NodeCall<{ id?: string }, readonly Listed[]> = no
 export const DELIVERIES_SHOW: NodeCall<ShowParams, ShowResult> = nodeCall('deliveries.show', showParams, showResult)
 export const DELIVERY_COMMAND: NodeCall<CommandParams, unknown> = nodeCall('delivery.command', commandParams, nothing)
 export const NODE_API: NodeCall<unknown, ApiPlace> = nodeCall('node.api', nothing, apiResult)
+/** Locks an id at a replica, unless another node has the lock. */
+export const DELIVERY_LOCK: NodeCall<{ id: string }, { isGranted: boolean }> = nodeCall(
+  'delivery.lock',
+  idParams,
+  z.object({ isGranted: z.boolean() }),
+)
+export const DELIVERY_UNLOCK: NodeCall<{ id: string }, unknown> = nodeCall('delivery.unlock', idParams, nothing)

@@ -165,7 +165,8 @@ export class Orders {
     if (id === undefined || this.#opening.has(id)) return undefined
     const here = this.#outbounds.find(id)
     if (here !== undefined) await this.#sameOrder(here, order, id)
-    if (here === undefined ? isMadeId(id) : here.order.ended === undefined) return undefined
+    // After a restart a standby may coordinate an order of this node's ledger.
+    if (here === undefined ? isMadeId(id) && !this.#parts.ledger.orders.has(id) : here.order.ended === undefined) return undefined
     const known = await this.#outbounds.cluster.find(id).catch(() => undefined) // No replica answers: then the order gets no copies either.
     if (known === undefined || !isSameTarget(known, order)) return undefined
     if (known.isRelease === true && known.endedAt !== undefined && (await this.#parts.destinations.isUndone(id)))
@@ -196,7 +197,7 @@ export class Orders {
     return this.#outbounds.begin(record, { source: planned.source, supply, abort, signer })
   }
 
-  /** Orders an image pull whose image is resolved. Errors: order-refused, shutting-down, overloaded. */
+  /** Orders an image pull whose image is resolved. Errors: order-refused, shutting-down, overloaded, delivery-moved. */
   async pull(
     order: Required<Pick<OrderRecord, 'id' | 'name' | 'selector' | 'timeoutMs' | 'warnings' | 'image'>>,
     members: readonly string[],
@@ -212,7 +213,8 @@ export class Orders {
       givenAt: this.#nextGivenAt(),
       members: Object.fromEntries(members.map((name) => [name, null])),
     }
-    return this.#outbounds.begin(record, { source, supply: NO_SUPPLY, abort: new AbortController(), signer })
+    const isSame = ({ isImage }: DeliveryInfo): boolean => isImage === true
+    return this.#outbounds.begin(record, { source, supply: NO_SUPPLY, abort: new AbortController(), signer, isSame })
   }
 
   /** Gives up an order that is not recorded: nobody has heard of it yet. Undefined where there is none. */

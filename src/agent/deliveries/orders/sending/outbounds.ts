@@ -7,6 +7,7 @@ import type { Node } from '../../../cluster/node/node.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'
 import { ClusterDeliveries } from '../failover/cluster-deliveries.ts'
 import type { ApiPlace } from '../failover/failover-messages.ts'
+import { IdLocks } from '../failover/id-locks.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { isMadeId } from '../ids.ts'
 import { DELIVERY_CONFIRM, DELIVERY_PROGRESS, DELIVERY_READY, DELIVERY_RECEIPT } from '../delivery-messages.ts'
@@ -71,6 +72,7 @@ export class Outbounds {
   /** Opens the source of an order for the first time. */
   readonly openSource: OpenSource
   readonly #parts: Parts & OutboundParts
+  readonly #idLocks: IdLocks
   readonly #running = new Map<string, Outbound>()
   /** The running deliveries, and those that have ended and still recall members. */
   readonly #unfinished = new Map<string, Outbound>()
@@ -96,6 +98,7 @@ export class Outbounds {
       },
     })
     this.cluster = cluster
+    this.#idLocks = new IdLocks(parts)
     this.openSource = openSource.bind(undefined, { ...parts, standingLike: (order) => cluster.standingLike(order) })
     this.#parts = {
       ...parts,
@@ -187,17 +190,26 @@ export class Outbounds {
   }
 
   /** Records a new order and starts it. Resolves when two nodes have it, or no other one answers. Errors: delivery-moved, by `isSame`. */
-  async begin(given: OrderRecord, { source, supply, abort, signer, isSame }: Beginning): Promise<Outbound> {
+  begin(given: OrderRecord, beginning: Beginning): Promise<Outbound> {
+    const { id } = given
+    if (isMadeId(id)) return this.#begin(given, beginning, false)
+    return this.#idLocks.holding(id, beginning.abort.signal, async () => {
+      const other = await this.cluster.find(id).catch(() => undefined) // Without replicas nobody knows.
+      if (other !== undefined && beginning.isSame?.(other) === true)
+        throw fail('delivery-moved', { id, driver: other.origin ?? 'another node' })
+      return this.#begin(given, beginning, other !== undefined)
+    })
+  }
+
+  /** With `isTaken`, another order in the cluster has the same id. */
+  async #begin(given: OrderRecord, { source, supply, abort, signer }: Beginning, isTaken: boolean): Promise<Outbound> {
     const { guard } = this.#parts
     if (signer !== undefined) given.orderedBy = signer.identity.name
     const { id } = given
-    const other = isMadeId(id) ? undefined : await this.cluster.find(id).catch(() => undefined) // Without replicas nobody knows.
-    const isTaken = other !== undefined
-    if (isTaken && isSame?.(other) === true) throw fail('delivery-moved', { id, driver: other.origin ?? 'another node' })
     // A dry run has no copies, because nobody needs to finish it.
     const record = isTaken || given.placing?.dryRun === true ? given : await this.cluster.leadership.lead(given)
-    if (abort.signal.aborted) throw fail('cancelled', { reason: 'before it was recorded' })
     if (this.#parts.closing.aborted) throw fail('shutting-down', {})
+    if (abort.signal.aborted) throw fail('cancelled', { reason: 'before it was recorded' })
     if (signer !== undefined && guard !== undefined)
       record.signed = guard.sign(wordsOf(record, this.#parts.calls.selfName), termsOf(record), signer)
     const written = this.#parts.ledger.record({ t: 'order', order: record })

@@ -46,6 +46,17 @@ function pushIndex(registry: MockRegistry): { index: MockManifest; layers: Recor
   return { index: registry.pushManifest('multi', 'latest', OCI_INDEX, { schemaVersion: 2, mediaType: OCI_INDEX, manifests }), layers }
 }
 
+test('one id at two nodes in the same instant is one pull, and both callers get its result', async (t) => {
+  const bed = await ImageBed.open(t)
+  bed.registry.push('team/app', 'v1', [LAYER])
+  const nodes = await Promise.all(NAMES.map((name) => bed.start(name)))
+  let both: DeliveryInfo[] | undefined
+  const given = Promise.all(nodes.slice(0, 2).map((node) => pull(bed, node, { id: 'p' }))).then((infos) => (both = infos))
+  await Promise.race([given, passUntil(bed.clock, () => both !== undefined)])
+  const [first, second] = await given
+  assert.deepEqual([first!.state, second!.state, second!.origin], ['done', 'done', first!.origin])
+})
+
 test('all members get an image, and their engines have it though the registry is gone', async (t) => {
   const bed = await ImageBed.open(t)
   const image = bed.registry.push('team/app', 'v1', [LAYER])

@@ -1,7 +1,7 @@
 /** Takes orders to bring an image to the stores of members. It resolves the image, and hands the order to the deliveries. */
 import { isDeepStrictEqual } from 'node:util'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { DeliveryInfo } from '../../../deliveries/orders/delivery-info.ts'
 import { newId } from '../../../deliveries/orders/ids.ts'
@@ -90,7 +90,11 @@ export class ImagePulls {
         : [`The registry does not answer (${causeIn(stale.reason)}): this is what ${name} stood for ${minutes} min ago.`]
     const ordered = { repository, ...(tag === undefined ? {} : { tag }), digest, mediaType, size, isPublic, ageMs, platforms }
     const begin = () => deliveries.orders.pull({ id, name, selector, timeoutMs, warnings, image: ordered }, members, order.signer)
-    return coordination.provide(id, found, begin)
+    return coordination.provide(id, found, begin).catch(async (error: unknown) => {
+      // Another node has recorded a pull with this id while the image was being resolved here.
+      if (!isPolycastError(error, 'delivery-moved')) throw error
+      return this.#rejoin(await deliveries.cluster.show(id), order, name, image.digest)
+    })
   }
 
   /** A client repeats its order after a restart of this agent, and so brings the login again. */
