@@ -2,12 +2,13 @@
  * Tracks where one content's bytes lie: in the store's data file, or in files of the machine (placement.ts).
  * Moves them from one to the other, and checks whether those files have changed since.
  */
+import { truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Manifest } from '../../../core/content/manifest.ts'
 import type { FileList } from '../../../outputs/disk/file-list.ts'
 import type { RunBatch } from '../../../outputs/disk/file-batches.ts'
 import type { Range } from '../../../outputs/output-source.ts'
-import { fromErrno } from '../../base/errno.ts'
+import { fromErrno, rethrow } from '../../base/errno.ts'
 import type { ContentPages } from './content-pages.ts'
 import { isDiskTight } from './space/free-space.ts'
 import { Handover } from './placed/handover.ts'
@@ -87,6 +88,34 @@ export class ContentLocation {
   reclaim(): Promise<void> {
     this.#reclaiming ??= this.#reclaim().finally(() => (this.#reclaiming = undefined))
     return this.#reclaiming
+  }
+
+  /**
+   * Lets a partial content take its missing chunks. Usually that is `reclaim`, but a tight disk has no room for the copy. Borrowed chunks
+   * then stay where they are. Chunks in the files at `dest` are forgotten, so that the fetch finds them there and borrows them.
+   */
+  async readyForFetch(dest: string | undefined): Promise<void> {
+    const content = this.#content
+    const { manifest, have, placements } = content.load()
+    const [placement] = placements
+    const isElsewhere = placement !== undefined && (dest === undefined || content.placedAt !== dest)
+    if (isElsewhere || !(await isDiskTight(content.directory, manifest))) return this.reclaim()
+    if (placement === undefined) {
+      if (!content.loans.isEmpty) await content.verify()
+      return
+    }
+    const first = manifest.chunkAt(placement.start)
+    await content.drop(Array.from({ length: manifest.knownChunks - first }, (_, i) => first + i).filter((chunk) => have.has(chunk)))
+    const empty = (): Promise<void> => savePlacements(this.#sideFile, []).then(() => truncate(content.path, content.totalBytes))
+    await content.relocate([], undefined, empty).catch(rethrow('data-dir', content.path))
+  }
+
+  /** The bytes in those files of the machine that hold the content and look unchanged. */
+  async unchangedBytes(): Promise<number> {
+    const files = this.#content.load().placements[0]?.files
+    if (files === undefined) return 0
+    const changed = new Set((await findChanged(files, this.#host.runBatch)).changed)
+    return files.nonEmpty().reduce((sum, index) => sum + (changed.has(index) ? 0 : files.lengths[index]!), 0)
   }
 
   /**

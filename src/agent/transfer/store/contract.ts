@@ -77,8 +77,11 @@ export interface Store {
    * The bytes of a new content with a `source` stay in that source.
    */
   create(manifest: Manifest, info: NewContent): Promise<StoredContent>
-  /** Whether something is at a path, and the store does not have the content that was last written there. */
-  hasUnknownFiles(path: string): Promise<boolean>
+  /**
+   * Whether the files at a path are worth reading for a content of `wantedBytes`: something is there, and the store does not have the
+   * content that was last written there, or too little is left of that one for the rest to fit on the disk.
+   */
+  hasUnknownFiles(path: string, wantedBytes: number): Promise<boolean>
   /**
    * Keeps the content of a swarm id or content id until the returned function is called, also one that is not here yet. It is not
    * evicted, collected, replaced or merged with a twin meanwhile. With a `user`, `remove` refuses it too, and names that user.
@@ -185,7 +188,9 @@ export interface StoredContent {
    */
   checkUnchanged(): Promise<boolean>
   /** Moves the bytes between the store and files of the machine. */
-  readonly location: Pick<ContentLocation, 'reclaim' | 'leaveAt'>
+  readonly location: Pick<ContentLocation, 'reclaim' | 'readyForFetch' | 'leaveAt'>
+  /** Gives a partial content the destination of a further fetch. */
+  setDestination(destination: Pick<NewContent, 'dest' | 'present'>): void
   /** Marks the content as used now. Eviction takes the least recently used contents first. */
   touch(): void
   /**

@@ -8,7 +8,7 @@
  */
 import { equalBytes } from '../../../core/lib/bytes.ts'
 import type { ChunkIndex, Place } from './chunk-index.ts'
-import { isDiskTight } from './space/free-space.ts'
+import { freeBytes, isDiskTight } from './space/free-space.ts'
 import type { Lender } from './placed/loans.ts'
 import type { Content } from './stored-content.ts'
 import { runLength } from './verification.ts'
@@ -29,12 +29,14 @@ export async function reuseChunks(
   const { manifest } = content
   const intake = new Intake(content)
   let isTight: boolean | undefined
+  const borrowsPresent = content.present !== undefined && (await lacksRoomForCopy(content))
   let chunk = content.have.nextClear(fromChunk)
   while (chunk < manifest.knownChunks && !intake.hasFailed && !shouldStop()) {
-    const source = placeOf(content, chunk, index)
+    const taken = content.present === undefined ? 0 : await takePresent(content, chunk, intake, borrowsPresent)
+    const source = taken > 0 ? undefined : placeOf(content, chunk, index)
     if (source === undefined || (await isInPlace(content, chunk, source))) {
       if (source !== undefined) intake.borrow(chunk, [source])
-      chunk = content.have.nextClear(chunk + (source === undefined ? await takePresent(content, chunk, intake) : 1))
+      chunk = content.have.nextClear(chunk + Math.max(1, taken))
       continue
     }
     isTight ??= await isDiskTight(content.directory, manifest)
@@ -70,13 +72,23 @@ async function isInPlace(content: Content, chunk: number, { owner, chunk: there 
   return !(await known.chunks).has(there) && !content.have.has(chunk)
 }
 
-/** Copies chunks from the files that were at the destination before. Returns how many chunks it has dealt with. */
-async function takePresent(content: Content, chunk: number, intake: Intake): Promise<number> {
+/** A directory is copied once more when it is written out. The store's copy of a single file can become that file. */
+async function lacksRoomForCopy({ directory, manifest, haveBytes }: Content): Promise<boolean> {
+  if (manifest.treeBytes > 0) return isDiskTight(directory, manifest)
+  return (await freeBytes(directory).catch(() => Infinity)) < (manifest.expectedBytes ?? 0) - haveBytes
+}
+
+/** Copies or borrows chunks from the files that were at the destination before. Returns how many chunks it has dealt with. */
+async function takePresent(content: Content, chunk: number, intake: Intake, mayBorrow: boolean): Promise<number> {
   const { present, manifest } = content
   const first = present?.find(manifest.chunkHash(chunk))
-  if (present === undefined || first === undefined) return 1
+  if (present === undefined || first === undefined) return 0
   const count = neighbours(content, chunk, (i, hash) => present.has(first + i, hash))
-  for (const run of await readVerified(content, chunk, count, () => present.read(first, count))) await intake.write(run)
+  for (const run of await readVerified(content, chunk, count, () => present.read(first, count))) {
+    const places = run.parts.map((_, i) => ({ owner: present, chunk: first + run.first - chunk + i }))
+    if (mayBorrow && manifest.chunkOffset(run.first) >= manifest.treeBytes) intake.borrow(run.first, places)
+    else await intake.write(run)
+  }
   return count
 }
 

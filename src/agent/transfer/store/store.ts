@@ -152,7 +152,11 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       limits: { quota: 0, keepFree: 0, ...options.limits },
       otherBytes: options.otherBytes ?? 0,
       partial: () => this.#table.partial(),
-      placed: (name) => [...this.#table.values()].filter((content) => content.name === name && content.placedAt !== undefined),
+      earlierVersions: ({ name, dest }) =>
+        [...this.#table.values()]
+          .filter((other) => other.name === name)
+          .concat(dest === undefined ? [] : this.#lastAt(dest))
+          .filter(({ placedAt }) => placedAt !== undefined),
     })
     this.#imageRoom = new ImageRoom(
       {
@@ -222,9 +226,12 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     return content.isRemoved ? this.create(manifest, info) : content
   }
 
-  async hasUnknownFiles(path: string): Promise<boolean> {
-    const [last] = this.#versions.at(path)
-    if (last !== undefined && this.#table.ofContentId(last).length > 0) return false
+  async hasUnknownFiles(path: string, wantedBytes: number): Promise<boolean> {
+    const [last] = this.#lastAt(path)
+    if (last !== undefined) {
+      const lackingBytes = wantedBytes - (await this.#room.look()).freeBytes
+      if (lackingBytes <= 0 || lackingBytes <= ((await this.#readable(last)?.location.unchangedBytes()) ?? 0)) return false
+    }
     return (await fs.promises.lstat(nativePath(path)).catch(() => undefined)) !== undefined
   }
 
@@ -436,7 +443,10 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     const release = content.hold('a transfer')
     try {
       const partial = [...this.#table.partial()].filter((other) => other.isLoaded)
-      return await this.#index.reuse(content, fromChunk, partial, () => this.#isClosed || content.isRemoved)
+      const { knownBytes } = content.manifest
+      const reused = await this.#index.reuse(content, fromChunk, partial, () => this.#isClosed || content.isRemoved)
+      if (!this.#isClosed && !content.isRemoved) await this.#room.checkRest(content, knownBytes)
+      return reused
     } finally {
       release()
     }
@@ -482,6 +492,12 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     this.#loaded.delete(content)
     this.#index.remove(content)
     this.#room.release(content)
+  }
+
+  /** The content that was last written to a path, and its twins. */
+  #lastAt(path: string): Content[] {
+    const [last] = this.#versions.at(path)
+    return last === undefined ? [] : [...this.#table.ofContentId(last)]
   }
 
   /** Records a content as the last version at a path. An earlier version whose bytes lay there is removed. */

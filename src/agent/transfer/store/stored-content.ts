@@ -455,6 +455,11 @@ export class Content implements StoredContent, ContentState {
     return reading
   }
 
+  setDestination({ dest, present }: Pick<NewContent, 'dest' | 'present'>): void {
+    this.dest = dest
+    this.present = present
+  }
+
   reuse(fromChunk: number): Promise<{ chunks: number; bytes: number }> {
     return this.#host.reuse(this, fromChunk)
   }
@@ -566,7 +571,8 @@ export class Content implements StoredContent, ContentState {
       haveFile.flush().then(() => haveFile.sync()),
       this.pages.sync(),
     ])
-    return claims === undefined && !this.#isRecoveryUnsaved ? readStamp(this.path) : undefined
+    // The side file may claim borrowed chunks, which the data file lacks.
+    return claims === undefined && !this.#isRecoveryUnsaved && this.loans.isEmpty ? readStamp(this.path) : undefined
   }
 
   /** Ends all work on its files: nothing below its directory is touched afterwards. */

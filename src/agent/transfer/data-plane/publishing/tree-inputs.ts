@@ -88,7 +88,7 @@ export class TreeInputs {
       await thread.remote.call('loadTrees')
       return unlessAborted(thread.part('trees').call('survey', dest, expectedBytes, averageBytes, signal), signal)
     })
-    return found && new PresentChunks(found, threads.runBatch)
+    return found && new PresentChunks(dest, found, threads.runBatch)
   }
 
   #list(request: TreeRequest, signal: AbortSignal): Promise<OpenTree> {

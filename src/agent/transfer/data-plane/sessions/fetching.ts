@@ -118,12 +118,14 @@ export class Fetching {
     // The ticket names only this node, so nobody would bring the missing chunks.
     if (!isHere && !isUnderWay && trackers.length === 0 && ticket.trackers.length > 0) throw sessions.notHere(swarmId)
     if (stored !== undefined) {
-      if (!isHere && !isUnderWay) await stored.location.reclaim()
+      if (!isHere && !isUnderWay) {
+        await stored.location.readyForFetch(dest)
+        stored.setDestination({ dest, present: await this.#survey(dest, stored.manifest, signal) })
+      }
       return sessions.open(stored, false, trackers, { swarmId, multicastWaitMs })
     }
     const manifest = told ?? (await this.#manifestBy(ticket, trackers, signal))
-    const isWorthSurvey = dest !== undefined && (manifest.expectedBytes ?? 0) >= MIN_SURVEYED_BYTES && (await store().hasUnknownFiles(dest))
-    const present = isWorthSurvey ? await this.#host.trees.survey(dest, manifest, signal) : undefined
+    const present = await this.#survey(dest, manifest, signal)
     const created = await store().create(manifest, { name: ticket.name, diskBytes: ticket.diskBytes, isForImages, dest, present })
     return sessions.open(created, false, trackers, { swarmId, multicastWaitMs })
   }
@@ -153,6 +155,13 @@ export class Fetching {
     const head = manifest && headOf(manifest, swarmId)
     if (head === undefined) throw sessions.notHere(swarmId)
     return head
+  }
+
+  /** The chunks of the files at a destination, if they are worth reading. */
+  async #survey(dest: string | undefined, manifest: Manifest, signal: AbortSignal): ReturnType<TreeInputs['survey']> {
+    const { expectedBytes = 0 } = manifest
+    if (dest === undefined || expectedBytes < MIN_SURVEYED_BYTES) return undefined
+    return (await this.#host.store().hasUnknownFiles(dest, expectedBytes)) ? this.#host.trees.survey(dest, manifest, signal) : undefined
   }
 
   /** Keeps the pass of a ticket once the ticket has led to the content's head. A content that is whole here needs no pass. */

@@ -9,10 +9,10 @@ import type { Manifest } from '../../../../core/content/manifest.ts'
 import type { Place } from '../chunk-index.ts'
 import type { ByteSource } from '../verification.ts'
 
-/** A content whose chunks are borrowed. */
+/** The holder of borrowed chunks: a content, or the files that another program has put at the destination. */
 export interface Lender {
   readonly placedAt: string | undefined
-  isRemoved: boolean
+  readonly isRemoved: boolean
   readonly laterVersions: number | undefined
   read(firstChunk: number, count: number, into?: Uint8Array): Promise<Uint8Array>
 }

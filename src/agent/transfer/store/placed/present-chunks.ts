@@ -3,9 +3,13 @@ import { HASH_BYTES } from '../../../../core/content/primitives.ts'
 import { equalBytes } from '../../../../core/lib/bytes.ts'
 import type { RunBatch } from '../../../../outputs/disk/file-batches.ts'
 import { FileList, type FileColumns } from '../../../../outputs/disk/file-list.ts'
+import type { Lender } from './loans.ts'
 import { Placement } from './placement.ts'
 
-export class PresentChunks {
+export class PresentChunks implements Lender {
+  readonly placedAt: string
+  readonly isRemoved: boolean = false
+  readonly laterVersions: undefined
   readonly #placement: Placement
   readonly #runBatch: RunBatch
   readonly #hashes: Uint8Array
@@ -13,8 +17,13 @@ export class PresentChunks {
   /** The number of a chunk, by the first bytes of its hash. */
   readonly #chunks: Map<number, number> = new Map()
 
-  /** The chunks are those of the files, one after the other. */
-  constructor({ files, lengths, hashes }: { files: FileColumns; lengths: readonly number[]; hashes: Uint8Array }, runBatch: RunBatch) {
+  /** The chunks are those of the files at `dest`, one after the other. */
+  constructor(
+    dest: string,
+    { files, lengths, hashes }: { files: FileColumns; lengths: readonly number[]; hashes: Uint8Array },
+    runBatch: RunBatch,
+  ) {
+    this.placedAt = dest
     this.#placement = new Placement(new FileList(files))
     this.#runBatch = runBatch
     this.#hashes = hashes
@@ -22,6 +31,10 @@ export class PresentChunks {
       this.#offsets.push(this.#offsets[chunk]! + length)
       this.#chunks.set(keyOf(hashes.subarray(chunk * HASH_BYTES)), chunk)
     }
+  }
+
+  get totalBytes(): number {
+    return this.#offsets.at(-1)!
   }
 
   find(hash: Uint8Array): number | undefined {
@@ -34,8 +47,8 @@ export class PresentChunks {
   }
 
   /** The unverified bytes of consecutive chunks. They are fewer if a file is gone. */
-  async read(chunk: number, count: number): Promise<Uint8Array> {
-    const buffer = Buffer.allocUnsafe(this.#offsets[chunk + count]! - this.#offsets[chunk]!)
+  async read(chunk: number, count: number, into?: Uint8Array): Promise<Uint8Array> {
+    const buffer = into ?? Buffer.allocUnsafe(this.#offsets[chunk + count]! - this.#offsets[chunk]!)
     return buffer.subarray(0, await this.#placement.read(buffer, this.#offsets[chunk]!, this.#runBatch))
   }
 }

@@ -9,7 +9,8 @@ import { fail, noRoom } from '../../../base/errors.ts'
 import { rethrow } from '../../../base/errno.ts'
 import type { StoreLimits } from '../contract.ts'
 import type { EvictionOrder } from './eviction-order.ts'
-import { diskSpace, type DiskSpace } from './free-space.ts'
+import { diskSpace, writableBytes, type DiskSpace } from './free-space.ts'
+import { diskBytes } from './garbage.ts'
 import type { Content } from '../stored-content.ts'
 
 /** The limits of a `Room`, and its access to the store. */
@@ -22,8 +23,8 @@ export interface RoomOptions {
   readonly otherBytes: number
   /** Contents that are not complete. */
   partial(): Iterable<Content>
-  /** Contents of a name that lie in delivered files. */
-  placed(name: string): Iterable<Content>
+  /** Contents in delivered files that may be earlier versions of one: they have its name, or are at its destination. */
+  earlierVersions(content: Content): Iterable<Content>
   /** Partial contents that were last used before this time go first. */
   expiredBefore(): number
   /** Removes a content; it leaves the order at once. */
@@ -111,7 +112,7 @@ export class Room {
 
   /**
    * Makes sure that the disk can hold a new content beside those being fetched, or rejects with `no-space`. Chunks that it shares with an
-   * older version delivered here need no room, but their amount is not known yet.
+   * older version or with the files at its destination need no room. Their amount is not known yet, so `checkRest` follows.
    */
   async checkDisk(content: Content): Promise<void> {
     const { freeBytes } = await this.look()
@@ -119,6 +120,23 @@ export class Room {
     const victims = this.#options.order.choose(this.#need(promised - freeBytes, content))
     if (victims !== undefined) await this.#keepFree(content, victims)
     else if (promised > freeBytes + this.#lendableBytes(content)) throw noRoom(this.#options.directory, promised, freeBytes)
+  }
+
+  /**
+   * Makes sure that the disk can hold the chunks that a content still lacks, or rejects with `no-space`. `searchedBytes` is the part of it
+   * that has been looked for on this disk. So a content that shares less than `checkDisk` has hoped does not fill the disk.
+   */
+  async checkRest(content: Content, searchedBytes: number): Promise<void> {
+    if (content.dataBytes <= this.#disk.freeBytes) return
+    const { directory, order } = this.#options
+    const freeBytes = await writableBytes(directory).catch(rethrow('data-dir', directory))
+    // Blocks may be allocated ahead of the writes.
+    const takenBytes = Math.max(content.haveBytes, diskBytes(content.directory))
+    const neededBytes = Math.min(searchedBytes, content.diskBytes) - takenBytes
+    if (neededBytes <= freeBytes) return
+    const victims = order.choose(this.#need(neededBytes - freeBytes, content))
+    if (victims === undefined) throw noRoom(directory, neededBytes, freeBytes)
+    await this.#evict(victims)
   }
 
   async setLimits(limits: StoreLimits): Promise<void> {
@@ -195,10 +213,10 @@ export class Room {
     return bytes + Math.max(0, Math.min(content.reservedBytes, content.diskBytes) - content.haveBytes)
   }
 
-  /** The size of the largest other content of the same name that lies in delivered files. */
+  /** The most bytes that a content may find in files of the machine. */
   #lendableBytes(content: Content): number {
-    let bytes = 0
-    for (const other of this.#options.placed(content.name)) if (other !== content) bytes = Math.max(bytes, other.totalBytes ?? 0)
+    let bytes = content.present?.totalBytes ?? 0
+    for (const other of this.#options.earlierVersions(content)) if (other !== content) bytes = Math.max(bytes, other.totalBytes ?? 0)
     return bytes
   }
 
