@@ -48,8 +48,13 @@ export function rulesIn(bytes: Uint8Array, where: string): string[] {
   }
   // As a pattern of git such a line would match nothing, and the files would be sent.
   const foreign = lines.findIndex((line) => /^[+-] /.test(line))
-  if (foreign < 0) return lines.filter((line) => line.trim() !== '' && !line.startsWith('#'))
+  if (foreign < 0) return lines.filter((line) => line.trim() !== '' && !line.startsWith('#')).map(anchored)
   throw fail('rules-unusable', { where, reason: `line ${foreign + 1} begins with the + or - of a filter of rsync` })
+}
+
+/** Turns `./build`, as tar and the shell have it, into `/build`. As a pattern of git it would match nothing. */
+export function anchored(rule: string): string {
+  return rule.replace(/^(!?)(?:\.\/+)+/, '$1/')
 }
 
 /** Returns the rules if an order can carry them. Errors: rules-unusable. */

@@ -24,6 +24,8 @@ test('a file of rules may be saved in any way, but not as a filter of rsync', as
     await writeFile(join(folder, 'rules'), '\ufeff*.log\r\n\r\n# a comment\r\n!keep.log', encoding)
     assert.deepEqual(await rulesOf(flags), ['*.log', '!keep.log'])
   }
+  await writeFile(join(folder, 'rules'), './secret.env\n!./keep/\n.env')
+  assert.deepEqual(await rulesOf(flags), ['/secret.env', '!/keep/', '.env'])
   await writeFile(join(folder, 'rules'), '\n- *.log\n')
   await assert.rejects(rulesOf(flags), /line 2 begins with the \+ or -/)
 })

@@ -14,14 +14,14 @@ export interface RuleFlag {
  * `--include` before the first exclusion wins over all others. Errors: usage, rules-unusable, path-not-found, path-not-readable.
  */
 export async function rulesOf(flags: readonly RuleFlag[]): Promise<string[]> {
-  const { checkedRules } = await import('../../agent/base/source-choice.ts')
+  const { anchored, checkedRules } = await import('../../agent/base/source-choice.ts')
   const first = flags.findIndex(({ flag }) => flag !== 'include')
   let rules: string[] = []
   for (const { flag, value } of first < 0 ? flags : [...flags.slice(first), ...flags.slice(0, first)]) {
     const patterns = await patternsOf([{ flag, value }])
     if (flag === 'exclude-from') rules = rules.concat(patterns)
-    // In a `.gitignore`, `./build` would match nothing, `#*#` would be a comment, and `!old` an exception.
-    else rules.push((flag === 'include' ? '!' : '') + value.replace(/^\.\//, '/').replace(/^[#!]/, '\\$&'))
+    // In a `.gitignore`, `#*#` would be a comment, and `!old` an exception.
+    else rules.push((flag === 'include' ? '!' : '') + anchored(value.replace(/^[#!]/, '\\$&')))
   }
   return checkedRules(rules, 'the flags')
 }

@@ -27,10 +27,7 @@ export function addSend(program: Command): void {
     .option('--include <pattern>', 'make an exception to --exclude and to the .polycastignore of the source; for hf://, take only these')
     .option('--exclude-from <file>', 'read patterns from a file, such as .gitignore')
     .option('--copy-links', 'deliver the targets of symbolic links in place of the links')
-    .option(
-      '--allow-empty',
-      'deliver an empty release, an S3 prefix without files, an emptied directory under --watch, or a source that is all excluded',
-    )
+    .option('--allow-empty', 'deliver a source without files, or one that is all excluded, with no refusal, question or warning')
     .option('-n, --dry-run', 'print what each member would write, replace and remove, and change nothing')
     .option('--max-delete <count>', 'fail on a member, without changes, if more files than this would be removed: 100, 10%')
     .option('--release', 'members write it to a folder below DEST/releases, and switch the link DEST/current to it')

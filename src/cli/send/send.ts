@@ -1,5 +1,4 @@
 /** `polycast send`: a delivery with a receipt from each member. */
-import { readdir } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
 import { onAbort } from '../../agent/base/waiting.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
@@ -17,6 +16,7 @@ import { isOwnHost } from '../client/token.ts'
 import { OtherAgents } from '../deliveries/fallback-agents.ts'
 import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
+import { confirmIfEmpty, warnOfIdleFlags } from './source-checks.ts'
 
 /** The flags of `polycast send`. */
 export interface SendOptions extends CommonOptions, SourceFlags {
@@ -63,9 +63,11 @@ export async function send(source: string, options: SendOptions): Promise<number
     if (options.watch === true && options.dryRun === true)
       throw await failure('usage', { reason: '--dry-run cannot be combined with --watch.' })
     if (options.watch !== true && options.pause !== undefined) throw await failure('usage', { reason: '--pause needs --watch.' })
-    if (options.dest === '') context.note('polycast: --dest is empty, so members write the source under its own name\n')
-    await refuseEmptyRelease(given, options)
-    const body = await uploadIfMeant(context, given, options).catch((error: unknown) => {
+    await warnOfIdleFlags(context, given)
+    const isListedHere = options.agentPath !== true && options.watch !== true
+    const prepare = async (): Promise<SendOrder> =>
+      uploadIfMeant(context, isListedHere ? await confirmIfEmpty(context, given) : given, options)
+    const body = await prepare().catch((error: unknown) => {
       if (!context.interrupted.aborted || (error instanceof Failure && error.body.code === 'upload-timeout')) throw error
     })
     if (body === undefined) return INTERRUPTED
@@ -78,14 +80,6 @@ export async function send(source: string, options: SendOptions): Promise<number
   } finally {
     context.close()
   }
-}
-
-/** A release without files would take the application down, and usually comes from a build that has failed. */
-async function refuseEmptyRelease({ source, release, allowEmpty }: SendOrder, { agentPath, watch }: SendOptions): Promise<void> {
-  if (release !== true || allowEmpty === true || agentPath === true || watch === true || !isAbsolute(source)) return
-  // The agent reports a path that cannot be read.
-  const entries = await readdir(source).catch(() => undefined)
-  if (entries?.length === 0) throw await failure('source-empty', { path: source })
 }
 
 /**

@@ -1,6 +1,4 @@
 /** `polycast up`: its questions at the terminal, and its report. The work is done in agent/operations/setup. */
-import { createInterface } from 'node:readline/promises'
-import { unlessAborted } from '../../agent/base/waiting.ts'
 import type { UpResult } from '../../agent/operations/setup/bring-up.ts'
 import type { UpWish } from '../../agent/operations/setup/operator.ts'
 import { DEFAULT_API } from '../client/api-client.ts'
@@ -8,6 +6,7 @@ import { Context } from '../client/context.ts'
 import { explain, INTERRUPTED } from '../client/failure.ts'
 import { readInput } from '../arguments/payload-input.ts'
 import { count, formatTime, printable } from '../terminal/formatting.ts'
+import { askLine } from '../terminal/question.ts'
 
 /** Runs `up`. */
 export async function up({ json = false, ...flags }: UpWish & { readonly json?: boolean }): Promise<number> {
@@ -38,18 +37,12 @@ export async function up({ json = false, ...flags }: UpWish & { readonly json?: 
   }
 }
 
-/** Reads a line. Ctrl-D aborts `declined`. The terminal itself edits the line, so Ctrl-C stays a signal. */
+/** Ctrl-D aborts `declined`. */
 async function ask(question: string, signal: AbortSignal, declined: AbortController): Promise<string> {
-  const lines = createInterface({ input: process.stdin, terminal: false })
-  process.stderr.write(question)
-  try {
-    const line = await unlessAborted(lines[Symbol.asyncIterator]().next(), signal)
-    if (line.done === true) declined.abort()
-    declined.signal.throwIfAborted()
-    return line.value as string
-  } finally {
-    lines.close()
-  }
+  const line = await askLine(question, signal)
+  if (line === undefined) declined.abort()
+  declined.signal.throwIfAborted()
+  return line ?? ''
 }
 
 function reportOf(result: UpResult, wish: UpWish): string {

@@ -457,7 +457,7 @@ export const choiceFields: { [Key in keyof ChoiceWishes]-?: z.ZodExactOptional<z
       .describe("lines of a .gitignore, after those of the source's .polycastignore; excluded paths are neither sent nor removed"),
   ),
   copyLinks: optional(z.boolean().describe('deliver the targets of symbolic links in place of the links')),
-  allowEmpty: optional(z.boolean().describe('deliver a prefix without files, or a directory whose files are all excluded')),
+  allowEmpty: optional(z.boolean().describe('deliver a source without files, or one that is all excluded, with no refusal or warning')),
 }
 
 export const sendOrder: z.ZodType<SendOrder> = named<SendOrder>()(

@@ -1,7 +1,7 @@
 /** Turns the fields of an order that choose among a source's files into the choice for its reading, and the rules for its receivers. */
 import { isDeepStrictEqual } from 'node:util'
 import { fail } from '../../../base/errors.ts'
-import { checkedRules, rulesFor, type SourceChoice } from '../../../base/source-choice.ts'
+import { anchored, checkedRules, rulesFor, type SourceChoice } from '../../../base/source-choice.ts'
 import type { RecordedSource, SourceName } from '../../../transfer/contents/source-name.ts'
 import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
@@ -21,11 +21,12 @@ export interface ChoiceWishes {
  * Errors: usage, rules-unusable, path-not-readable.
  */
 export async function choiceOf(
-  { exclude = [], copyLinks = false, allowEmpty = false, uploaded }: ChoiceWishes & { readonly uploaded?: object },
+  { exclude: given = [], copyLinks = false, allowEmpty = false, uploaded }: ChoiceWishes & { readonly uploaded?: object },
   source: SourceName,
   isTree: boolean | undefined,
   secretsIn: string | undefined,
 ): Promise<SourceChoice | undefined> {
+  const exclude = given.map(anchored)
   // The client has applied the rules. The receivers still need them, to spare the excluded paths.
   if (source.kind === 'id' && uploaded !== undefined)
     return exclude.length === 0 ? undefined : { rules: checkedRules(exclude, 'the order') }
@@ -46,7 +47,7 @@ export async function choiceOf(
 
 /** Whether a repeated order asks for the recorded choice. The rules of the source's own file come first there, and are not compared. */
 export function isSameChoice({ exclude = [] }: ChoiceWishes, { rules = [] }: SourceChoice = {}): boolean {
-  return exclude.every((rule, index) => rule === rules[rules.length - exclude.length + index])
+  return exclude.every((rule, index) => anchored(rule) === anchored(rules[rules.length - exclude.length + index] ?? ''))
 }
 
 /** Whether a repeated order asks for the recorded files of a hub. */

@@ -63,6 +63,8 @@ export class Listing {
   #directories = 0
   #leftOut = 0
   #hasExcluded = false
+  /** It has no files, and the order does not expect that. */
+  #isSuspectEmpty = false
 
   constructor(root: string, options: ListOptions) {
     const { system = new QuickFiles(), openFiles = new Int32Array(1) } = options
@@ -89,15 +91,17 @@ export class Listing {
     // Some programs delete a file and write it anew: it is away for a moment only.
     for (const path of this.#gone.splice(0)) await this.#add(path)
     for (const path of this.#gone) this.#leaveOut(path, 'it was deleted while the directory was read')
-    const isEmptied = this.#hasExcluded && this.#entries.every(({ kind, path }) => kind === 'directory' || path === IGNORE_FILE)
-    if (isEmptied && this.#options.choice?.allowsEmpty !== true) throw fail('source-empty', { path: this.#root })
+    const hasNoFiles = this.#entries.every(({ kind, path }) => kind === 'directory' || path === IGNORE_FILE)
+    this.#isSuspectEmpty = hasNoFiles && this.#options.choice?.allowsEmpty !== true
+    if (this.#isSuspectEmpty && this.#hasExcluded) throw fail('source-empty', { path: this.#root })
     return this.#entries.splice(0)
   }
 
-  /** One sentence for each entry that was left out, with the reason, and one about the links that lead outside. */
+  /** One sentence for each entry that was left out, with the reason, and one each about the links that lead outside and a lack of files. */
   get warnings(): string[] {
     const more = this.#leftOut - this.#warnings.length
-    return [...this.#warnings, ...(more === 0 ? [] : [`${more} more were left out.`]), ...linkWarnings(this.#root, this.#outward)]
+    const empty = this.#isSuspectEmpty ? [`${this.#root} has no files, so the members lose theirs. --allow-empty ends this warning.`] : []
+    return [...empty, ...this.#warnings, ...(more === 0 ? [] : [`${more} more were left out.`]), ...linkWarnings(this.#root, this.#outward)]
   }
 
   async #list(below: string, names: readonly string[]): Promise<void> {

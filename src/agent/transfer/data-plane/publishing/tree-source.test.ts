@@ -67,6 +67,13 @@ test('excluded entries are left out without a warning, and a source of only such
   assert.deepEqual((await chosen(await folderFor(t), { rules: ['*'] })).paths, [])
 })
 
+test('a directory without files gets a warning, unless the order allows it', async (t) => {
+  const folder = await folderFor(t)
+  await mkdir(join(folder, 'assets'))
+  assert.match((await chosen(folder, {})).warnings.join(), /has no files, so the members lose theirs/)
+  assert.deepEqual((await chosen(folder, { allowsEmpty: true })).warnings, [])
+})
+
 test('links that lead outside are named, or are replaced by their targets', async (t) => {
   const folder = await folderFor(t)
   const source = join(folder, 'source')
@@ -259,6 +266,7 @@ test('entries other than files, directories and links are skipped and named', as
 
 test('skipped entries are listed up to a limit, and then counted', async (t) => {
   const folder = await folderFor(t)
+  await writeFile(join(folder, 'file'), '')
   execFileSync(
     'mkfifo',
     Array.from({ length: 103 }, (_, i) => join(folder, `pipe${i}`)),
