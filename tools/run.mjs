@@ -18,6 +18,7 @@ const MINIMUM_NODE = { major: 20, minor: 20 }
 const COMMANDS = {
   test: { help: 'the quick tier; `-- TIER|PART …` only these, `--files TEXT` only test files with TEXT in their path', run: runChecks },
   'test:all': { help: 'all tiers; as root on Debian it installs the programs that they need', run: (args) => runChecks(args, 'all') },
+  storm: { help: 'real agents under random orders and faults, with new seeds; `-- --help` tells how to choose', run: storm },
   demo: { help: 'one seed and 8 agents on this machine, and a file delivered to them; `-- PATH|URL` to choose the file', run: demo },
   build: { help: 'compile everything into dist/', run: async () => (await build()).status },
   lint: {
@@ -130,6 +131,12 @@ async function demo(args) {
   return new Promise((resolve) => {
     child.on('close', (code) => resolve(code ?? 128))
   })
+}
+
+/** @param {readonly string[]} args */
+async function storm(args) {
+  await requireBuild()
+  return run(process.execPath, ['--enable-source-maps', path.join(ROOT, 'dist/test/storm/main.js'), ...args])
 }
 
 /** @param {readonly string[]} args */

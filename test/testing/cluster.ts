@@ -297,6 +297,11 @@ export class Agent {
     return this.#process !== undefined && this.#process.exitCode === null && this.#process.signalCode === null
   }
 
+  /** The exit code of its last process, or the signal that ended it. Null while it runs. */
+  get exit(): number | NodeJS.Signals | null {
+    return this.#process?.exitCode ?? this.#process?.signalCode ?? null
+  }
+
   /** The prefix for commands on its host. */
   get launcher(): readonly string[] {
     return this.#options.launcher ?? []

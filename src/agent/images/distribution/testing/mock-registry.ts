@@ -29,7 +29,7 @@ export const OCI_MANIFEST = 'application/vnd.oci.image.manifest.v1+json'
 export const OCI_INDEX = 'application/vnd.oci.image.index.v1+json'
 
 export class MockRegistry {
-  /** `127.0.0.1:PORT`. */
+  /** `ADDRESS:PORT`. */
   readonly host: string
   readonly seen: Seen[] = []
   readonly gates: Map<string, Gate> = new Map()
@@ -43,13 +43,14 @@ export class MockRegistry {
 
   private constructor(server: Server) {
     this.#server = server
-    this.host = `127.0.0.1:${(server.address() as AddressInfo).port}`
+    const { address, port } = server.address() as AddressInfo
+    this.host = `${address}:${port}`
     server.on('request', (request: IncomingMessage, response: ServerResponse) => this.#answer(request, response))
   }
 
-  static async start(t: { after: (clean: () => Promise<void>) => void }): Promise<MockRegistry> {
+  static async start(t: { after: (clean: () => Promise<void>) => void }, address: string = '127.0.0.1'): Promise<MockRegistry> {
     const server = createServer()
-    server.listen(0, '127.0.0.1')
+    server.listen(0, address)
     await once(server, 'listening')
     const registry = new MockRegistry(server)
     t.after(() => registry.close())

@@ -116,9 +116,9 @@ export class MockHub {
   #linkKey = randomBytes(16)
 
   /** Starts both servers on free ports; it must be closed. */
-  static async start(): Promise<MockHub> {
+  static async start(address: string = '127.0.0.1'): Promise<MockHub> {
     const hub = new MockHub()
-    await Promise.all([hub.#hub, hub.#cdn].map((server) => once(server.listen(0, '127.0.0.1'), 'listening')))
+    await Promise.all([hub.#hub, hub.#cdn].map((server) => once(server.listen(0, address), 'listening')))
     return hub
   }
 
@@ -318,7 +318,8 @@ export class MockHub {
 }
 
 function originOf(server: http.Server): string {
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const { address, port } = server.address() as AddressInfo
+  return `http://${address}:${port}`
 }
 
 function hashOf(algorithm: string, ...parts: (string | Uint8Array)[]): string {

@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import http, { type IncomingMessage, type ServerResponse } from 'node:http'
 import https from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { CERTIFICATE, PRIVATE_KEY } from './certificate.ts'
 
 /** Answers a request; `count` is 1 for the first one to its path. */
@@ -30,6 +31,8 @@ export interface Served {
   readonly ending?: 'reset' | 'close' | 'stall'
   /** Bytes of one write, each sent only when the one before is gone. */
   readonly writeBytes?: number
+  /** The pause after each write. */
+  readonly pauseMs?: number
   readonly headers?: Readonly<Record<string, string>>
 }
 
@@ -132,6 +135,7 @@ async function send(request: IncomingMessage, response: ServerResponse, served: 
   for (let at = first ?? 0; at < end && !response.destroyed; at += writeBytes) {
     const part = bytes.subarray(at, Math.min(end, at + writeBytes))
     await new Promise<void>((resolve) => response.write(part, () => resolve()))
+    if (served.pauseMs !== undefined) await sleep(served.pauseMs)
   }
   if (cutAt === undefined && typeof served.announced !== 'number') response.end()
   else if (ending === 'reset') response.socket?.resetAndDestroy()

@@ -1,0 +1,280 @@
+/** Each check fires on a history that breaks its promise, and is silent on the nearest one that keeps it. */
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { EDITED, UPSTREAM, type Download, type Fault, type History, type Inventory, type Order } from '../history.ts'
+import { done, failing, fault, fired, partition, PLACE, QUOTA_BYTES, seen, source } from './testing/made-up-history.ts'
+import { CHECKS } from './violation.ts'
+
+type Entries = Partial<History>
+
+const proven = new Set<string>()
+
+/** `check` fires on the entries, and no other does. With each of the `remedies` on top of them, nothing fires. */
+function fires(check: (typeof CHECKS)[number], title: string, entries: Entries, ...remedies: Entries[]): void {
+  proven.add(check)
+  test(`${check}: ${title}`, () => {
+    assert.deepEqual(fired(entries), [check])
+    for (const remedy of remedies) assert.deepEqual(fired({ ...entries, ...remedy }), [], JSON.stringify(remedy))
+  })
+}
+
+const [v1, v2] = [done('v1', 100, 101), done('v2', 110, 111)]
+
+describe('destinations', () => {
+  const orders = [v1, v2]
+  const edit = (at: number, path = ''): Entries => ({ edits: [{ at: 1000 * at, place: PLACE, member: 'm', path }] })
+  fires(
+    'done',
+    'a member has the older version at its receipt',
+    { orders, sightings: [seen('receipt', 111, 'v1')] },
+    { sightings: [seen('receipt', 111, 'v2')] },
+  )
+  fires(
+    'whole',
+    'a file is half written',
+    { orders, sightings: [seen('meanwhile', 110.5, 'half')] },
+    { sightings: [seen('meanwhile', 110.5, 'v1')] },
+  )
+  fires('whole', 'a file is missing for a moment', { orders, sightings: [seen('meanwhile', 110.5, {})] }, edit(105), {
+    sightings: [seen('meanwhile', 100.5, {})],
+  })
+  fires('done', 'an edit outlasts the next delivery', { orders, sightings: [seen('receipt', 111, EDITED)], ...edit(105) }, edit(110.5))
+  fires(
+    'whole',
+    'the edit of another file excuses nothing',
+    { orders, sightings: [seen('meanwhile', 112, EDITED)], ...edit(111.5, 'other') },
+    edit(111.5),
+  )
+
+  const trees = [done('v1', 100, 101, { source: source('v1', ['a', 'b']) }), done('v2', 110, 111, { source: source('v2', ['a', 'b']) })]
+  const mix = { a: 'v2', b: 'v1' }
+  fires(
+    'whole',
+    'a release is a mix, which only a plain directory may be while it changes',
+    { orders: trees, sightings: [seen('meanwhile', 110.5, mix, { isRelease: true })] },
+    { sightings: [seen('meanwhile', 110.5, mix)] },
+  )
+
+  fires(
+    'last',
+    'the older of two orders wins',
+    { orders, sightings: [seen('end', 200, 'v1')] },
+    { orders: [v1, done('v2', 101, 102, { at: 's2', from: 100_200 })] },
+  )
+  const together = [v1, done('v2', 100, 101, { at: 's2' })]
+  const ends = (...versions: string[]): Entries => ({
+    sightings: versions.map((one, index) => seen('end', 200, one, { member: ['m', 's1'][index]! })),
+  })
+  fires(
+    'last',
+    'members end with different ones of two simultaneous orders',
+    { orders: together, ...ends('v1', 'v2') },
+    ends('v1', 'v1'),
+    ends('v2', 'v2'),
+  )
+  const cancelled = failing({ ...v2, cancelledAt: v2.from }, 'cancelled')
+  fires(
+    'last',
+    'a cancelled order is written',
+    { orders: [v1, cancelled], ...ends('v2') },
+    { orders: [v1, { ...cancelled, doneAfterAll: ['m'] }] },
+    { faults: [partition(['s1', 'm'], 110, 115)] },
+  )
+})
+
+describe('results', () => {
+  const { m: _, ...others } = v1.receipts
+  const omitting = { orders: [{ ...v1, receipts: others }] }
+  fires(
+    'done',
+    'a member that is down is left out',
+    { ...omitting, faults: [fault('kill', 'm', 90, 120)] },
+    { faults: [fault('restart', 'm', 90, 120)] },
+    { faults: [fault('absent', 'm', 0, 95)] },
+  )
+  fires(
+    'done',
+    'a member is left out long after its restart',
+    { ...omitting, faults: [fault('restart', 'm', 50, 55)] },
+    { faults: [fault('restart', 'm', 50, 55), partition(['m', 's1'], 52, 99)] },
+  )
+  fires('done', 'a command exits with 0 after a failure', {
+    orders: [{ ...failing(v1, 'cancelled'), cancelledAt: 0, result: { error: { code: 'cancelled', message: '' }, exitCode: 0 } }],
+  })
+  fires('done', 'a delivery is done despite a failed receipt', { orders: [{ ...failing(v1, 'cancelled'), cancelledAt: 0, result: {} }] })
+  fires('fresh', 'an order fails after the storm', { orders: [failing({ ...v1, isAfterwards: true }, 'no-space')] })
+  const twins = [done('v1', 100, 101, { result: { origin: 's1' } }), done('v1', 100, 101, { at: 's2', result: { origin: 's2' } })]
+  fires(
+    'once',
+    'one id runs at two seeds',
+    { orders: twins, faults: [partition(['s1', 'm'], 99, 102)] },
+    { faults: [partition(['s1', 's2'], 99, 102)] },
+    { orders: [twins[0]!, { ...twins[1]!, result: { origin: 's1' } }] },
+  )
+})
+
+describe('excuses', () => {
+  const failed = (code: string, more: Partial<Order> = {}): Entries => ({ orders: [failing({ ...v1, ...more }, code)] })
+  const during = (kind: Fault['kind'], at: string): Entries => ({ faults: [fault(kind, at, 95, 105)] })
+  const all = {
+    faults: [
+      ...(['kill', 'full-disk'] as const).flatMap((kind) => ['s1', 's2', 'm'].map((at) => fault(kind, at, 95, 105))),
+      partition(['s1', 'm'], 95, 105),
+    ],
+  }
+  for (const code of ['internal', 'content-damaged', 'bad-request', 'not-a-seed'])
+    fires('fails', `no fault excuses ${code}`, { ...failed(code), ...all })
+  fires('fails', 'no fault excuses a time-out', { ...failed('delivery-timeout'), ...all }, failed('delivery-timeout', { isHurried: true }))
+  fires(
+    'fails',
+    'a cancel needs a caller',
+    { ...failed('cancelled'), ...during('restart', 's1') },
+    failed('cancelled', { cancelledAt: 100_500 }),
+  )
+  fires(
+    'fails',
+    'only a newer order supersedes',
+    { orders: [v1, failing(v2, 'delivery-superseded')] },
+    { orders: [failing({ ...v1, to: 111_000 }, 'delivery-superseded'), v2] },
+  )
+  fires(
+    'fails',
+    'a quota is full only of contents',
+    failed('quota-exceeded'),
+    failed('quota-exceeded', { source: { ...v1.source, bytes: QUOTA_BYTES } }),
+  )
+  fires(
+    'fails',
+    'the disk of a bystander is full',
+    { ...failed('no-space'), ...during('full-disk', 's2') },
+    during('full-disk', 'm'),
+    during('full-disk', 's1'),
+  )
+  fires('fails', 'a disk was full before the order', { ...failed('no-space'), faults: [fault('full-disk', 'm', 90, 99)] })
+  fires('fails', 'another member is down', { ...failed('member-unreachable'), ...during('kill', 's2') }, during('kill', 'm'), {
+    faults: [partition(['m', 's1'], 70, 105)],
+  })
+  fires('fails', 'a member was down long before', { ...failed('member-unreachable'), faults: [fault('kill', 'm', 50, 55)] })
+  fires(
+    'fails',
+    'an order with a timeout gives up a member that is dead',
+    { ...failed('member-unreachable', { hasTimeout: true }), faults: [fault('kill', 'm', 60, 100)] },
+    failed('member-unreachable'),
+  )
+  fires('fails', 'a killed member has not left', { ...failed('member-left'), ...during('kill', 'm') }, during('restart', 'm'))
+  const spoiled = { ...v1.source, spoiled: { from: 100_500, to: 100_600 } }
+  fires('fails', 'an intact source has changed', failed('path-changed'), failed('path-changed', { source: spoiled }))
+  fires('fails', 'a source that was copied has changed', failed('path-changed', { source: spoiled, isCopied: true }))
+  const url = source('v1', [''], 'url')
+  fires(
+    'fails',
+    'a server fails without an outage',
+    { ...failed('source-failed', { source: url }), ...during('kill', 's2') },
+    during('outage', UPSTREAM),
+  )
+
+  const get = failing(
+    done('v1', 110, 111, { id: 'get', kind: 'get', at: 'm', place: 'copy', source: { ...url, kind: 'id', deliveredBy: 'v1' } }),
+    'content-not-found',
+  )
+  const collected = (...members: string[]): Entries => ({ collections: members.map((member) => ({ member, from: 105_000, to: 105_001 })) })
+  fires('fails', 'a content is not found though one member has it', { orders: [v1, get], ...collected('s1') }, collected('s1', 's2'))
+})
+
+describe('standstill', () => {
+  const slow = done('v1', 100, 160)
+  const steps = (count: number): number[] => Array.from({ length: count }, (_, index) => 130_000 + 30_000 * index)
+  fires(
+    'hang',
+    'an order stands still for a minute, while a slow one may take any time',
+    { orders: [slow] },
+    { orders: [done('v1', 100, 700, { progress: steps(19) })] },
+  )
+  fires(
+    'hang',
+    'the fault of a member that is done explains nothing',
+    { orders: [{ ...slow, receipts: { ...slow.receipts, s2: { at: 100_000 } } }], faults: [fault('kill', 's2', 110, 150)] },
+    { faults: [fault('kill', 'm', 110, 150)] },
+    { faults: [partition(['s1', 'm'], 110, 150)] },
+  )
+  fires('hang', 'a short fault explains only its own time and a recovery', { orders: [slow], faults: [fault('freeze', 'm', 130, 131)] })
+  fires('hang', 'a member that has not joined explains nothing', { orders: [slow], faults: [fault('absent', 'm', 0, 150)] })
+  const { result: _, ...endless } = v1
+  fires('hang', 'an order never ends', { orders: [endless] })
+  const wait = { check: 'catch-up', subject: PLACE, what: 'm gets v1', parties: [], from: 0, to: 1, isMet: false } as const
+  fires('catch-up', 'a member never gets a standing order', { waits: [wait] }, { waits: [{ ...wait, isMet: true }] })
+})
+
+describe('downloads', () => {
+  const download = (result: NonNullable<Download['result']>, more: Partial<Download> = {}): Entries => ({
+    downloads: [
+      {
+        way: 'mirror',
+        subject: 'app',
+        member: 'm',
+        wanted: 'v2',
+        earlier: ['v1'],
+        from: 100_000,
+        to: 101_000,
+        progress: [],
+        result,
+        ...more,
+      },
+    ],
+  })
+  const outage = { faults: [fault('outage', UPSTREAM, 99, 102)] }
+  fires('bytes', 'a client gets wrong bytes', { ...download({ hash: 'other' }), ...outage }, download({ hash: 'v2' }))
+  fires('bytes', 'the mirror gives an old tag while the registry is up', download({ hash: 'v1' }), outage)
+  fires('bytes', 'the cache gives an old file', { ...download({ hash: 'v1' }, { way: 'cache' }), ...outage })
+  const elsewhere = { faults: [fault('kill', 's1', 99, 102), fault('full-disk', 'm', 99, 102)] }
+  fires(
+    'fails',
+    'a download fails for the fault of another member, or a full disk',
+    { ...download({ error: '502' }), ...elsewhere },
+    outage,
+    { faults: [fault('kill', 'm', 99, 102)] },
+  )
+  fires(
+    'hang',
+    'a download stands still',
+    download({ hash: 'v2' }, { to: 160_000 }),
+    download({ hash: 'v2' }, { to: 160_000, progress: [130_000] }),
+  )
+})
+
+describe('messages', () => {
+  const origin = { topic: 't', publisher: 's1', epoch: 'e' }
+  const message = (seq: number, payload = String(seq)) => ({ type: 'message', ...origin, seq, at: 0, payload }) as const
+  const published = [message(1), message(2)]
+  fires(
+    'message',
+    'one is lost',
+    { published, heard: [message(2)] },
+    { heard: published },
+    { heard: [{ type: 'missed', ...origin, from: 1, to: 1, reason: 'gone' }, message(2)] },
+  )
+  fires(
+    'message',
+    'one comes again',
+    { published, heard: [...published, message(2)] },
+    { heard: [...published, { type: 'start' }, message(2)] },
+  )
+  fires('message', 'a repeated request is published twice', { published, heard: [...published, message(3, '2')] })
+})
+
+describe('agents', () => {
+  const before = { descriptors: 40, threads: 12 }
+  const left = (more: Partial<Inventory>): Entries => ({
+    inventories: [{ member: 'm', temporaryFiles: [], store: [], openFiles: [], before, after: before, ...more }],
+  })
+  fires('crash', 'an agent ends by itself', { crashes: [{ subject: 'm', what: 'it has ended' }] })
+  fires('files', 'a temporary folder stays', left({ temporaryFiles: ['files/.polycast-1'] }), left({}))
+  fires('store', 'a content stays', left({ store: ['v1'] }))
+  fires('descriptors', 'a source stays open', left({ openFiles: ['/sources/v1'] }))
+  fires('descriptors', 'sockets pile up', left({ after: { ...before, descriptors: 80 } }), left({ after: { ...before, descriptors: 45 } }))
+  fires('threads', 'threads pile up', left({ after: { ...before, threads: 16 } }))
+})
+
+test('each check has a history that makes it fire', () => {
+  assert.deepEqual(proven, new Set(CHECKS))
+})

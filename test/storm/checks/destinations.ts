@@ -1,0 +1,86 @@
+/** Checks the files that were seen at the destinations against the orders for them. */
+import { EDITED, type Hashes, type History, type Order, type Sighting, type SourceFacts } from '../history.ts'
+import { coordinatorsOf, effectOf, faultsAmong, isBefore, overlaps } from './causes.ts'
+import type { Violation } from './violation.ts'
+
+type Version = SourceFacts['versions'][number]
+
+const CHECK_OF = { receipt: 'done', meanwhile: 'whole', end: 'last' } as const
+
+export function checkDestinations(history: History): Violation[] {
+  return [...new Set(history.sightings.map(({ place }) => place))].flatMap((place) => {
+    const orders = history.orders.filter((order) => order.place === place)
+    const sightings = history.sightings.filter((sighting) => sighting.place === place)
+    const wrong = sightings.flatMap((sighting): Violation[] => {
+      const what = complaintAbout(history, orders, sighting)
+      return what === undefined ? [] : [{ check: CHECK_OF[sighting.occasion], subject: place, what: `${sighting.member} has ${what}` }]
+    })
+    return [...wrong, ...disagreementOf(orders, sightings)]
+  })
+}
+
+export function areSame(a: Hashes, b: Hashes): boolean {
+  return Object.keys({ ...a, ...b }).every((path) => a[path] === b[path])
+}
+
+/** Each file must be of an order that the member has done, or of one that is not older. A release, and every end, is of one version. */
+function complaintAbout(history: History, orders: readonly Order[], sighting: Sighting): string | undefined {
+  const { at, member, files, occasion } = sighting
+  const done = orders.filter(
+    ({ receipts: { [member]: receipt } }) => receipt !== undefined && receipt.error === undefined && receipt.at <= at,
+  )
+  const due = orders
+    .filter((order) => order.from <= at && !done.some((other) => isBefore(order, other)))
+    .filter((order) => !(occasion === 'end' && isCalledOff(history, order, member)))
+    .flatMap(({ source }) => source.versions)
+  const edits = history.edits.filter((edit) => edit.place === sighting.place && edit.member === member && edit.at <= at)
+  const describe = (path: string): string => `${describeFile(orders, path, files[path])} at '${path}'`
+
+  const isRight = (path: string): boolean => {
+    if (due.some(({ hashes }) => hashes[path] === files[path])) return true
+    if (files[path] === undefined && done.length === 0) return true
+    if (files[path] !== undefined && files[path] !== EDITED) return false
+    // The next delivery restores a file of its source, and leaves an edited file that the source has dropped.
+    const isDropped = due.some(({ hashes }) => !(path in hashes))
+    return edits.some((edit) => edit.path === path && (isDropped || done.every(({ from }) => from <= edit.at)))
+  }
+  const wrong = Object.keys(Object.assign({}, files, ...due.map(({ hashes }) => hashes)) as Hashes).find((path) => !isRight(path))
+  if (wrong !== undefined) return `${describe(wrong)}; ${due.map(({ name }) => name).join(' or ') || 'nothing'} is due`
+
+  const mustBeOne = (sighting.isRelease || occasion === 'end') && Object.keys(files).length > 0 && edits.length === 0
+  return mustBeOne && versionIn(due, files) === undefined ? `a mix: ${Object.keys(files).map(describe).join(', ')}` : undefined
+}
+
+/** A member that has failed has changed nothing, unless a fault has kept its receipt or the recall from arriving. */
+function isCalledOff(history: History, order: Order, member: string): boolean {
+  const faults = faultsAmong(history, [member, ...coordinatorsOf(history, order)]).filter(({ kind }) => kind !== 'full-disk')
+  const hasFailed = order.receipts[member]?.error !== undefined && order.doneAfterAll?.includes(member) !== true
+  return hasFailed && !faults.some((fault) => overlaps(effectOf(fault), order))
+}
+
+/** The members that have answered all of the last orders must end with the same version. */
+function disagreementOf(orders: readonly Order[], sightings: readonly Sighting[]): Violation[] {
+  const last = orders.filter((order) => !orders.some((other) => isBefore(order, other)))
+  const hasAnswered = (member: string): boolean =>
+    last.every(
+      ({ receipts: { [member]: receipt } }) => receipt !== undefined && [undefined, 'delivery-superseded'].includes(receipt.error?.code),
+    )
+  const versions = orders.flatMap(({ source }) => source.versions)
+  const held = sightings
+    .filter(({ occasion, member }) => occasion === 'end' && hasAnswered(member))
+    .map(({ member, files }) => ({ member, name: versionIn(versions, files)?.name }))
+    .filter(({ name }) => name !== undefined)
+  if (new Set(held.map(({ name }) => name)).size <= 1) return []
+  const what = `the members differ: ${held.map(({ member, name }) => `${member} has ${name}`).join(', ')}`
+  return [{ check: 'last', subject: orders[0]!.place, what }]
+}
+
+function versionIn(versions: readonly Version[], files: Hashes): Version | undefined {
+  return versions.find(({ hashes }) => areSame(hashes, files))
+}
+
+function describeFile(orders: readonly Order[], path: string, hash: string | undefined): string {
+  if (hash === undefined) return 'no file'
+  const version = orders.flatMap(({ source }) => source.versions).find(({ hashes }) => hashes[path] === hash)
+  return version?.name ?? (hash === EDITED ? 'an edited file' : 'bytes of no version')
+}

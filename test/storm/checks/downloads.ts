@@ -1,0 +1,27 @@
+/** Checks the pulls through the mirror and the downloads through the cache. */
+import { UPSTREAM, type Download, type History } from '../history.ts'
+import { effectOf, faultsAmong, isDown, overlaps } from './causes.ts'
+import type { Violation } from './violation.ts'
+
+export function checkDownloads(history: History): Violation[] {
+  return history.downloads.flatMap((download): Violation[] => {
+    const { result, subject, member, way } = download
+    if (result === undefined) return []
+    if ('error' in result)
+      return mayFail(history, download) ? [] : [{ check: 'fails', subject, what: `the ${way} of ${member} fails: ${result.error}` }]
+    const isEarlier = download.earlier.includes(result.hash)
+    // While a registry is down, the mirror gives the last known image of a tag.
+    if (result.hash === download.wanted || (isEarlier && way === 'mirror' && hasOutage(history, download))) return []
+    return [{ check: 'bytes', subject, what: `the ${way} of ${member} gives ${isEarlier ? 'an earlier version' : 'bytes of no version'}` }]
+  })
+}
+
+/** The faults of other members are no cause, and neither is a full disk: the agent then passes the upstream's bytes on by itself. */
+function mayFail(history: History, download: Download): boolean {
+  const isGone = faultsAmong(history, [download.member]).some((fault) => isDown(fault) && overlaps(fault, download))
+  return isGone || hasOutage(history, download)
+}
+
+function hasOutage(history: History, download: Download): boolean {
+  return faultsAmong(history, [UPSTREAM]).some((fault) => overlaps(effectOf(fault), download))
+}

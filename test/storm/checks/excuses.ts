@@ -1,0 +1,132 @@
+/**
+ * The failures that the manual allows, by their codes. Each rule looks in the history for a cause of that failure at that member. A code
+ * without a rule is never excused, and a busy machine excuses nothing.
+ */
+import type { ErrorCode } from '#src/agent/base/error-table.js'
+import { UPSTREAM, type Fault, type History, type Order, type Span } from '../history.ts'
+import { coordinatorsOf, effectOf, faultsAmong, isBefore, isDown, overlaps, RECOVERY_MS, seedsOf } from './causes.ts'
+
+/** One failure. An order that fails as a whole has its own node as `member`. */
+export interface Failed {
+  readonly history: History
+  readonly order: Order
+  readonly member: string
+  /** From the order's beginning to this failure. */
+  readonly span: Span
+}
+
+/** Names the cause, if the history has one. */
+type Rule = (failed: Failed) => string | undefined
+
+/** The storm's own code for an undo whose agent was lost before it answered. It is not given again, since that would go back further. */
+export const NO_ANSWER = 'no-answer'
+
+/** A member that gossip still calls alive is given up after this silence. */
+const SILENCE_MS = 15_000
+/** After this silence gossip has declared a member dead, even on a busy machine. */
+const DEAD_AFTER_MS = 35_000
+
+/** A content is in use for some seconds after its order, and a store needs some room beside its contents. */
+const QUOTA_SHARE = 0.8
+
+const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
+  cancelled: [cancel],
+  'delivery-timeout': [shortTimeout],
+  'delivery-superseded': [newerOrder],
+  'quota-exceeded': [fullQuota],
+  'no-space': [fullDisk],
+  'path-changed': [spoiledSource],
+  'path-not-found': [spoiledSource],
+  'source-changed': [spoiledSource],
+  'source-not-found': [spoiledSource],
+  'source-failed': [outage],
+  'source-short': [outage],
+  'content-not-found': [noHolder],
+  'member-unreachable': [silentMember],
+  'member-left': [stoppedMember],
+  'api-unreachable': [agentDown],
+  'shutting-down': [agentDown],
+  [NO_ANSWER]: [agentDown],
+}
+
+export function excuseOf(code: string, failed: Failed): string | undefined {
+  return (RULES[code as ErrorCode] ?? []).map((rule) => rule(failed)).find((cause) => cause !== undefined)
+}
+
+function cancel({ order, span }: Failed): string | undefined {
+  return (order.cancelledAt ?? Infinity) <= span.to! ? 'a cancel' : undefined
+}
+
+function shortTimeout({ order }: Failed): string | undefined {
+  return order.isHurried === true ? 'a timeout that is too short for the rate' : undefined
+}
+
+function newerOrder({ history, order, span }: Failed): string | undefined {
+  const rivals = history.orders.filter((other) => other.place === order.place && other.id !== order.id && other.from <= span.to!)
+  return rivals.some((other) => !isBefore(other, order)) ? 'a newer order' : undefined
+}
+
+function fullQuota({ history, member, span }: Failed): string | undefined {
+  const { quotaBytes = Infinity } = history.members.find(({ name }) => name === member)!
+  const recent = { from: span.from - RECOVERY_MS, to: span.to! }
+  const bytes = history.orders.filter((other) => overlaps(other, recent)).reduce((sum, { source }) => sum + source.bytes, 0)
+  return bytes > QUOTA_SHARE * quotaBytes ? 'more contents than the quota holds' : undefined
+}
+
+/** A member writes the content, a coordinator the order, and any seed may store a URL's bytes for all. */
+function fullDisk({ history, order, member, span }: Failed): string | undefined {
+  const writers = [member, ...coordinatorsOf(history, order), ...(order.source.kind === 'url' ? seedsOf(history) : [])]
+  return nameOf(faultsAmong(history, writers).find((fault) => fault.kind === 'full-disk' && overlaps(fault, span)))
+}
+
+/** An agent that has copied a source needs it no more. But it keeps that copy in its own delivered file, which the owner may edit. */
+function spoiledSource({ history, order, span }: Failed): string | undefined {
+  const { spoiled } = order.source
+  if (spoiled === undefined || !overlaps(spoiled, span)) return undefined
+  const isCopyEdited = history.edits.some(({ member, place }) => member === order.at && place === order.place)
+  const hasCopy = order.isCopied === true && (order.acceptedAt ?? Infinity) < spoiled.from && !isCopyEdited
+  return hasCopy ? undefined : 'a changed source'
+}
+
+function outage({ history, order, span }: Failed): string | undefined {
+  if (order.source.kind !== 'url') return undefined
+  return nameOf(faultsAmong(history, [UPSTREAM]).find((fault) => overlaps(fault, span)))
+}
+
+/** Each node that has had a content may have dropped it, or be out of reach. */
+function noHolder({ history, order, member, span }: Failed): string | undefined {
+  const delivery = history.orders.find(({ id }) => id === order.source.deliveredBy)
+  if (delivery === undefined) return undefined
+  const since = { from: delivery.from, to: span.to! }
+  const isReplaced = history.orders.some((other) => other.place === delivery.place && other !== delivery && overlaps(other, since))
+  const mayLack = (holder: string): boolean =>
+    history.members.some(({ name, quotaBytes }) => name === holder && quotaBytes !== undefined) ||
+    history.collections.some((collection) => collection.member === holder && overlaps(collection, since)) ||
+    history.edits.some((edit) => edit.member === holder && edit.place === delivery.place) ||
+    faultsAmong(history, [member, holder]).some((fault) => overlaps(effectOf(fault), fault.kind === 'full-disk' ? since : span))
+  return isReplaced || Object.keys(delivery.receipts).every(mayLack) ? 'the loss of each copy' : undefined
+}
+
+/** Several short faults in a row may add up to the silence. A timeout makes an order without batches wait for a member that is dead. */
+function silentMember({ history, order, member, span }: Failed): string | undefined {
+  const isSilencing = (fault: Fault): boolean => fault.kind === 'partition' || (fault.at === member && isDown(fault))
+  const isAwaited = ({ from, to = Infinity }: Fault): boolean =>
+    order.hasTimeout === true && order.isRolling !== true && Math.min(to, span.to!) - from > DEAD_AFTER_MS
+  const faults = faultsAmong(history, [member, ...coordinatorsOf(history, order)]).filter(isSilencing)
+  const silence = { from: span.to! - SILENCE_MS, to: span.to! }
+  return nameOf(faults.find((fault) => overlaps(effectOf(fault), silence) && !isAwaited(fault)))
+}
+
+function stoppedMember({ history, member, span }: Failed): string | undefined {
+  return nameOf(faultsAmong(history, [member]).find((fault) => fault.kind === 'restart' && overlaps(effectOf(fault), span)))
+}
+
+/** A command waits for an agent that has accepted its delivery. */
+function agentDown({ history, order, span }: Failed): string | undefined {
+  if (order.acceptedAt !== undefined && order.kind !== 'get') return undefined
+  return nameOf(faultsAmong(history, [order.at]).find((fault) => isDown(fault) && overlaps(fault, span)))
+}
+
+function nameOf(fault: Fault | undefined): string | undefined {
+  return fault === undefined ? undefined : `the fault ${fault.kind}`
+}

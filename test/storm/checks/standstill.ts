@@ -1,0 +1,53 @@
+/** Checks that orders and downloads make progress, and that everything awaited comes true. The storm also asks here when to give up. */
+import { UPSTREAM, type Download, type Fault, type History, type Order, type Wait } from '../history.ts'
+import { calmMs, faultsAmong, MAX_STANDSTILL_MS, namesOf, partiesOf } from './causes.ts'
+import type { Violation } from './violation.ts'
+
+export function checkStandstill(history: History): Violation[] {
+  const orders = history.orders.filter(({ kind }) => kind !== 'watch')
+  return [
+    ...orders.flatMap((order) => hangOf(order.place, order.id, order.result !== undefined, orderStandstillMs(history, order))),
+    ...history.downloads.flatMap((download) =>
+      hangOf(
+        download.subject,
+        `the download at ${download.member}`,
+        download.result !== undefined,
+        downloadStandstillMs(history, download),
+      ),
+    ),
+    ...history.waits
+      .filter(({ isMet }) => !isMet)
+      .map(({ check, subject, what }) => ({ check, subject, what: `it never happened: ${what}` })),
+  ]
+}
+
+/** The longest calm time without progress. Faults of members that have their receipts already do not count. */
+export function orderStandstillMs(history: History, order: Order): number {
+  return longestCalmMs(history, order, (from) => {
+    const receivers = order.kind === 'get' ? [order.at] : namesOf(history)
+    const waiting = receivers.filter((name) => (order.receipts[name]?.at ?? Infinity) > from)
+    return faultsAmong(history, partiesOf(history, order, waiting))
+  })
+}
+
+/** Any member may be the one that reads a blob for all. */
+export function downloadStandstillMs(history: History, download: Download): number {
+  return longestCalmMs(history, download, () => faultsAmong(history, [UPSTREAM, ...namesOf(history)]))
+}
+
+export function waitedMs(history: History, wait: Wait): number {
+  return longestCalmMs(history, { ...wait, progress: [] }, () => faultsAmong(history, wait.parties))
+}
+
+function longestCalmMs(history: History, work: Pick<Order, 'from' | 'to' | 'progress'>, faultsSince: (from: number) => Fault[]): number {
+  const times = [work.from, ...work.progress, work.to ?? history.now]
+  // Nobody waits for a member that has not joined.
+  const obstacles = (from: number): Fault[] => faultsSince(from).filter(({ kind }) => kind !== 'absent')
+  return Math.max(...times.slice(1).map((to, index) => calmMs(times[index]!, to, obstacles(times[index]!))))
+}
+
+function hangOf(subject: string, work: string, hasEnded: boolean, standstillMs: number): Violation[] {
+  if (hasEnded && standstillMs <= MAX_STANDSTILL_MS) return []
+  const what = `${work} stood still for ${standstillMs} ms without a fault to explain it${hasEnded ? '' : ', and never ended'}`
+  return [{ check: 'hang', subject, what }]
+}

@@ -1,0 +1,215 @@
+/**
+ * The history of a storm: all that was asked of the agents, done to them, and seen of them. It is plain data, and the checks read nothing
+ * else. Times are milliseconds since the storm's start. A time that is left out has not come yet.
+ */
+import type { Line } from '../testing/topic-lines.ts'
+
+/** Stands for the web server, the registry and the hub where a fault or a wait names its parties. */
+export const UPSTREAM = 'upstream'
+
+export interface History {
+  /** The time of the last entry. */
+  now: number
+  readonly members: readonly MemberFacts[]
+  /** The kinds of scenes and faults, in the order in which they began. */
+  readonly played: string[]
+  readonly faults: Fault[]
+  readonly orders: Order[]
+  readonly sightings: Sighting[]
+  readonly edits: Edit[]
+  readonly collections: Collection[]
+  readonly downloads: Download[]
+  readonly waits: Wait[]
+  readonly published: Message[]
+  /** The subscriber's lines. `start` marks each start of its process. */
+  readonly heard: (Line | { readonly type: 'start' })[]
+  readonly crashes: Crash[]
+  readonly inventories: Inventory[]
+  /** The same events as sentences, for the report. */
+  readonly notes: Note[]
+}
+
+export interface MemberFacts {
+  readonly name: string
+  readonly isSeed: boolean
+  /** Left out where the quota is ample. */
+  readonly quotaBytes?: number
+}
+
+export interface Span {
+  readonly from: number
+  to?: number
+}
+
+export interface Fault extends Span {
+  /** `absent`: the member has not joined yet. `crash`: its agent has ended by itself. */
+  readonly kind: 'kill' | 'restart' | 'freeze' | 'crash' | 'absent' | 'full-disk' | 'partition' | 'outage'
+  /** A member, or `UPSTREAM`. A partition has `cuts` instead. */
+  readonly at?: string
+  readonly cuts?: readonly Cut[]
+}
+
+/** Packets from the first member to the second are dropped. */
+export type Cut = readonly [from: string, to: string]
+
+/** Hashes of files by their relative paths. A single file has the path ''. */
+export type Hashes = Readonly<Record<string, string>>
+
+/** The hash of a file that its owner has edited. */
+export const EDITED = 'edited'
+
+export interface SourceFacts {
+  readonly kind: 'file' | 'tree' | 'url' | 'id'
+  readonly bytes: number
+  /** The whole versions that it has had. An order may deliver any of them. */
+  readonly versions: { readonly name: string; readonly hashes: Hashes }[]
+  /** The time in which it was changed behind its orders' backs. A deleted source has no end. */
+  spoiled?: Span
+  /** For a content id: the order that has delivered it. */
+  readonly deliveredBy?: string
+}
+
+export interface Order extends Span {
+  /** An undo gets its id from the agent. */
+  id: string
+  /** `watch`: a change of a watched source. It has no result, and gets a receipt when a member is seen to have it. */
+  readonly kind: 'send' | 'upload' | 'undo' | 'get' | 'watch'
+  /** The destination, which is the same on all members. */
+  readonly place: string
+  /** The node where it was given. */
+  readonly at: string
+  readonly source: SourceFacts
+  readonly here?: boolean
+  /** The agent has made its own copy of the source when it accepts the order. */
+  readonly isCopied?: boolean
+  readonly isRolling?: boolean
+  /** Its timeout is too short for its size and rate, on purpose. */
+  readonly isHurried?: boolean
+  /** It waits for members that are down. */
+  readonly hasTimeout?: boolean
+  /** It was given after the storm, to show that the cluster works again. */
+  readonly isAfterwards?: boolean
+  acceptedAt?: number
+  cancelledAt?: number
+  /** Each time at which a member got further. */
+  readonly progress: number[]
+  readonly receipts: Record<string, Outcome>
+  /** Members whose failed receipts the delivery has corrected after its end: its recall came too late for them. */
+  doneAfterAll?: string[]
+  /** Left out if the storm gave up waiting. */
+  result?: Result
+}
+
+export interface Failure {
+  readonly code: string
+  readonly message: string
+}
+
+/** A member's receipt. */
+export interface Outcome {
+  /** When the storm heard of it. */
+  readonly at: number
+  /** Left out if the member is done. */
+  readonly error?: Failure | undefined
+  readonly multicastBytes?: number | undefined
+}
+
+export interface Result {
+  readonly error?: Failure | undefined
+  readonly origin?: string | undefined
+  readonly contentId?: string | undefined
+  /** Left out for an order by the API. */
+  readonly exitCode?: number | undefined
+}
+
+/** The files at a destination of one member. */
+export interface Sighting {
+  readonly at: number
+  readonly place: string
+  readonly member: string
+  readonly occasion: 'receipt' | 'meanwhile' | 'end'
+  /** The files are those of the release in use. */
+  readonly isRelease: boolean
+  readonly files: Hashes
+}
+
+/** The owner of a machine has edited or deleted a delivered file. */
+export interface Edit {
+  readonly at: number
+  readonly place: string
+  readonly member: string
+  readonly path: string
+}
+
+/** A call of `content gc`. */
+export interface Collection extends Span {
+  readonly member: string
+}
+
+/** A pull through a member's mirror, or a download through its cache. */
+export interface Download extends Span {
+  readonly way: 'mirror' | 'cache'
+  readonly subject: string
+  readonly member: string
+  /** The hash of the upstream's present version. */
+  readonly wanted: string
+  /** The hashes of its earlier versions. */
+  readonly earlier: readonly string[]
+  readonly progress: number[]
+  /** Left out if the storm gave up waiting. */
+  result?: { readonly hash: string } | { readonly error: string }
+}
+
+/** Something that must come true once no fault of its parties prevents it. */
+export interface Wait extends Span {
+  readonly check: 'hang' | 'catch-up' | 'fresh'
+  readonly subject: string
+  readonly what: string
+  readonly parties: readonly string[]
+  isMet: boolean
+}
+
+/** A message that its node has acknowledged. */
+export interface Message {
+  readonly publisher: string
+  readonly epoch: string
+  readonly seq: number
+  readonly payload: string
+}
+
+/** A process has ended by itself, or an agent has logged a bug. */
+export interface Crash {
+  readonly subject: string
+  readonly what: string
+}
+
+/** All that an idle agent still holds after a garbage collection. */
+export interface Inventory {
+  readonly member: string
+  readonly temporaryFiles: readonly string[]
+  /** Running deliveries, contents, and folders of contents that the store does not list. */
+  readonly store: readonly string[]
+  /** Open files among sources, destinations and contents. */
+  readonly openFiles: readonly string[]
+  readonly before: Usage
+  readonly after: Usage
+}
+
+export interface Usage {
+  readonly descriptors: number
+  readonly threads: number
+}
+
+export interface Note {
+  readonly at: number
+  /** The time of day, as the agents' logs have it. */
+  readonly time: string
+  readonly subject: string
+  readonly text: string
+}
+
+export function emptyHistory(members: readonly MemberFacts[]): History {
+  const faults = { faults: [], edits: [], collections: [], crashes: [] }
+  const work = { played: [], orders: [], downloads: [], waits: [], published: [] }
+  return { now: 0, members, ...faults, ...work, sightings: [], heard: [], inventories: [], notes: [] }
+}

@@ -1,0 +1,96 @@
+/** The storm itself: users play scenes, faults strike, owners meddle with delivered files, and garbage is collected, all at once. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { GcResult } from '#src/agent/api/http/api.js'
+import type { Random } from '#src/core/lib/random.js'
+import { DOUBLE_SCENES, SCENES, SINGLE_SCENES } from '../scenes/all-scenes.ts'
+import { Scene } from '../scenes/scene.ts'
+import type { StormOptions } from '../storm-options.ts'
+import type { World } from '../world/world.ts'
+import { between, chance, Deck, pause } from './chance.ts'
+import { FAULTS, SANDBOX_FAULTS } from './faults.ts'
+import type { Messaging } from './messaging.ts'
+
+const USERS = 4
+/** A user begins the next scene after this time, even if a fault holds the last one up. But only so many scenes run at once. */
+const USER_PATIENCE_MS = 5000
+const MAX_SCENES = 10
+const STRIKERS = 2
+/** The longest pause of a striker. Each seed takes one: rare faults leave fewer excuses, and frequent ones meet more. */
+const FAULT_PAUSES_MS = [6000, 12_000, 30_000]
+/** Owners meddle with so many of the newest destinations. */
+const RECENT_PLACES = 10
+
+/** Resolves when the time is over, and all scenes and faults have ended. `end` makes the world's signal abort. */
+export async function playStorm(world: World, messaging: Messaging, options: StormOptions, random: Random, end: () => void): Promise<void> {
+  const strikes = {
+    ...FAULTS,
+    ...(world.sandbox === undefined ? {} : SANDBOX_FAULTS),
+    'killed subscriber': () => messaging.killSubscriber(),
+  }
+  const faults = new Deck([...Object.values(strikes), FAULTS['kill']!], random.fork('faults'))
+  const scenes = new Deck(options.only ?? [...Object.keys(SCENES), ...DOUBLE_SCENES], random.fork('scenes'))
+  const faultPauseMs = options.isThorough ? FAULT_PAUSES_MS[0]! : random.fork('pace').pick(FAULT_PAUSES_MS)
+  const strike = async (): Promise<void> => {
+    const { card, random: own } = faults.deal()
+    await card(world, own)
+  }
+  const playing = new Set<Promise<unknown>>()
+  const play = async (): Promise<void> => {
+    if (playing.size >= MAX_SCENES) return
+    const scene: Promise<unknown> = playScene(world, scenes).then(() => playing.delete(scene))
+    playing.add(scene)
+    await Promise.race([scene, pause(USER_PATIENCE_MS, world.over)])
+  }
+  const actor = async (name: string, pauseMs: number, act: (own: Random) => void | Promise<void>): Promise<void> => {
+    const own = random.fork(name)
+    for (;;) {
+      await pause(between(own, pauseMs / 4, pauseMs), world.over)
+      if (world.over.aborted) return
+      await act(own)
+    }
+  }
+  const timekeeper = async (): Promise<void> => {
+    await sleep(1000 * options.seconds)
+    const kinds = [...Object.keys(strikes), ...(options.only ?? Object.keys(SCENES))]
+    while (options.isThorough && !kinds.every((kind) => world.recorder.history.played.includes(kind))) await sleep(500)
+    world.recorder.note('fault', 'the time is over')
+    end()
+  }
+  await Promise.all([
+    timekeeper(),
+    ...Array.from({ length: USERS }, (_, index) => actor(`user ${index}`, 800, play)),
+    ...Array.from({ length: STRIKERS }, (_, index) => actor(`striker ${index}`, faultPauseMs, strike)),
+    actor('owner', 2000, (own) => meddle(world, own)),
+    actor('collector', 8000, (own) => collect(world, own)),
+    actor('observer', 160, () => observe(world)),
+  ])
+  await Promise.all(playing)
+}
+
+async function playScene(world: World, deck: Deck<string>): Promise<void> {
+  const { card, number, random } = deck.deal()
+  const { played } = world.recorder.history
+  if (SINGLE_SCENES.includes(card) && played.includes(card)) return
+  played.push(card)
+  await SCENES[card]!(new Scene(world, `${card}${number}`, random))
+}
+
+/** Files of a release are left alone: an undo keeps changed files, and only counts them. */
+function meddle({ places, fleet }: World, random: Random): void {
+  const [place, member] = [places.at(-between(random, 1, RECENT_PLACES)), random.pick(fleet.members)]
+  if (place === undefined || place.isRelease) return
+  const files = Object.keys(place.look(member, 'meanwhile'))
+  if (files.length > 0) place.meddle(member, random.pick(files), chance(random, 0.6) ? 'edits' : 'deletes')
+}
+
+async function collect({ recorder, fleet }: World, random: Random): Promise<void> {
+  const member = random.pick(fleet.members)
+  await recorder.during(recorder.history.collections, { member: member.name }, async () => {
+    recorder.note('fault', `gc at ${member.name} has removed ${(await member.call<GcResult>('POST', '/v1/gc'))?.removed ?? 'nothing'}`)
+  })
+}
+
+function observe({ places, fleet, recorder }: World): void {
+  const busy = new Set(recorder.history.orders.filter(({ to }) => to === undefined).map(({ place }) => place))
+  for (const place of places.filter(({ name }) => busy.has(name))) for (const member of fleet.members) place.look(member, 'meanwhile')
+}

@@ -1,0 +1,92 @@
+/** Sends a source to all members, in a random way and perhaps with a mishap. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { SendOrder } from '#src/agent/deliveries/orders/sending/orders.js'
+import { MIB } from '../../testing/cluster.ts'
+import type { Order } from '../history.ts'
+import { between, chance } from '../play/chance.ts'
+import { byApi, byCommand } from '../play/giving.ts'
+import { cancel, runOrder, TIMEOUT_MS } from '../play/orders.ts'
+import type { Member } from '../world/member.ts'
+import type { Place } from '../world/place.ts'
+import { SPOILINGS, type Source, type Spoiling } from '../world/source.ts'
+import type { Scene } from './scene.ts'
+
+/** `hurried`: the order's timeout is too short for its rate. The others happen once it is accepted. */
+export type Mishap = Spoiling | 'cancelled' | 'hurried'
+export const MISHAPS: readonly Mishap[] = [...SPOILINGS, 'cancelled', 'hurried']
+
+/** Fixes properties of a send. The rest is drawn. */
+export interface Wishes {
+  readonly id?: string
+  readonly at?: Member
+  readonly here?: boolean
+  readonly mishap?: Mishap | 'none'
+  readonly rateBytesPerSec?: number
+  /** 0 is none. */
+  readonly timeoutMs?: number
+  /** Further fields of the order, which then goes by the API. */
+  readonly fields?: Partial<SendOrder> | undefined
+  readonly isAfterwards?: boolean
+}
+
+/** A send that goes to all members at full speed, and has no mishap. */
+export const PLAIN: Wishes = { here: true, mishap: 'none', rateBytesPerSec: 0 }
+
+export async function send(scene: Scene, place: Place, source: Source, wishes: Wishes = {}): Promise<Order> {
+  const { world, random } = scene
+  const { id = scene.newName('o'), at = scene.anySeed(), here = chance(random, 0.7), fields, isAfterwards = false } = wishes
+  const { mishap = chance(random, 0.3) ? random.pick(MISHAPS) : 'none' } = wishes
+  const isHurried = mishap === 'hurried'
+  const { rateBytesPerSec = isHurried ? MIB : random.pick([0, 0, MIB, 2 * MIB]) } = wishes
+  const { timeoutMs = isHurried ? between(random, 300, 2000) : random.pick([0, TIMEOUT_MS, TIMEOUT_MS]) } = wishes
+  const way =
+    fields === undefined ? random.pick(['api', 'api', 'api', 'api', 'command', source.kind === 'url' ? 'api' : 'detached']) : 'api'
+  const [mishapMs, canceller] = [random.pick([0, 50, 300, 1000]), scene.anySeed()]
+
+  const release = await source.holdStill()
+  const body = { id, source: source.location, selector: 'all', dest: place.name, here, timeoutMs, rateBytesPerSec, staleIfError: false }
+  const giving =
+    way === 'command'
+      ? byCommand((hear) => at.command(wordsOf(body), hear))
+      : byApi(at, way === 'detached' ? '/v1/deliveries?reply=start' : '/v1/deliveries', { ...body, ...fields })
+  const befall = async (order: Order): Promise<void> => {
+    if (mishap === 'none' || mishap === 'hurried') return
+    await sleep(mishapMs)
+    if (mishap === 'cancelled') return void (await cancel(world, order, canceller))
+    world.recorder.note(place.name, `the source of ${id} is ${mishap}`)
+    await source.spoil(mishap)
+  }
+  let befallen = Promise.resolve()
+  const traits = {
+    here,
+    isHurried,
+    isAfterwards,
+    isCopied: way === 'detached',
+    isRolling: fields?.batch !== undefined,
+    hasTimeout: timeoutMs > 0,
+  }
+  const how = JSON.stringify({ bytes: source.facts.bytes, way, here, rateBytesPerSec, timeoutMs, ...fields })
+  const order = await runOrder(world, {
+    facts: { id, kind: 'send', source: source.facts, ...traits },
+    place,
+    at,
+    description: `send the ${source.kind} ${source.name} with ${source.version.name} ${how}`,
+    giving,
+    onAccepted: (accepted) => {
+      release()
+      befallen = befall(accepted)
+    },
+  })
+  release()
+  await befallen
+  return order
+}
+
+function wordsOf(order: Required<Pick<SendOrder, 'id' | 'source' | 'dest' | 'here' | 'timeoutMs' | 'rateBytesPerSec'>>): string[] {
+  return [
+    ...['send', order.source, '--id', order.id, '--to', 'all', '--dest', order.dest, '--no-stale-if-error'],
+    ...(order.here ? ['--here'] : []),
+    ...(order.timeoutMs > 0 ? ['--timeout', `${order.timeoutMs}ms`] : []),
+    ...(order.rateBytesPerSec > 0 ? ['--rate', `${order.rateBytesPerSec / MIB}MiB/s`] : []),
+  ]
+}

@@ -1,0 +1,76 @@
+/**
+ * The process of one storm, which launch.ts starts. It plays the storm and writes the history and the agents' logs; it judges nothing.
+ * If its standard input closes, the launcher is gone: it then ends all that it has started, and removes its folder.
+ */
+import { setMaxListeners } from 'node:events'
+import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import path from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { inspect } from 'node:util'
+import { Worker } from 'node:worker_threads'
+import { Random } from '#src/core/lib/random.js'
+import { emptyHistory } from './history.ts'
+import { playStorm } from './play/actors.ts'
+import { sendAfterwards, takeStock, warmUp } from './play/calm.ts'
+import { reviveCrashed } from './play/faults.ts'
+import { Messaging } from './play/messaging.ts'
+import { sabotage } from './play/sabotage.ts'
+import { Recorder } from './recorder.ts'
+import { HISTORY_FILE, type StormRequest } from './storm-options.ts'
+import { Fleet, MEMBERS } from './world/fleet.ts'
+import { Sandbox } from './world/sandbox.ts'
+import { Upstreams } from './world/upstreams.ts'
+import type { World } from './world/world.ts'
+
+const request = JSON.parse(process.argv[2]!) as StormRequest
+const { folder } = request
+const directory = path.join(folder, 'data')
+const sourceFolder = path.join(directory, 'sources')
+mkdirSync(sourceFolder, { recursive: true })
+const sandbox = request.isSandboxed ? new Sandbox(path.join(directory, 'sandbox')) : undefined
+let isFinished = false
+
+// The handlers that kill agents and commands were added by the imports, so they run before this one.
+process.on('exit', () => {
+  sandbox?.close()
+  if (!isFinished || !request.isKept) rmSync(isFinished ? directory : folder, { recursive: true, maxRetries: 10 })
+})
+process.stdin.on('close', () => process.exit(1)).resume()
+
+const recorder = new Recorder(emptyHistory(MEMBERS))
+const upstreams = await Upstreams.start(sandbox?.address ?? '127.0.0.1')
+const fleet = new Fleet({ recorder, sandbox, directory, flags: upstreams.flags })
+const over = new AbortController()
+setMaxListeners(0, over.signal)
+const world: World = { recorder, fleet, upstreams, sandbox, sourceFolder, places: [], over: over.signal }
+
+async function storm(): Promise<void> {
+  const random = new Random(request.seed)
+  if (request.isBusy) Array.from({ length: availableParallelism() }, () => new Worker('for (;;);', { eval: true }))
+  await fleet.start()
+  const usage = await warmUp(world, random.fork('before'))
+  recorder.note('fault', 'the storm begins')
+  const messaging = new Messaging(world, random.pick(fleet.members))
+  await playStorm(world, messaging, request, random, () => over.abort())
+  await Promise.all([sendAfterwards(world, random.fork('after')), messaging.finish()])
+  if (request.isSabotaged) await sabotage(world, random.fork('sabotage'))
+  await takeStock(world, usage)
+}
+
+async function keepAgentsRunning(): Promise<void> {
+  for (; ; await sleep(200)) await reviveCrashed(world)
+}
+
+const broken = new Promise((_, reject) => process.on('uncaughtException', reject))
+await Promise.race([storm(), keepAgentsRunning(), broken]).catch((error: unknown) => {
+  process.stderr.write(`The storm has broken off: ${inspect(error)}\n`)
+  process.exitCode = 2
+})
+await fleet.close(folder)
+if (request.isKept)
+  for (const [name, disk] of fleet.disks)
+    cpSync(path.join(disk, 'data'), path.join(directory, name), { recursive: true, verbatimSymlinks: true })
+writeFileSync(path.join(folder, HISTORY_FILE), JSON.stringify(recorder.history))
+isFinished = true
+process.exit()

@@ -1,0 +1,125 @@
+/** The secured cluster of a storm: three seeds, two plain members, and a sixth that may join later. */
+import { writeFileSync } from 'node:fs'
+import path from 'node:path'
+import type { MemberList } from '#src/agent/api/http/api.js'
+import type { LogCode } from '#src/agent/base/coded-log.js'
+import { Agent, MIB, nextAddress } from '../../testing/cluster.ts'
+import { SecuredCluster } from '../../testing/secured-directory.ts'
+import type { Fault, MemberFacts } from '../history.ts'
+import type { Recorder } from '../recorder.ts'
+import { Member } from './member.ts'
+import type { Sandbox } from './sandbox.ts'
+
+interface Setup extends MemberFacts {
+  /** In a sandbox its disk can fill up. The others have the machine's disk. */
+  readonly hasOwnDisk?: boolean
+  /** In a sandbox it sends by multicast wherever that reaches. The others choose by their measurements. */
+  readonly prefersMulticast?: boolean
+}
+
+export const MEMBERS: readonly Setup[] = [
+  { name: 'n1', isSeed: true, prefersMulticast: true },
+  { name: 'n2', isSeed: true },
+  { name: 'n3', isSeed: true, hasOwnDisk: true },
+  { name: 'n4', isSeed: false, hasOwnDisk: true },
+  { name: 'n5', isSeed: false, quotaBytes: 32 * MIB },
+  { name: 'n6', isSeed: false },
+]
+
+/** The name of a hook that every member has. */
+export const HOOK = 'reload'
+
+const FLAGS = ['--no-discovery', '--rest-after', '8s', '--keep-free', '16MiB', '--hook', `${HOOK}=sleep 0.2`]
+
+/** An agent logs these when it meets a bug. It may recover so well that no other check sees it. */
+const BUG_CODES: readonly unknown[] = ['polycast-fault', 'agent-failed', 'thread-restarted'] satisfies LogCode[]
+
+export interface FleetParts {
+  readonly recorder: Recorder
+  readonly sandbox: Sandbox | undefined
+  /** Takes the data directories. */
+  readonly directory: string
+  /** Further flags of all agents. */
+  readonly flags: readonly string[]
+}
+
+export class Fleet {
+  /** The members that have joined. */
+  readonly members: Member[] = []
+  /** The disks that can fill up, by their members' names. */
+  readonly disks: Map<string, string> = new Map()
+  readonly #parts: FleetParts
+  readonly #secured: SecuredCluster
+  readonly #made: Member[] = []
+  readonly #absence: Fault = { kind: 'absent', at: MEMBERS.at(-1)!.name, from: 0 }
+
+  constructor(parts: FleetParts) {
+    this.#parts = parts
+    this.#secured = new SecuredCluster(parts)
+    parts.recorder.history.faults.push(this.#absence)
+  }
+
+  get seeds(): Member[] {
+    return this.members.filter((_, index) => MEMBERS[index]!.isSeed)
+  }
+
+  get names(): string[] {
+    return this.members.map(({ name }) => name)
+  }
+
+  async start(): Promise<void> {
+    const first = await this.#add(MEMBERS[0]!, [])
+    this.members.push(first, ...(await Promise.all(MEMBERS.slice(1, -1).map((setup) => this.#add(setup, [first])))))
+  }
+
+  /** Starts the last member. Call it once. */
+  async addNewcomer(): Promise<Member> {
+    const member = await this.#add(MEMBERS.at(-1)!, this.seeds)
+    this.members.push(member)
+    this.#absence.to = this.#parts.recorder.now()
+    this.#parts.recorder.note('fault', `${member.name} has joined`)
+    return member
+  }
+
+  /** Waits until each member sees all others alive. */
+  async untilAllAlive(): Promise<boolean> {
+    const seesAll = async (member: Member): Promise<boolean> => {
+      const list = await member.call<Partial<MemberList>>('GET', '/v1/members')
+      return list?.members?.filter(({ status }) => status === 'alive').length === this.members.length
+    }
+    return await this.#parts.recorder.until(
+      { check: 'fresh', subject: 'members', what: 'all see each other alive', parties: [] },
+      async () => (await Promise.all(this.members.map(seesAll))).every(Boolean),
+    )
+  }
+
+  /** Kills all agents, writes their logs into a folder, and records the bugs that those show. */
+  async close(logFolder: string): Promise<void> {
+    await Promise.all(this.#made.map((member) => member.stop('SIGKILL')))
+    for (const { name, agent } of this.#made) {
+      writeFileSync(path.join(logFolder, `${name}.log`), agent.log.map((line) => `${JSON.stringify(line)}\n`).join(''))
+      const bug = agent.log.find((line) => line.level === 'stderr' || BUG_CODES.includes(line['logCode']))
+      if (bug !== undefined) this.#parts.recorder.crash(name, `the agent has logged ${JSON.stringify(bug)}`)
+    }
+  }
+
+  async #add(setup: Setup, join: readonly Member[]): Promise<Member> {
+    const { sandbox, directory, recorder } = this.#parts
+    const { name, isSeed, quotaBytes = 4096 * MIB } = setup
+    const { address, launcher } = sandbox?.addHost(name) ?? { address: nextAddress(), launcher: [] }
+    const disk = setup.hasOwnDisk === true ? sandbox?.addDisk(name) : undefined
+    if (disk !== undefined) this.disks.set(name, disk)
+    const folder = disk === undefined ? name : path.relative(directory, path.join(disk, 'data'))
+    const dataDirectory = await this.#secured.directory(name, isSeed ? 'seed' : 'node', folder)
+    // The storm reaches the API, the mirror and the cache from its own host. In a secured cluster, `insecure` opens only the last two.
+    const hosted = ['--http-bind', '0.0.0.0', '--insecure', '--multicast-use', setup.prefersMulticast === true ? 'always' : 'auto']
+    const flags = [
+      ...[...FLAGS, ...this.#parts.flags, ...(sandbox === undefined ? [] : hosted)],
+      ...['--quota', `${quotaBytes / MIB}MiB`, '--mirror', `${address}:0`, '--cache-bind', `${address}:0`],
+    ]
+    const member = new Member(new Agent(name, address, { dataDirectory, launcher, flags, join: join.map(({ agent }) => agent) }), recorder)
+    this.#made.push(member)
+    await member.start()
+    return member
+  }
+}

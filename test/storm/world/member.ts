@@ -1,0 +1,116 @@
+/** One member of a storm: its agent over all its starts, and the ways to talk to it. */
+import { readFileSync } from 'node:fs'
+import http from 'node:http'
+import https from 'node:https'
+import path from 'node:path'
+import type { AgentInfo } from '#src/agent/api/http/api.js'
+import type { ErrorBody } from '#src/agent/base/errors.js'
+import type { Agent } from '../../testing/cluster.ts'
+import type { Recorder } from '../recorder.ts'
+import { onJsonLines, startCommand, type Command } from './commands.ts'
+
+export interface Call<Line> {
+  readonly body?: unknown
+  readonly headers?: Readonly<Record<string, string>>
+  /** Gets each line of the answer. */
+  readonly hear?: (line: Line) => void
+  /** By default the call is given up after half a minute. */
+  readonly signal?: AbortSignal
+}
+
+export type Answer<Line> = (Line & { readonly error?: ErrorBody }) | undefined
+
+const CALL_TIMEOUT_MS = 30_000
+
+export class Member {
+  readonly name: string
+  readonly agent: Agent
+  /** The addresses of its last start. */
+  addresses: Partial<AgentInfo['addresses']> = {}
+  /** Its agent is ready and has not been told to end. */
+  isMeantToRun = false
+  readonly #recorder: Recorder
+  readonly #connections: http.Agent
+
+  constructor(agent: Agent, recorder: Recorder) {
+    this.name = agent.name
+    this.agent = agent
+    this.#recorder = recorder
+    // From another host the API answers only over TLS.
+    const ca = readFileSync(path.join(agent.dataDirectory, 'trust/authorities.pem'))
+    this.#connections = agent.launcher.length === 0 ? new http.Agent() : new https.Agent({ ca, servername: agent.name })
+  }
+
+  /** Its API, as other machines reach it. */
+  get api(): string {
+    return `${this.#connections instanceof https.Agent ? 'https' : 'http'}://${this.agent.address}:${this.#port}`
+  }
+
+  get #port(): string {
+    return this.agent.http.split(':').at(-1)!
+  }
+
+  get #tokenFile(): string {
+    return path.join(this.agent.dataDirectory, 'api-token')
+  }
+
+  /** Rejects if the agent does not come up. No storm can go on then. */
+  async start(): Promise<void> {
+    let isReady = false
+    let failure: unknown
+    this.agent.start().then(
+      () => (isReady = true),
+      (error: unknown) => (failure = error),
+    )
+    let addresses: AgentInfo['addresses'] | undefined
+    await this.#until('starts', async () => {
+      if (isReady) addresses = (await this.call<Partial<AgentInfo>>('GET', '/v1/agent'))?.addresses
+      return failure !== undefined || addresses !== undefined
+    })
+    if (addresses === undefined) throw new Error(`${this.name} does not start`, { cause: failure })
+    this.addresses = addresses
+    this.isMeantToRun = true
+  }
+
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    this.isMeantToRun = false
+    if (signal === 'SIGTERM') {
+      this.agent.signal(signal)
+      const hasEnded = await this.#until('ends after SIGTERM', () => !this.agent.isRunning)
+      if (hasEnded && this.agent.exit !== 0) this.#recorder.crash(this.name, `the agent ends with ${this.agent.exit} after SIGTERM`)
+    }
+    await this.agent.end('SIGKILL')
+  }
+
+  /** Gives the last line of the answer, whatever its status, or undefined if the agent has given none. */
+  call<Line = object>(method: string, route: string, { body, headers, hear, signal }: Call<Line> = {}): Promise<Answer<Line>> {
+    const authorization = `Bearer ${readFileSync(this.#tokenFile, 'utf8').trim()}`
+    const options = {
+      method,
+      headers: { authorization, 'content-type': 'application/json', ...headers },
+      agent: this.#connections,
+      signal: signal ?? AbortSignal.timeout(CALL_TIMEOUT_MS),
+    }
+    return new Promise((resolve) => {
+      let last: Answer<Line>
+      const request = (this.#connections instanceof https.Agent ? https : http).request(this.api + route, options, (response) => {
+        onJsonLines<NonNullable<Answer<Line>>>(response, (line) => {
+          last = line
+          hear?.(line)
+        })
+        response.on('close', () => setImmediate(() => resolve(last)))
+      })
+      request.on('error', () => resolve(last)).end(body === undefined ? undefined : JSON.stringify(body))
+    })
+  }
+
+  /** Starts a command on its host. */
+  command<Line>(words: readonly string[], hear: (line: Line) => void): Command {
+    const address = this.agent.launcher.length === 0 ? this.agent.address : '127.0.0.1'
+    return startCommand(this.agent.launcher, [...words, '--api', `http://${address}:${this.#port}`, '--token-file', this.#tokenFile], hear)
+  }
+
+  #until(what: string, condition: () => boolean | Promise<boolean>): Promise<boolean> {
+    return this.#recorder.until({ check: 'hang', subject: this.name, what: `${this.name} ${what}`, parties: [] }, condition)
+  }
+}
