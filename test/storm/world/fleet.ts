@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { MemberList } from '#src/agent/api/http/api.js'
-import type { LogCode } from '#src/agent/base/coded-log.js'
+import type { LOG_CODES } from '#src/agent/base/log-code-table.js'
 import { Agent, MIB, nextAddress } from '../../testing/cluster.ts'
 import { SecuredCluster } from '../../testing/secured-directory.ts'
 import type { Fault, MemberFacts } from '../history.ts'
@@ -32,7 +32,7 @@ export const HOOK = 'reload'
 const FLAGS = ['--no-discovery', '--rest-after', '8s', '--keep-free', '16MiB', '--hook', `${HOOK}=sleep 0.2`]
 
 /** An agent logs these when it meets a bug. It may recover so well that no other check sees it. */
-const BUG_CODES: readonly unknown[] = ['polycast-fault', 'agent-failed', 'thread-restarted'] satisfies LogCode[]
+const BUG_CODES: readonly unknown[] = ['polycast-fault', 'agent-failed', 'thread-restarted'] satisfies (keyof typeof LOG_CODES)[]
 
 export interface FleetParts {
   readonly recorder: Recorder
