@@ -453,8 +453,9 @@ export const ERRORS = {
     status: 403,
   },
   'path-changed': {
-    message: 'The file {path} changed while it was read.',
+    message: 'The file {path} changed while it was read{?cause}.',
     advice: 'Nothing was delivered, to avoid mixing two versions. Send it again once it is no longer being written.',
+    details: ['isFinal'],
     status: 409,
     isRetryable: true,
   },

@@ -383,7 +383,7 @@ export const LOG_CODES = {
   },
   'giver-lost': {
     level: 'warn',
-    meaning: 'The provider of a content is gone. This node asks another one.',
+    meaning: 'The provider of a content is gone, or has lost the content. This node asks again.',
     advice: 'The transfer needs no action. polycast members show NAME shows the status of the member.',
     page: 'docs/operating/high-availability.md#other-losses',
   },

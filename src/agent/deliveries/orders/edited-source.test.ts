@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises'
 import test from 'node:test'
 import type { Delivery } from './sending/outbounds.ts'
 import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
-import { passUntil, until } from '../../base/testing/test-time.ts'
+import { filesIdle, passUntil, until } from '../../base/testing/test-time.ts'
 
 /** n2 has the first version, n3 a part of it; then the file has another one, and its sender starts anew without the first. */
 async function editWhileSent(bed: Bed): Promise<{ old: Buffer; edited: Buffer; again: () => Promise<Delivery> }> {
@@ -74,4 +74,20 @@ test('if no member has reported the first version, all get the new one, includin
   await passUntil(bed.clock, () => delivery.info().state !== 'running')
   assert.equal(delivery.info().state, 'done', JSON.stringify(delivery.info()))
   assert.deepEqual(await bed.delivered('n2', 'f'), edited)
+})
+
+test('a sender that has the content only as a twin after its restart offers it by its content id', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2'])
+  const bytes = randomBytes(6 * KIB)
+  bed.crash('n2')
+  const first = await bed.of('n1').send({ source: await bed.file('f', bytes), selector: 'all', id: 'd', dest: 'f', timeoutMs: 600_000 })
+  await until(() => first.info().contentId !== undefined)
+  await filesIdle()
+  bed.crash('n1')
+  bed.node('n1').find(first.info().contentId!)!.aliases.length = 0
+  await bed.start('n1', { role: 'web' })
+  await bed.start('n2', { role: 'web' })
+  const delivery = bed.of('n1').find('d')!
+  await passUntil(bed.clock, () => delivery.info().state !== 'running')
+  assert.deepEqual(await bed.delivered('n2', 'f'), bytes)
 })

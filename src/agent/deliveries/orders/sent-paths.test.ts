@@ -70,7 +70,11 @@ test('a source that changes while it is sent is read again, and the receivers ge
   assert.equal(info.state, 'done')
   assert.equal(receiptOf(info, 'n2').status, 'done')
   assert.deepEqual(info.warnings, ['told by the second reading'])
-  assert.equal(inputs.length, 2)
+  assert.deepEqual(
+    inputs.map((input) => 'path' in input && input.orderedAt),
+    [undefined, info.createdAt],
+    'the second reading takes only a finished source',
+  )
 })
 
 test('a source that changes each time it is read fails the delivery after some readings, with its name', async (t) => {
@@ -86,3 +90,22 @@ test('a source that changes each time it is read fails the delivery after some r
   node.publish = () => Promise.reject(changed)
   await assert.rejects(bed.of('n1').send({ source, selector: 'all' }), failsWith('path-changed'))
 })
+
+for (const [what, params, isRetried] of [
+  ['stays unfinished fails the delivery after a wait', { cause: ', and it keeps changing' }, true],
+  ['cannot be judged fails the delivery at once', { cause: ', and nobody knows', isFinal: 1 }, false],
+] as const)
+  test(`a changed source that ${what}, with the cause`, async (t) => {
+    const bed = await Bed.open(t, ['n1', 'n2'])
+    const node = bed.node('n1')
+    bed.node('n2').fetch = () => ({ done: new Promise(() => undefined), onProgress: () => () => undefined, cancel: () => undefined })
+    const inputs = onPublish(node, async (publishing, reading) => {
+      const published = await publishing
+      if (reading > 1) throw fail('path-changed', { path: '/srv/a', ...params })
+      return failed(node, published, fail('path-changed', { path: '/srv/a' }))
+    })
+    const delivery = await bed.of('n1').send({ source: await bed.file('a', Buffer.from('x')), selector: 'all' })
+    await passUntil(bed.clock, () => delivery.info().state !== 'running')
+    assert.equal(delivery.info().error?.params['cause'], params.cause)
+    assert.equal(inputs.length > 2, isRetried)
+  })

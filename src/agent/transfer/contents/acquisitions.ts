@@ -2,10 +2,10 @@
  * Brings a content into this node's store. A content that is already here needs no call. Any other is fetched from its provider. If the
  * provider dies during the transfer, the next one is asked.
  */
-import { pause, unlessAborted } from '../../base/waiting.ts'
+import { onAbort, pause, unlessAborted } from '../../base/waiting.ts'
 import type { Ticket, TransferProgress } from '../data-plane/data-plane.ts'
 import type { ContentInfo } from '../store/content-info.ts'
-import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import type { Opened } from './openings.ts'
 import { findProvider, type ProviderParts } from './providers.ts'
@@ -35,6 +35,8 @@ export interface AcquireOptions {
   /** The time of the order, by this node's steady time. Default: now. */
   readonly since?: number
   readonly signal: AbortSignal
+  /** The store keeps the content until this aborts. */
+  readonly keptUntil?: AbortSignal
   /** `swarmId` is the id by which the arriving content can be read here. */
   readonly onProgress: (progress: TransferProgress, swarmId: string) => void
 }
@@ -66,6 +68,7 @@ export class Acquisitions {
     if (options.signal.aborted) throw cancelled()
     const here = source.kind === 'id' ? await this.#parts.dataPlane.content(source.id) : undefined
     if (here === undefined) return this.#fromProviders(source, options)
+    this.#keep(here.id, options)
     if (here.state === 'complete') return fromStore(here)
     return this.#fromProviders({ kind: 'id', id: here.id }, options).catch((error: unknown) => {
       if (!isPolycastError(error, 'content-not-found')) throw error
@@ -89,16 +92,17 @@ export class Acquisitions {
     }
   }
 
-  /** Tries one provider after the other, as long as the provider is at fault. Each is tried at most once. */
+  /** Tries one provider after the other, as long as the provider is at fault. */
   async #fromProviders(source: SourceName, options: AcquireOptions): Promise<Acquired> {
     const { mayBeStale = false, since = this.#parts.time.now(), signal } = options
     const isFresh = options.isFresh && source.kind === 'url'
-    const avoid = new Set<string>()
+    const [avoid, emptied] = [new Set<string>(), new Set<string>()]
     for (let failed = 0, refused = 0; ;) {
       const opened = await findProvider(this.#parts, source, { freshness: { isFresh, mayBeStale, since }, avoid, signal }).catch(
         (error: unknown) => Promise.reject(signal.aborted ? cancelled(error) : error),
       )
       const { publication, source: url, warnings = [] } = opened
+      const letGo = this.#keep(opened.ticket.swarmId, options)
       try {
         const acquired = await (publication === undefined
           ? this.#fetch(opened, options, url !== undefined)
@@ -109,17 +113,20 @@ export class Acquisitions {
         const info = isS3(source.url) || isHub(source.url) ? { ...acquired.info, name: opened.ticket.name } : acquired.info
         return { ...acquired, info, ...(warnings.length === 0 ? {} : { warnings }) }
       } catch (error) {
+        letGo()
         if (signal.aborted) throw cancelled(error)
         // The reading used another order's URL, whose signature expired on the way. This order's signature may still be valid.
         if (source.kind === 'url' && isRefusal(error) && ++refused < MAX_BROKEN) continue
         if (!(error instanceof ProviderFailed)) throw asPolycastError(error)
         const reason = asPolycastError(error.cause)
         if (++failed === MAX_ATTEMPTS) throw reason
-        avoid.add(error.provider)
+        // A provider that has lost the content is asked once more. It may be the only node that can read the source again.
+        if (!isLoss(reason) || emptied.has(error.provider)) avoid.add(error.provider)
+        emptied.add(error.provider)
         const what = source.kind === 'url' ? loggable(source.url) : opened.ticket.swarmId
         this.#parts.log.warn(
           { logCode: 'giver-lost', member: error.provider, source: what, reason: reason.message },
-          'a transfer stopped because its provider is gone; asking another',
+          'a transfer stopped because its provider is gone or has lost the content; asking again',
         )
       }
     }
@@ -186,6 +193,14 @@ export class Acquisitions {
     }
   }
 
+  /** The returned function lets the content go early. */
+  #keep(id: string, { keptUntil }: AcquireOptions): () => void {
+    if (keptUntil === undefined) return () => undefined
+    const letGo = this.#parts.publications.want(id)
+    onAbort(keptUntil, letGo)
+    return letGo
+  }
+
   async #mustHave(contentId: string): Promise<ContentInfo> {
     const info = await this.#parts.dataPlane.content(contentId)
     if (info === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })
@@ -205,7 +220,12 @@ class ProviderFailed extends Error {
 
 /** Whether another member might succeed where this provider failed. */
 function isProviderFault(error: unknown): boolean {
-  return isPolycastError(error) && ['transfer-stalled', 'member-unreachable', 'content-damaged'].includes(error.code)
+  return isPolycastError(error) && (isLoss(error) || ['transfer-stalled', 'member-unreachable', 'content-damaged'].includes(error.code))
+}
+
+/** Whether a provider says that the content was collected there, or that the file with its bytes has changed. */
+function isLoss({ code }: PolycastError): boolean {
+  return code === 'content-not-found' || code === 'path-changed'
 }
 
 function fromStore(info: ContentInfo): Acquired {

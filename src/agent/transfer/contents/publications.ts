@@ -12,6 +12,7 @@ import type { KnownContents, LeftOut } from './known-contents.ts'
 import { remember } from '../../base/remember.ts'
 import type { SourceChoice } from '../../base/source-choice.ts'
 import type { Node } from '../../cluster/node/node.ts'
+import { STEADY_MS } from '../sources/source-file.ts'
 import { isReliable, stampOf } from './path-stamp.ts'
 import { isHub, isS3 } from './source-name.ts'
 import type { Unfinished } from './urls/source-records.ts'
@@ -48,9 +49,20 @@ export interface PathOptions {
   /** The source may be gone once it was read. */
   readonly isKept?: boolean | undefined
   readonly isFresh?: boolean | undefined
+  /** Set where the path is read again for an order. */
+  readonly again?: ReadingAgain | undefined
 }
 
-interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'log'> {
+export interface ReadingAgain {
+  /** See `PublishInput`. */
+  readonly orderedAt: number
+  /** The steady time at which the order times out; Infinity for never. */
+  readonly deadline: number
+}
+
+type PathInput = Extract<PublishInput, { path: string }>
+
+interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'time' | 'log'> {
   readonly known: KnownContents
   /** Loads the reader of S3's prefixes. */
   readonly prefixes: () => Promise<S3Prefixes>
@@ -58,8 +70,9 @@ interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'log'> {
   readonly hubs: () => Promise<HubRepositories>
 }
 
-/** Attempts to read a source that keeps changing. */
-const MAX_READINGS = 3
+/** How long an order waits for a changed source to be finished. Each attempt to read it takes `STEADY_MS`. */
+const PATIENCE_MS = 10_000
+const MAX_READINGS = PATIENCE_MS / STEADY_MS
 /** Results of publications that are remembered for nodes that ask a little later. */
 const MAX_ENDS = 1024
 
@@ -124,15 +137,16 @@ export class Publications {
    * `isKept`: the known content may have its bytes in that very file. Errors: path-….
    */
   async path(path: string, options: PathOptions = {}): Promise<Publication> {
-    const { name = basename(path), placing, choice, isKept = false, isFresh = false } = options
+    const { name = basename(path), placing, choice, isKept = false, isFresh = false, again } = options
     const before = await stampOf(path)
-    const isRead = isKept || isFresh
+    // Another order may have sent the path while it was half-written.
+    const isRead = isKept || isFresh || again !== undefined
     const knownId = before === undefined || isRead ? undefined : this.#parts.known.contentOfPath(path, before.text)
     const known = knownId === undefined ? undefined : await this.complete(knownId)
     if (known !== undefined) return this.ofContent({ ...known, name })
     const directory = before === undefined && !isRead ? this.#parts.known.knownPath(path) : undefined
     const input = { path, hasTimes: placing?.times === true, choice, ...(isKept ? { isKept } : {}), ...(isFresh ? { isFresh } : {}) }
-    const changed = await this.#publishSteady(input, name, directory?.stamp)
+    const changed = await this.#publishSteady(input, name, directory?.stamp, again)
     // This looks at every file of the last version, so it is asked only for a directory that is unchanged.
     const last = changed === undefined ? await this.complete(directory!.contentId) : undefined
     if (last !== undefined) return this.ofContent({ ...last, name })
@@ -155,7 +169,10 @@ export class Publications {
     return this.#publish({ path, isKept: true }, { name })
   }
 
-  /** Marks a publication as wanted until the returned function is called. A publication that no one wants is not read further. */
+  /**
+   * Marks a publication as wanted until the returned function is called. The store keeps its content meanwhile.
+   * A publication that no one wants is not read further.
+   */
   want(swarmId: string): () => void {
     return this.#parts.dataPlane.watchSwarm(swarmId, () => undefined)
   }
@@ -215,13 +232,18 @@ export class Publications {
     return { receivers: this.#parts.calls.live().length, ...options }
   }
 
-  /** A short source is read before any node hears of it, so it can be read again if it changed meanwhile. */
-  async #publishSteady(input: PublishInput, name: string, held: string | undefined): Promise<Publication | undefined> {
+  /** Tries again while a path is changing. A short one is read before any node hears of it, so its first reading may fail here too. */
+  async #publishSteady(input: PathInput, name: string, held: string | undefined, again?: ReadingAgain): Promise<Publication | undefined> {
+    const { time } = this.#parts
+    const { orderedAt = Date.now(), deadline = Infinity } = again ?? {}
+    // The last attempt ends before the order does, so that the order's error names the cause.
+    const lastAt = Math.min(time.now() + PATIENCE_MS, deadline - 2 * STEADY_MS)
     for (let reading = 1; ; reading++) {
       try {
-        return await this.#publishIfChanged(input, held, { name })
+        return await this.#publishIfChanged(reading === 1 && again === undefined ? input : { ...input, orderedAt }, held, { name })
       } catch (error) {
-        if (reading === MAX_READINGS || asPolycastError(error).code !== 'path-changed') throw error
+        const { code, params } = asPolycastError(error)
+        if (code !== 'path-changed' || 'isFinal' in params || reading === MAX_READINGS || time.now() >= lastAt) throw error
       }
     }
   }

@@ -118,10 +118,11 @@ export interface ReachedNode {
 /**
  * The source of a content. With `isKept` the bytes are copied into the store, because the client may delete the source once it was read.
  * With `hasTimes` the tree of a directory records each entry's modification time. With `isFresh` all its files are read, also those
- * that seem unchanged.
+ * that seem unchanged. `orderedAt` is set where a path is read again for an order of that time, ms since 1970. If it has changed since
+ * and may be half-written, the publication fails with `path-changed` (sources/finished-source.ts).
  */
 export type PublishInput =
-  | { path: string; isKept?: boolean; isFresh?: boolean; hasTimes?: boolean; choice?: SourceChoice | undefined }
+  | { path: string; isKept?: boolean; isFresh?: boolean; hasTimes?: boolean; choice?: SourceChoice | undefined; orderedAt?: number }
   | UrlInput
 
 export interface FetchOptions {

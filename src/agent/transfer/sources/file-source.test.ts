@@ -99,14 +99,24 @@ test('a file whose time changes while it is read, and nothing else, is whole', a
   assert.deepEqual(bytes, Buffer.from(testBytes(3_000_000)))
 })
 
-test('a file that was at rest for long and is written to while it is read is an error', async (t) => {
+test('a file whose writer pauses in a part that was not read yet is an error', async (t) => {
   const file = path.join(await folderFor(t), 'f')
   await writeFile(file, testBytes(3_000_000))
   await utimes(file, 1, 1)
+  const writer = await open(file, 'r+')
+  t.after(() => writer.close())
   await rejectsWith(
-    readWhile(file, () => appendFile(file, 'more')),
+    readWhile(file, async () => void (await writer.write('half', 2_000_000))),
     'path-changed',
   )
+})
+
+test('a log that was at rest for long and grows while it is read is read as long as it was', async (t) => {
+  const file = path.join(await folderFor(t), 'log')
+  await writeFile(file, testBytes(3_000_000))
+  await utimes(file, 1, 1)
+  const bytes = await readWhile(file, () => appendFile(file, 'more'))
+  assert.deepEqual(bytes, Buffer.from(testBytes(3_000_000)))
 })
 
 test('a file whose system does not tell its length is read to its end', { skip: process.platform !== 'linux' }, async () => {

@@ -6,9 +6,7 @@ import * as fs from 'node:fs'
 import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
 import type { ReadableFile } from './steady-file.ts'
-
-/** Makes a blocking call on a path in such a way that another thread can notice if it hangs. */
-export type Watched = <T>(path: string, work: () => T) => T
+import { unwatched, type Watched } from './watched-call.ts'
 
 const LOOKS_PER_TURN = 512
 
@@ -17,7 +15,7 @@ export class QuickFiles {
   readonly watched: Watched
   #looks = 0
 
-  constructor(watched: Watched = (_path, work) => work()) {
+  constructor(watched: Watched = unwatched) {
     this.watched = watched
   }
 

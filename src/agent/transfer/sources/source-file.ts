@@ -8,6 +8,8 @@ import type { FileStamp } from '../../../outputs/disk/looks.ts'
  */
 export const TICK_MS = 25
 export const COARSE_TICK_MS = 2_500
+/** A source that has changed since its order must stay the same for this long before it is read again. */
+export const STEADY_MS = 1_000
 
 /** A file that holds a range of a content, starting at the file's first byte. */
 export interface SourceFile {

@@ -5,19 +5,17 @@
  * reads were there together at the moment between them. So a log that only grows is delivered with the length that it had when it was
  * opened. A file that is rewritten in place gives the error `path-changed`.
  *
- * Large files are compared by the hashes of their chunks, and others by a checksum. Only recently written files are prepared for that.
- * Any other file that changes gives an error at first. On a retry it counts as recently written.
+ * Large files are compared by the hashes of their chunks, and others by a checksum.
  */
 import { readSync, type BigIntStats } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import type { FileStamp } from '../../../outputs/disk/looks.ts'
 import { fail } from '../../base/errors.ts'
+import { isClosed } from './file-writers.ts'
 import { stampOf, type SourceFile } from './source-file.ts'
 
 /** Bytes of one read: large enough that the calls don't show, small enough that the first chunk starts its way at once. */
 const READ_BYTES = 1 << 18
-/** A file that was written to within this time may be written to again. */
-const LATELY_MS = 3_600_000
 /** This many bytes at each end are checksummed, to tell a file that grew from a longer new version. */
 const MARK_BYTES = 4096
 /** The most reads of a small file in search of two that agree. */
@@ -36,28 +34,23 @@ export interface ReadableFile {
 
 type OpenFile = Omit<ReadableFile, 'close'>
 
-/** A sum of the first and last bytes of a file that was written to lately; undefined for others. Rejects with errno errors. */
-export async function marksOf(handle: OpenFile, stamp: FileStamp): Promise<number | undefined> {
-  return isLive(stamp) ? sumOfEnds(handle, Number(stamp.size)) : undefined
+/** A sum of the first and last bytes of a file. Rejects with errno errors. */
+export function marksOf(handle: OpenFile, stamp: FileStamp): Promise<number> {
+  return sumOfEnds(handle, Number(stamp.size))
 }
 
 /** `marksOf` for a file that was read whole. */
-export function marksOfWhole({ bytes, stats }: WholeFile): number | undefined {
-  return isLive(stats) ? crc32(bytes.subarray(-MARK_BYTES), crc32(bytes.subarray(0, MARK_BYTES))) : undefined
+export function marksOfWhole(bytes: Uint8Array): number {
+  return crc32(bytes.subarray(-MARK_BYTES), crc32(bytes.subarray(0, MARK_BYTES)))
 }
 
 /** `marksOf` by synchronous calls. Throws errno errors. */
-export function marksOfOpen(fd: number, stamp: FileStamp): number | undefined {
-  if (!isLive(stamp)) return undefined
+export function marksOfOpen(fd: number, stamp: FileStamp): number {
   const size = Number(stamp.size)
   const bytes = Math.min(size, MARK_BYTES)
   const end = (position: number): Uint8Array => markBuffer.subarray(0, readSync(fd, markBuffer, 0, bytes, position))
   const first = crc32(end(0))
   return crc32(end(size - bytes), first)
-}
-
-function isLive({ mtimeNs }: FileStamp): boolean {
-  return Date.now() - Number(mtimeNs / 1_000_000n) < LATELY_MS
 }
 
 /**
@@ -86,8 +79,9 @@ export async function* readSteadily(handle: OpenFile, source: SourceFile): Async
 export async function requireSteady(handle: OpenFile, source: SourceFile, isSameAgain: () => Promise<boolean>): Promise<void> {
   const { path, bytes, marks } = source
   const stamp = stampOf(await handle.stat({ bigint: true }))
-  const isSteady =
-    isUntouched(source.stamp, stamp) || (marks !== undefined && marks === (await sumOfEnds(handle, bytes)) && (await isSameAgain()))
+  // A writer that pauses in the middle of a file leaves both reads with the same half of its work.
+  const mayBeWhole = (): boolean => marks !== undefined && (stamp.size > bytes || isClosed(path))
+  const isSteady = isUntouched(source.stamp, stamp) || (mayBeWhole() && marks === (await sumOfEnds(handle, bytes)) && (await isSameAgain()))
   if (!isSteady) throw fail('path-changed', { path })
   source.stamp = stamp
 }

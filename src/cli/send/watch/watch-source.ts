@@ -4,17 +4,18 @@
  * A changed file that is still open for writing is held back. Where the rest may go without it, the order excludes it, and the members keep
  * the version that they have. Each state that is fit to be delivered has a stamp.
  */
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { onAbort } from '../../../agent/base/waiting.ts'
+import { openForWriting } from '../../../outputs/disk/open-files.ts'
 import { isText } from '../../../outputs/native-path.ts'
 import { Selection } from '../../../outputs/selection.ts'
 import { printable } from '../../terminal/formatting.ts'
 import { Digests } from './watch-digests.ts'
+import { entryOf } from './watch-entry.ts'
 import type { Entry } from './watch-entry.ts'
 import { IGNORE_FILE, statusAt, WatchedTree } from './watch-tree.ts'
 import type { TreeOptions } from './watch-tree.ts'
-import { openForWriting } from './watch-writers.ts'
 
 export interface SourceWatchOptions extends TreeOptions {
   /** How long the source must be still. */
@@ -242,7 +243,9 @@ export class SourceWatch {
       const entry = this.#tree.entries.get(path)
       return entry?.kind === 'file' ? [[path, entry] as const] : []
     })
-    this.#held = openForWriting(files)
+    const names = new Set(files.map(([path, { realName }]) => realName ?? basename(path)))
+    const written = new Set(openForWriting(names).map((status) => entryOf(status).identity))
+    this.#held = new Set(files.filter(([, { identity }]) => written.has(identity)).map(([path]) => path))
     this.#isSearched = true
     // The pause begins when a file is closed, which also gives its last events time to arrive.
     for (const path of before) if (!this.#held.has(path)) this.#note(path, undefined, Infinity)

@@ -327,9 +327,9 @@ export class RunningDelivery<Request> {
     this.#settle(recipient, absentReceipt(this.#context, recipient))
   }
 
-  /** Fails a stalled member that no other ticket can help. If the source has changed, the receipt gives that as the reason. */
+  /** Fails a stalled member that no other ticket can help. If the source has changed or is gone, the receipt gives that reason. */
   #settleStalled(recipient: Recipient, receipt: MemberReceipt, why: Failure | string): void {
-    const isChange = typeof why !== 'string' && (why.code === 'path-changed' || why.code === 'source-changed')
+    const isChange = typeof why !== 'string' && ['path-changed', 'path-not-found', 'source-changed'].includes(why.code)
     this.#settle(recipient, isChange ? failedReceipt(this.#context, recipient, why) : receipt)
   }
 

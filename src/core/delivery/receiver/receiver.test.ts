@@ -128,6 +128,15 @@ for (const held of ['check', 'prepare', 'fetch', 'verify'] as const) {
   })
 }
 
+for (const code of ['content-incomplete', 'content-damaged']) {
+  test(`a content that turns out as ${code} when it is placed is fetched again`, () => {
+    const script = new Script('place')
+    script.offer()
+    script.give({ type: 'step-failed', run: script.of('begin')[0]!.run, step: 'place', failure: { code, params: {} } })
+    assert.equal(script.steps, 'prepare fetch verify place fetch verify place')
+  })
+}
+
 test('neither a cancel nor a later attempt interrupts a hook or repeats it', () => {
   const script = new Script('hook')
   const terms = { ...TERMS, steps: { hook: 'h' } }

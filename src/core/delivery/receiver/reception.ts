@@ -189,7 +189,8 @@ export class Reception<Terms extends OrderTerms, Receipt> {
     const isInterrupted = failure.code === 'shutting-down' && (isClosing || this.record.steps !== undefined)
     if (isInterrupted && this.isSwitching) return this.drop()
     // Chunks lay in files of this machine, and those have changed since.
-    if (failure.code !== 'content-incomplete' || this.#fetches === MAX_FETCHES || isClosing) return this.#finish(failure)
+    const isLost = failure.code === 'content-incomplete' || failure.code === 'content-damaged'
+    if (!isLost || this.#fetches === MAX_FETCHES || isClosing) return this.#finish(failure)
     writeOrder.leave(this.run)
     this.#fetch()
   }

@@ -4,7 +4,7 @@ import { access, lstat, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import type { Clock } from '../../../base/time/clock.ts'
 import type { DataPlane, TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
-import { asPolycastError, fail, isPolycastError, serialiseError } from '../../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../../base/errors.ts'
 import { errnoOf, fromErrno } from '../../../base/errno.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
 import type { Acquired, Acquisitions } from '../../../transfer/contents/acquisitions.ts'
@@ -20,6 +20,8 @@ import type { SourceName } from '../../../transfer/contents/source-name.ts'
 import type { SteadyTime } from '../../../base/time/steady-time.ts'
 
 const PROGRESS_MS = 100
+/** The most fetches of a content that keeps disappearing before it can be written. */
+const MAX_FETCHES = 5
 
 export interface GetParts {
   readonly dataPlane: DataPlane
@@ -44,6 +46,8 @@ export class RunningGet implements Get {
   /** When it was ordered, by the steady time. */
   readonly #since: number
   #progress: TransferProgress = { haveBytes: 0, totalBytes: undefined, receivedBytes: 0, multicastBytes: 0, reusedBytes: 0, peers: 0 }
+  /** Aborts when the content of the last acquisition is no longer needed. */
+  #keeping = new AbortController()
   #arrivingId: string | undefined
   #isInterrupted = false
   #last: GetEvent | undefined
@@ -121,6 +125,7 @@ export class RunningGet implements Get {
       throw error
     } finally {
       this.#throttle.close()
+      this.#keeping.abort()
     }
   }
 
@@ -141,10 +146,22 @@ export class RunningGet implements Get {
     })
   }
 
+  /** The content's bytes may lie in a delivered file. If somebody edits that before they are written out, they are fetched again. */
   async #bring(startedAt: number): Promise<GetResult> {
-    const { dataPlane, time } = this.#parts
     const { output } = this.#record
     if (output !== undefined) await checkOutput(output)
+    for (let fetch = 1; ; fetch++) {
+      try {
+        return await this.#bringOnce(startedAt)
+      } catch (error) {
+        if (!isLostHere(asPolycastError(error)) || fetch === MAX_FETCHES) throw error
+      }
+    }
+  }
+
+  async #bringOnce(startedAt: number): Promise<GetResult> {
+    const { dataPlane, time } = this.#parts
+    const { output } = this.#record
     const acquired = await this.#acquireChecked()
     const { info } = acquired
     const overwrite = output !== undefined && (await this.#mayOverwrite(output))
@@ -193,11 +210,14 @@ export class RunningGet implements Get {
   }
 
   #acquire(isFresh: boolean): Promise<Acquired> {
+    this.#keeping.abort()
+    this.#keeping = new AbortController()
     return this.#parts.acquisitions.acquire(this.#source, {
       isFresh,
       mayBeStale: this.#record.mayBeStale === true,
       since: this.#since,
       signal: this.#abort.signal,
+      keptUntil: this.#keeping.signal,
       onProgress: (progress, swarmId) => {
         this.#arrivingId = swarmId
         this.#progress = progress
@@ -219,6 +239,11 @@ export class RunningGet implements Get {
     if (event.event === 'done' || event.event === 'error') this.#last = event
     for (const listener of [...this.#listeners]) listener(event)
   }
+}
+
+/** Whether this node had the content, and has lost some or all of it. */
+function isLostHere({ code, params }: PolycastError): boolean {
+  return code === 'content-incomplete' || code === 'content-damaged' || (code === 'content-not-found' && params['where'] === 'here')
 }
 
 /** Checks the output's directory, so that a predictable failure comes before the transfer. */

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import test from 'node:test'
 import { fail } from '../../../base/errors.ts'
 import { idOf } from '../../../transfer/contents/testing/fake-content.ts'
+import type { Ticket } from '../../../transfer/data-plane/data-plane.ts'
 import { Bed, failsWith, KIB, URL_A } from '../testing/test-bed.ts'
 import { passUntil, until } from '../../../base/testing/test-time.ts'
 
@@ -174,4 +175,35 @@ test('a get that is cancelled while it is written says that it is there; before 
   assert.equal((await late.done).path, output)
   assert.equal(late.info().state, 'done')
   assert.deepEqual(await readFile(output), source.bytes)
+})
+
+test('a seed that has collected the content of a URL before it was fetched reads the source again', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'n1'])
+  const source = bed.cluster.source(URL_A, randomBytes(3 * KIB))
+  await bed.of('seed1').get({ source: URL_A }).done
+  const node = bed.node('n1')
+  const fetching = t.mock.method(node, 'fetch', ({ swarmId }: Ticket) => {
+    fetching.mock.restore()
+    bed.node('seed1').disk.contents.clear()
+    const done = Promise.reject(fail('content-not-found', { id: swarmId, where: 'on seed1' }))
+    return { done, onProgress: () => () => undefined, cancel: () => undefined }
+  })
+  const result = await bed.awaited(bed.of('n1').get({ source: URL_A }).done)
+  assert.deepEqual([result.contentId, source.fetches, node.publishes], [idOf(source.bytes), 2, 0])
+})
+
+test('a get keeps its content through a collection, and fetches it again if its file is edited before the output', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'n1'])
+  const source = bed.cluster.source(URL_A, randomBytes(3 * KIB))
+  const node = bed.node('n1')
+  const writing = t.mock.method(node, 'output', async (id: string) => {
+    writing.mock.restore()
+    assert.equal((await node.gc()).removed, 0)
+    node.find(id)!.have.clear()
+    throw fail('content-damaged', { id, reason: 'files that held it were changed' })
+  })
+  const output = join(bed.directory, 'out.bin')
+  await bed.awaited(bed.of('n1').get({ source: URL_A, output }).done)
+  assert.deepEqual(await readFile(output), source.bytes)
+  assert.equal((await node.gc()).removed, 1)
 })

@@ -17,7 +17,7 @@ import { termsOf, wordsOf } from '../order-words.ts'
 import { wantedPath } from '../receiving/destination.ts'
 import type { DryRunParts } from './dry-run.ts'
 import { sparing } from './order-choice.ts'
-import { sourceOf } from './supply.ts'
+import { readingAgain, sourceOf } from './supply.ts'
 import type { Supplies, Supply } from './supply.ts'
 
 export interface OpeningParts extends DryRunParts {
@@ -53,6 +53,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
     placing: order.placing,
     choice: order.choice,
     freshness: { ...freshness, ...(given && { since: given.since }) },
+    again: given === undefined ? readingAgain(order) : undefined,
     isKept: given?.isKept === true && !isDryRun,
     signal,
   })

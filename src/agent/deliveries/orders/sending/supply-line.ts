@@ -228,8 +228,8 @@ export class SupplyLine {
   }
 
   /**
-   * Reads the source again. A file that changed is read in its new state. A URL is retried once after a refusal, because the shared reading
-   * may have used another order's expired URL.
+   * Reads the source again. A path that changed is read once its new version is finished. A URL is retried once after a refusal, because
+   * the shared reading may have used another order's expired URL.
    */
   async #sourceFailed(error: PolycastError): Promise<void> {
     const { order, signal } = this.#delivery
@@ -242,6 +242,8 @@ export class SupplyLine {
         return
       } catch (again) {
         failed = asPolycastError(again)
+        // The renewal has waited for the writer already.
+        if (failed.code === 'path-changed') break
       }
     }
     if (!signal.aborted) this.#delivery.failed(failed)

@@ -7,8 +7,9 @@ import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
+import { givenAtOf } from '../../../../core/delivery/order.ts'
 import { findProvider, type ProviderOptions, type ProviderParts } from '../../../transfer/contents/providers.ts'
-import type { Sealed } from '../../../transfer/contents/publications.ts'
+import type { ReadingAgain, Sealed } from '../../../transfer/contents/publications.ts'
 import { loggable } from '../../../transfer/contents/source-name.ts'
 import type { SourceName } from '../../../transfer/contents/source-name.ts'
 import { NO_TICKET } from '../delivery-messages.ts'
@@ -68,11 +69,13 @@ export class Supplies {
   async reopen(order: OrderRecord, signal: AbortSignal, source?: SourceName): Promise<Supply> {
     const sealed = order.contentId === undefined ? undefined : { contentId: order.contentId, totalBytes: order.totalBytes ?? 0 }
     if (!order.isTracker) return { ticket: order.ticket, isTracker: false, sealed: Promise.resolve(sealed) }
-    const here = await this.#parts.publications.complete(order.contentId ?? order.ticket.swarmId)
+    const { publications } = this.#parts
+    const here = await publications.complete(order.contentId ?? order.ticket.swarmId)
     if (here === undefined) return this.#openElsewhere(order, signal, source)
-    const own = this.#parts.publications.ofContent(here)
-    // The receivers know the swarm by the id that they were given.
-    return { ticket: this.#parts.publications.ticket(order.ticket), isTracker: true, sealed: own.sealed }
+    const own = publications.ofContent({ ...here, name: order.ticket.name })
+    // The receivers know the swarm by the id that they were given. That id is gone if only a twin has the content now.
+    const isKnown = (await publications.complete(order.ticket.swarmId)) !== undefined
+    return { ticket: isKnown ? publications.ticket(order.ticket) : own.ticket, isTracker: true, sealed: own.sealed }
   }
 
   /** Opens the source again. If that is gone, it uses a receiver that has the content. */
@@ -125,13 +128,18 @@ export class Supplies {
         if (isOutOfReach || !isPolycastError(error, 'content-not-found')) throw error
       }
     }
-    const supply = await this.open(source, options)
     const isSomewhere = Object.values(order.members).some((receipt) => receipt?.status === 'done')
-    if (!isSomewhere) return { ...supply, isAnew: true }
+    if (!isSomewhere) return { ...(await this.open(source, { ...options, again: readingAgain(order) })), isAnew: true }
+    const supply = await this.open(source, options)
     if ((await supply.sealed)?.contentId === contentId) return supply
     if (source.kind === 'path') throw fail('path-changed', { path: source.path })
     throw fail('source-changed', { url: loggable(source.url), reason: 'some members got an earlier version, which no node has any more' })
   }
+}
+
+/** The terms on which the path of an order is read again. */
+export function readingAgain(order: OrderRecord): ReadingAgain {
+  return { orderedAt: order.createdAt, deadline: givenAtOf(order) + (order.timeoutMs || Infinity) }
 }
 
 /** The source of an order that this process did not take. Errors: cancelled, if the source needs headers. */

@@ -313,7 +313,9 @@ export class FakeNode implements DataPlane {
   }
 
   async gc(needed: readonly string[] = []): Promise<{ removed: number; bytes: number }> {
-    const kept = new Set(needed.map((id) => this.find(id)))
+    const watched = [...this.watchers].flatMap(([id, { size }]) => (size > 0 ? id : []))
+    const delivered = [...this.uploadLimits].map(({ swarmId }) => swarmId)
+    const kept = new Set([...needed, ...watched, ...delivered].map((id) => this.find(id)))
     const gone = [...this.disk.contents.values()].filter((content) => !content.pinned && !kept.has(content))
     for (const content of gone) this.disk.contents.delete(content.id)
     return { removed: gone.length, bytes: gone.reduce((sum, content) => sum + content.bytes.length, 0) }

@@ -151,6 +151,7 @@ export class Publishing {
     const { files, ...file } = await openFileSource(input.path, signal)
     const diskBytes = stats.blocks * 512 < stats.size ? stats.blocks * 512 : undefined
     const origin = { path: input.path, isKept: input.isKept === true, files: FileList.of(files), marks: files.map(({ marks }) => marks) }
+    if (input.orderedAt !== undefined) await this.#host.trees.requireFinished(origin.files, input.orderedAt, signal)
     return { stream: { ...file, treeBytes: 0, diskBytes, origin }, location: resolve(input.path) }
   }
 }

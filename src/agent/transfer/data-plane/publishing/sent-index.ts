@@ -40,6 +40,12 @@ export class SentIndex {
     return fs.existsSync(this.#file)
   }
 
+  /** The files of the last version. Undefined if there is none. */
+  files(): FileList | undefined {
+    const stored = this.#read()
+    return stored && new FileList(stored.files)
+  }
+
   /** The last version, as far as these files are unchanged since. Undefined if there is none, or if it was cut with another average. */
   earlier(files: FileList, averageBytes: number): EarlierChunks | undefined {
     const stored = this.#read()

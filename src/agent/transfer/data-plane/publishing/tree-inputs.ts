@@ -55,7 +55,7 @@ export class TreeInputs {
     held: string | undefined,
     signal: AbortSignal,
   ): Promise<OpenedInput | undefined> {
-    const { path, choice, hasTimes = false, isKept = false, isFresh = false } = input
+    const { path, choice, hasTimes = false, isKept = false, isFresh = false, orderedAt } = input
     const indexes = join(this.#host.store().directory, 'sent')
     // A copy in the store takes all bytes.
     const request = {
@@ -63,6 +63,7 @@ export class TreeInputs {
       choice,
       hasTimes,
       indexes,
+      orderedAt,
       maxFiles: this.#host.maxFiles,
       openFiles: this.#openFiles,
       isFresh: isFresh || isKept,
@@ -83,34 +84,34 @@ export class TreeInputs {
 
   /** The chunks of the files that are at a content's destination already. Errors: disk-stalled, cancelled. */
   async survey(dest: string, { expectedBytes = 0, averageBytes }: Manifest, signal: AbortSignal): Promise<PresentChunks | undefined> {
-    const { threads } = this.#host
-    const found = await threads.with(async (thread) => {
+    const found = await this.#withReader((reader) =>
+      unlessAborted(reader.call('survey', dest, expectedBytes, averageBytes, signal), signal),
+    )
+    return found && new PresentChunks(dest, found, this.#host.threads.runBatch)
+  }
+
+  /** `requireFinished` for a source that is one file. Errors: path-changed, path-not-readable, disk-stalled, cancelled. */
+  requireFinished(file: FileList, orderedAt: number, signal: AbortSignal): Promise<void> {
+    return this.#withReader((reader) => reader.call('requireFinished', file.toColumns(), orderedAt, signal))
+  }
+
+  #withReader<T>(work: (reader: Remote<TreeReader>) => Promise<T>): Promise<T> {
+    return this.#host.threads.with(async (thread) => {
       await thread.remote.call('loadTrees')
-      return unlessAborted(thread.part('trees').call('survey', dest, expectedBytes, averageBytes, signal), signal)
+      return work(thread.part('trees'))
     })
-    return found && new PresentChunks(dest, found, threads.runBatch)
   }
 
   #list(request: TreeRequest, signal: AbortSignal): Promise<OpenTree> {
     const id = newLaneId()
     const listing = new Promise<OpenTree>((resolve, reject) => {
-      this.#host.threads
-        .with(async (thread) => {
-          await thread.remote.call('loadTrees')
-          const reader = thread.part('trees')
-          await reader.call(
-            'open',
-            id,
-            request,
-            ({ files, ...listed }) => resolve({ id, reader, listed, files: new FileList(files) }),
-            signal,
-          )
-        })
-        .catch((error: PolycastError) => {
-          // A thread that was ended has not taken its files off the count.
-          if (['disk-stalled', 'thread-stuck', 'lane-failed'].includes(error.code)) this.#openFiles = newCounter()
-          reject(error)
-        })
+      this.#withReader((reader) =>
+        reader.call('open', id, request, ({ files, ...listed }) => resolve({ id, reader, listed, files: new FileList(files) }), signal),
+      ).catch((error: PolycastError) => {
+        // A thread that was ended has not taken its files off the count.
+        if (['disk-stalled', 'thread-stuck', 'lane-failed'].includes(error.code)) this.#openFiles = newCounter()
+        reject(error)
+      })
     })
     return unlessAborted(listing, signal)
   }

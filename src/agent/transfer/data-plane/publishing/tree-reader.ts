@@ -1,9 +1,11 @@
 /** Lists and reads directories, in a thread of `FileThreads`. `tree-inputs.ts` is the data plane's side. */
 import { averageChunkBytes } from '../../../../core/content/index.ts'
-import type { FileColumns } from '../../../../outputs/disk/file-list.ts'
+import { FileList, type FileColumns } from '../../../../outputs/disk/file-list.ts'
 import { isPolycastError } from '../../../base/errors.ts'
 import { whenAborted } from '../../../base/waiting.ts'
-import { QuickFiles, type Watched } from '../../sources/quick-files.ts'
+import { requireFinished } from '../../sources/finished-source.ts'
+import { QuickFiles } from '../../sources/quick-files.ts'
+import type { Watched } from '../../sources/watched-call.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
 import { handOver } from '../../../base/threads/thread-port.ts'
 import { chunksOfFiles, type ChunkList } from './file-chunks.ts'
@@ -18,9 +20,11 @@ export interface TreeRequest extends Pick<ListOptions, 'hasTimes' | 'choice' | '
   readonly indexes: string
   /** All files are read, whatever the index says. */
   readonly isFresh: boolean
+  /** See `PublishInput`. */
+  readonly orderedAt: number | undefined
 }
 
-export interface ListedTree extends Omit<TreeStream, 'chunks' | 'files'> {
+export interface ListedTree extends Omit<TreeStream, 'chunks' | 'files' | 'source'> {
   readonly files: FileColumns
   /** Set if most files are unchanged. The content's chunks are then known, and it is not read with `next`. */
   readonly cut?: ChunkList & { readonly changedFiles: readonly number[] }
@@ -49,11 +53,19 @@ export class TreeReader {
     const options = { ...request, system: this.#system, signal }
     const changed = request.isFresh || !index.exists ? undefined : await this.#readChanges(request.path, index, options)
     const stream = changed?.stream ?? (await openTree(request.path, options))
-    const { chunks, files, marks, ...listed } = stream
+    const { chunks, files, marks, source, ...listed } = stream
+    const { orderedAt } = request
+    if (orderedAt !== undefined)
+      await requireFinished({ ...source, lastFiles: () => index.files() }, { orderedAt, watched: this.#system.watched, signal })
     this.#trees.set(id, { index, stream, parts: chunks[Symbol.asyncIterator]() })
     onListed({ ...listed, files: files.toColumns(), ...(changed === undefined ? { marks } : { marks: [], cut: changed.cut }) })
     await whenAborted(signal)
     this.#trees.delete(id)
+  }
+
+  /** `requireFinished` for a source that is one file. */
+  requireFinished(file: FileColumns, orderedAt: number, signal: AbortSignal): Promise<void> {
+    return requireFinished({ files: new FileList(file), directories: new Map() }, { orderedAt, watched: this.#system.watched, signal })
   }
 
   /** The content's next bytes; undefined at its end. */

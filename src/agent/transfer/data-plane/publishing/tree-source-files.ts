@@ -154,7 +154,7 @@ export class ListedFiles {
     if (!stats.isFile()) return undefined
     this.#heldBytesLeft -= bytes.length
     this.areAllThere &&= Number(stats.size) === bytes.length
-    return this.#add(path, bytes.length, stats, marksOfWhole({ bytes, stats }), bytes)
+    return this.#add(path, bytes.length, stats, marksOfWhole(bytes), bytes)
   }
 
   #addOpen(path: string, fd: number, stats: BigIntStats): number {

@@ -48,6 +48,8 @@ const MAX_NAMED_LINKS = 10
 /** A directory while it is listed. */
 export class Listing {
   readonly files: ListedFiles
+  /** See `ListedSource`. */
+  readonly directories: Map<string, bigint> = new Map()
   readonly #root: string
   readonly #prefix: string
   readonly #options: ListOptions
@@ -83,6 +85,7 @@ export class Listing {
   async run(): Promise<ListedEntry[]> {
     let names: string[]
     try {
+      this.directories.set(this.#root, this.#system.lookAt(`${this.#prefix}.`).ctimeNs)
       names = this.#system.namesIn(this.#root)
     } catch (error) {
       throw fromErrno(error, { doing: 'read-path', path: this.#root })
@@ -183,6 +186,7 @@ export class Listing {
       const names = this.#system.namesIn(full)
       this.#entries.push(this.#entryOf('directory', path, stats, undefined))
       this.#directories++
+      this.directories.set(full, stats.ctimeNs)
       return names
     } else if (stats.isSymbolicLink()) {
       const target = pathFromBytes(await readlink(nativePath(full), { encoding: 'buffer' }))

@@ -9,6 +9,7 @@ import { encodeSorted, sortTree, treeFileBytes } from '../../../../core/content/
 import { FileList } from '../../../../outputs/disk/file-list.ts'
 import { fail } from '../../../base/errors.ts'
 import { untilCancelled } from '../../sources/cancel.ts'
+import type { ListedSource } from '../../sources/finished-source.ts'
 import { isSettled } from '../../sources/source-file.ts'
 import { Listing, type ListedEntry, type ListOptions } from './tree-source-listing.ts'
 
@@ -22,6 +23,8 @@ export interface TreeStream {
   readonly listedAt: number
   /** The tree's files in its order; empty if the delivered bytes of some cannot be read from them again. */
   readonly files: FileList
+  /** All files and directories, for `requireFinished`. */
+  readonly source: ListedSource
   /** For each of `files`, see `marksOf` in steady-file.ts. */
   readonly marks: readonly (number | undefined)[]
   /** One sentence for each entry that was left out, with the reason, and one about the links that lead outside. */
@@ -51,6 +54,7 @@ export async function openTree(path: string, options: ListOptions): Promise<Tree
       name: basename(root),
       listedAt,
       files,
+      source: { files: listed.list, directories: listing.directories },
       marks: order.map((file) => listed.marks[file]),
       warnings,
       version: warnings.length > 0 || !listed.areAllThere ? undefined : versionOf(tree, files, listedAt),

@@ -177,6 +177,14 @@ const CASES: Record<string, (pair: PlanePair) => Promise<void>> = {
     assert.deepEqual(await areHere(), [false, false, false])
   },
 
+  async 'a collection spares the contents of a watch and of a delivery'(pair) {
+    const [watched, delivered] = [await published(pair, 'watched too'), await published(pair, 'delivered')]
+    const ends = [pair.a.watchSwarm(watched.ticket.swarmId, () => undefined), pair.a.beginDelivery(delivered.ticket.swarmId, 0)]
+    await pair.a.gc([])
+    for (const { contentId } of [watched, delivered]) assert.equal((await pair.a.content(contentId))?.state, 'complete')
+    for (const end of ends) end()
+  },
+
   async 'a call carries JSON, its caller and errors'({ a, b, addresses }) {
     b.onCall('echo', async (params, from) => ({ params, from }))
     b.onCall('nothing', async () => undefined)

@@ -7,7 +7,7 @@
 import { FileBatches } from '../../../../../outputs/disk/file-batches.ts'
 import { fail } from '../../../../base/errors.ts'
 import { whenAborted } from '../../../../base/waiting.ts'
-import type { Watched } from '../../../sources/quick-files.ts'
+import type { Watched } from '../../../sources/watched-call.ts'
 import type { RangeReader } from '../../../sources/ranges/range-reader.ts'
 import type { FileRange, WritableFile } from '../../../store/disk/file-ranges.ts'
 import type { DetachedConnection } from '../../links/link.ts'
