@@ -19,7 +19,7 @@ import type { Watched } from './watched-call.ts'
 /** A file or directory as it was listed. */
 export interface ListedSource {
   readonly files: FileList
-  /** The ctime of each directory, by its path. It changes when an entry is added, removed or renamed. */
+  /** The ctime of each directory, by its path and with the source's own first. It changes when an entry is added, removed or renamed. */
   readonly directories: ReadonlyMap<string, bigint>
   /** Reads the files of the last version that was sent. Undefined if they are not known. */
   readonly lastFiles?: () => FileList | undefined
@@ -37,7 +37,12 @@ export async function requireFinished(source: ListedSource, { orderedAt, watched
   const { files, directories } = source
   const changed = files.select([...files.paths.keys()].filter((index) => !isSettled(files.looks.ctimeNsAt(index), orderedAt)))
   const [rearranged] = [...directories].find(([, ctimeNs]) => !isSettled(ctimeNs, orderedAt)) ?? []
-  if (changed.count === 0 && rearranged === undefined) return
+  if (changed.count === 0 && rearranged === undefined) {
+    // The mount point of a disk that is gone has old times.
+    const [root] = directories.keys()
+    if (root === undefined || files.count > 0) return
+    throw fail('path-changed', { path: root, cause: ', and it has no files now', isFinal: 1 })
+  }
   await sleep(STEADY_MS, undefined, { signal }).catch(() => throwIfCancelled(signal))
   // A writer may write and close between these checks, so the stamps come last.
   const states = writersOfChanged(changed.paths, watched)

@@ -63,6 +63,11 @@ test('a changed source is read again only if it is finished', { concurrency: tru
   await Promise.all(Object.entries(CASES).map(([name, one]) => t.test(name, (each) => run(each, one))))
 })
 
+test('a directory without files is not finished, although its times are old', async (t) => {
+  const source = { files: new FileList(), directories: new Map([['/mnt', 1n]]) }
+  await assert.rejects(requireFinished(source, { orderedAt: Date.now(), watched: unwatched, signal: t.signal }), /no files now/)
+})
+
 test('a file that changes after its listing is not finished, although its writer has closed it', async (t) => {
   const path = join(temporaryDirectory(t), 'a')
   fs.writeFileSync(path, 'the first part')
