@@ -371,7 +371,7 @@ export class DataNode {
       now,
       owner: {
         guard: passes && { passes, onUnproved: (link, swarmId) => sessions.turnAway(link, swarmId) },
-        onHello: () => undefined,
+        onHello: (link) => sessions.linkOpened(link),
         onLane: (connection, token) => this.#lanes.adopt(connection, token),
         onMessage: (link, swarmId, message, slab) => sessions.message(link, swarmId, message, slab),
         onCall: (link, frameType, body) => calls.receive(link, frameType, body),

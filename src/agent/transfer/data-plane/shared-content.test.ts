@@ -172,3 +172,17 @@ test('the content of a delivery outlasts its twin and a collection, and is merge
   void sessions.deliver(twin.swarmId, 0, t.signal)
   assert.equal((await contents.gc([])).removed, 0)
 })
+
+test('all peers that ask while a content is being checked are told that it is gone', async (t) => {
+  const [origin, ...receivers] = await Promise.all([openNode(t, 'origin'), openNode(t, 'first'), openNode(t, 'second')])
+  const path = await fileOf(origin, 'app', randomBytes(2 * MIB))
+  const ticket = await known(origin, path)
+  await rm(path)
+  const [checked, letCheck] = gate()
+  t.mock.method(Content.prototype, 'checkUnchanged', () => checked.then(() => false))
+  const heard = t.mock.method(origin.node.sessions, 'message')
+  const refused = receivers.map((receiver) => assert.rejects(fetch(receiver, ticket), { code: 'content-not-found' }))
+  await until(() => new Set(heard.mock.calls.map((call) => call.arguments[0])).size === 2)
+  letCheck()
+  await Promise.all(refused)
+})

@@ -105,6 +105,14 @@ export class TrackerDials {
     this.#dialAt = now
   }
 
+  /** A node has answered at an address. Returns true if it is a tracker whose dial is due now because of that. */
+  heard(address: string, now: number): boolean {
+    if (this.#state !== 'waits' || !this.#addresses.includes(address)) return false
+    this.#tries = this.#addresses.indexOf(address)
+    this.#dialAt = now
+    return true
+  }
+
   end(): void {
     this.#state = 'is-over'
   }

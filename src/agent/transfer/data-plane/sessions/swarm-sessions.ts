@@ -82,8 +82,8 @@ export class SwarmSessions {
   readonly details: SwarmDetails = new SwarmDetails()
   readonly #host: SwarmSessionsHost
   readonly #sessions: Map<string, Session> = new Map()
-  /** Contents that a peer has opened and that are being looked up, with the messages that came meanwhile. */
-  readonly #opening: Map<string, { link: Link; message: SwarmMessage }[]> = new Map()
+  /** Contents that a peer has opened and that are being looked up, with the peers and messages that came meanwhile. */
+  readonly #opening: Map<string, { links: Set<Link>; early: { link: Link; message: SwarmMessage }[] }> = new Map()
   readonly #watches: Set<Watch> = new Set()
   readonly #rates: DeliveryRates = new DeliveryRates(now)
   readonly #underWay: UnderWay = new UnderWay()
@@ -217,6 +217,11 @@ export class SwarmSessions {
     this.pump.fillAll()
   }
 
+  /** A tracker that is back calls its receivers, so they need not wait for their next dial. */
+  linkOpened({ remote }: Link): void {
+    for (const session of this.#sessions.values()) session.peers.contact.heard(remote!.address)
+  }
+
   linkClosed(link: Link): void {
     this.pump.linkClosed(link)
     for (const session of this.#sessions.values()) session.linkClosed(link)
@@ -251,16 +256,18 @@ export class SwarmSessions {
   #earlyMessage(link: Link, swarmId: string, message: SwarmMessage): void {
     const waiting = this.#opening.get(swarmId)
     if (waiting !== undefined) {
-      if (waiting.length < MAX_EARLY_MESSAGES && message.type !== 'data') waiting.push({ link, message })
+      waiting.links.add(link)
+      if (waiting.early.length < MAX_EARLY_MESSAGES && message.type !== 'data') waiting.early.push({ link, message })
       return
     }
     if (message.type !== 'open') return
     const stored = this.#host.store().find(swarmId)
     if (stored === undefined) return this.turnAway(link, swarmId)
-    this.#opening.set(swarmId, [])
+    const links = new Set([link])
+    this.#opening.set(swarmId, { links, early: [] })
     this.#openForPeers(stored, swarmId).catch((error: unknown) => {
       this.#opening.delete(swarmId)
-      this.turnAway(link, swarmId, error)
+      for (const one of links) this.turnAway(one, swarmId, error)
     })
   }
 
@@ -268,7 +275,7 @@ export class SwarmSessions {
     await stored.recovered()
     // A peer must not make this node fetch chunks again that were changed or removed here, or resume a transfer that was given up.
     if (!(await isWhole(stored)) && !this.#sessions.has(swarmId)) throw this.notHere(swarmId)
-    const early = this.#opening.get(swarmId) ?? []
+    const early = this.#opening.get(swarmId)?.early ?? []
     this.#opening.delete(swarmId)
     const session = this.open(stored, false, [], { swarmId })
     for (const { link, message } of early) if (!link.isClosed) session.message(link, message, NO_SLAB)

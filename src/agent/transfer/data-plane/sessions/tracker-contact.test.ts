@@ -111,3 +111,13 @@ test('nothing is dialled after the end, nor where this node is the tracker', asy
   await own.contact.connect()
   assert.deepEqual(own.seen, [])
 })
+
+test('a tracker that has made a link of its own is dialled without the pause', async (t) => {
+  mockTime(t)
+  const { contact, answering, seen } = contactTo(['a', 'b'])
+  await contact.connect()
+  answering.add('a')
+  for (const address of ['another', 'a', 'a']) contact.heard(address)
+  await turns()
+  assert.deepEqual(seen, ['dial a', 'down', 'dial a', 'up a'])
+})

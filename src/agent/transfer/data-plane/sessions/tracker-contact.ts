@@ -46,6 +46,12 @@ export class TrackerContact {
     void this.#dial(now)
   }
 
+  /** There is a new link to the node at an address. If that is a tracker that this node waits for, it is dialled at once. */
+  heard(address: string): void {
+    const now = performance.now()
+    if (this.#dials.heard(address, now)) void this.#dial(now)
+  }
+
   /** The link is gone, or the tracker doesn't want it. */
   lost(): void {
     this.#link = undefined
