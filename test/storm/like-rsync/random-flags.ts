@@ -1,0 +1,54 @@
+/** The flags of one send, and their meaning for rsync. */
+import type { RuleFlag } from '#src/cli/arguments/rule-flags.js'
+import type { Random } from '#src/core/lib/random.js'
+import type { Kind } from './snapshots.ts'
+
+export interface Flags {
+  readonly rules: readonly RuleFlag[]
+  readonly delete?: boolean
+  readonly replace?: boolean
+  readonly times?: boolean
+}
+
+/** Patterns that mean the same to both tools, each with an expression of its own. A directory's path ends with a slash there. */
+const PATTERNS: Readonly<Record<string, RegExp>> = {
+  '*.log': /\.log\/?$/,
+  'cache/': /(^|\/)cache\/$/,
+  '/private': /^private\/?$/,
+  '/a/b': /^a\/b\/?$/,
+  'tmp?': /(^|\/)tmp[^/]\/?$/,
+  '.env': /(^|\/)\.env\/?$/,
+  'keep.log': /(^|\/)keep\.log\/?$/,
+}
+const EXCEPTION = 'keep.log'
+
+/** `timesShare` is the share of sends with `--times`. */
+export function randomFlags(random: Random, timesShare: number): Flags {
+  const patterns = random.shuffle(Object.keys(PATTERNS).filter((one) => one !== EXCEPTION)).slice(0, random.pick([0, 0, 1, 2, 3]))
+  const exceptions: RuleFlag[] = patterns.includes('*.log') && random.below(2) === 0 ? [{ flag: 'include', value: EXCEPTION }] : []
+  const removal = random.float()
+  return {
+    rules: [...exceptions, ...patterns.map((value): RuleFlag => ({ flag: 'exclude', value }))],
+    delete: removal < 0.35,
+    replace: removal > 0.92,
+    times: random.float() < timesShare,
+  }
+}
+
+/** The rules as arguments of either tool. */
+export function ruleArguments({ rules }: Flags): string[] {
+  return rules.flatMap(({ flag, value }) => [`--${flag}`, value])
+}
+
+export function flagsText(flags: Flags): string {
+  return [...ruleArguments(flags), ...(['delete', 'replace', 'times'] as const).flatMap((name) => (flags[name] ? `--${name}` : []))].join(
+    ' ',
+  )
+}
+
+/** Whether a member keeps a path because it or a directory above it is excluded. As in rsync, the first rule that matches decides. */
+export function isSpared({ rules, replace }: Flags, path: string, kind: Kind): boolean {
+  const names = path.split('/')
+  const ways = names.map((_, depth) => names.slice(0, depth + 1).join('/') + (depth < names.length - 1 || kind === 'directory' ? '/' : ''))
+  return replace !== true && ways.some((way) => rules.find(({ value }) => PATTERNS[value]!.test(way))?.flag === 'exclude')
+}
