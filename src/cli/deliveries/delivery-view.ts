@@ -93,7 +93,8 @@ export class DeliveryView {
   #tellNews({ rollout, notice }: Pick<DeliveryInfo, 'rollout' | 'notice'>): void {
     // Batches pass faster than they could be reported. The receipts show them.
     const paused = rollout?.pausedBy === 'operator' ? `polycast: ${rolloutLine(rollout)}` : ''
-    const said = noticeLine(notice)
+    // A slow delivery may stand still again and again for the same cause.
+    const said = noticeLine(notice) || this.#noticeLine
     this.#context.note((paused === this.#rolloutLine ? '' : paused) + (said === this.#noticeLine ? '' : said))
     this.#rolloutLine = paused
     this.#noticeLine = said

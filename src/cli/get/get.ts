@@ -88,6 +88,7 @@ interface Watcher {
 async function bring(context: Context, order: GetOrder, signal: AbortSignal, { show, follow }: Watcher): Promise<GetEvent | undefined> {
   const startedAt = performance.now()
   const words = { hope: 'Received data is kept.', advice: 'Received data is kept: the same command resumes from there' }
+  let lastNotice: string | undefined
   // Closing the connection cancels a get. The agent keeps the chunks that arrived.
   const give = (): AsyncIterable<GetEvent> => context.api.lines('POST', '/v1/gets', { body: order, signal })
   for await (const event of eventsToTheEnd<GetEvent>({ give }, new Absence(context, words), signal)) {
@@ -98,8 +99,12 @@ async function bring(context: Context, order: GetOrder, signal: AbortSignal, { s
       return show?.(event) ?? event
     }
     if (event.event === 'progress') {
-      // An older agent does not name the arriving content.
-      const id = event.arrivingId ?? (CONTENT_ID.test(order.source) ? order.source : undefined)
+      const { notice } = event
+      if (notice !== undefined && notice !== lastNotice && !(context.isJson && show !== undefined))
+        context.note(`polycast: ${printable(notice)}\n`)
+      lastNotice = notice ?? lastNotice
+      // An older agent does not name the arriving content, and has no notices.
+      const id = event.arrivingId ?? (notice === undefined && CONTENT_ID.test(order.source) ? order.source : undefined)
       if (id !== undefined) follow?.(id)
       // Progress would mix with a content that is written to the terminal.
       if (show !== undefined || !process.stdout.isTTY) showProgress(context, event, performance.now() - startedAt)

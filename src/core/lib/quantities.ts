@@ -1,4 +1,4 @@
-/** Bytes and times as people read them. */
+/** Bytes, times and lists of names as people read them. */
 
 const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 
@@ -28,4 +28,10 @@ export function formatDuration(ms: number): string {
 export function formatLinkRate(bytesPerSec: number): string {
   const mbits = (bytesPerSec * 8) / 1e6
   return `${mbits >= 99.95 ? mbits.toFixed(0) : mbits.toFixed(mbits < 0.95 ? 2 : 1)} Mbit/s`
+}
+
+/** `a, b and 3 more`. */
+export function someNames(names: readonly string[]): string {
+  const shown = names.slice(0, 3).join(', ')
+  return names.length > 3 ? `${shown} and ${names.length - 3} more` : shown
 }

@@ -13,6 +13,8 @@ const FEATURES = {
   'order-ranks': 1,
   /** It answers `delivery.lock` and `delivery.unlock`. */
   'id-locks': 1,
+  /** It answers `delivery.wait`. */
+  'delivery-waits': 1,
 } as const
 
 /** An ability that older agents lack. */

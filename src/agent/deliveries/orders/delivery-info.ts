@@ -193,6 +193,8 @@ export interface GetInfo {
   endedAt?: number
   haveBytes: number
   totalBytes?: number
+  /** A sentence for a person: what it waits for, while it makes no progress. */
+  notice?: string
   result?: GetResult
   error?: ErrorBody
 }
@@ -209,6 +211,7 @@ export type GetEvent =
       receivedBytes: number
       reusedBytes: number
       peers: number
+      notice?: string
     }
   | { event: 'done'; get: GetInfo; result: GetResult }
   | { event: 'error'; error: ErrorBody; get: GetInfo }

@@ -250,6 +250,13 @@ export interface ProgressParams {
 }
 const progressParams: z.ZodType<ProgressParams> = z.object({ id: deliveryId, haveBytes: bytes })
 
+/** The result of `delivery.wait`. `waitsFor` completes the sentence "It waits for …", and is absent if the receiver makes progress. */
+export interface WaitResult {
+  waitsFor?: string
+}
+export const MAX_WAIT_LENGTH = 1000
+const waitResult: z.ZodType<WaitResult> = z.object({ waitsFor: z.exactOptional(z.string().min(1).max(MAX_WAIT_LENGTH)) })
+
 /** `delivery.cancel`: the called node is to give a delivery up. */
 export interface CancelParams {
   id: string
@@ -288,5 +295,6 @@ export const DELIVERY_CONFIRM: NodeCall<AskParams, ConfirmResult> = nodeCall('de
 export const DELIVERY_READY: NodeCall<ReadyParams, ReadyResult> = nodeCall('delivery.ready', readyParams, readyResult)
 export const DELIVERY_RECEIPT: NodeCall<ReceiptParams, unknown> = nodeCall('delivery.receipt', receiptParams, nothing)
 export const DELIVERY_PROGRESS: NodeCall<ProgressParams, unknown> = nodeCall('delivery.progress', progressParams, nothing)
+export const DELIVERY_WAIT: NodeCall<AskParams, WaitResult> = nodeCall('delivery.wait', askParams, waitResult)
 export const DELIVERY_CANCEL: NodeCall<CancelParams, CancelResult> = nodeCall('delivery.cancel', cancelParams, cancelResult)
 export const CONTENT_LIMIT: NodeCall<LimitParams, unknown> = nodeCall('content.limit', limitParams, nothing)

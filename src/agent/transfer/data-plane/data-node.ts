@@ -26,6 +26,7 @@ import { Applicants } from './links/applicants.ts'
 import { RefusalLog } from './links/refusal-log.ts'
 import type { Link } from './links/link.ts'
 import { Links } from './links/links.ts'
+import { TransferWaits } from './meters/transfer-waits.ts'
 import { LiveParts } from './live/live-parts.ts'
 import { MemberPlaces, type MemberPlace } from './links/member-places.ts'
 import { NodeCalls } from './links/node-calls.ts'
@@ -76,6 +77,7 @@ export class DataNode {
   readonly #links: Links
   readonly #lanes: NodeLanes
   readonly #fileThreads: FileThreads
+  readonly #waits: TransferWaits
   readonly #places: MemberPlaces
   readonly #applicants: Applicants
   readonly #refusals: RefusalLog
@@ -151,7 +153,8 @@ export class DataNode {
     this.sessions = sessions
     this.fetching = fetching
     this.publishing = publishing
-    this.contents = new StoreOperations({ ...node, sessions, fetching, lanes: this.#lanes.pool })
+    this.#waits = new TransferWaits({ ...node, sessions, fetching, uploadLimit: this.#uploadLimit, downloadLimit: this.#downloadLimit })
+    this.contents = new StoreOperations({ ...node, waits: this.#waits, sessions, fetching, lanes: this.#lanes.pool })
     this.supplying = new Supplying(async (swarmId) => {
       await fetching.joining(swarmId)?.catch(() => undefined) // The transfer reports its own failure.
       return sessions.get(swarmId)
@@ -408,6 +411,7 @@ export class DataNode {
     this.fetching.tick()
     this.publishing.stopUnwanted((id) => this.sessions.isWanted(id))
     this.sessions.tick()
+    this.#waits.tick()
   }
 
   #storeEvent(event: StoreEvent): void {

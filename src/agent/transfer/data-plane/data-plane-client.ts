@@ -11,6 +11,7 @@ import { asPolycastError, fail, type PolycastError } from '../../base/errors.ts'
 import { handOver, type Remote } from '../../base/threads/thread-port.ts'
 import { systemClock, type Clock } from '../../base/time/clock.ts'
 import { unlessAborted } from '../../base/waiting.ts'
+import { within } from '../../base/waiting.ts'
 import type { TrustMaterial } from '../../security/certificates/material.ts'
 import { identityOf } from '../../security/certificates/peer-check.ts'
 import type { ContentInfo } from '../store/content-info.ts'
@@ -59,6 +60,8 @@ export interface StartOptions {
 
 /** For this long after the start, an incoming call waits for its method to be declared. */
 const START_MS = 5000
+/** A thread that takes longer to say what a transfer waits for is the cause itself. */
+const WAIT_OF_MS = 2000
 
 type Handler = (params: unknown, from: Caller) => Promise<unknown>
 
@@ -315,6 +318,19 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
       (thread) => thread.part('contents').call('underWay'),
       () => [],
     )
+  }
+
+  async waitOf(swarmId: string): Promise<string | undefined> {
+    const asking = this.#thread.peek(
+      async (thread) => ({ wait: await thread.part('contents').call('waitOf', swarmId) }),
+      () => ({ wait: undefined }),
+    )
+    const answer = await within(
+      systemClock,
+      WAIT_OF_MS,
+      asking.catch(() => undefined),
+    )
+    return answer === undefined ? 'its thread for transfers, which does not answer' : answer.wait
   }
 
   swarmDetail(swarmId: string): Promise<SwarmDetail | undefined> {

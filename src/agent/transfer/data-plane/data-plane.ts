@@ -279,6 +279,8 @@ export interface ContentOperations {
   contents(): Promise<ContentInfo[]>
   /** The current transfers to or from other nodes. */
   underWay(): Promise<SwarmUnderWay[]>
+  /** Completes the sentence "It waits for …" about a swarm on this node. Undefined if it moves, is whole, or is unknown. Never rejects. */
+  waitOf(swarmId: string): Promise<string | undefined>
   /** This node's part in a swarm that runs, or in one of the last that have ended. */
   swarmDetail(swarmId: string): Promise<SwarmDetail | undefined>
   /** The measurements of the last transfers since this node started, and of the running ones. */

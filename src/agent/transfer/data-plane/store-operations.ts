@@ -11,9 +11,11 @@ import type { LanePool } from './lanes/lane-pool.ts'
 import type { OutputRequest, OutputResult } from './output-request.ts'
 import { pieceEnds, readPiece, type PieceRequest } from './piece-reading.ts'
 import type { SwarmSessions } from './sessions/swarm-sessions.ts'
+import type { TransferWaits } from './meters/transfer-waits.ts'
 import type { TransferFacts } from './meters/transfer-facts.ts'
 
 export interface StoreOperationsHost {
+  readonly waits: Pick<TransferWaits, 'of'>
   readonly sessions: SwarmSessions
   readonly fetching: Fetching
   readonly lanes: LanePool
@@ -41,6 +43,10 @@ export class StoreOperations implements ContentOperations {
 
   async underWay(): Promise<SwarmUnderWay[]> {
     return this.#host.sessions.underWay()
+  }
+
+  async waitOf(swarmId: string): Promise<string | undefined> {
+    return this.#host.waits.of(swarmId)
   }
 
   async swarmDetail(swarmId: string): Promise<SwarmDetail | undefined> {

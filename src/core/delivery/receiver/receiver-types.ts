@@ -72,6 +72,9 @@ export type Step =
   /** Stops the step under way and waits for it, cleans up, and makes the `receipt`. It never fails. */
   | { readonly name: 'finish'; readonly failure: Failure | undefined }
 
+/** The thing that a run waits for: a step, its coordinator, other writers of its destination, or the ledger. */
+export type RunStage = Step['name'] | 'turn' | 'confirmation' | 'queued' | 'committing' | 'ended'
+
 export interface StepResult<Receipt> {
   readonly path?: string | undefined
   readonly contentId?: string | undefined

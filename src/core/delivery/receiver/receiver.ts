@@ -23,6 +23,7 @@ import type {
   ReceiverOptions,
   ReceiverOutput,
   ReceiverState,
+  RunStage,
 } from './receiver-types.ts'
 import { Reception } from './reception.ts'
 import { rivalsOf } from './rivals.ts'
@@ -61,6 +62,15 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
   /** Counts the deliveries that would fail if this node left now: the running ones, and those whose receipt is about to be sent. */
   get unfinished(): number {
     return this.#running.size + this.#reports.untried
+  }
+
+  /** The stage of a delivery that is being received. `behind` is the delivery that a queued one waits for. */
+  stageOf(id: string): { run: number; stage: RunStage; behind: string | undefined } | undefined {
+    const reception = this.#running.get(id)?.reception
+    if (reception === undefined) return undefined
+    const first = this.#context.writeOrder.firstFor(reception.run)
+    const [behind] = [...this.#running].find(([, other]) => other.reception.run === first) ?? []
+    return { run: reception.run, stage: reception.stage, behind }
   }
 
   handle(input: ReceiverInput<Terms, Receipt>, now: number): void {

@@ -13,7 +13,7 @@ import { superseded } from './receiver-context.ts'
 import type { ReceiverContext } from './receiver-context.ts'
 import { givenOrderOf } from './receiver-ledger.ts'
 import type { Inbound } from './receiver-ledger.ts'
-import type { Consent, Failure, OrderTerms, Step, StepResult } from './receiver-types.ts'
+import type { Consent, Failure, OrderTerms, RunStage, Step, StepResult } from './receiver-types.ts'
 import type { GivenOrder, WrittenRecord } from './written-places.ts'
 
 /** The destination. An undo without a known target has no content, and is not compared with other orders. */
@@ -74,6 +74,11 @@ export class Reception<Terms extends OrderTerms, Receipt> {
   /** Whether it has had its turn: it runs a hook, changes the destination, or waits for the end of that. */
   get isSwitching(): boolean {
     return this.record.isPlacing === true || this.#hasBegunBefore
+  }
+
+  get stage(): RunStage {
+    const phase = this.#phase
+    return phase.name !== 'asking' ? phase.name : phase.question.topic === 'turn' ? 'turn' : 'confirmation'
   }
 
   get #canBeCancelled(): boolean {

@@ -38,10 +38,15 @@ export class WriteOrder {
 
   /** Whether all earlier writers of the run's path, of paths inside it and of its parents have left. */
   mayWrite(run: number): boolean {
+    return this.firstFor(run) === run
+  }
+
+  /** The first run in the queue that competes with this one, or this one itself. Undefined if it is not in the queue. */
+  firstFor(run: number): number | undefined {
     const path = this.#queue.get(run)
-    if (path === undefined) return false
-    for (const [other, taken] of this.#queue) if (isWithin(taken, path) || isWithin(path, taken)) return other === run
-    return false
+    if (path === undefined) return undefined
+    for (const [other, taken] of this.#queue) if (isWithin(taken, path) || isWithin(path, taken)) return other
+    return undefined
   }
 
   /** Finds the last write of a newer order to the path or to one of its parents. */

@@ -550,6 +550,8 @@ const getResult: z.ZodType<GetResult> = named<GetResult>()(
   }),
 )
 
+const getNotice = text.describe('a sentence for a person: what it waits for, while it makes no progress')
+
 export const getInfo: z.ZodType<GetInfo> = named<GetInfo>()(
   'Get',
   'One order to bring a content to this node.',
@@ -563,6 +565,7 @@ export const getInfo: z.ZodType<GetInfo> = named<GetInfo>()(
     endedAt: optional(time),
     haveBytes: bytes,
     totalBytes: optional(bytes),
+    notice: optional(getNotice),
     result: optional(getResult),
     error: optional(errorBody),
   }),
@@ -592,6 +595,7 @@ export const getEvent: z.ZodType<GetEvent> = named<GetEvent>()(
       receivedBytes: bytes,
       reusedBytes: bytes,
       peers: z.int(),
+      notice: optional(getNotice),
     }),
     z.object({ event: z.literal('done'), get: getInfo, result: getResult }),
     z.object({ event: z.literal('error'), error: errorBody, get: getInfo }),

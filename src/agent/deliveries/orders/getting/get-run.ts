@@ -6,6 +6,7 @@ import type { Clock } from '../../../base/time/clock.ts'
 import type { DataPlane, TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../../base/errors.ts'
 import { errnoOf, fromErrno } from '../../../base/errno.ts'
+import { Standstill } from '../../../base/time/standstill.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
 import type { Acquired, Acquisitions } from '../../../transfer/contents/acquisitions.ts'
 import type { ServiceLog } from '../../../cluster/calls/member-calls.ts'
@@ -43,6 +44,9 @@ export class RunningGet implements Get {
   readonly #abort = new AbortController()
   readonly #listeners = new Set<(event: GetEvent) => void>()
   readonly #throttle: Throttle
+  readonly #standstill: Standstill
+  /** The work after the transfer, as "It waits for …" goes on. */
+  #lastWork: string | undefined
   /** When it was ordered, by the steady time. */
   readonly #since: number
   #progress: TransferProgress = { haveBytes: 0, totalBytes: undefined, receivedBytes: 0, multicastBytes: 0, reusedBytes: 0, peers: 0 }
@@ -61,9 +65,26 @@ export class RunningGet implements Get {
     this.#since = since
     this.#throttle = new Throttle(parts.clock, PROGRESS_MS, () => {
       const { totalBytes, ...progress } = this.#progress
+      const { notice } = this.#standstill
       const arriving = this.#arrivingId === undefined ? {} : { arrivingId: this.#arrivingId }
-      this.#tell({ event: 'progress', id: record.id, ...arriving, ...progress, ...(totalBytes === undefined ? {} : { totalBytes }) })
+      this.#tell({
+        event: 'progress',
+        id: record.id,
+        ...arriving,
+        ...progress,
+        ...(notice && { notice }),
+        ...(totalBytes === undefined ? {} : { totalBytes }),
+      })
     })
+    this.#standstill = new Standstill({
+      clock: parts.clock,
+      explain: () => this.#explain(),
+      onChange: (isNew) => {
+        if (isNew) parts.log.info({ get: record.id, reason: this.#standstill.notice }, 'a get makes no progress')
+        this.#throttle.poke()
+      },
+    })
+    this.#standstill.moved()
     this.done = this.#run()
   }
 
@@ -77,9 +98,12 @@ export class RunningGet implements Get {
 
   info(): GetInfo {
     const { haveBytes, totalBytes } = this.#progress
+    const { notice } = this.#standstill
     return {
       ...infoOf(this.#record),
-      ...(this.#record.ended === undefined ? { haveBytes, ...(totalBytes === undefined ? {} : { totalBytes }) } : {}),
+      ...(this.#record.ended === undefined
+        ? { haveBytes, ...(notice && { notice }), ...(totalBytes === undefined ? {} : { totalBytes }) }
+        : {}),
     }
   }
 
@@ -124,9 +148,19 @@ export class RunningGet implements Get {
       this.#tell({ event: 'error', error: serialiseError(error), get: this.info() })
       throw error
     } finally {
+      this.#standstill.stop()
       this.#throttle.close()
       this.#keeping.abort()
     }
+  }
+
+  async #explain(): Promise<string | undefined> {
+    const opening = this.#source.kind === 'id' ? 'a member that has the content' : 'the source, which has not answered'
+    const wait =
+      this.#lastWork ??
+      (await this.#parts.dataPlane.waitOf(this.#arrivingId ?? '')) ??
+      (this.#arrivingId === undefined ? opening : undefined)
+    return wait && `No progress: waiting for ${wait}.`
   }
 
   async #end(isCancelled: boolean, result: GetResult | undefined, error: ReturnType<typeof fail> | undefined): Promise<void> {
@@ -166,6 +200,7 @@ export class RunningGet implements Get {
     const { info } = acquired
     const overwrite = output !== undefined && (await this.#mayOverwrite(output))
     if (this.#abort.signal.aborted) throw fail('cancelled', { reason: 'before it was written' })
+    this.#lastWork = `the disk of ${output}`
     // From here on the get cannot be cancelled. A client that cancels now is told that the output is there.
     const written = output === undefined ? undefined : await dataPlane.output(info.id, output, { overwrite })
     return {
@@ -203,6 +238,7 @@ export class RunningGet implements Get {
   async #digestOf({ info }: Acquired, digest: Digest): Promise<string> {
     const { ledger } = this.#parts
     if (ledger.contentOfDigest(digest.text) === info.id) return digest.text
+    this.#lastWork = 'the check of the digest'
     const read = (offset: number, length: number): Promise<Uint8Array> => this.#parts.dataPlane.read(info.id, offset, length)
     const actual = `${digest.algorithm}:${await digestOfBytes(read, info.totalBytes ?? info.haveBytes, digest.algorithm, this.#abort.signal)}`
     await ledger.record({ t: 'digest', digest: actual, contentId: info.id })
@@ -212,6 +248,7 @@ export class RunningGet implements Get {
   #acquire(isFresh: boolean): Promise<Acquired> {
     this.#keeping.abort()
     this.#keeping = new AbortController()
+    this.#lastWork = this.#arrivingId = undefined
     return this.#parts.acquisitions.acquire(this.#source, {
       isFresh,
       mayBeStale: this.#record.mayBeStale === true,
@@ -219,6 +256,7 @@ export class RunningGet implements Get {
       signal: this.#abort.signal,
       keptUntil: this.#keeping.signal,
       onProgress: (progress, swarmId) => {
+        if (progress.haveBytes !== this.#progress.haveBytes) this.#standstill.moved()
         this.#arrivingId = swarmId
         this.#progress = progress
         this.#throttle.poke()

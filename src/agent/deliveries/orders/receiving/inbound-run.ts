@@ -1,5 +1,6 @@
 /** Carries out the steps of one run as the `Receiver` asks for them, by the order's kind, and makes the receipt. */
-import type { Failure, Step, StepResult } from '../../../../core/delivery/receiver/receiver-types.ts'
+import { coordinatorOf } from '../../../../core/delivery/receiver/receiver-ledger.ts'
+import type { Failure, RunStage, Step, StepResult } from '../../../../core/delivery/receiver/receiver-types.ts'
 import { assert } from '../../../../core/lib/assert.ts'
 import { deserialiseError, fail, isPolycastError, serialiseError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
@@ -39,6 +40,21 @@ export class InboundRun {
     const taken = this.#take(step)
     this.#step = taken
     return taken
+  }
+
+  /** Completes the sentence "It waits for …". Only the order's coordinator is told. Undefined while its transfer moves. */
+  async waitOf(stage: RunStage, behind: string | undefined, asker: string): Promise<string | undefined> {
+    const { ticket, steps = {}, image, path, dest } = this.#record
+    if (asker !== coordinatorOf(this.#record).name) return undefined
+    if (stage === 'turn') return 'a turn in a batch'
+    if (stage === 'confirmation') return `${asker} to confirm the order`
+    if (stage === 'queued') return `the delivery ${behind}, which writes to the same destination`
+    if (image !== undefined) return 'the layers of the image, from the registry or from other members'
+    if (this.#content.isFetching) return this.#parts.dataPlane.waitOf(ticket.swarmId)
+    // A release and an undo run their hook as a part of the switch.
+    const isSwitch = stage === 'place' && (steps.isRelease === true || steps.undoes !== undefined)
+    const hook = stage === 'before' ? steps.before : stage === 'hook' || isSwitch ? steps.hook : undefined
+    return hook === undefined ? `the disk of ${path ?? dest}` : `the hook ${hook}`
   }
 
   /** Stops the step under way, and releases the content. */

@@ -24,9 +24,11 @@ import {
   DELIVERY_READY,
   DELIVERY_RECEIPT,
   DELIVERY_ROLL,
+  DELIVERY_WAIT,
+  MAX_WAIT_LENGTH,
   RELEASE_IN_USE,
 } from '../delivery-messages.ts'
-import type { CancelParams, CancelResult, OfferParams, ReleaseInUse, StandingResult } from '../delivery-messages.ts'
+import type { CancelParams, CancelResult, OfferParams, ReleaseInUse, StandingResult, WaitResult } from '../delivery-messages.ts'
 import type { InboundTerms } from '../ledger/ledger-records.ts'
 import { wordsOf } from '../order-words.ts'
 import type { Ranks } from '../ranks.ts'
@@ -81,6 +83,7 @@ export class Inbounds {
     for (const call of [DELIVERY_OFFER, DELIVERY_PLACE, DELIVERY_ROLL, DELIVERY_GUARD])
       calls.handle(call, (params, from) => this.offer(params, from))
     calls.handle(DELIVERY_ASK, (params, from) => this.#request((request) => ({ type: 'ask', request, from, ...params })))
+    calls.handle(DELIVERY_WAIT, ({ id }, from) => this.#waitOf(id, from))
     calls.handle(DELIVERY_CANCEL, (params, from) => this.cancel(params, from))
     calls.handle(RELEASE_IN_USE, (params) => this.releaseInUse(params))
     this.#unwatch = calls.onChange((member) => {
@@ -145,6 +148,12 @@ export class Inbounds {
     this.#driver.handle({ type: 'close' })
     this.#closing.abort()
     while (this.#working.size > 0) await Promise.all(this.#working)
+  }
+
+  async #waitOf(id: string, from: Caller): Promise<WaitResult> {
+    const at = this.#driver.machine.stageOf(id)
+    const waitsFor = at && (await this.#runs.get(at.run)?.waitOf(at.stage, at.behind, from.name))
+    return waitsFor === undefined ? {} : { waitsFor: waitsFor.slice(0, MAX_WAIT_LENGTH) }
   }
 
   #request<Result>(inputOf: (request: number) => Input): Promise<Result> {

@@ -26,6 +26,8 @@ export class OrderContent {
   readonly signal: AbortSignal
   /** The progress of the present fetch. */
   progress: TransferProgress = { ...NO_BYTES, haveBytes: 0, totalBytes: undefined, peers: 0 }
+  /** Whether it waits for the data plane to bring the content. */
+  isFetching = false
   readonly #throttle: Throttle
   #hold: TransferHold | undefined
   /** The bytes of the fetches before the present one. */
@@ -87,7 +89,8 @@ export class OrderContent {
     }
     this.#writesBeforeFetch = this.parts.writes.count
     this.#hold = this.parts.transfers.join(this.record.ticket, (progress) => this.report(progress), options)
-    const result = await orCancelled(this.#hold.done, this.signal)
+    this.isFetching = true
+    const result = await orCancelled(this.#hold.done, this.signal).finally(() => (this.isFetching = false))
     const { totalBytes, receivedBytes, multicastBytes, reusedBytes } = result
     this.progress = { ...this.progress, totalBytes, receivedBytes, multicastBytes, reusedBytes }
     return result

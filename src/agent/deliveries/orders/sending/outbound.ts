@@ -10,6 +10,7 @@ import type {
 import { asPolycastError, fail, serialiseError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import { MachineDriver } from '../../../base/time/machine-driver.ts'
+import { Standstill } from '../../../base/time/standstill.ts'
 import type { SourceName } from '../../../transfer/contents/source-name.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '../delivery-info.ts'
 import type { LeadershipDriver } from '../failover/leadership-driver.ts'
@@ -18,6 +19,7 @@ import type { LedgerRecord, OrderRecord } from '../ledger/ledger-records.ts'
 import { validityOf } from '../order-words.ts'
 import { infoOf, lastEventOf, progressOf, shownRollout, shownTotal, tellSoFar } from '../receivers.ts'
 import { coordinatorOptions } from './coordinator-options.ts'
+import { explainDelivery } from './delivery-waits.ts'
 import { Followers } from './followers.ts'
 import { callReceiver } from './receiver-calls.ts'
 import type { ReceiverCallParts } from './receiver-calls.ts'
@@ -52,6 +54,8 @@ export interface DeliveryObserver {
   ended(delivery: DeliveryInfo): void
 }
 
+const OPENING_NOTICE = 'Waiting for the source to answer.'
+
 type Request = (answer: Answer) => void
 
 export class Outbound {
@@ -68,6 +72,7 @@ export class Outbound {
   readonly #supply: SupplyLine
   readonly #coordinator: Coordinator<Request>
   readonly #driver: MachineDriver<CoordinatorInput<Request>, CoordinatorOutput<Request>>
+  readonly #standstill: Standstill
   readonly #followers = new Followers()
   /** Follows the delivery at its new coordinator, after this node has stepped down. */
   #watched: WatchedDelivery | undefined
@@ -92,6 +97,14 @@ export class Outbound {
     this.#supply = this.#supplyLine(source)
     this.#coordinator = new Coordinator(coordinatorOptions(parts, order, this.#supply, source !== undefined))
     this.#driver = new MachineDriver(this.#coordinator, parts.time, (output) => this.#carryOut(output), { timers: parts.clock })
+    this.#standstill = new Standstill({
+      clock: parts.clock,
+      explain: () => this.#explain(),
+      onChange: (isNew) => {
+        if (isNew) parts.log.info({ delivery: order.id, reason: this.#standstill.notice }, 'a delivery makes no progress')
+        this.handle({ type: 'progress', members: [] })
+      },
+    })
   }
 
   get id(): string {
@@ -127,6 +140,7 @@ export class Outbound {
     if (supply instanceof Promise) void this.#supply.useLater(supply)
     else if (supply !== undefined) this.#supply.use(supply)
     this.#watchMembers()
+    this.#standstill.moved()
     this.handle({ type: 'start' })
     if (this.#coordinator.phase === 'running' && Object.keys(this.order.members).length >= multicast.minReceivers) multicast.wanted()
   }
@@ -224,11 +238,13 @@ export class Outbound {
       case 'end-replaced':
         return this.#then(this.#parts.endReplaced(order), (notice) => ({ type: 'replaced-ended', ...(notice ? { notice } : {}) }))
       case 'progress': {
+        if (output.members.length > 0) this.#standstill.moved()
         const shown = { id, sentBytes: this.#supply.sentBytes, ...shownTotal(order), ...shownRollout(order), ...this.#shownNotice }
         return this.#followers.tell(progressOf(shown, output.members))
       }
       case 'receipt':
         observer.receipt(output.receipt)
+        this.#standstill.moved()
         if (output.receipt.error?.code === 'delivery-superseded') this.#catchUpWith(output.receipt.member)
         return this.#followers.tell({ event: 'receipt', id, receipt: output.receipt })
       case 'at-rest':
@@ -242,6 +258,7 @@ export class Outbound {
         return log.warn({ logCode: 'rollout-waits', delivery: id, reason: output.reason }, 'a rolling delivery waits')
       case 'halted':
         this.#endReading()
+        this.#standstill.stop()
         this.#abort.abort()
         this.#supply.close()
         // An order can be cancelled before its start.
@@ -332,8 +349,21 @@ export class Outbound {
 
   get #shownNotice(): { notice?: string } {
     const { opening, ended } = this.order
-    const { notice = opening && !ended ? 'Waiting for the source to answer.' : undefined } = this.#coordinator
-    return notice === undefined ? {} : { notice }
+    const sentences = [this.#coordinator.notice, opening && !ended ? OPENING_NOTICE : this.#standstill.notice]
+    const notice = sentences.filter((sentence) => sentence !== undefined).join(' ')
+    return notice === '' ? {} : { notice }
+  }
+
+  async #explain(): Promise<string | undefined> {
+    const open = [...this.#coordinator.openMembers]
+    if (open.length === 0 || this.#abort.signal.aborted) {
+      // A standing order may be in this state for months, and must not cost a timer.
+      this.#standstill.stop()
+      return undefined
+    }
+    if (this.order.opening !== undefined) return OPENING_NOTICE
+    if (this.#supply.isSought) return 'Waiting for the source, or for a member that has the content.'
+    return explainDelivery(this.#parts, this.order, open)
   }
 
   #record(record: LedgerRecord): void {

@@ -93,6 +93,11 @@ export class SupplyLine {
     return this.#written
   }
 
+  /** Whether a supply is being opened or renewed. */
+  get isSought(): boolean {
+    return this.current === undefined || this.#renewal !== undefined
+  }
+
   /** Whether a receiver that stalled may be helped by another ticket. */
   get isRenewable(): boolean {
     const { image, attempt } = this.#delivery.order

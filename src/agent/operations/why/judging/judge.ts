@@ -5,7 +5,7 @@
  * that accounts for most of the time is the verdict. A cause that can imitate another comes before it: a starved CPU makes the disk look
  * slow, and a slow disk makes the link look slow. Without enough evidence the verdict is `unknown`, and never a guess.
  */
-import { formatBytes, formatDuration } from '../../../../core/lib/quantities.ts'
+import { formatBytes, formatDuration, someNames } from '../../../../core/lib/quantities.ts'
 import { choiceText } from '../../../../core/multicast/choice/choice-words.ts'
 import type { Gap, Verdict, WhyReport } from '../why-report.ts'
 import { cpuMs, crowdedCpu, starvedCpu } from './cpu-causes.ts'
@@ -17,7 +17,7 @@ import { fullLinks, loss, surelyFullLinks } from './network-causes.ts'
 import { failure, hasFailed, outsideTransfer } from './order-causes.ts'
 import { sceneOf, withoutPauses, type Scene } from './scene.ts'
 import { sharedLink } from './shared-link.ts'
-import { bytesIn, someNames, timeShare } from './shares.ts'
+import { bytesIn, timeShare } from './shares.ts'
 import { slowEnd } from './slow-end.ts'
 import { socketBuffers } from './socket-buffers.ts'
 import { wrongZone } from './wrong-zone.ts'
@@ -148,6 +148,7 @@ function notesOf({ delivery, witnesses, gaps, unasked, blobs = 0 }: Evidence, or
     const names = gaps.filter((gap) => gap.reason === reason).map(({ member }) => member)
     return names.length === 0 ? [] : [`No measurements from ${someNames(names)}: ${words}.`]
   })
+  if (delivery?.notice !== undefined) notes.push(delivery.notice)
   const failed = delivery?.members.filter(hasFailed).map(({ name }) => name) ?? []
   if (failed.length > 0) notes.push(`${someNames(failed)} did not get it. See: polycast deliveries show ${delivery!.id}`)
   if (origin?.choice !== undefined) notes.push(`${origin.name} ${choiceText(origin.choice)}.`)

@@ -1,11 +1,11 @@
 /** Finds loss in the network, and transfers that ran at the speed of their links. */
-import { formatDuration, formatLinkRate } from '../../../../core/lib/quantities.ts'
+import { formatDuration, formatLinkRate, someNames } from '../../../../core/lib/quantities.ts'
 import type { Verdict } from '../why-report.ts'
 import type { Witness } from './evidence.ts'
 import { isBusy, isHeld, linksOf, MIN_LINK_BYTES, packetsOf, sideOf, type MeasuredLink, type Packets } from './measured-links.ts'
 import { suspectsOf, transferMs, type Scene } from './scene.ts'
 import { crossingOf } from './shared-link.ts'
-import { percent, someNames } from './shares.ts'
+import { percent } from './shares.ts'
 import { blameBoth, sideEvidence } from './slow-end.ts'
 
 /**

@@ -1,9 +1,9 @@
 /** Keeps a machine from being blamed where a link that it shares with others would look the same. */
-import { formatLinkRate } from '../../../../core/lib/quantities.ts'
+import { formatLinkRate, someNames } from '../../../../core/lib/quantities.ts'
 import type { Facts, Verdict } from '../why-report.ts'
 import { isHeld, linksOf, MIN_LINK_BYTES, SLOW_FACTOR, touches, type MeasuredLink, type Side } from './measured-links.ts'
 import type { Scene } from './scene.ts'
-import { perSecond, someNames } from './shares.ts'
+import { perSecond } from './shares.ts'
 
 /** A verdict that names all suspects; undefined if this side is the only one. */
 export function otherSuspects(side: Side, scene: Scene, facts: Facts): Verdict | undefined {

@@ -5,12 +5,12 @@
  * did well with other partners, the fault lies between the machines. Speed alone does not show an unhindered connection, because a relay
  * passes on short bursts. The queue does: a full link delays every round trip through it, and no other.
  */
-import { formatBytes, formatDuration, formatLinkRate } from '../../../../core/lib/quantities.ts'
+import { formatBytes, formatDuration, formatLinkRate, someNames } from '../../../../core/lib/quantities.ts'
 import type { Verdict } from '../why-report.ts'
 import type { Witness } from './evidence.ts'
 import { isHeld, linksOf, MIN_LINK_BYTES, multicastSpeed, packetsOf, SLOW_FACTOR, touches, type MeasuredLink } from './measured-links.ts'
 import { isSimultaneous, type Scene } from './scene.ts'
-import { perSecond, someNames, timeShare } from './shares.ts'
+import { perSecond, timeShare } from './shares.ts'
 
 /** A shorter queue is no sign of a full link on a busy machine, ms. */
 const MIN_QUEUE_MS = 20

@@ -28,9 +28,3 @@ export function perSecond(bytes: number, ms: number): number {
 export function median(values: readonly number[]): number | undefined {
   return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)]
 }
-
-/** `a, b and 3 more`. */
-export function someNames(names: readonly string[]): string {
-  const shown = names.slice(0, 3).join(', ')
-  return names.length > 3 ? `${shown} and ${names.length - 3} more` : shown
-}

@@ -5,13 +5,13 @@
  * Two signs show the wrong place: the other members of its subnet are in another zone, or its own zone is much farther from it than the
  * members of that zone are from each other. A wrong tag on a member that was not slow is no cause.
  */
-import { formatBytes, formatLinkRate } from '../../../../core/lib/quantities.ts'
+import { formatBytes, formatLinkRate, someNames } from '../../../../core/lib/quantities.ts'
 import { isInSubnet } from '../../../cluster/network/interfaces.ts'
 import type { Verdict } from '../why-report.ts'
 import type { Place, Witness } from './evidence.ts'
 import { isBusy, isHeld, isSlow, linksOf, sideOf, touches, withMulticast, type MeasuredLink } from './measured-links.ts'
 import type { Scene } from './scene.ts'
-import { median, percent, someNames } from './shares.ts'
+import { median, percent } from './shares.ts'
 
 /** So many members of a subnet that agree on a zone are believed, even if most of that zone is elsewhere. */
 const MIN_AGREEING = 3

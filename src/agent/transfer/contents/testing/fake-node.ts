@@ -276,6 +276,13 @@ export class FakeNode implements DataPlane {
     return Promise.resolve(undefined)
   }
 
+  /** The answer of `waitOf`; set by the test. */
+  waitsFor: string | undefined
+
+  waitOf(): Promise<string | undefined> {
+    return Promise.resolve(this.waitsFor)
+  }
+
   underWay(): Promise<SwarmUnderWay[]> {
     return Promise.resolve(this.swarms)
   }

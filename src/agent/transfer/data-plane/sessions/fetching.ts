@@ -40,6 +40,8 @@ interface RunningTransfer {
 }
 
 export class Fetching {
+  /** By swarm id, the address of the tracker that is being asked for the content's head. */
+  readonly askedTrackers: Map<string, string> = new Map()
   readonly #host: FetchingHost
   readonly #transfers: Set<RunningTransfer> = new Set()
 
@@ -189,6 +191,7 @@ export class Fetching {
     const { calls, passes, dial } = this.#host
     let last: unknown = fail('content-not-found', { id: swarmId, where: 'on the nodes that its ticket names' })
     for (const address of trackers) {
+      this.askedTrackers.set(swarmId, address)
       try {
         const link = await dial(address)
         const proofs = passes && Buffer.from(passes.proofsFor(link.name, swarmId, pass)).toString('hex')
@@ -196,6 +199,8 @@ export class Fetching {
         if (typeof answer === 'string') return Buffer.from(answer, 'base64')
       } catch (error) {
         last = error
+      } finally {
+        this.askedTrackers.delete(swarmId)
       }
     }
     throw last

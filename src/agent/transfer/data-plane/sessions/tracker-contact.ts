@@ -19,6 +19,8 @@ export interface TrackerContactOptions {
 export class TrackerContact {
   /** The address of the tracker that was last reached. */
   address: string | undefined
+  /** The address that was last tried. */
+  dialled: string | undefined
   readonly #options: TrackerContactOptions
   readonly #dials: TrackerDials
   #link: Link | undefined
@@ -70,6 +72,7 @@ export class TrackerContact {
   async #dial(now: number): Promise<void> {
     const address = this.#dials.take(now)
     if (address === undefined) return
+    this.dialled = address
     this.#timer.arm(Infinity)
     try {
       const link = await this.#options.dial(address)

@@ -1,0 +1,55 @@
+/**
+ * Explains a delivery that makes no progress. The coordinator knows who has not taken the offer and who waits for its turn. Of the members
+ * that are at work it asks only a few, so the cost does not grow with the cluster. docs/specs/03-deliveries.md §2.
+ */
+import type { MemberProgress } from '../../../../core/delivery/coordinator/coordinator-types.ts'
+import { someNames } from '../../../../core/lib/quantities.ts'
+import { within } from '../../../base/waiting.ts'
+import { isLive } from '../../../cluster/calls/member-calls.ts'
+import type { Node } from '../../../cluster/node/node.ts'
+import { DELIVERY_WAIT } from '../delivery-messages.ts'
+import type { OrderRecord } from '../ledger/ledger-records.ts'
+
+type Parts = Pick<Node, 'dataPlane' | 'calls' | 'clock'>
+
+const MAX_ASKED = 5
+const ASK_MS = 3000
+
+/** `open` are the members without a receipt. Never rejects. */
+export async function explainDelivery(parts: Parts, order: OrderRecord, open: readonly MemberProgress[]): Promise<string | undefined> {
+  const { dataPlane, calls } = parts
+  const waits = new Map<string, string[]>()
+  const note = (name: string, wait: string): void => void (waits.get(wait)?.push(name) ?? waits.set(wait, [name]))
+  const working: MemberProgress[] = []
+  for (const one of open) {
+    const member = calls.member(one.name)
+    if (member === undefined || !isLive(member)) note(one.name, 'down, and waited for')
+    else if (one.state === 'waiting') note(one.name, 'no answer to the offer yet')
+    else if (one.state !== 'ready') working.push(one)
+    else if (order.rollout?.pausedBy === undefined) note(one.name, 'waiting for a turn in a batch')
+  }
+  // A cause on this node holds all members up, so they need not be asked.
+  const own = await dataPlane.waitOf(order.ticket.swarmId)
+  const asked = own === undefined ? working.toSorted(byUrgency).slice(0, MAX_ASKED) : []
+  const answers = await Promise.all(asked.map(({ name }) => ask(parts, order.id, name)))
+  if (own !== undefined) note(calls.selfName, `waiting for ${own}`)
+  for (const [at, answer] of answers.entries()) if (answer !== undefined) note(asked[at]!.name, answer)
+  if (waits.size === 0) return undefined
+  const unasked = own === undefined && working.length > MAX_ASKED ? ` ${working.length - MAX_ASKED} more were not asked.` : ''
+  const sentences = Array.from(waits, ([wait, names]) => `${someNames(names.toSorted())}: ${wait}.`)
+  return `No progress. ${sentences.toSorted().join(' ')}${unasked}`
+}
+
+/** The members whose turn it is come first, and then those that are furthest behind. */
+function byUrgency(a: MemberProgress, b: MemberProgress): number {
+  return Number(b.state === 'switching') - Number(a.state === 'switching') || a.haveBytes - b.haveBytes
+}
+
+/** Undefined if the member is making progress. */
+async function ask({ calls, clock }: Parts, id: string, name: string): Promise<string | undefined> {
+  if (!calls.supports(name, 'delivery-waits')) return 'the agent is too old to say why'
+  // The call's own timeout runs in the data plane's thread, which may be the one that hangs.
+  const calling = calls.call({ name }, DELIVERY_WAIT, { id }, { timeoutMs: ASK_MS }).catch(() => undefined)
+  const answer = await within(clock, ASK_MS, calling)
+  return answer === undefined ? 'not answering' : answer.waitsFor && `waiting for ${answer.waitsFor}`
+}
