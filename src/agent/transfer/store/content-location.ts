@@ -106,8 +106,7 @@ export class ContentLocation {
     }
     const first = manifest.chunkAt(placement.start)
     await content.drop(Array.from({ length: manifest.knownChunks - first }, (_, i) => first + i).filter((chunk) => have.has(chunk)))
-    const empty = (): Promise<void> => savePlacements(this.#sideFile, []).then(() => truncate(content.path, content.totalBytes))
-    await content.relocate([], undefined, empty).catch(rethrow('data-dir', content.path))
+    await this.#unplace().catch(rethrow('data-dir', content.path))
   }
 
   /** The bytes in those files of the machine that hold the content and look unchanged. */
@@ -208,10 +207,19 @@ export class ContentLocation {
       }
       await content.pages.sync()
       if (bad.length > 0) await content.drop(bad)
-      await content.relocate([], undefined, () => savePlacements(this.#sideFile, []))
+      await this.#unplace()
     } catch (error) {
       content.placedAt = at
       throw fromErrno(error, { doing: 'data-dir', path: content.path })
     }
+  }
+
+  /** Makes the data file the place of the bytes again. It gets its full length, because its last chunks may be borrowed. */
+  #unplace(): Promise<void> {
+    const content = this.#content
+    return content.relocate([], undefined, async () => {
+      await savePlacements(this.#sideFile, [])
+      if (content.totalBytes !== undefined) await truncate(content.path, content.totalBytes)
+    })
   }
 }

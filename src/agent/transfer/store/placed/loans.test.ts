@@ -89,3 +89,18 @@ test('a borrowed chunk is missing once its file was changed', async (context) =>
   await again.output(bed.site, { overwrite: true })
   assert.ok(await isWhole(again, next))
 })
+
+test('a damaged content is whole again when it borrows its last chunks', async (context) => {
+  const root = temporaryDirectory(context)
+  const [site, other] = [join(root, 'site'), join(root, 'other')]
+  const { store } = await openSample(context, join(root, 'data'))
+  const sample = version(1, 1)
+  const content = await put(store, sample, 'site')
+  await content.output(other)
+  await (await put(store, version(2, 1), 'site')).output(site)
+  fs.rmSync(join(other, '1'))
+  assert.equal(await content.checkUnchanged(), false)
+  await content.location.readyForFetch(site)
+  content.setDestination({ dest: site })
+  assert.ok(await isWhole(await receive(store, sample), sample))
+})
