@@ -38,8 +38,18 @@ export async function whyUnchangeable(directory: Directory, mayOpenUp: boolean):
 /** Whether an entry of one directory may be removed or replaced by a rename. */
 export type MayUnlink = (name: string, found: Look) => Promise<boolean>
 
-/** `mayOpenUp`: as for `whyUnchangeable`. In a sticky directory like /tmp, only owners may remove. */
-export async function unlinkingIn(directory: Directory, mayOpenUp: boolean): Promise<MayUnlink> {
+/** A plan asks once for each file that changes. */
+const unlinking = new WeakMap<Directory, Promise<MayUnlink>>()
+
+/** `mayOpenUp`: as for `whyUnchangeable`. The answer is kept while the directory is open. */
+export function unlinkingIn(directory: Directory, mayOpenUp: boolean): Promise<MayUnlink> {
+  const known = unlinking.get(directory) ?? findUnlinking(directory, mayOpenUp)
+  unlinking.set(directory, known)
+  return known
+}
+
+/** In a sticky directory like /tmp, only owners may remove. */
+async function findUnlinking(directory: Directory, mayOpenUp: boolean): Promise<MayUnlink> {
   if ((await whyUnchangeable(directory, mayOpenUp)) !== undefined) return () => Promise.resolve(false)
   const stats = await fs.promises.stat(directory.at('.'))
   const isForOwners = (stats.mode & STICKY) !== 0 && !isOwn(stats) && !hasCapability(CAP_FOWNER)

@@ -67,7 +67,6 @@ class RemovalSearch {
   readonly #found: Gathered
   /** The dropped entries that no search has met yet. A directory comes before its entries. */
   readonly #unmet: Map<string, readonly DeliveredEntry[]>
-  readonly #unlinking: Map<string, MayUnlink> = new Map()
   /** The content's paths, keyed by their folded form. */
   #spellings: Map<string, string> | undefined
 
@@ -113,7 +112,8 @@ class RemovalSearch {
           const mayGo = mayGoWith(job, path, join(directory.real, name))
           if (!(await mayGo(join(directory.real, name), found))) continue
           this.#found.others.push(path)
-          await this.#foresee(directory, name, path, found, { mayGo, mayUnlink: await this.#unlinkingIn(home, directory), onStuck })
+          const mayUnlink = await unlinkingIn(directory, job.readOnly.mayOpen(home))
+          await this.#foresee(directory, name, path, found, { mayGo, mayUnlink, onStuck })
         }
       }
       await about(shownPath(job, entry.path), () => job.directories.in(home, search))
@@ -137,13 +137,14 @@ class RemovalSearch {
   }
 
   async #planStale(directory: Directory, path: string, entries: readonly DeliveredEntry[]): Promise<'planned' | 'kept' | 'stuck' | 'gone'> {
-    const { before, mounts } = this.#job
+    const { before, mounts, readOnly } = this.#job
     const [home, name] = splitPath(pathIn(this.#job, path))
     const found = await lookAt(directory.at(name))
     if (found === undefined || !entries.some(({ kind }) => kind === found.kind)) return 'gone'
     if (await this.#isRespelled(path)) return 'planned'
     if ((await compareWithRecord(before, path, directory.at(name), found)) !== 'same') return 'kept'
-    if (mounts.has(join(directory.real, name)) || !(await (await this.#unlinkingIn(home, directory))(name, found))) return 'stuck'
+    const mayUnlink = await unlinkingIn(directory, readOnly.mayOpen(home))
+    if (mounts.has(join(directory.real, name)) || !(await mayUnlink(name, found))) return 'stuck'
     this.#found.stale.push({ path, found })
     if (found.kind !== 'directory') this.#files.add(path)
     return 'planned'
@@ -166,12 +167,6 @@ class RemovalSearch {
       if (look.kind !== 'directory' && how.returning?.has(below) !== true) this.#files.add(below || name)
     }
     return about(real, () => foreseeRemoval(directory, name, found, how.mayGo, how.mayUnlink, meet))
-  }
-
-  async #unlinkingIn(home: string, directory: Directory): Promise<MayUnlink> {
-    const mayUnlink = this.#unlinking.get(home) ?? (await unlinkingIn(directory, this.#job.readOnly.mayOpen(home)))
-    this.#unlinking.set(home, mayUnlink)
-    return mayUnlink
   }
 
   /** Lets the job follow the machine's links behind which stale files were delivered. */

@@ -63,7 +63,7 @@ async function chooseDestination(
   // A release is compared with the one in use, which it replaces as a whole. Before the first release there is no such link.
   const name = plainName(record.name)
   const folder = await realPath(join(path, CURRENT)).catch(() => undefined)
-  if (folder === undefined) return { path, dest: await firstMissing(join(path, RELEASES, record.id)), request: { placing, name } }
+  if (folder === undefined) return { path, dest: await firstMissing(join(path, RELEASES, 'new')), request: { placing, name } }
   const request = { roots, isRelease, isComparison: true, placing: { ...placing, replace: false, delete: true } }
   return { path, dest: isTree ? folder : join(folder, name), request }
 }
