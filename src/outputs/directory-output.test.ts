@@ -326,6 +326,14 @@ test('links of the machine are followed below the roots, refused elsewhere, and 
   await assert.rejects(writeOutput(treeOf({ 'uploads/new': '' }), site, { overwrite: true }, host), refused(/leads out of/))
 })
 
+test('a link of the machine that leads to itself is replaced', async (context) => {
+  const { site, deliver } = makeBed(context)
+  fs.mkdirSync(site)
+  fs.symlinkSync('loop', join(site, 'loop'))
+  await deliver({ 'loop/a': 'v1' })
+  assert.deepEqual(listed(site), { 'loop/': '', 'loop/a': 'v1' })
+})
+
 test('an output that was interrupted between its renames is finished by the next, which counts all of it', async (context) => {
   const { site, deliver } = makeBed(context)
   await deliver({ a: 'v1', b: 'v1', gone: 'v1', same: 'same' })

@@ -86,7 +86,7 @@ export async function openJob(
   const all = withoutSpared(plannedEntries(known, tree), spared)
   const { unchanged, entries, record } = await divideByChange(known, all, await host.records?.readLines(path))
   const before = deliveredButSpared(record && parseRecord(record), spared)
-  const readOnly = new ReadOnly(place.name, before)
+  const readOnly = new ReadOnly(place.name, before, entries)
   return { job: { ...known, mayReplace: options.overwrite === true, mounts: await Mounts.read(), before, unchanged, readOnly }, entries }
 }
 

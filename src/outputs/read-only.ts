@@ -1,11 +1,12 @@
 /**
- * Makes read-only directories writable while an output works in them. This applies only to directories that were delivered and that this
- * user owns. Root does not need it, and a directory that the machine itself has protected stays protected.
+ * Makes read-only directories writable while an output works in them. This applies only to directories that this user owns, and that were
+ * delivered or are read-only at the source too. Root does not need it, and a directory that only the machine has protected stays protected.
  */
 import * as fs from 'node:fs'
 import type { Delivered } from './delivered.ts'
 import type { Directories, Directory } from './disk/directory.ts'
 import { isOwn } from './disk/permissions.ts'
+import type { TreeEntry } from '../core/content/tree.ts'
 
 const MAY_WRITE = 0o200
 
@@ -13,18 +14,23 @@ const MAY_WRITE = 0o200
 export class ReadOnly {
   readonly #name: string
   readonly #before: Delivered | undefined
+  /** The paths of the source's read-only directories. */
+  readonly #atSource: ReadonlySet<string>
   readonly #modes: Map<string, number> = new Map()
 
   /** `name` is the destination's name in its parent. */
-  constructor(name: string, before: Delivered | undefined) {
+  constructor(name: string, before: Delivered | undefined, entries: readonly { readonly entry: TreeEntry }[]) {
     this.#name = name
     this.#before = before
+    const locked = entries.filter(({ entry }) => entry.kind === 'directory' && (entry.mode & MAY_WRITE) === 0)
+    this.#atSource = new Set(locked.map(({ entry }) => entry.path))
   }
 
-  /** Whether a delivery made this directory. `home` is relative to the destination's parent. */
+  /** Whether `open` applies to a directory of this user. `home` is relative to the destination's parent. */
   mayOpen(home: string): boolean {
     const path = home === this.#name ? '' : home.slice(this.#name.length + 1)
-    return home !== '' && !home.startsWith('/') && (this.#before?.entries.get(path)?.some(({ kind }) => kind === 'directory') ?? false)
+    if (home === '' || home.startsWith('/')) return false
+    return this.#atSource.has(path) || this.#before?.entries.get(path)?.some(({ kind }) => kind === 'directory') === true
   }
 
   /** Makes a directory writable for this user. */

@@ -338,7 +338,12 @@ async function behindLink(job: Job, planned: PlannedEntry, directory: Directory,
   const { entry } = planned
   const path = join(directory.real, name)
   if (entry.path === '' || job.isRelease) return undefined
-  const end = await followLinks(directory, name, job.roots, entry.kind === 'directory')
+  const end = await followLinks(directory, name, job.roots, entry.kind === 'directory').catch(async (error: unknown) => {
+    // A loop within the destination leads nowhere else.
+    const isInside = isWithin(shownPath(job, ''), resolve(directory.real, await readLink(directory.at(name))))
+    if (errnoName(error) !== 'ELOOP' || !isInside) throw error
+  })
+  if (end === undefined) return undefined
   try {
     if (isWithin(shownPath(job, ''), join(end.directory.real, end.name))) return undefined
     await checkNoReleaseLink(directory.real, name)

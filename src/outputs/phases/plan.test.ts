@@ -80,6 +80,15 @@ test('a read-only folder gives way to a link, and stays read-only where it is sp
   assert.equal(deliver({ index: 'v2' }).files?.removed, 2, 'the spared file goes with a later order')
 })
 
+test('a read-only folder of the machine is written into only if the source has it read-only too', onlyRoot, (context) => {
+  const { site, deliver, assertRefused } = makeSite(context, {})
+  fs.mkdirSync(join(site, 'modules'), 0o555)
+  fs.chownSync(join(site, 'modules'), NOBODY, NOBODY)
+  assertRefused({ 'modules/new': 'v2' }, {}, /EACCES/)
+  assert.equal(deliver({ index: 'v1', modules: { directory: 0o555 }, 'modules/new': 'v2' }).files?.written, 1)
+  assert.equal(modeOf(join(site, 'modules')), 0o555)
+})
+
 test('a failure after the first change says so', async (context) => {
   const [site, host] = [join(temporaryDirectory(context), 'site'), new SampleHost(temporaryDirectory(context))]
   await writeOutput(treeOf({ a: 'v1', b: 'v1' }), site, {}, host)
