@@ -135,7 +135,7 @@ test('an offer that is delayed, and written first, does not supersede an order t
   const old = await send(bed, 'n1', OLD)
   await pass(bed.clock, 1_500)
   const later = await send(bed, 'n2', NEW)
-  await pass(bed.clock, 1_500)
+  await pass(bed.clock, 12_000)
   takeOld()
   await old.ended
   takeNew()

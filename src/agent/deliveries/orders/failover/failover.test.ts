@@ -4,8 +4,10 @@ import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import test from 'node:test'
 import type { TestContext } from 'node:test'
-import { gate, pass, until } from '../../../base/testing/test-time.ts'
+import { gate, pass, passUntil, until } from '../../../base/testing/test-time.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'
+import type { OfferParams } from '../delivery-messages.ts'
+import { newId } from '../ids.ts'
 import { Bed, failsWith, KIB, URL_A } from '../testing/test-bed.ts'
 
 const SEEDS = ['seed1', 'seed2', 'seed3']
@@ -51,6 +53,46 @@ for (const others of [SEEDS, ['seed1'], []]) {
     for (const name of bed.services.keys()) assert.deepEqual(await bed.of(name).cluster.list(), [info], name)
   })
 }
+
+test('an order keeps its rank through a restart and a failover', async (t) => {
+  const bed = await Bed.open(t, SEEDS)
+  await bed.start('ci')
+  bed.cluster.source(URL_A, randomBytes(KIB))
+  const ranks: unknown[] = []
+  const join = async (name: string): Promise<void> => {
+    const member = await bed.cluster.start(name, { role: 'web' })
+    const count = ranks.length
+    member.onCall('delivery.offer', async (params) => {
+      const { rank, orderTime } = params as OfferParams
+      ranks.push(orderTime === undefined ? undefined : rank)
+      return { state: 'running' }
+    })
+    bed.cluster.announce(member)
+    await passUntil(bed.clock, () => ranks.length > count)
+  }
+  await bed.of('ci').send({ source: URL_A, selector: 'role=web', standing: true })
+  await join('web1')
+  bed.crash('ci')
+  await bed.start('ci')
+  await join('web2')
+  bed.kill('ci')
+  await join('web3')
+  assert.equal(typeof ranks[0], 'number')
+  assert.deepEqual(new Set(ranks), new Set([ranks[0]]))
+})
+
+test('a command that repeats its order at the restarted origin finds it at the standby', async (t) => {
+  const bed = await Bed.open(t, [...SEEDS, 'web1'])
+  await bed.start('ci')
+  bed.cluster.pieceGate = () => new Promise(() => undefined)
+  const order = { source: await bed.file('f', randomBytes(KIB)), selector: 'name=web1', id: newId('send', 0) }
+  await bed.of('ci').send(order)
+  bed.kill('ci')
+  await passUntil(bed.clock, () => SEEDS.some((name) => bed.of(name).find(order.id) !== undefined))
+  const origin = await bed.start('ci')
+  await until(() => origin.find(order.id) === undefined)
+  assert.equal((await origin.orders.findSame(order))?.id, order.id)
+})
 
 test('two nodes have the order when send answers, and a node that is alone with it says so', async (t) => {
   const bed = await Bed.open(t, [...SEEDS, 'web1'])
