@@ -109,3 +109,14 @@ for (const [what, params, isRetried] of [
     assert.equal(delivery.info().error?.params['cause'], params.cause)
     assert.equal(inputs.length > 2, isRetried)
   })
+
+test('an order of a caller that has checked its path takes a later change only if it is finished, and does not wait', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2'])
+  const source = await bed.file('a', Buffer.from('x'))
+  const inputs = onPublish(bed.node('n1'), (published) => published.then(() => Promise.reject(fail('path-changed', { path: source }))))
+  await assert.rejects(bed.of('n1').send({ source, selector: 'all', checkedAt: 5 }), failsWith('path-changed'))
+  assert.deepEqual(
+    inputs.map((input) => 'path' in input && input.orderedAt),
+    [5],
+  )
+})

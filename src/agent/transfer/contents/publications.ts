@@ -49,14 +49,14 @@ export interface PathOptions {
   /** The source may be gone once it was read. */
   readonly isKept?: boolean | undefined
   readonly isFresh?: boolean | undefined
-  /** Set where the path is read again for an order. */
+  /** Set where the path may have changed since it was ordered. */
   readonly again?: ReadingAgain | undefined
 }
 
 export interface ReadingAgain {
   /** See `PublishInput`. */
   readonly orderedAt: number
-  /** The steady time at which the order times out; Infinity for never. */
+  /** The steady time by which the reading must have begun or failed. */
   readonly deadline: number
 }
 
@@ -139,8 +139,9 @@ export class Publications {
   async path(path: string, options: PathOptions = {}): Promise<Publication> {
     const { name = basename(path), placing, choice, isKept = false, isFresh = false, again } = options
     const before = await stampOf(path)
-    // Another order may have sent the path while it was half-written.
-    const isRead = isKept || isFresh || again !== undefined
+    // Another order may have sent a changed file while it was half-written.
+    const isChanged = again !== undefined && before !== undefined && !isReliable(before, before, again.orderedAt)
+    const isRead = isKept || isFresh || isChanged
     const knownId = before === undefined || isRead ? undefined : this.#parts.known.contentOfPath(path, before.text)
     const known = knownId === undefined ? undefined : await this.complete(knownId)
     if (known !== undefined) return this.ofContent({ ...known, name })
@@ -150,7 +151,7 @@ export class Publications {
     // This looks at every file of the last version, so it is asked only for a directory that is unchanged.
     const last = changed === undefined ? await this.complete(directory!.contentId) : undefined
     if (last !== undefined) return this.ofContent({ ...last, name })
-    const publication = changed ?? (await this.#publishSteady(input, name, undefined))!
+    const publication = changed ?? (await this.#publishSteady(input, name, undefined, again))!
     publication.sealed
       .then(async ({ contentId, version }) => {
         const after = before === undefined ? undefined : await stampOf(path)

@@ -19,8 +19,10 @@ import type { Watched } from './watched-call.ts'
 /** A file or directory as it was listed. */
 export interface ListedSource {
   readonly files: FileList
-  /** The ctime of each directory, by its path and with the source's own first. It changes when an entry is added, removed or renamed. */
+  /** The ctime of each directory, by its path. It changes when an entry is added, removed or renamed. */
   readonly directories: ReadonlyMap<string, bigint>
+  /** The directory's path, if it has no files and the order does not allow that. */
+  readonly emptyAt?: string | undefined
   /** Reads the files of the last version that was sent. Undefined if they are not known. */
   readonly lastFiles?: () => FileList | undefined
 }
@@ -34,14 +36,13 @@ export interface FinishedOptions {
 
 /** Errors: path-changed, with `isFinal` if waiting does not help; path-not-readable, cancelled. */
 export async function requireFinished(source: ListedSource, { orderedAt, watched, signal }: FinishedOptions): Promise<void> {
-  const { files, directories } = source
+  const { files, directories, emptyAt } = source
   const changed = files.select([...files.paths.keys()].filter((index) => !isSettled(files.looks.ctimeNsAt(index), orderedAt)))
   const [rearranged] = [...directories].find(([, ctimeNs]) => !isSettled(ctimeNs, orderedAt)) ?? []
   if (changed.count === 0 && rearranged === undefined) {
     // The mount point of a disk that is gone has old times.
-    const [root] = directories.keys()
-    if (root === undefined || files.count > 0) return
-    throw fail('path-changed', { path: root, cause: ', and it has no files now', isFinal: 1 })
+    if (emptyAt === undefined) return
+    throw fail('path-changed', { path: emptyAt, cause: ', and it has no files now', isFinal: 1 })
   }
   await sleep(STEADY_MS, undefined, { signal }).catch(() => throwIfCancelled(signal))
   // A writer may write and close between these checks, so the stamps come last.

@@ -157,7 +157,9 @@ export class Sender {
     if (order !== this.#order && this.#self?.here !== false)
       this.#tell('on this machine the destination is the watched path itself, so only the other members get deliveries')
     this.#self = { name: agent.name, here: order.here }
-    return order
+    // A writer may begin before the agent lists the source. Agents before 0.3 refuse the field.
+    const { checkedAt } = this.#source
+    return checkedAt === undefined || /^0\.[12]\./.test(agent.version) ? order : { ...order, checkedAt }
   }
 
   /** Never rejects. */

@@ -62,6 +62,8 @@ interface Change {
 
 /** The watch over one path. */
 export class SourceWatch {
+  /** When the source was last found fit and still, ms since 1970. Undefined if it is delivered because it never comes to rest. */
+  checkedAt: number | undefined
   readonly #path: string
   readonly #options: SourceWatchOptions
   readonly #tree: WatchedTree
@@ -113,6 +115,7 @@ export class SourceWatch {
     await delay(await this.#tickMs(), undefined, { signal: this.#options.signal })
     this.#changedAt = this.#restlessSince = -Infinity
     this.#searchWriters()
+    this.checkedAt = Date.now()
     return this.#stamp()
   }
 
@@ -146,7 +149,10 @@ export class SourceWatch {
         // That takes time, in which the source may have changed again.
         continue
       }
-      if (stamp !== undefined && (stamp !== known || performance.now() >= dueAt)) return stamp
+      if (stamp !== undefined && (stamp !== known || performance.now() >= dueAt)) {
+        this.checkedAt = performance.now() >= this.#changedAt + this.#options.pauseMs ? Date.now() : undefined
+        return stamp
+      }
       const wakeAt = Math.min(this.#scanAt, isAtRest ? Infinity : restAt, isWritten ? this.#searchAt : Infinity)
       await this.#idle(stamp === undefined ? wakeAt : Math.min(wakeAt, dueAt))
     }

@@ -484,6 +484,13 @@ export const sendOrder: z.ZodType<SendOrder> = named<SendOrder>()(
         .strictObject({ mode: z.int().min(0).max(0o777), modifiedAtMs: z.number().min(0).max(8.64e15) })
         .describe('the source is a content that the caller has uploaded from a path with these attributes; `exclude` has all its rules'),
     ),
+    checkedAt: optional(
+      z
+        .number()
+        .min(0)
+        .max(8.64e15)
+        .describe('when the caller saw that nobody writes to the path, ms since 1970; a later change must be finished'),
+    ),
     dryRun: optional(z.boolean().describe('change nothing: each receipt has a preview')),
     here: optional(z.boolean().describe('this node is a receiver too if the selector matches it')),
     release: optional(

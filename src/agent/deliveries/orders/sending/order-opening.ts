@@ -34,6 +34,8 @@ interface Unrecorded {
   readonly isKept: boolean
   /** Any answer of a URL since this steady time is fresh enough. */
   readonly since: number
+  /** See `SendOrder`. */
+  readonly checkedAt: number | undefined
   readonly signer: OrderSigner | undefined
 }
 
@@ -48,12 +50,14 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
   if (source.kind === 'path' && !isOwn(order, calls.selfName))
     throw fail('content-not-found', { id: source.path, where: `anywhere but on ${order.lead?.origin}, which is gone` })
   const isDryRun = order.placing?.dryRun === true
+  // A caller that watches the path gives the next order itself, so this one does not wait for a writer.
+  const checked = given?.checkedAt === undefined ? undefined : { orderedAt: given.checkedAt, deadline: -Infinity }
   const opened = await supplies.open(source, {
     name: isNamed ? order.name : undefined,
     placing: order.placing,
     choice: order.choice,
     freshness: { ...freshness, ...(given && { since: given.since }) },
-    again: given === undefined ? readingAgain(order) : undefined,
+    again: given === undefined ? readingAgain(order) : checked,
     isKept: given?.isKept === true && !isDryRun,
     signal,
   })

@@ -63,6 +63,8 @@ export interface SendOrder extends StepWishes, ChoiceWishes {
   headers?: Record<string, string>
   /** Read the source whole, even where it seems unchanged. */
   fresh?: boolean
+  /** When the caller saw that nobody writes to the path, ms since 1970. A later change is delivered only if it is finished. */
+  checkedAt?: number
   /** If a URL can't be reached, deliver the last content that it gave. True by default, except with `fresh`. */
   staleIfError?: boolean
   /** All URLs with the same key count as one source. The default is the URL without its signature. */
@@ -301,7 +303,7 @@ export class Orders {
       members: Object.fromEntries([...names].map((name) => [name, null])),
     }
     Object.assign(record, sparing(record))
-    const given = { source, isKept, since: time.now() - ageMs, signer }
+    const given = { source, isKept, since: time.now() - ageMs, checkedAt: order.checkedAt, signer }
     const opening = orCancelled(this.#outbounds.openSource(record, abort.signal, given), abort.signal)
     const supply = await within(clock, Math.min(OPENING_MS[source.kind], timeoutMs || Infinity), opening)
     if (supply !== undefined) {

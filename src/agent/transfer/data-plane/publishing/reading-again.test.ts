@@ -13,6 +13,7 @@ import { isSettled } from '../../sources/source-file.ts'
 import { unwatched } from '../../sources/watched-call.ts'
 import { temporaryDirectory } from '../../store/testing/store-fixture.ts'
 import { openNode } from '../testing/thread-node.ts'
+import { TreeReader, type ListedTree } from './tree-reader.ts'
 
 const NOBODY = 65_534
 
@@ -63,8 +64,29 @@ test('a changed source is read again only if it is finished', { concurrency: tru
   await Promise.all(Object.entries(CASES).map(([name, one]) => t.test(name, (each) => run(each, one))))
 })
 
+test('a file that is truncated while the changes of its directory are read is not listed anew', async (t) => {
+  const [path, indexes] = [temporaryDirectory(t), temporaryDirectory(t)]
+  fs.writeFileSync(join(path, 'kept'), randomBytes(3000))
+  await until(() => isSettled(fs.statSync(join(path, 'kept'), { bigint: true }).ctimeNs, Date.now()))
+  const changed = join(path, 'changed')
+  let calls = 0
+  // The first call on the file is its listing, and the second one opens it.
+  const reader = new TreeReader((at, work) => {
+    if (at === changed && ++calls === 2) fs.truncateSync(changed, 10)
+    return work()
+  })
+  const request = { path, indexes, hasTimes: false, isFresh: false, orderedAt: undefined }
+  const { totalBytes } = await new Promise<ListedTree>((listed) => void reader.open(1, request, listed, t.signal))
+  reader.remember(1, { lengths: [totalBytes], hashes: new Uint8Array(32) })
+  fs.writeFileSync(changed, randomBytes(1000))
+  await assert.rejects(
+    reader.open(2, request, () => assert.fail('it was listed'), t.signal),
+    { code: 'path-changed' },
+  )
+})
+
 test('a directory without files is not finished, although its times are old', async (t) => {
-  const source = { files: new FileList(), directories: new Map([['/mnt', 1n]]) }
+  const source = { files: new FileList(), directories: new Map([['/mnt', 1n]]), emptyAt: '/mnt' }
   await assert.rejects(requireFinished(source, { orderedAt: Date.now(), watched: unwatched, signal: t.signal }), /no files now/)
 })
 

@@ -1,7 +1,7 @@
 /** Lists and reads directories, in a thread of `FileThreads`. `tree-inputs.ts` is the data plane's side. */
 import { averageChunkBytes } from '../../../../core/content/index.ts'
 import { FileList, type FileColumns } from '../../../../outputs/disk/file-list.ts'
-import { isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../base/errors.ts'
 import { whenAborted } from '../../../base/waiting.ts'
 import { requireFinished } from '../../sources/finished-source.ts'
 import { QuickFiles } from '../../sources/quick-files.ts'
@@ -96,7 +96,7 @@ export class TreeReader {
     return chunks === undefined || files.count === 0 ? undefined : { ...chunks, files: files.toColumns() }
   }
 
-  /** Undefined if the directory has to be read whole: much has changed, or it is changing now. */
+  /** Undefined if the directory has to be read whole: much has changed, or it is changing now. Errors: those of `openTree`. */
   async #readChanges(
     path: string,
     index: SentIndex,
@@ -110,7 +110,19 @@ export class TreeReader {
     const changedFiles = files.nonEmpty().filter((at) => earlier.offsets[at] === undefined)
     if (changedFiles.reduce((sum, at) => sum + files.lengths[at]!, 0) > MAX_CHANGED_SHARE * (totalBytes - head.length)) return undefined
     const chunks = await unlessFaulty(chunksOfFiles({ head, files, averageBytes }, earlier, this.#system, options.signal), options.signal)
-    return chunks && { stream, cut: { ...chunks, changedFiles } }
+    if (chunks !== undefined) return { stream, cut: { ...chunks, changedFiles } }
+    // A log may have grown, and the next listing takes it as it is. That listing would also take a file that is being written anew.
+    const truncated = changedFiles.map((at) => files.at(at)).find(({ path, bytes }) => this.#isShorter(path, bytes))
+    if (truncated !== undefined) throw fail('path-changed', { path: truncated.path })
+    return undefined
+  }
+
+  #isShorter(path: string, bytes: number): boolean {
+    try {
+      return this.#system.lookAt(path).size < bytes
+    } catch {
+      return false // The next listing leaves it out, or reports the error.
+    }
   }
 }
 

@@ -50,6 +50,8 @@ export class Listing {
   readonly files: ListedFiles
   /** See `ListedSource`. */
   readonly directories: Map<string, bigint> = new Map()
+  /** It has no files, and the order does not expect that. */
+  isSuspectEmpty = false
   readonly #root: string
   readonly #prefix: string
   readonly #options: ListOptions
@@ -65,8 +67,6 @@ export class Listing {
   #directories = 0
   #leftOut = 0
   #hasExcluded = false
-  /** It has no files, and the order does not expect that. */
-  #isSuspectEmpty = false
 
   constructor(root: string, options: ListOptions) {
     const { system = new QuickFiles(), openFiles = new Int32Array(1) } = options
@@ -95,15 +95,15 @@ export class Listing {
     for (const path of this.#gone.splice(0)) await this.#add(path)
     for (const path of this.#gone) this.#leaveOut(path, 'it was deleted while the directory was read')
     const hasNoFiles = this.#entries.every(({ kind, path }) => kind === 'directory' || path === IGNORE_FILE)
-    this.#isSuspectEmpty = hasNoFiles && this.#options.choice?.allowsEmpty !== true
-    if (this.#isSuspectEmpty && this.#hasExcluded) throw fail('source-empty', { path: this.#root })
+    this.isSuspectEmpty = hasNoFiles && this.#options.choice?.allowsEmpty !== true
+    if (this.isSuspectEmpty && this.#hasExcluded) throw fail('source-empty', { path: this.#root })
     return this.#entries.splice(0)
   }
 
   /** One sentence for each entry that was left out, with the reason, and one each about the links that lead outside and a lack of files. */
   get warnings(): string[] {
     const more = this.#leftOut - this.#warnings.length
-    const empty = this.#isSuspectEmpty ? [`${this.#root} has no files, so the members lose theirs. --allow-empty ends this warning.`] : []
+    const empty = this.isSuspectEmpty ? [`${this.#root} has no files, so the members lose theirs. --allow-empty ends this warning.`] : []
     return [...empty, ...this.#warnings, ...(more === 0 ? [] : [`${more} more were left out.`]), ...linkWarnings(this.#root, this.#outward)]
   }
 

@@ -54,7 +54,7 @@ export async function openTree(path: string, options: ListOptions): Promise<Tree
       name: basename(root),
       listedAt,
       files,
-      source: { files: listed.list, directories: listing.directories },
+      source: { files: listed.list, directories: listing.directories, emptyAt: listing.isSuspectEmpty ? root : undefined },
       marks: order.map((file) => listed.marks[file]),
       warnings,
       version: warnings.length > 0 || !listed.areAllThere ? undefined : versionOf(tree, files, listedAt),
