@@ -186,3 +186,13 @@ test('all peers that ask while a content is being checked are told that it is go
   letCheck()
   await Promise.all(refused)
 })
+
+test("a peer is told that a content is gone if the session ends between the peer's open and its announce", async (t) => {
+  const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver')])
+  const ticket = await publish(origin, await fileOf(origin, 'app', randomBytes(1000)))
+  const { sessions, contents } = origin.node
+  let removed: Promise<void> | undefined
+  t.mock.method(sessions.get(ticket.swarmId)!, 'message', () => void (removed = contents.remove(ticket.swarmId)))
+  await assert.rejects(fetch(receiver, ticket), { code: 'content-not-found' })
+  await removed
+})

@@ -70,7 +70,10 @@ test('a new ticket and its attempt change together, and are offered once they ar
       },
     },
   } as unknown as ConstructorParameters<typeof SupplyLine>[0]
-  const delivery = { order, signal: new AbortController().signal } as unknown as ConstructorParameters<typeof SupplyLine>[1]
+  let renewals = 0
+  const delivery = { order, signal: new AbortController().signal, renewed: () => renewals++ } as unknown as ConstructorParameters<
+    typeof SupplyLine
+  >[1]
   const line = new SupplyLine(parts, delivery)
   line.use(supplyOf('aa'))
   const renewal = line.renew()
@@ -83,4 +86,5 @@ test('a new ticket and its attempt change together, and are offered once they ar
   endWriting()
   await renewal
   assert.equal(isWritten, true)
+  assert.equal(renewals, 1, 'all receivers get the ticket of another swarm, and not only those that have stalled')
 })

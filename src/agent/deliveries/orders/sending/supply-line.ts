@@ -200,8 +200,12 @@ export class SupplyLine {
   }
 
   /** Finds a ticket for receivers that stalled; many that stall at once share one renewal. Rejects when nobody has the content. */
-  renew(): Promise<void> {
-    return this.#renewOnce(retryDelayMs(RENEW_BACKOFF, this.#delivery.order.attempt - this.#firstAttempt + 1))
+  async renew(): Promise<void> {
+    const { order, signal } = this.#delivery
+    const { swarmId } = this.#current?.ticket ?? {}
+    await this.#renewOnce(retryDelayMs(RENEW_BACKOFF, order.attempt - this.#firstAttempt + 1))
+    // The other receivers are in a swarm that has no future, and may not have noticed that.
+    if (!signal.aborted && this.#current?.ticket.swarmId !== swarmId) this.#delivery.renewed()
   }
 
   /** Ends the watching, and lifts the rate of the delivery. */

@@ -252,7 +252,10 @@ export class SwarmSessions {
     return fail('content-not-found', { id: swarmId, where: `on ${this.#host.options.name}` })
   }
 
-  /** A message about a content without a session. An `open` begins one if the whole content is in the store. */
+  /**
+   * A message about a content without a session. An `open` begins one if the whole content is in the store. So does an `announce`: the
+   * session may have ended between the two, and the peer then waits for an answer.
+   */
   #earlyMessage(link: Link, swarmId: string, message: SwarmMessage): void {
     const waiting = this.#opening.get(swarmId)
     if (waiting !== undefined) {
@@ -260,11 +263,11 @@ export class SwarmSessions {
       if (waiting.early.length < MAX_EARLY_MESSAGES && message.type !== 'data') waiting.early.push({ link, message })
       return
     }
-    if (message.type !== 'open') return
+    if (message.type !== 'open' && message.type !== 'announce') return
     const stored = this.#host.store().find(swarmId)
     if (stored === undefined) return this.turnAway(link, swarmId)
     const links = new Set([link])
-    this.#opening.set(swarmId, { links, early: [] })
+    this.#opening.set(swarmId, { links, early: [{ link, message }] })
     this.#openForPeers(stored, swarmId).catch((error: unknown) => {
       this.#opening.delete(swarmId)
       for (const one of links) this.turnAway(one, swarmId, error)
