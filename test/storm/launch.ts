@@ -45,7 +45,7 @@ export async function runStorm(options: StormOptions, isSandboxed: boolean): Pro
   const request: StormRequest = { ...options, folder, isSandboxed }
   const node = [process.execPath, '--enable-source-maps', path.join(import.meta.dirname, 'storm-process.js'), JSON.stringify(request)]
   const [program = '', ...args] = [...(isSandboxed ? UNSHARE : []), ...node]
-  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !FOREIGN_VARIABLE.test(name)))
+  const env = { ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !FOREIGN_VARIABLE.test(name))), TMPDIR: folder }
   const [exitCode] = await once(spawn(program, args, { env, stdio: ['pipe', 'inherit', 'inherit'], detached: true }), 'close')
   const history = JSON.parse(readFileSync(path.join(folder, HISTORY_FILE), 'utf8')) as History
   const violations = violationsOf(history)

@@ -33,6 +33,7 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   cancelled: [cancel],
   'delivery-timeout': [shortTimeout],
   'delivery-superseded': [newerOrder],
+  'bad-request': [secondOrigin],
   'quota-exceeded': [fullQuota],
   'no-space': [fullDisk],
   'path-changed': [spoiledSource],
@@ -64,6 +65,12 @@ function shortTimeout({ order }: Failed): string | undefined {
 function newerOrder({ history, order, span }: Failed): string | undefined {
   const rivals = history.orders.filter((other) => other.place === order.place && other.id !== order.id && other.from <= span.to!)
   return rivals.some((other) => !isBefore(other, order)) ? 'a newer order' : undefined
+}
+
+/** A member refuses an id that it has from another node. The check `once` asks why two nodes have run it. */
+function secondOrigin({ history, order }: Failed): string | undefined {
+  const origins = history.orders.filter(({ id }) => id === order.id).flatMap(({ result }) => result?.origin ?? [])
+  return new Set(origins).size > 1 ? 'one id at two origins' : undefined
 }
 
 function fullQuota({ history, member, span }: Failed): string | undefined {
