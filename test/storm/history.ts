@@ -7,10 +7,14 @@ import type { Line } from '../testing/topic-lines.ts'
 /** Stands for the web server, the registry and the hub where a fault or a wait names its parties. */
 export const UPSTREAM = 'upstream'
 
+/** The subject of notes that concern all work, such as those of faults. */
+export const EVERYBODY = 'all'
+
 export interface History {
   /** The time of the last entry. */
   now: number
   readonly members: readonly MemberFacts[]
+  readonly phases: { readonly name: string; readonly ms: number }[]
   /** The kinds of scenes and faults, in the order in which they began. */
   readonly played: string[]
   readonly faults: Fault[]
@@ -210,6 +214,6 @@ export interface Note {
 
 export function emptyHistory(members: readonly MemberFacts[]): History {
   const faults = { faults: [], edits: [], collections: [], crashes: [] }
-  const work = { played: [], orders: [], downloads: [], waits: [], published: [] }
+  const work = { phases: [], played: [], orders: [], downloads: [], waits: [], published: [] }
   return { now: 0, members, ...faults, ...work, sightings: [], heard: [], inventories: [], notes: [] }
 }

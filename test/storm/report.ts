@@ -1,7 +1,7 @@
 /** Puts a storm's history and its violations into words. */
 import { failuresOf } from './checks/results.ts'
 import type { Violation } from './checks/violation.ts'
-import type { History, Note } from './history.ts'
+import { EVERYBODY, type History, type Note } from './history.ts'
 import type { StormOptions } from './storm-options.ts'
 
 /** Faults that came this long before a subject's first note are shown with it. */
@@ -16,7 +16,7 @@ export function timelineOf(notes: readonly Note[]): string {
 export function describeViolation({ notes }: History, { check, subject, what }: Violation): string {
   const own = notes.filter((note) => note.subject === subject)
   const [from, to] = [(own[0]?.at ?? Infinity) - LEAD_MS, own.at(-1)?.at ?? 0]
-  const shown = notes.filter((note) => note.subject === subject || (note.subject === 'fault' && note.at >= from && note.at <= to))
+  const shown = notes.filter((note) => note.subject === subject || (note.subject === EVERYBODY && note.at >= from && note.at <= to))
   return `VIOLATION ${check}, ${subject}: ${what}\n${timelineOf(shown.slice(-MAX_NOTES_SHOWN)).replaceAll(/^(?=.)/gm, '  ')}`
 }
 
@@ -27,6 +27,7 @@ export function summaryOf(history: History): string {
   const excused = failuresOf(history).flatMap(({ code, excuse }) => (excuse === undefined ? [] : [`${code} by ${excuse}`]))
   return [
     `  ${orders.length} orders (${byMulticast.length} by multicast), ${downloads.length} downloads, ${published.length} messages\n`,
+    `  ${history.phases.map(({ name, ms }) => `${name} ${Math.round(ms / 1000)} s`).join(', ')}\n`,
     `  played: ${tally(played)}\n`,
     `  excused: ${tally(excused) || 'nothing'}\n`,
   ].join('')

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { Worker } from 'node:worker_threads'
 import { Random } from '#src/core/lib/random.js'
-import { emptyHistory } from './history.ts'
+import { emptyHistory, EVERYBODY } from './history.ts'
 import { playStorm } from './play/actors.ts'
 import { sendAfterwards, takeStock, warmUp } from './play/calm.ts'
 import { reviveCrashed } from './play/faults.ts'
@@ -48,14 +48,21 @@ const world: World = { recorder, fleet, upstreams, sandbox, sourceFolder, places
 async function storm(): Promise<void> {
   const random = new Random(request.seed)
   if (request.isBusy) Array.from({ length: availableParallelism() }, () => new Worker('for (;;);', { eval: true }))
-  await fleet.start()
-  const usage = await warmUp(world, random.fork('before'))
-  recorder.note('fault', 'the storm begins')
+  await phase('start', () => fleet.start())
+  const usage = await phase('warm-up', () => warmUp(world, random.fork('before')))
   const messaging = new Messaging(world, random.pick(fleet.members))
-  await playStorm(world, messaging, request, random, () => over.abort())
-  await Promise.all([sendAfterwards(world, random.fork('after')), messaging.finish()])
-  if (request.isSabotaged) await sabotage(world, random.fork('sabotage'))
-  await takeStock(world, usage)
+  await phase('storm', () => playStorm(world, messaging, request, random, () => over.abort()))
+  await phase('afterwards', () => Promise.all([sendAfterwards(world, random.fork('after')), messaging.finish()]))
+  if (request.isSabotaged) await phase('sabotage', () => sabotage(world, random.fork('sabotage')))
+  await phase('settling', () => takeStock(world, usage))
+}
+
+async function phase<T>(name: string, act: () => Promise<T>): Promise<T> {
+  const from = recorder.now()
+  recorder.note(EVERYBODY, `the phase ${name} begins`)
+  const result = await act()
+  recorder.history.phases.push({ name, ms: recorder.now() - from })
+  return result
 }
 
 async function keepAgentsRunning(): Promise<void> {

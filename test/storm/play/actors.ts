@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { GcResult } from '#src/agent/api/http/api.js'
 import type { Random } from '#src/core/lib/random.js'
+import { EVERYBODY } from '../history.ts'
 import { DOUBLE_SCENES, SCENES, SINGLE_SCENES } from '../scenes/all-scenes.ts'
 import { Scene } from '../scenes/scene.ts'
 import type { StormOptions } from '../storm-options.ts'
@@ -53,7 +54,7 @@ export async function playStorm(world: World, messaging: Messaging, options: Sto
     await sleep(1000 * options.seconds)
     const kinds = [...Object.keys(strikes), ...(options.only ?? Object.keys(SCENES))]
     while (options.isThorough && !kinds.every((kind) => world.recorder.history.played.includes(kind))) await sleep(500)
-    world.recorder.note('fault', 'the time is over')
+    world.recorder.note(EVERYBODY, 'the time is over')
     end()
   }
   await Promise.all([
@@ -86,7 +87,7 @@ function meddle({ places, fleet }: World, random: Random): void {
 async function collect({ recorder, fleet }: World, random: Random): Promise<void> {
   const member = random.pick(fleet.members)
   await recorder.during(recorder.history.collections, { member: member.name }, async () => {
-    recorder.note('fault', `gc at ${member.name} has removed ${(await member.call<GcResult>('POST', '/v1/gc'))?.removed ?? 'nothing'}`)
+    recorder.note(EVERYBODY, `gc at ${member.name} has removed ${(await member.call<GcResult>('POST', '/v1/gc'))?.removed ?? 'nothing'}`)
   })
 }
 

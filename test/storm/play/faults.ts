@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Random } from '#src/core/lib/random.js'
 import { KIB, MIB } from '../../testing/cluster.ts'
-import { UPSTREAM, type Cut, type Fault } from '../history.ts'
+import { EVERYBODY, UPSTREAM, type Cut, type Fault } from '../history.ts'
 import type { Member } from '../world/member.ts'
 import type { World } from '../world/world.ts'
 import { between, chance, pause } from './chance.ts'
@@ -96,9 +96,9 @@ async function fillDisk(world: World, random: Random): Promise<void> {
 async function suffer({ recorder }: World, fault: Omit<Fault, 'from'>, name: string, act: () => Promise<void>): Promise<void> {
   const what = `${name} ${fault.cuts === undefined ? `of ${fault.at}` : describeCuts(fault.cuts)}`
   recorder.history.played.push(name)
-  recorder.note('fault', what)
+  recorder.note(EVERYBODY, what)
   await recorder.during(recorder.history.faults, fault, act)
-  recorder.note('fault', `the ${what} is over`)
+  recorder.note(EVERYBODY, `the ${what} is over`)
 }
 
 function victimAmong(world: World, random: Random, members: readonly Member[]): Member | undefined {

@@ -5,7 +5,7 @@ import type { MemberList } from '#src/agent/api/http/api.js'
 import type { LOG_CODES } from '#src/agent/base/log-code-table.js'
 import { Agent, MIB, nextAddress } from '../../testing/cluster.ts'
 import { SecuredCluster } from '../../testing/secured-directory.ts'
-import type { Fault, MemberFacts } from '../history.ts'
+import { EVERYBODY, type Fault, type MemberFacts } from '../history.ts'
 import type { Recorder } from '../recorder.ts'
 import { Member } from './member.ts'
 import type { Sandbox } from './sandbox.ts'
@@ -77,7 +77,7 @@ export class Fleet {
     const member = await this.#add(MEMBERS.at(-1)!, this.seeds)
     this.members.push(member)
     this.#absence.to = this.#parts.recorder.now()
-    this.#parts.recorder.note('fault', `${member.name} has joined`)
+    this.#parts.recorder.note(EVERYBODY, `${member.name} has joined`)
     return member
   }
 
