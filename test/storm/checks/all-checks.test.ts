@@ -157,9 +157,10 @@ describe('excuses', () => {
   fires('fails', 'a member was down long before', { ...failed('member-unreachable'), faults: [fault('kill', 'm', 50, 55)] })
   fires(
     'fails',
-    'an order with a timeout gives up a member that is dead',
-    { ...failed('member-unreachable', { hasTimeout: true }), faults: [fault('kill', 'm', 60, 100)] },
-    failed('member-unreachable'),
+    'an order with a timeout gives up a member that has died',
+    { orders: [failing(done('v1', 100, 141, { hasTimeout: true }), 'member-unreachable')], faults: [fault('kill', 'm', 100, 140)] },
+    { orders: [failing(done('v1', 100, 141), 'member-unreachable')] },
+    { faults: [fault('kill', 'm', 60, 140)] },
   )
   fires('fails', 'a killed member has not left', { ...failed('member-left'), ...during('kill', 'm') }, during('restart', 'm'))
   const spoiled = { ...v1.source, spoiled: { from: 100_500, to: 100_600 } }

@@ -25,6 +25,8 @@ export const NO_ANSWER = 'no-answer'
 const SILENCE_MS = 15_000
 /** After this silence gossip has declared a member dead, even on a busy machine. */
 const DEAD_AFTER_MS = 35_000
+/** No new order waits for a member that has been dead for this long. */
+const GRACE_MS = 30_000
 
 /** A content is in use for some seconds after its order, and a store needs some room beside its contents. */
 const QUOTA_SHARE = 0.8
@@ -114,11 +116,17 @@ function noHolder({ history, order, member, span }: Failed): string | undefined 
   return isReplaced || Object.keys(delivery.receipts).every(mayLack) ? 'the loss of each copy' : undefined
 }
 
-/** Several short faults in a row may add up to the silence. A timeout makes an order without batches wait for a member that is dead. */
+/**
+ * Several short faults in a row may add up to the silence. A timeout makes an order without batches wait for a member that
+ * dies, unless that was long dead when the order came.
+ */
 function silentMember({ history, order, member, span }: Failed): string | undefined {
   const isSilencing = (fault: Fault): boolean => fault.kind === 'partition' || (fault.at === member && isDown(fault))
   const isAwaited = ({ from, to = Infinity }: Fault): boolean =>
-    order.hasTimeout === true && order.isRolling !== true && Math.min(to, span.to!) - from > DEAD_AFTER_MS
+    order.hasTimeout === true &&
+    order.isRolling !== true &&
+    Math.min(to, span.to!) - from > DEAD_AFTER_MS &&
+    from + GRACE_MS > (order.acceptedAt ?? span.to!)
   const faults = faultsAmong(history, [member, ...coordinatorsOf(history, order)]).filter(isSilencing)
   const silence = { from: span.to! - SILENCE_MS, to: span.to! }
   return nameOf(faults.find((fault) => overlaps(effectOf(fault), silence) && !isAwaited(fault)))
