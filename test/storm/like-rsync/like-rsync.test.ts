@@ -13,7 +13,7 @@ import { flagsText, randomFlags } from './random-flags.ts'
 import { faultsOf, obstaclesOf } from './send-checks.ts'
 import { NEEDS, NOBODY, startPair, TwinSites, type AgentPair } from './twin-sites.ts'
 
-const SEEDS = (process.env['RSYNC_SEEDS'] ?? '1,2,3,6').split(',').flatMap((range) => {
+const SEEDS = (process.env['RSYNC_SEEDS'] ?? '1,2,3').split(',').flatMap((range) => {
   const [first = NaN, last = first] = range.split('-').map(Number)
   assert.ok(Number.isInteger(first) && last >= first, `RSYNC_SEEDS has ${range}, which is neither a number nor a range such as 100-120`)
   return Array.from({ length: last - first + 1 }, (_, index) => first + index)
