@@ -87,6 +87,7 @@ export interface Order extends Span {
   /** The agent has made its own copy of the source when it accepts the order. */
   readonly isCopied?: boolean
   readonly isRolling?: boolean
+  readonly isStanding?: boolean
   /** Its timeout is too short for its size and rate, on purpose. */
   readonly isHurried?: boolean
   /** It waits for members that are down. */

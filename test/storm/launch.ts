@@ -6,14 +6,13 @@
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { violationsOf } from './checks/all-checks.ts'
 import type { Violation } from './checks/violation.ts'
 import type { History } from './history.ts'
 import { HISTORY_FILE, type StormOptions, type StormRequest } from './storm-options.ts'
-import { timelineOf } from './report.ts'
 
 export interface Verdict {
   readonly history: History
@@ -51,7 +50,6 @@ export async function runStorm(options: StormOptions, isSandboxed: boolean): Pro
   const violations = violationsOf(history)
   const isBroken = exitCode !== 0
   const isKept = options.isKept || isBroken || (violations.length > 0 && !options.isSabotaged)
-  if (isKept) writeFileSync(path.join(folder, 'timeline.log'), timelineOf(history.notes))
-  else rmSync(folder, { recursive: true })
+  if (!isKept) rmSync(folder, { recursive: true })
   return { history, violations, isBroken, folder: isKept ? folder : undefined }
 }

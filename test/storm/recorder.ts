@@ -1,16 +1,21 @@
 /** Keeps the history while a storm runs. */
+import { appendFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MAX_WAIT_MS } from './checks/causes.ts'
 import { waitedMs } from './checks/standstill.ts'
 import type { History, Span, Wait } from './history.ts'
+import { timelineOf } from './report.ts'
 
 const POLL_MS = 200
 
 export class Recorder {
   readonly history: History
+  readonly #timelineFile: string
 
-  constructor(history: History) {
+  /** Notes go to the file at once, so that a running storm can be followed. */
+  constructor(history: History, timelineFile: string) {
     this.history = history
+    this.#timelineFile = timelineFile
   }
 
   /** The time, which also becomes that of the history. No two calls give the same, so the history has one order. */
@@ -21,6 +26,7 @@ export class Recorder {
 
   note(subject: string, text: string): void {
     this.history.notes.push({ at: this.now(), time: new Date().toISOString().slice(11, 23), subject, text })
+    appendFileSync(this.#timelineFile, timelineOf(this.history.notes.slice(-1)))
   }
 
   crash(subject: string, what: string): void {

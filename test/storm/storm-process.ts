@@ -23,6 +23,9 @@ import { Sandbox } from './world/sandbox.ts'
 import { Upstreams } from './world/upstreams.ts'
 import type { World } from './world/world.ts'
 
+/** Each wait of a storm has its limit, but a broken cluster may run into many of them in a row. */
+const MAX_OVERTIME_MS = 7 * 60_000
+
 const request = JSON.parse(process.argv[2]!) as StormRequest
 const { folder } = request
 const directory = path.join(folder, 'data')
@@ -38,7 +41,7 @@ process.on('exit', () => {
 })
 process.stdin.on('close', () => process.exit(1)).resume()
 
-const recorder = new Recorder(emptyHistory(MEMBERS))
+const recorder = new Recorder(emptyHistory(MEMBERS), path.join(folder, 'timeline.log'))
 const upstreams = await Upstreams.start(sandbox?.address ?? '127.0.0.1')
 const fleet = new Fleet({ recorder, sandbox, directory, flags: upstreams.flags })
 const over = new AbortController()
@@ -69,7 +72,10 @@ async function keepAgentsRunning(): Promise<void> {
   for (; ; await sleep(200)) await reviveCrashed(world)
 }
 
-const broken = new Promise((_, reject) => process.on('uncaughtException', reject))
+const broken = new Promise((_, reject) => {
+  process.on('uncaughtException', reject)
+  setTimeout(() => reject(new Error('it does not come to an end')), 1000 * request.seconds + MAX_OVERTIME_MS)
+})
 await Promise.race([storm(), keepAgentsRunning(), broken]).catch((error: unknown) => {
   process.stderr.write(`The storm has broken off: ${inspect(error)}\n`)
   process.exitCode = 2

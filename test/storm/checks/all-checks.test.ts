@@ -102,6 +102,12 @@ describe('results', () => {
     orders: [{ ...failing(v1, 'cancelled'), cancelledAt: 0, result: { error: { code: 'cancelled', message: '' }, exitCode: 0 } }],
   })
   fires('done', 'a delivery is done despite a failed receipt', { orders: [{ ...failing(v1, 'cancelled'), cancelledAt: 0, result: {} }] })
+  fires(
+    'done',
+    'a standing order leaves out a member, and its caller has followed it throughout',
+    { orders: [{ ...v1, receipts: others, isStanding: true }] },
+    { faults: [fault('kill', 's1', 100, 101)] },
+  )
   fires('fresh', 'an order fails after the storm', { orders: [failing({ ...v1, isAfterwards: true }, 'no-space')] })
   const twins = [done('v1', 100, 101, { result: { origin: 's1' } }), done('v1', 100, 101, { at: 's2', result: { origin: 's2' } })]
   fires(
@@ -163,6 +169,9 @@ describe('excuses', () => {
     { faults: [fault('kill', 'm', 60, 140)] },
   )
   fires('fails', 'a killed member has not left', { ...failed('member-left'), ...during('kill', 'm') }, during('restart', 'm'))
+  fires('fails', 'delivered files vanish by themselves', failed('delivered-files-missing', { isStanding: true }), {
+    edits: [{ at: 0, place: PLACE, member: 'm', path: '' }],
+  })
   const spoiled = { ...v1.source, spoiled: { from: 100_500, to: 100_600 } }
   fires('fails', 'an intact source has changed', failed('path-changed'), failed('path-changed', { source: spoiled }))
   fires('fails', 'a source that was copied has changed', failed('path-changed', { source: spoiled, isCopied: true }))

@@ -44,6 +44,7 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'source-not-found': [spoiledSource],
   'source-failed': [outage],
   'source-short': [outage],
+  'delivered-files-missing': [removedByOwner],
   'content-not-found': [noHolder],
   'member-unreachable': [silentMember],
   'member-left': [stoppedMember],
@@ -95,6 +96,12 @@ function spoiledSource({ history, order, span }: Failed): string | undefined {
   const isCopyEdited = history.edits.some(({ member, place }) => member === order.at && place === order.place)
   const hasCopy = order.isCopied === true && (order.acceptedAt ?? Infinity) < spoiled.from && !isCopyEdited
   return hasCopy ? undefined : 'a changed source'
+}
+
+/** A member checks the files of its standing orders after each start. */
+function removedByOwner({ history, order, member }: Failed): string | undefined {
+  const isEdited = history.edits.some((edit) => edit.member === member && edit.place === order.place)
+  return order.isStanding === true && isEdited ? "the machine's owner" : undefined
 }
 
 function outage({ history, order, span }: Failed): string | undefined {

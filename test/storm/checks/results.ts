@@ -40,13 +40,21 @@ function liesOf(history: History, order: Order): string[] {
   const { error, exitCode } = order.result
   if (exitCode !== undefined && (exitCode === 0) !== (error === undefined))
     return [`the command of ${order.id} exits with ${exitCode} after ${error?.code ?? 'success'}`]
-  if (error !== undefined) return []
+  if (error !== undefined || mayHaveStood(history, order)) return []
   const selected = order.kind === 'get' ? [order.at] : namesOf(history).filter((name) => name !== order.at || order.here === true)
   return selected.flatMap((name) => {
     const receipt = order.receipts[name]
     if (receipt === undefined) return mayBeUnknown(history, order, name) ? [] : [`${order.id} is done, and has left out ${name}`]
     return receipt.error === undefined ? [] : [`${order.id} is done, though ${name} has failed with ${receipt.error.code}`]
   })
+}
+
+/**
+ * A caller that has lost its agent may find its standing order in force already. It is then told only of the failures of that moment,
+ * without the members that are down or being tried again. The check `catch-up` answers for those.
+ */
+function mayHaveStood(history: History, order: Order): boolean {
+  return order.isStanding === true && faultsAmong(history, [order.at]).some((fault) => isDown(fault) && overlaps(fault, order))
 }
 
 /** A member that has left or not joined is not selected, and word of its arrival takes a moment. A dead member is selected. */

@@ -9,7 +9,7 @@ import { between, chance, pause } from './chance.ts'
 
 export type Downtime = 'kill' | 'restart' | 'freeze'
 
-/** Causes a fault and heals it. It does nothing if all its possible victims have a fault already. */
+/** Causes a fault and heals it. It waits while all its possible victims have a fault already. */
 type Strike = (world: World, random: Random) => Promise<void>
 
 export const FAULTS: Readonly<Record<string, Strike>> = {
@@ -50,8 +50,7 @@ export async function reviveCrashed(world: World): Promise<void> {
 }
 
 async function strikeMember(world: World, random: Random, kind: Downtime): Promise<void> {
-  const member = victimAmong(world, random, world.fleet.members)
-  if (member !== undefined) await takeDown(world, member, kind, () => last(world, random))
+  await withVictim(world, random, world.fleet.members, (member) => takeDown(world, member, kind, () => last(world, random)))
 }
 
 async function outage(world: World, random: Random): Promise<void> {
@@ -80,17 +79,14 @@ async function partition(world: World, random: Random, name: 'partition' | 'one-
 
 async function fillDisk(world: World, random: Random): Promise<void> {
   const { fleet, sandbox } = world
-  const member = victimAmong(
-    world,
-    random,
-    fleet.members.filter(({ name }) => fleet.disks.has(name)),
+  const candidates = fleet.members.filter(({ name }) => fleet.disks.has(name))
+  await withVictim(world, random, candidates, ({ name }) =>
+    suffer(world, { kind: 'full-disk', at: name }, 'full disk', async () => {
+      sandbox!.resizeDisk(fleet.disks.get(name)!, random.pick([0, 64 * KIB, 2 * MIB]))
+      await last(world, random)
+      sandbox!.resizeDisk(fleet.disks.get(name)!)
+    }),
   )
-  if (member === undefined) return
-  await suffer(world, { kind: 'full-disk', at: member.name }, 'full disk', async () => {
-    sandbox!.resizeDisk(fleet.disks.get(member.name)!, random.pick([0, 64 * KIB, 2 * MIB]))
-    await last(world, random)
-    sandbox!.resizeDisk(fleet.disks.get(member.name)!)
-  })
 }
 
 async function suffer({ recorder }: World, fault: Omit<Fault, 'from'>, name: string, act: () => Promise<void>): Promise<void> {
@@ -101,8 +97,17 @@ async function suffer({ recorder }: World, fault: Omit<Fault, 'from'>, name: str
   recorder.note(EVERYBODY, `the ${what} is over`)
 }
 
-function victimAmong(world: World, random: Random, members: readonly Member[]): Member | undefined {
-  return random.shuffle([...members]).find(({ name }) => !isFaulty(world, name))
+async function withVictim(
+  world: World,
+  random: Random,
+  members: readonly Member[],
+  strike: (member: Member) => Promise<void>,
+): Promise<void> {
+  const candidates = random.shuffle([...members])
+  for (; !world.over.aborted; await sleep(100)) {
+    const member = candidates.find(({ name }) => !isFaulty(world, name))
+    if (member !== undefined) return await strike(member)
+  }
 }
 
 /** Most faults are short. Some last until gossip has declared the member dead, and a few until deliveries have given it up. */

@@ -75,7 +75,7 @@ async function downloadTwice(scene: Scene, offering: Offering): Promise<void> {
 
 async function download(scene: Scene, { way, subject, read }: Offering, hashes: Pick<Download, 'wanted' | 'earlier'>): Promise<void> {
   const { recorder, fleet } = scene.world
-  const member = scene.random.pick(fleet.members)
+  const member = scene.random.shuffle([...fleet.members]).find(({ isMeantToRun }) => isMeantToRun) ?? fleet.members[0]!
   recorder.note(subject, `${member.name} asks its ${way} for ${hashes.wanted}`)
   await recorder.during(recorder.history.downloads, { way, subject, member: member.name, ...hashes, progress: [] }, async (entry) => {
     const attempt = async (signal: AbortSignal): Promise<NonNullable<Download['result']>> => {

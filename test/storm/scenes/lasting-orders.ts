@@ -66,8 +66,8 @@ async function startWatching({ world: { recorder } }: Scene, place: Place, at: M
   let [hasStarted, isStopping] = [false, false]
   const hear = ({ event, error, delivery }: OrderEvent): void => {
     hasStarted ||= event === 'started'
-    if (event === 'started' || event === 'done' || error !== undefined)
-      recorder.note(place.name, `the watch says ${event} of ${delivery?.id} to ${delivery?.selector} ${error?.message ?? ''}`)
+    if (delivery !== undefined) recorder.note(place.name, `the watch's ${delivery.id} to ${delivery.selector}: ${error?.message ?? event}`)
+    else if (error !== undefined) recorder.note(place.name, `the watch says: ${error.message}`)
   }
   let command = at.command(words, hear)
   const supervised = (async (): Promise<void> => {
@@ -76,6 +76,7 @@ async function startWatching({ world: { recorder } }: Scene, place: Place, at: M
       if (isStopping && (exitCode === INTERRUPTED || !hasStarted)) return
       // The command ends if its agent is missing at its start.
       if (hasStarted) return recorder.crash(place.name, `the watch has ended with ${exitCode}: ${complaint}`)
+      await recorder.until({ check: 'hang', subject: at.name, what: `${at.name} is back`, parties: [at.name] }, () => at.isMeantToRun)
       command = at.command(words, hear)
     }
   })()

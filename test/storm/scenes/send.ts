@@ -63,6 +63,7 @@ export async function send(scene: Scene, place: Place, source: Source, wishes: W
     isAfterwards,
     isCopied: way === 'detached',
     isRolling: fields?.batch !== undefined,
+    isStanding: fields?.standing === true,
     hasTimeout: timeoutMs > 0,
   }
   const how = JSON.stringify({ bytes: source.facts.bytes, way, here, rateBytesPerSec, timeoutMs, ...fields })
