@@ -77,3 +77,12 @@ test('a silent tracker is named, with or without the head of the content', async
   begin(other, bare)
   for (const node of [one, other]) await waits(t, node, ticket, `the tracker at ${address}, which does not answer`)
 })
+
+test('a tracker that is connected and sends no plan is named too', async (t) => {
+  const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver')])
+  const ticket = await publishHalf(t, origin)
+  t.mock.method(origin.node.sessions, 'message', () => undefined)
+  begin(receiver, ticket)
+  await until(() => receiver.node.sessions.get(ticket.swarmId)?.peers.contact.link !== undefined)
+  await waits(t, receiver, ticket, `the tracker at ${origin.address}, which does not answer`)
+})

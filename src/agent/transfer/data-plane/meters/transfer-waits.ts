@@ -66,7 +66,8 @@ export class TransferWaits {
     const holder = [...peer.neighbours.values()].find(({ announced }) => announced.ranges().some((range) => !have.hasRange(...range)))
     if (holder !== undefined) return `chunks from ${holder.id}, which sends none${rateText(session.uploadLimit)}`
     const { link, dialled } = peers.contact
-    if (link === undefined && dialled !== undefined) return silentTracker(dialled)
+    // A tracker answers with a plan, which names the parents.
+    if (dialled !== undefined && (link === undefined || peer.parents.length === 0)) return silentTracker(dialled)
     if (link !== undefined && manifest.contentId() === undefined && have.count === manifest.knownChunks)
       return `more of the source, which ${link.name} reads`
     return 'a member with the missing chunks: none can be reached'
