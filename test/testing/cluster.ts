@@ -137,7 +137,9 @@ export function watchCli(child: AgentProcess): RunningCli {
   const result = once(child, 'close').then(([code, signal]) => ({
     code: code as number | null,
     signal: signal as NodeJS.Signals | null,
-    ...text,
+    stdout: text.stdout,
+    // Any command may stand still on a busy machine. `complained` has these lines.
+    stderr: text.stderr.replaceAll(/^polycast: No progress[.:] .*\n/gm, ''),
   }))
   return { result, printed: () => text.stdout, complained: () => text.stderr, kill: (signal) => void child.kill(signal) }
 }
