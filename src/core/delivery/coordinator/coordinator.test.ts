@@ -9,13 +9,14 @@ import type { Answer, Call, CoordinatorInput, CoordinatorOutput, ReceiverRequest
 
 const ROLLOUT = { batches: ['1'], maxFailed: '0', begun: 0, turn: [], accepted: 0 }
 
-/** A coordinator whose members are all alive. It applies records, and keeps the other outputs for the test. */
+/** A coordinator whose members are alive at first. It applies records, and keeps the other outputs for the test. */
 class Harness {
   readonly order: Order
   readonly coordinator: Coordinator<string>
   /** How often the machine has asked about a member. */
   lookups = 0
   now = 0
+  readonly dead = new Set<string>()
   #outputs: CoordinatorOutput<string>[] = []
 
   constructor(names: string[], order: Partial<Order> = {}) {
@@ -36,7 +37,7 @@ class Harness {
       describe: ({ code, params }) => ({ code, params, message: code, advice: '', isRetryable: false }),
       clockAt: (now) => now,
       members: {
-        get: (name) => (this.lookups++, { status: 'alive', address: name }),
+        get: (name) => (this.lookups++, { status: this.dead.has(name) ? 'dead' : 'alive', address: name }),
         live: () => names,
         isSelected: () => true,
         goneForMs: () => 0,
@@ -123,6 +124,25 @@ test('a silent member is unreachable after 15 s, and later where the others answ
   const [quick, slow] = [silenceUntilUnreachable(20), silenceUntilUnreachable(6000)]
   assert.ok(quick >= 15_000 && quick < 25_000, `${quick} ms`)
   assert.ok(slow >= 50_000 && slow < 72_000, `${slow} ms`)
+})
+
+test('a member that returns has the full 15 s to open its port', () => {
+  const harness = new Harness(['a'], { timeoutMs: 600_000 })
+  const silence = { state: 'failed', error: failed('a', 'member-unreachable').error! } as const
+  harness.give({ type: 'start' })
+  let [call] = harness.calls
+  harness.dead.add('a')
+  harness.give({ type: 'member', name: 'a' })
+  for (; harness.now < 20_000; [call] = harness.nextCalls()) harness.give({ type: 'called', call: call!, result: silence })
+  const returnedAt = harness.now
+  harness.dead.clear()
+  harness.give({ type: 'member', name: 'a' })
+  for (let calls = [call!, ...harness.calls]; ; calls = harness.nextCalls()) {
+    for (const one of calls) harness.give({ type: 'called', call: one, result: silence })
+    if (harness.order.members['a'] !== null) break
+  }
+  assert.equal(harness.order.members['a']?.status, 'unreachable')
+  assert.ok(harness.now - returnedAt >= 15_000, `${harness.now - returnedAt} ms`)
 })
 
 test('a cancel goes to the disk first, and is announced only after the standbys and the members have answered', () => {

@@ -129,6 +129,8 @@ export class RunningDelivery<Request> {
     if (!isLive && member?.address === supply.trackerAddress()) this.rescue()
     const recipient = isLive ? this.#include(name) : this.roster.get(name)
     if (recipient === undefined) return
+    // The silence of a dead member says nothing about its port, so its calls begin anew.
+    if (!recipient.isLive && member?.status === 'alive' && recipient.receipt === undefined) this.#offers.drop(recipient)
     this.roster.update(recipient, { isLive })
     this.#due.step = true
     if (isLive) this.#arrived(recipient)
