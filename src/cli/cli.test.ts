@@ -140,7 +140,12 @@ test('members and contents', async (t) => {
   assert.match(refused.stderr, /is pinned/)
   assert.match((await run(api, 'content', 'verify')).stdout, /good, 2 chunks/)
   assert.equal((await run(api, 'content', 'unpin', short)).code, 0)
-  assert.equal((await run(api, 'content', 'rm', short)).code, 0)
+  const info = (await api.bed.node('n1').content(contentId))!
+  const needed = t.mock.method(api.bed.node('n1'), 'content', async () => ({ ...info, kept: 'in-use' }))
+  const removed = await run(api, 'content', 'rm', short)
+  needed.mock.restore()
+  assert.equal(removed.code, 0)
+  assert.match(removed.stderr, /was in use/)
   assert.match((await run(api, 'content', 'gc')).stdout, /^0 contents removed, 0 B freed/)
   assert.deepEqual(JSON.parse((await run(api, 'content', 'show', short, '--json')).stdout), {
     error: {

@@ -49,15 +49,14 @@ export async function findContent({ api }: Context, given: string): Promise<Cont
   return orElse(api.json('GET', contentPath(given)), 'content-not-found', async () => (await contentsNamed(api, given))[0])
 }
 
-/** The id of the only matching content, for actions that cannot be undone. Errors: content-not-found, usage. */
-export async function findOnlyContent({ api }: Context, given: string): Promise<string> {
-  const { id } = await orElse(api.json<ContentInfo>('GET', contentPath(given)), 'content-not-found', async () => {
+/** The only matching content, for actions that cannot be undone. Errors: content-not-found, usage. */
+export function findOnlyContent({ api }: Context, given: string): Promise<ContentInfo> {
+  return orElse(api.json<ContentInfo>('GET', contentPath(given)), 'content-not-found', async () => {
     const same = await contentsNamed(api, given)
     if (same.length <= 1) return same[0]
     const ids = same.map((content) => shortId(content.id)).join(', ')
     throw await failure('usage', { reason: `${same.length} contents are called ${given}: give one of ${ids}.` })
   })
-  return id
 }
 
 export function deliveryPath(id: string): string {

@@ -55,7 +55,7 @@ export function unpin(context: Context, ids: readonly string[], { copies }: { re
 
 async function pinHere(context: Context, ids: readonly string[], isPinned: boolean): Promise<void> {
   for (const given of ids) {
-    const path = contentPath(await findOnlyContent(context, given))
+    const path = contentPath((await findOnlyContent(context, given)).id)
     const content = await context.api.json<ContentInfo>(isPinned ? 'PUT' : 'DELETE', `${path}/pin`)
     context.report(content, () => `${content.id} ${isPinned ? 'pinned' : 'not pinned'}\n`)
   }
@@ -64,9 +64,11 @@ async function pinHere(context: Context, ids: readonly string[], isPinned: boole
 /** `content rm`. */
 export async function removeContents(context: Context, ids: readonly string[], options: { readonly force?: boolean }): Promise<void> {
   for (const given of ids) {
-    const id = await findOnlyContent(context, given)
+    const { id, kept } = await findOnlyContent(context, given)
     await context.api.json('DELETE', `${contentPath(id)}${options.force === true ? '?force=true' : ''}`)
     context.report({ id, isRemoved: true }, () => `${id} removed\n`)
+    if (kept === 'in-use')
+      context.note(`polycast: ${shortId(id)} was in use. An order that still needs it must find it at its source or on another member.\n`)
   }
 }
 
@@ -79,9 +81,9 @@ export async function collectGarbage(context: Context): Promise<void> {
 /** `content verify`: exit code 1 if a chunk is bad. */
 export async function verifyContents(context: Context, ids: readonly string[]): Promise<number> {
   const given = await Promise.all(ids.map((id) => findOnlyContent(context, id)))
-  const all = given.length > 0 ? given : (await context.api.json<ContentList>('GET', '/v1/contents')).contents.map(({ id }) => id)
+  const all = given.length > 0 ? given : (await context.api.json<ContentList>('GET', '/v1/contents')).contents
   let damaged = 0
-  for (const id of all) {
+  for (const { id } of all) {
     const { chunks, bad } = await context.api.json<VerifyResult>('POST', `${contentPath(id)}/verify`)
     if (bad.length > 0) damaged++
     context.report({ id, chunks, bad }, () =>

@@ -63,7 +63,7 @@ export async function resolveName({ api }: Context, source: string): Promise<str
 /** Resolves a name or an id. An id may be of any node, but a content's own name must be known on this one. */
 async function contentOfCluster(context: Context, given: string): Promise<string> {
   const id = await resolveName(context, given)
-  return /^[0-9a-f]{8,64}$/i.test(id) ? id : findOnlyContent(context, id)
+  return /^[0-9a-f]{8,64}$/i.test(id) ? id : (await findOnlyContent(context, id)).id
 }
 
 async function namePath(name: string): Promise<string> {

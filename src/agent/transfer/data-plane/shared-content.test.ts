@@ -173,6 +173,18 @@ test('the content of a delivery outlasts its twin and a collection, and is merge
   assert.equal((await contents.gc([])).removed, 0)
 })
 
+test('the content of an order can be removed without force once its session has ended, as that of a standing order', async (t) => {
+  const origin = await openNode(t, 'origin')
+  const { sessions, contents } = origin.node
+  const { swarmId } = await publish(origin, await fileOf(origin, 'one', randomBytes(2 * MIB)))
+  void sessions.watch(swarmId, () => undefined, t.signal)
+  await assert.rejects(contents.remove(swarmId), { code: 'content-in-use' })
+  sessions.get(swarmId)!.end('it was idle')
+  assert.equal((await contents.content(swarmId))?.kept, 'in-use')
+  await contents.remove(swarmId)
+  assert.equal(await contents.content(swarmId), undefined)
+})
+
 test('all peers that ask while a content is being checked are told that it is gone', async (t) => {
   const [origin, ...receivers] = await Promise.all([openNode(t, 'origin'), openNode(t, 'first'), openNode(t, 'second')])
   const path = await fileOf(origin, 'app', randomBytes(2 * MIB))

@@ -84,9 +84,9 @@ export interface Store {
   hasUnknownFiles(path: string, wantedBytes: number): Promise<boolean>
   /**
    * Keeps the content of a swarm id or content id until the returned function is called, also one that is not here yet. It is not
-   * evicted, collected, replaced or merged with a twin meanwhile. With a `user`, `remove` refuses it too, and names that user.
+   * evicted, collected, replaced or merged with a twin meanwhile. `remove` still takes it, since an operator asks for that.
    */
-  need(id: string, user?: string): () => void
+  need(id: string): () => void
   /** Removes a content. One that is pinned or in use needs `force`. */
   remove(id: string, options?: { force?: boolean }): Promise<void>
   pin(id: string): Promise<void>

@@ -235,8 +235,8 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     return (await fs.promises.lstat(nativePath(path)).catch(() => undefined)) !== undefined
   }
 
-  need(id: string, user?: string): () => void {
-    const end = this.#needs.add(id, user)
+  need(id: string): () => void {
+    const end = this.#needs.add(id)
     return () => {
       end()
       for (const content of this.#table.ofEitherId(id)) this.released(content)
@@ -248,7 +248,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     const content = this.#get(id)
     if (options.force !== true) {
       if (content.isPinned) throw fail('content-pinned', { id })
-      const users = new Set([...content.users, ...this.#needs.usersOf(content)])
+      const users = new Set(content.users)
       if (users.size > 0) throw fail('content-in-use', { id, user: [...users].join(', ') })
     }
     await this.#remove(content)

@@ -113,7 +113,7 @@ export class Session implements SessionState {
     this.lanes = this.#openLanes()
     this.#releaseHold = stored.hold('a transfer', {
       isIdle: () => !this.isUsed(host.now()),
-      isWaiting: () => this.isWanted,
+      isWaiting: () => this.isWanted || host.isWatched(swarmId),
       grew: () => queueMicrotask(() => this.#catchUp()),
       lost: (chunks) => this.#lost(chunks),
       removed: () => this.end('the content was removed'),

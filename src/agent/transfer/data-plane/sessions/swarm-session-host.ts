@@ -37,6 +37,8 @@ export interface SessionHost<Session> {
   uploadLimitOf(swarmId: string): RateLimit
   /** The upload limit for all contents together; Infinity for none. */
   uploadBytesPerSec(): number
+  /** Whether an order on this node follows the content's swarm. */
+  isWatched(swarmId: string): boolean
   /** Bytes were sent by multicast: the upload rate holds for all together. */
   uploaded(bytes: number): void
   peerDropped(name: string, swarmId: string, reason: string): void

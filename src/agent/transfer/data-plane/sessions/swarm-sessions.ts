@@ -156,7 +156,7 @@ export class SwarmSessions {
     this.#watches.add(watch)
     this.#host.wake()
     this.#report(watch)
-    const release = this.#host.store().need(swarmId, 'a transfer')
+    const release = this.#host.store().need(swarmId)
     return whenAborted(signal, () => {
       this.#watches.delete(watch)
       release()
@@ -361,6 +361,7 @@ export class SwarmSessions {
       offer: (link, session) => this.pump.offer(link, session),
       refill: (link) => this.pump.fill(link),
       uploaded: (bytes) => host.uploadLimit.take(bytes),
+      isWatched: (swarmId) => this.#isWatched(swarmId),
       uploadLimitOf: (swarmId) => this.#rates.limitOf(swarmId),
       uploadBytesPerSec: () => host.uploadLimit.bytesPerSec,
       peerDropped: (peer, swarmId, reason) => {
