@@ -1,5 +1,7 @@
 /** The deliveries of the whole cluster, as any node shows and steers them. It joins the parts of this folder. */
 import type { Command } from '../../../../core/delivery/leadership/leadership-types.ts'
+import { isOwn } from '../../../../core/delivery/lead.ts'
+import { isAbsent, isHelpedByTicket } from '../../../../core/delivery/receipt.ts'
 import { formatAddress, isLoopback } from '../../../base/addresses.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
@@ -60,7 +62,11 @@ export class ClusterDeliveries {
 
   /** Errors: member-unreachable. */
   async find(id: string): Promise<DeliveryInfo | undefined> {
-    return this.#here(id) ?? this.#lookup.show(id)
+    const info = this.#here(id) ?? (await this.#lookup.show(id))
+    const own = this.#parts.ledger.orders.get(id)
+    const isUndecided = own !== undefined && own.ended === undefined && isOwn(own, this.#parts.calls.selfName)
+    // The origin has yet to take the standby's end, or the order back. Its caller must not hear of a failure that is then undone.
+    return isUndecided && info !== undefined && mayBeTakenBack(info) ? (this.#here(id) ?? infoOf(own)) : info
   }
 
   /** Errors: delivery-not-found, member-unreachable. */
@@ -145,4 +151,10 @@ export class ClusterDeliveries {
     const order = this.#parts.ledger.orders.get(id)
     return this.#parts.running(id)?.info() ?? (order?.ended === undefined ? undefined : infoOf(order))
   }
+}
+
+/** Whether a delivery has ended without members that its origin would try again (`reopened` in leadership/inherit.ts). */
+function mayBeTakenBack({ state, rollout, members }: DeliveryInfo): boolean {
+  if ((state !== 'failed' && state !== 'partial') || rollout !== undefined) return false
+  return members.some(({ receipt }) => receipt !== undefined && (isAbsent(receipt) || isHelpedByTicket(receipt)))
 }

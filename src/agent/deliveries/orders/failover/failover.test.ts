@@ -126,6 +126,17 @@ test("a standby never reads the origin's path on its own machine; the origin fin
   assert.deepEqual(await bed.delivered('web1', 'f'), bytes)
 })
 
+test("an origin that is about to take its order back does not report the standby's failure as the end", async (t) => {
+  const { bed, letGo } = await underWay(t, SEEDS, ['web1', 'web2'])
+  bed.kill('ci')
+  letGo()
+  await bed.shown('web1', 'd1', hasEnded)
+  await bed.start('ci')
+  const states = new Set<string>()
+  await bed.shown('ci', 'd1', ({ state }) => states.add(state).has('done'))
+  assert.deepEqual([...states], ['running', 'done'])
+})
+
 test('a standby resumes reading the URL of a lost origin', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])
   const { bytes } = bed.cluster.source(URL_A, randomBytes(8 * KIB), new Promise(() => undefined))
