@@ -57,3 +57,10 @@ test('no wait leaves a listener or a timer behind', async () => {
   await paused
   assert.deepEqual(getEventListeners(signal, 'abort'), [])
 })
+
+test('many waits share a signal without a warning', (t) => {
+  const warn = t.mock.method(process, 'emitWarning', () => undefined)
+  const { signal } = new AbortController()
+  for (let count = 0; count < 20; count++) onAbort(signal, () => undefined)
+  assert.equal(warn.mock.callCount(), 0)
+})

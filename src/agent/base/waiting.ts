@@ -4,12 +4,15 @@
  * Every function here handles a signal that has aborted already, and removes its listener when the wait is over. Listeners would
  * otherwise pile up on a signal that lives as long as the agent.
  */
+import { setMaxListeners } from 'node:events'
 import type { Clock } from './time/clock.ts'
 
 /** Calls `listener` once when the signal aborts, or at once if it has aborted already. Returns a function that removes the listener. */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   // A listener of its own for each caller: a signal keeps the same function only once.
   const call = (): void => listener()
+  // Any number of waits may share a signal. Node would warn of a leak at the eleventh, with a line in the log that is no JSON.
+  if (signal !== undefined) setMaxListeners(0, signal)
   if (signal?.aborted === true) call()
   else signal?.addEventListener('abort', call, { once: true })
   return () => signal?.removeEventListener('abort', call)
