@@ -122,3 +122,18 @@ test('the same order at a second node, given before the first has recorded it, j
   const { origin, state } = (await bed.awaited(second)).json() as DeliveryInfo
   assert.deepEqual([origin, state, bed.of('n1').list(), bed.node('n3').outputs], ['n2', 'done', [], 1])
 })
+
+test('the reading of a source is wanted while its order waits for the replicas, and not after its end', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'web1'])
+  const { leadership } = bed.of('seed1').cluster
+  const [replicasAnswer, answer] = gate()
+  const lead = leadership.lead.bind(leadership)
+  const leading = t.mock.method(leadership, 'lead', (order: Parameters<typeof lead>[0]) => replicasAnswer.then(() => lead(order)))
+  const wants = (): number => [...bed.node('seed1').watchers.values()].reduce((sum, { size }) => sum + size, 0)
+  const sending = bed.of('seed1').send({ ...ORDER, source: await bed.file('f', BYTES) })
+  await until(() => leading.mock.callCount() === 1)
+  assert.equal(wants(), 1)
+  answer()
+  await bed.awaited(sending)
+  await bed.shown('seed1', 'd1', ({ state }) => state === 'done' && wants() === 0)
+})

@@ -37,7 +37,7 @@ import type { SourceName } from '../../../transfer/contents/source-name.ts'
 import { choiceOf, isSameChoice, isSameHubChoice, sparing } from './order-choice.ts'
 import type { ChoiceWishes } from './order-choice.ts'
 import { expectedName } from './order-opening.ts'
-import { NO_SUPPLY } from './supply.ts'
+import { NO_SUPPLY, type Supply } from './supply.ts'
 import type { Outbounds } from './outbounds.ts'
 import type { Delivery } from './outbounds.ts'
 import { NO_TICKET } from '../delivery-messages.ts'
@@ -310,15 +310,21 @@ export class Orders {
       Object.assign(record, supply.terms, { ticket: supply.ticket, isTracker: supply.isTracker, warnings: supply.warnings ?? [] })
       delete record.opening
     }
-    Object.assign(record, await ranked)
-    if (isStanding) record.replaces = await this.#outbounds.cluster.standingLike(record)
-    return this.#outbounds.begin(record, {
-      source,
-      supply: supply ?? opening,
-      abort,
-      signer,
-      isSame: (other) => isSameTarget(other, order),
+    const isSame = (other: DeliveryInfo): boolean => isSameTarget(other, order)
+    return this.#wanting(opening, async () => {
+      Object.assign(record, await ranked)
+      if (isStanding) record.replaces = await this.#outbounds.cluster.standingLike(record)
+      return this.#outbounds.begin(record, { source, supply: supply ?? opening, abort, signer, isSame })
     })
+  }
+
+  /** Silent replicas can hold up the recording of an order for longer than this node reads a source that nobody wants. */
+  async #wanting(opening: Promise<Supply>, record: () => Promise<Delivery>): Promise<Delivery> {
+    const wanted = opening.then(
+      ({ isTracker, ticket }) => (isTracker ? this.#parts.dataPlane.watchSwarm(ticket.swarmId, () => undefined) : undefined),
+      () => undefined, // The delivery reports that failure.
+    )
+    return record().finally(() => void wanted.then((letGo) => letGo?.()))
   }
 
   /** The rank of a new order. A release also ranks above the history of its destination. Never rejects. */
