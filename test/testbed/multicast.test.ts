@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { test } from 'node:test'
+import { isSessionGroup } from '#src/agent/cluster/multicast/session/groups.js'
 import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import { Cluster, eventsOf, hashOf, MIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 import { agentsOn } from './testing/host-agents.ts'
@@ -149,9 +150,18 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
   await t.test('two senders at once', async () => {
     const [, , , h4] = receivers
     await reaches(lan, h4!, RECEIVERS)
+    const senders = [origin, h4!]
+    const limit = (rate: string) => Promise.all(senders.map((sender) => sender.cli('rate', '--upload', rate)))
+    const groupsAt = (host: number): number =>
+      new Set(lan.udpSockets(host).flatMap(({ address }) => (isSessionGroup(address) ? address : []))).size
+    // A receiver that joins late gets the earlier chunks by the swarm. So the senders crawl until all are in both sessions.
+    await limit('512KiB')
     const bytes = sampleBytes('other sender', 12 * MIB)
     const sending = await Sending.begin(cluster, h4!, 'other.bin', bytes)
-    const { receipts } = await send('both.bin', sampleBytes('both', 12 * MIB))
+    const { receipts } = await send('both.bin', sampleBytes('both', 12 * MIB), async () => {
+      await until('all have joined', () => agents.every((agent, host) => groupsAt(host) >= (senders.includes(agent) ? 1 : 2)))
+      await limit('0')
+    })
     const others = await sending.receipts(agents.slice(0, -1))
     for (const receipt of [...receipts.values(), ...others.values()]) assertMostly(receipt, bytes)
   })
