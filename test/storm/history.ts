@@ -171,6 +171,8 @@ export interface Wait extends Span {
   readonly subject: string
   readonly what: string
   readonly parties: readonly string[]
+  /** The times at which the awaited work has moved, if it shows that. */
+  readonly progress?: readonly number[]
   isMet: boolean
 }
 

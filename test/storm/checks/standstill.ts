@@ -36,7 +36,8 @@ export function downloadStandstillMs(history: History, download: Download): numb
 }
 
 export function waitedMs(history: History, wait: Wait): number {
-  return longestCalmMs(history, { ...wait, progress: [] }, () => faultsAmong(history, wait.parties))
+  const progress = wait.progress?.filter((at) => at > wait.from && at < (wait.to ?? Infinity)) ?? []
+  return longestCalmMs(history, { ...wait, progress }, () => faultsAmong(history, wait.parties))
 }
 
 function longestCalmMs(history: History, work: Pick<Order, 'from' | 'to' | 'progress'>, faultsSince: (from: number) => Fault[]): number {

@@ -46,9 +46,9 @@ export async function watch(scene: Scene): Promise<void> {
   const [place, at, source] = [scene.newPlace(), scene.anySeed(), scene.newSource(random.pick(['file', 'tree'] as const))]
   let change = recordChange(scene, place, at, source)
   change.acceptedAt = change.to = world.recorder.now()
-  const stop = await startWatching(scene, place, at, source)
+  const { stop, progress } = await startWatching(scene, place, at, source)
   for (let left = between(random, 2, 3); left > 0 && !scene.isOver; left--) {
-    await (chance(random, 0.6) ? catchUp(scene, place, change) : sleep(between(random, 0, 1000)))
+    await (chance(random, 0.6) ? catchUp(scene, place, change, progress) : sleep(between(random, 0, 1000)))
     const how = random.pick(['replaced', 'overwritten'] as const)
     const written = source.advance(scene.newVersion(source.kind, source.version), how)
     change = recordChange(scene, place, at, source)
@@ -56,15 +56,28 @@ export async function watch(scene: Scene): Promise<void> {
     change.acceptedAt = change.to = world.recorder.now()
     world.recorder.note(place.name, `the source is ${how}`)
   }
-  await catchUp(scene, place, change)
+  await catchUp(scene, place, change, progress)
   await stop()
 }
 
-/** Gives the function that ends the command. */
-async function startWatching({ world: { recorder } }: Scene, place: Place, at: Member, source: Source): Promise<() => Promise<void>> {
+interface Watching {
+  readonly stop: () => Promise<void>
+  /** The times at which a member has had more of a version than ever before. A delivery that is only repeated adds none. */
+  readonly progress: readonly number[]
+}
+
+async function startWatching({ world: { recorder } }: Scene, place: Place, at: Member, source: Source): Promise<Watching> {
   const words = ['send', source.location, '--watch', '--pause', '300ms', '--to', 'all', '--here', '--dest', place.name]
   let [hasStarted, isStopping] = [false, false]
-  const hear = ({ event, error, delivery }: OrderEvent): void => {
+  const progress: number[] = []
+  const mostBytes = new Map<string, number>()
+  const hear = ({ event, error, delivery, members = [] }: OrderEvent): void => {
+    for (const { name, haveBytes } of members) {
+      const key = `${name} ${source.version.name}`
+      if (haveBytes <= (mostBytes.get(key) ?? 0)) continue
+      mostBytes.set(key, haveBytes)
+      progress.push(recorder.now())
+    }
     hasStarted ||= event === 'started'
     if (delivery !== undefined) recorder.note(place.name, `the watch's ${delivery.id} to ${delivery.selector}: ${error?.message ?? event}`)
     else if (error !== undefined) recorder.note(place.name, `the watch says: ${error.message}`)
@@ -81,7 +94,7 @@ async function startWatching({ world: { recorder } }: Scene, place: Place, at: M
     }
   })()
   await recorder.until({ check: 'hang', subject: place.name, what: 'the watch begins', parties: [at.name] }, () => hasStarted)
-  return async () => {
+  const stop = async (): Promise<void> => {
     isStopping = true
     command.kill('SIGINT')
     let hasEnded = false
@@ -89,6 +102,7 @@ async function startWatching({ world: { recorder } }: Scene, place: Place, at: M
     await recorder.until({ check: 'hang', subject: place.name, what: 'the watch ends after Ctrl-C', parties: [at.name] }, () => hasEnded)
     command.kill('SIGKILL')
   }
+  return { stop, progress }
 }
 
 function recordChange({ world: { recorder } }: Scene, place: Place, at: Member, { facts, version }: Source): Order {
@@ -109,14 +123,19 @@ function recordChange({ world: { recorder } }: Scene, place: Place, at: Member, 
 }
 
 /** Waits until each member has the order's version, and gives it a receipt then. A member whose owner has meddled may keep other files. */
-export async function catchUp({ world: { recorder, fleet } }: Scene, place: Place, order: Order): Promise<void> {
+export async function catchUp(
+  { world: { recorder, fleet } }: Scene,
+  place: Place,
+  order: Order,
+  progress: readonly number[] = [],
+): Promise<void> {
   const { name, hashes } = order.source.versions[0]!
   const waits = fleet.members.map(async (member) => {
     const isMeddled = (): boolean => recorder.history.edits.some((edit) => edit.place === place.name && edit.member === member.name)
     const hasIt = (): boolean => areSame(place.look(member, 'meanwhile'), hashes)
     const parties = [member.name, ...fleet.seeds.map((seed) => seed.name)]
     await recorder.until(
-      { check: 'catch-up', subject: place.name, what: `${member.name} gets ${name}`, parties },
+      { check: 'catch-up', subject: place.name, what: `${member.name} gets ${name}`, parties, progress },
       () => hasIt() || isMeddled(),
     )
     if (hasIt()) order.receipts[member.name] ??= { at: recorder.now() }
