@@ -31,7 +31,11 @@ export async function playStorm(world: World, messaging: Messaging, options: Sto
   const faults = new Deck([...Object.values(strikes), FAULTS['kill']!], random.fork('faults'))
   const scenes = new Deck(options.only ?? [...Object.keys(SCENES), ...DOUBLE_SCENES], random.fork('scenes'))
   const faultPauseMs = options.isThorough ? FAULT_PAUSES_MS[0]! : random.fork('pace').pick(FAULT_PAUSES_MS)
+  const arePlayed = (kinds: readonly string[]): boolean => kinds.every((kind) => world.recorder.history.played.includes(kind))
+  const endsAt = world.recorder.now() + 1000 * options.seconds
   const strike = async (): Promise<void> => {
+    // On a slow machine, further faults would keep the running scenes from ending, and so the last ones from beginning.
+    if (world.recorder.now() > endsAt && arePlayed(Object.keys(strikes))) return
     const { card, random: own } = faults.deal()
     await card(world, own)
   }
@@ -52,8 +56,7 @@ export async function playStorm(world: World, messaging: Messaging, options: Sto
   }
   const timekeeper = async (): Promise<void> => {
     await sleep(1000 * options.seconds)
-    const kinds = [...Object.keys(strikes), ...(options.only ?? Object.keys(SCENES))]
-    while (options.isThorough && !kinds.every((kind) => world.recorder.history.played.includes(kind))) await sleep(500)
+    while (options.isThorough && !arePlayed([...Object.keys(strikes), ...(options.only ?? Object.keys(SCENES))])) await sleep(500)
     world.recorder.note(EVERYBODY, 'the time is over')
     end()
   }
