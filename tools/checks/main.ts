@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util'
 import { killChildren } from './child.ts'
 import { addResults, verdict, type Context, type Part, type PartResult } from './part.ts'
 import { installPrograms } from './programs.ts'
-import { namesLeftOut, partsCalled, QUICK, STAGES, TIERS } from './tiers.ts'
+import { namesLeftOut, NOT_AWAITED, partsCalled, QUICK, STAGES, TIERS } from './tiers.ts'
 import { expectedTimes, longestFirst, recordTimes } from './times.ts'
 
 /** The time for all checks together, in milliseconds: twice what they take on two cores, so that a slow machine still gets a result. */
@@ -54,21 +54,30 @@ export async function runChecks(input: ChecksInput): Promise<number> {
   const context: Context = { root, filter: choice.filter, deadline: TOTAL_LIMIT_MS, expectedMs: expectedTimes(root) }
   const results = choice.isAfterQuick ? readQuickResults(root) : []
   if (!choice.isAfterQuick || types.status !== 0) results.push(report('types', verdict(types.status === 0), types.ms))
-  const running: Promise<NamedResult[]>[] = []
-  for (const stage of STAGES) {
-    if (stage === 'quick' && choice.isAfterQuick) continue
-    const parts = TIERS.flatMap((tier) => (tier.stage === stage ? tier.parts : [])).filter((part) => choice.parts.has(part))
-    const needs = parts.flatMap(({ programs }) => programs ?? [])
-    await installPrograms(root, needs)
-    running.push(Promise.all(parts.map((part) => runPart(part, context))))
-    if (stage !== 'background') await running.at(-1)
-  }
-  results.push(...(await Promise.all(running)).flat())
+  results.push(...(await runStages(choice, context)))
   const left = namesLeftOut(choice.parts)
   if (!choice.isAfterQuick && choice.filter === undefined && left.join() === namesLeftOut(new Set(QUICK.parts)).join())
     finishQuick(root, results)
   printSummary(results, left)
   return addResults(results).failed === 0 ? 0 : 1
+}
+
+async function runStages(choice: Choice, context: Context): Promise<NamedResult[]> {
+  // The programs of later stages are installed while earlier ones run.
+  let lastSetUp = Promise.resolve()
+  const stages = STAGES.filter((stage) => stage !== 'quick' || !choice.isAfterQuick).map((stage) => {
+    const parts = TIERS.flatMap((tier) => (tier.stage === stage ? tier.parts : [])).filter((part) => choice.parts.has(part))
+    const needs = parts.flatMap(({ programs }) => programs ?? [])
+    lastSetUp = lastSetUp.then(() => installPrograms(context.root, needs))
+    return { stage, parts, setUp: lastSetUp }
+  })
+  const running: Promise<NamedResult[]>[] = []
+  for (const { stage, parts, setUp } of stages) {
+    await setUp
+    running.push(Promise.all(parts.map((part) => runPart(part, context))))
+    if (!NOT_AWAITED.includes(stage)) await running.at(-1)
+  }
+  return (await Promise.all(running)).flat()
 }
 
 /** Undefined if the arguments are not understood. */

@@ -16,7 +16,7 @@ import type { FileTime } from './times.ts'
 import { FOREGROUND } from './turns.ts'
 
 /** The agents of these files fill two cores by themselves. Beside other tests they would starve, and take their peers for lost. */
-const ALONE = ['test/faults/blobs.test.ts']
+const ALONE = ['test/faults/blobs.test.ts', 'test/storm/storm.test.ts']
 
 /** The longest that one process of tests may take, in milliseconds; tests that go on for as long as they are told have that beside it. */
 const PROCESS_LIMIT_MS = 15 * 60_000 + 1000 * Number(process.env['TEST_SECONDS'] ?? 0)

@@ -10,9 +10,12 @@ import { runTestbed } from './testbed.ts'
 /**
  * Stages run one after the other, and the parts of a stage side by side. Later stages do not wait for the background. Its simulations run
  * at the lowest priority until the end. Its tests write much to the disk, so they take normal turns and are over long before the testbed.
- * The storm fills two cores by itself, so it has a stage of its own.
+ * The storm's tier begins before the background, with one file that runs alone. Its other files wait much, and share their time.
  */
 export const STAGES = ['quick', 'storm', 'background', 'newer', 'loopback', 'testbed'] as const
+
+/** The next stage begins at once. */
+export const NOT_AWAITED: readonly Tier['stage'][] = ['storm', 'background']
 
 export interface Tier {
   readonly name: string

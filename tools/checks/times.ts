@@ -12,14 +12,16 @@ export interface FileTime {
 
 /** A new clone has no times yet. These are the longest files, in seconds on two cores. */
 const ESTIMATES: Readonly<Record<string, number>> = {
-  'test/install/npm': 400,
+  'test/install/npm': 350,
   'test/install/packages': 400,
   'test/faults/gossip': 250,
+  'test/storm/sabotage': 150,
   'test/faults/kill': 150,
   'test/faults/blobs': 150,
   'src/agent/transfer/store/recovery (whole)': 120,
   'test/faults/waiting': 120,
   'test/faults/failover': 120,
+  'test/storm/like-rsync/like-rsync': 100,
   'test/testbed/doctor': 100,
   'test/features/trust': 90,
   'test/features/watch': 90,
