@@ -29,13 +29,16 @@ await git(`--work-tree=${ROOT}`, 'add', '--all')
 await git('commit', '--quiet', '-m', 'sources')
 const staged = path.join(scratch, VERSION)
 await stagePackage(ROOT, staged)
-// Most of an installation's time goes to AWS's packages, which only S3 loads. So the next version does without them.
+// An installation's time goes to its thousands of files. So the next version has only the bundled command, and the addons that it loads.
 const manifest = await readJson<{ dependencies: object }>(path.join(ROOT, 'package.json'))
-const dependencies = Object.fromEntries(Object.entries(manifest.dependencies).filter(([name]) => !/^@(?:aws-sdk|smithy)\//.test(name)))
-const versions = [staged, await copyWith(staged, path.join(scratch, NEXT_VERSION), { version: NEXT_VERSION, dependencies })]
+const dependencies = Object.fromEntries(Object.entries(manifest.dependencies).filter(([name]) => name.startsWith('@napi-rs/')))
+const isOfCommand = (file: string): boolean => !/^dist\/(?!bundle|dashboard)/.test(path.relative(staged, file))
+const versions = [staged, await copyWith(staged, path.join(scratch, NEXT_VERSION), { version: NEXT_VERSION, dependencies }, isOfCommand)]
 const tarballs = await Promise.all(versions.map((folder) => packTarball(folder, scratch)))
 const tags: string[] = []
 for (const folder of versions) tags.push(`git+file://${repository}#${await tagRelease(folder, repository, scratch)}`)
+// Each installation clones the repository, and git would compress all loose objects each time.
+await git('repack', '-adq', '--window=0')
 
 /** A repository with the scripts of this clone and no dependencies. npm would fetch them all before it runs a script. */
 const onlyScripts = path.join(scratch, 'only-scripts')

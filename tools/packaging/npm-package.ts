@@ -4,10 +4,11 @@
  * The package has no scripts. npm rebuilds a git dependency that has `build` or `prepare`, and in a global installation that leaves a dead
  * link instead of the command (npm/cli#8440).
  */
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
-import { putFile, readJson } from './file-tree.ts'
+import ignore from 'ignore'
+import { filesBelow, putFile, readJson } from './file-tree.ts'
 import { runProgram } from './run-program.ts'
 
 /** The fields of package.json that packages are named and described by. */
@@ -18,16 +19,25 @@ export interface Manifest {
   readonly bin: { readonly polycast: string }
 }
 
-/** The files that package.json says to ship, without the compiler's leftovers of deleted sources. Relative to `root`. */
+/** Files of editors and other tools, which npm leaves out too. */
+const LITTER = ['.*', '*.orig']
+
+/**
+ * The files that package.json says to ship, without the compiler's leftovers of deleted sources. Relative to `root`, and sorted.
+ * `npm pack --dry-run` needs ten seconds and more for the same list. test/install/npm.test.ts compares the two.
+ */
 export async function shippedFiles(root: string): Promise<string[]> {
-  const listed = await runProgram('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], { cwd: root })
-  const [{ files }] = JSON.parse(listed) as [{ files: { path: string }[] }]
+  const { files: rules } = await readJson<{ files: string[] }>(path.join(root, 'package.json'))
+  const below = async (name: string): Promise<string[]> =>
+    statSync(path.join(root, name)).isFile() ? [name] : (await filesBelow(path.join(root, name))).map((file) => path.join(name, file))
+  const listed = await Promise.all(['package.json', ...rules.filter((rule) => !rule.startsWith('!'))].map(below))
+  const leftOut = ignore({ ignoreCase: false }).add([...LITTER, ...rules.flatMap((rule) => (rule.startsWith('!') ? rule.slice(1) : []))])
   const isLeftOver = (file: string): boolean => {
     // The dashboard's page is bundled: its files have no source of the same name.
     const [, module] = /^dist\/(?!dashboard\/page\/)(.*)\.(?:js|js\.map|d\.ts)$/.exec(file) ?? []
     return module !== undefined && !existsSync(path.join(root, 'src', `${module}.ts`))
   }
-  return files.map((file) => file.path).filter((file) => !isLeftOver(file))
+  return leftOut.filter(listed.flat().toSorted()).filter((file) => !isLeftOver(file))
 }
 
 /** Copies the package from a built clone into `folder`. */
@@ -37,7 +47,8 @@ export async function stagePackage(root: string, folder: string): Promise<void> 
     const mode = file === path.normalize(manifest.bin.polycast) ? 0o755 : 0o644
     await putFile(path.join(folder, file), await readFile(path.join(root, file)), mode)
   }
-  const shipped = { ...manifest, scripts: undefined, devDependencies: undefined }
+  // The folder has only the files to ship. With `files`, npm would match each against all rules, also in an installation from a tag.
+  const shipped = { ...manifest, files: undefined, scripts: undefined, devDependencies: undefined }
   await putFile(path.join(folder, 'package.json'), `${JSON.stringify(shipped, undefined, 2)}\n`)
 }
 

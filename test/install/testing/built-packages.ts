@@ -8,7 +8,7 @@ import { imageBase } from '../../../tools/packaging/image-base.ts'
 import { buildImage, writeArchive } from '../../../tools/packaging/image.ts'
 import { stagePackage } from '../../../tools/packaging/npm-package.ts'
 import { ownArchitecture } from '../../../tools/packaging/runtime.ts'
-import { copyWith, ROOT } from './versions.ts'
+import { copyWith, ROOT, VERSION } from './versions.ts'
 
 export class BuiltPackages {
   readonly #scratch = mkdtempSync(path.join(tmpdir(), 'polycast-packages-'))
@@ -32,7 +32,7 @@ export class BuiltPackages {
   /** It is called `polycast-VERSION`. */
   executable(version: string): Promise<Executable> {
     return this.#once(`executable-${version}`, async (folder) => {
-      const staged = await copyWith(await this.staged(), folder, { version })
+      const staged = version === VERSION ? await this.staged() : await copyWith(await this.staged(), folder, { version })
       return buildExecutable(ROOT, staged, await this.dependencies(), path.join(this.out, `polycast-${version}`))
     })
   }

@@ -9,9 +9,14 @@ export const ROOT: string = path.join(import.meta.dirname, '../../../..')
 export const VERSION: string = (JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as Manifest).version
 export const NEXT_VERSION: string = `${parseInt(VERSION, 10) + 1}.0.0`
 
-/** Copies a staged package to `folder`, with changes in its package.json. */
-export async function copyWith(staged: string, folder: string, changes: Partial<Manifest> & { dependencies?: object }): Promise<string> {
-  await cp(staged, folder, { recursive: true })
+/** Copies a staged package to `folder`, with changes in its package.json. `filter` gets the path of each file and folder. */
+export async function copyWith(
+  staged: string,
+  folder: string,
+  changes: Partial<Manifest> & { dependencies?: object },
+  filter: (file: string) => boolean = () => true,
+): Promise<string> {
+  await cp(staged, folder, { recursive: true, filter })
   const file = path.join(folder, 'package.json')
   await putFile(file, JSON.stringify({ ...(await readJson<Manifest>(file)), ...changes }))
   return folder
