@@ -20,6 +20,7 @@ import { OVERLOAD_RUNNABLES } from './gossip/overload-scenarios.ts'
 import { TREE_RUNNABLES } from './gossip/tree-scenarios.ts'
 import { WHOLE_RUNNABLES } from './gossip/whole-scenarios.ts'
 import { MULTICAST_RUNNABLES } from './multicast/multicast-scenarios.ts'
+import { RANDOM_RUNNABLES } from './random-networks.ts'
 import type { Figures, Runnable } from './scenario.ts'
 import { SWARM_RUNNABLES } from './simulate.ts'
 
@@ -31,6 +32,7 @@ const SEEDS = 10
 const [command = 'run', ...names] = process.argv.slice(2)
 const all = [
   ...SWARM_RUNNABLES,
+  ...RANDOM_RUNNABLES,
   ...GOSSIP_RUNNABLES,
   ...WHOLE_RUNNABLES,
   ...OVERLOAD_RUNNABLES,

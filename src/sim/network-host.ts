@@ -4,7 +4,10 @@ import { BYTE_MS, FRAME_MS, TURN_MS, type Processor, type Work } from './process
 export interface HostOptions {
   readonly upBytesPerSec: number
   readonly downBytesPerSec: number
-  readonly zone?: string
+  /** Where the host stands. Frames between sites pass both sites' links to the core. */
+  readonly site?: string
+  /** The uplink has one queue for all connections, as a modem has. So short frames wait behind all data. */
+  readonly hasOneQueue?: boolean
   /** The disk's write rate. Beyond 16 MiB of backlog the host stops reading from the network. */
   readonly diskBytesPerSec?: number
   /** Hosts with the same machine name share its cores. A host without one never waits for a core. */
@@ -23,8 +26,8 @@ export interface HostHandler {
 /** A host as the network sees it. */
 export class Host implements Work {
   readonly index: number
-  readonly options: HostOptions
-  readonly zone: Zone
+  options: HostOptions
+  readonly site: Site
   readonly handler: HostHandler
   readonly processor: Processor<Host> | undefined
   /** By receiver; made when first used. */
@@ -53,10 +56,10 @@ export class Host implements Work {
   /** The cost of the frames sent since the last turn, which is charged to the next one. */
   owedMs = 0
 
-  constructor(index: number, options: HostOptions, zone: Zone, handler: HostHandler, processor: Processor<Host> | undefined) {
+  constructor(index: number, options: HostOptions, site: Site, handler: HostHandler, processor: Processor<Host> | undefined) {
     this.index = index
     this.options = options
-    this.zone = zone
+    this.site = site
     this.handler = handler
     this.processor = processor
   }
@@ -75,7 +78,7 @@ export interface Pipe {
   readonly from: Host
   readonly to: Host
   /** The send buffer. */
-  readonly queue: Outgoing[]
+  readonly queue: (Outgoing & { readonly number: number })[]
   /** It is among the sender's `ready`. */
   isReady: boolean
   inFlightBytes: number
@@ -97,13 +100,22 @@ export interface Transit extends Outgoing {
   readonly pipe: Pipe
 }
 
-export interface Zone {
+/** A site's link to the core. */
+export interface SiteOptions {
+  /** The rate of each direction. */
+  readonly bytesPerSec: number
+  /** One way, in addition to the network's latency. */
+  readonly latencyMs?: number
+}
+
+export interface Site {
+  readonly options: SiteOptions
   readonly up: CoreLink
   readonly down: CoreLink
 }
 
-/** A zone's link to the core, one way. */
-export interface CoreLink {
+/** One direction of a site's link to the core. */
+interface CoreLink {
   freeAt: number
   bytes: number
 }

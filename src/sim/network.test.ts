@@ -98,10 +98,10 @@ test('a sender whose receiver is slow has no more under way to it than the windo
   assert.deepEqual(virtual.waiting(sender.index), [])
 })
 
-test('hosts of different zones share the links of the zones, those of one zone do not use them', () => {
-  const virtual = network({ latencyMs: 0, coreBytesPerSec: 500_000 })
-  const [a, b] = [new TestHost(virtual, { ...LINK, zone: 'a' }), new TestHost(virtual, { ...LINK, zone: 'a' })]
-  const [c, d] = [new TestHost(virtual, { ...LINK, zone: 'b' }), new TestHost(virtual, { ...LINK, zone: 'b' })]
+test('hosts of different sites share the links of the sites, those of one site do not use them', () => {
+  const virtual = network({ latencyMs: 0, sites: { a: { bytesPerSec: 500_000 }, b: { bytesPerSec: 500_000 } } })
+  const [a, b] = [new TestHost(virtual, { ...LINK, site: 'a' }), new TestHost(virtual, { ...LINK, site: 'a' })]
+  const [c, d] = [new TestHost(virtual, { ...LINK, site: 'b' }), new TestHost(virtual, { ...LINK, site: 'b' })]
   a.send(c, 10_000, 'across')
   b.send(d, 10_000, 'across')
   run(virtual)
@@ -110,8 +110,8 @@ test('hosts of different zones share the links of the zones, those of one zone d
   assert.deepEqual(c.log, ['20 across from 0'])
   assert.deepEqual(d.log, ['40 across from 1'])
   assert.deepEqual(b.log, ['50 within from 0'])
-  assert.deepEqual(virtual.zoneBytes('a'), { up: 20_000, down: 0 })
-  assert.deepEqual(virtual.zoneBytes('b'), { up: 0, down: 20_000 })
+  assert.deepEqual(virtual.siteBytes('a'), { up: 20_000, down: 0 })
+  assert.deepEqual(virtual.siteBytes('b'), { up: 0, down: 20_000 })
 })
 
 test('loss delays and slows, and keeps the order; what was sent again is counted as lost', () => {

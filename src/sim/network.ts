@@ -1,11 +1,12 @@
 /**
- * A virtual network of hosts, with uplink and downlink rates, latency, loss, zones behind a core link, partitions, crashes, slow disks and
+ * A virtual network of hosts, with uplink and downlink rates, latency, loss, sites behind a core link, partitions, crashes, slow disks and
  * busy processors.
  *
  * A frame lies in its connection's send buffer until the uplink takes it. The uplink sends one frame at a time and serves the connections
- * round-robin. Frames of one packet go first, since in reality they would slip in between the packets of long frames.
+ * round-robin. Frames of one packet go first, since in reality they would slip in between the packets of long frames. An uplink
+ * with one queue sends all frames in the order in which they were written.
  *
- * Between zones, the frame then passes the sender's zone link and the receiver's zone link. Last it passes the receiver's downlink. Each of
+ * Between sites, the frame then passes the sender's site link and the receiver's site link. Last it passes the receiver's downlink. Each of
  * these links is first in, first out. A frame begins to arrive while it is still being sent, as packets do, so the slowest link sets the
  * pace and the others add no delay.
  *
@@ -21,7 +22,7 @@
 import { assert } from '../core/lib/assert.ts'
 import { Random } from '../core/lib/random.ts'
 import { EventQueue } from '../core/lib/event-queue.ts'
-import { Host, type CoreLink, type HostHandler, type HostOptions, type Pipe, type Transit, type Zone } from './network-host.ts'
+import { Host, type HostHandler, type HostOptions, type Pipe, type Site, type SiteOptions, type Transit } from './network-host.ts'
 import { BYTE_MS, FRAME_MS, Processor } from './processor.ts'
 import { lossyRate, retransmission } from './tcp.ts'
 
@@ -31,8 +32,8 @@ export interface NetworkOptions {
   readonly latencyMs: number
   /** Share of packets that are lost. */
   readonly loss?: number
-  /** Rate of each zone's link to the core, both ways, bytes/s; none: unlimited. */
-  readonly coreBytesPerSec?: number
+  /** The sites' links to the core, by name. Other sites have no limit. */
+  readonly sites?: Readonly<Record<string, SiteOptions>>
   readonly windowBytes?: number
   /** The cores of each shared machine; 2 by default. */
   readonly cores?: number
@@ -41,9 +42,9 @@ export interface NetworkOptions {
 type Event =
   /** A host's uplink has sent the frame. */
   | { readonly kind: 'sent'; readonly host: Host }
-  /** The frame is through its zone's link to the core. */
-  | { readonly kind: 'left-zone'; readonly transit: Transit }
-  | { readonly kind: 'entered-zone'; readonly transit: Transit }
+  /** The frame is through its site's link to the core. */
+  | { readonly kind: 'left-site'; readonly transit: Transit }
+  | { readonly kind: 'entered-site'; readonly transit: Transit }
   | { readonly kind: 'arrive'; readonly transit: Transit }
   | { readonly kind: 'timer'; readonly host: Host; readonly at: number }
   /** The host's turn on a core is over. */
@@ -67,13 +68,14 @@ export class Network {
   readonly #options: NetworkOptions
   readonly #queue: EventQueue<Event> = new EventQueue()
   readonly #random: Random
-  readonly #zones: Map<string, Zone> = new Map()
+  readonly #sites: Map<string, Site> = new Map()
   readonly #machines: Map<string, Processor<Host>> = new Map()
   readonly #windowBytes: number
   /** The rate to which loss limits a connection, bytes/ms. */
   readonly #pace: number
   #groups: ReadonlyMap<number, number> | undefined
   #held: Transit[] = []
+  #writtenFrames = 0
 
   constructor(options: NetworkOptions) {
     this.#options = options
@@ -84,7 +86,7 @@ export class Network {
 
   addHost(options: HostOptions, handler: HostHandler): number {
     const index = this.hosts.length
-    this.hosts.push(new Host(index, options, this.#zone(options.zone ?? ''), handler, this.#machine(options.machine)))
+    this.hosts.push(new Host(index, options, this.#site(options.site ?? ''), handler, this.#machine(options.machine)))
     return index
   }
 
@@ -110,7 +112,7 @@ export class Network {
     if (host.processor !== undefined) host.owedMs += FRAME_MS + bytes * BYTE_MS
     // The other end resets a connection that it does not know, or no longer knows.
     if (!pipe.isOpen) return this.#tellLater(pipe, 2 * this.#options.latencyMs)
-    pipe.queue.push({ bytes, frame })
+    pipe.queue.push({ bytes, frame, number: this.#writtenFrames++ })
     this.#makeReady(pipe)
   }
 
@@ -222,9 +224,9 @@ export class Network {
     return this.#groups !== undefined && (this.#groups.get(a.index) ?? 0) !== (this.#groups.get(b.index) ?? 0)
   }
 
-  /** The bytes that have passed a zone's link to the core. */
-  zoneBytes(zone: string): { up: number; down: number } {
-    const { up, down } = this.#zone(zone)
+  /** The bytes that have passed a site's link to the core. */
+  siteBytes(site: string): { up: number; down: number } {
+    const { up, down } = this.#site(site)
     return { up: up.bytes, down: down.bytes }
   }
 
@@ -246,9 +248,9 @@ export class Network {
     switch (event.kind) {
       case 'sent':
         return this.#sent(event.host)
-      case 'left-zone':
-        return this.#cross(event.transit.pipe.to.zone.down, event.transit, 'entered-zone')
-      case 'entered-zone':
+      case 'left-site':
+        return this.#cross(event.transit.pipe.to.site, event.transit, 'entered-site')
+      case 'entered-site':
         return this.#download(event.transit)
       case 'arrive':
         return this.#arrive(event.transit)
@@ -283,9 +285,7 @@ export class Network {
   }
 
   #send(host: Host): void {
-    const { ready } = host
-    const short = ready.findIndex(({ queue }) => queue.length > 0 && queue[0]!.bytes <= PACKET_BYTES)
-    const [pipe] = ready.splice(Math.max(0, short), 1)
+    const [pipe] = host.ready.splice(nextToSend(host), 1)
     if (pipe === undefined) return
     pipe.isReady = false
     const outgoing = pipe.queue.shift()
@@ -305,15 +305,16 @@ export class Network {
     const transit = host.sending
     if (transit === undefined || this.now < host.upFreeAt) return
     host.sending = undefined
-    if (this.#options.coreBytesPerSec === undefined || transit.pipe.to.zone === host.zone) this.#download(transit)
-    else this.#cross(host.zone.up, transit, 'left-zone')
+    if (this.#options.sites === undefined || transit.pipe.to.site === host.site) this.#download(transit)
+    else this.#cross(host.site, transit, 'left-site')
     this.#send(host)
   }
 
-  #cross(link: CoreLink, transit: Transit, kind: 'left-zone' | 'entered-zone'): void {
+  #cross(site: Site, transit: Transit, kind: 'left-site' | 'entered-site'): void {
+    const link = kind === 'left-site' ? site.up : site.down
     link.bytes += transit.bytes
-    link.freeAt = Math.max(this.now, link.freeAt + (transit.bytes / this.#options.coreBytesPerSec!) * 1000)
-    this.#queue.push(link.freeAt, { kind, transit })
+    link.freeAt = Math.max(this.now, link.freeAt + (transit.bytes / site.options.bytesPerSec) * 1000)
+    this.#queue.push(link.freeAt + (site.options.latencyMs ?? 0), { kind, transit })
   }
 
   #download(transit: Transit): void {
@@ -414,13 +415,14 @@ export class Network {
     return machine
   }
 
-  #zone(name: string): Zone {
-    let zone = this.#zones.get(name)
-    if (zone === undefined) {
-      zone = { up: { freeAt: 0, bytes: 0 }, down: { freeAt: 0, bytes: 0 } }
-      this.#zones.set(name, zone)
+  #site(name: string): Site {
+    let site = this.#sites.get(name)
+    if (site === undefined) {
+      const options = this.#options.sites?.[name] ?? { bytesPerSec: Infinity }
+      site = { options, up: { freeAt: 0, bytes: 0 }, down: { freeAt: 0, bytes: 0 } }
+      this.#sites.set(name, site)
     }
-    return zone
+    return site
   }
 
   #trace(from: number, to: number, bytes: number): void {
@@ -430,4 +432,15 @@ export class Network {
     hash = Math.imul(hash ^ Math.floor(this.now * 1000), 0x01000193)
     this.traceHash = hash >>> 0
   }
+}
+
+/** The index of the ready pipe whose frame the uplink takes next. */
+function nextToSend({ ready, options }: Host): number {
+  if (options.hasOneQueue !== true)
+    return Math.max(
+      0,
+      ready.findIndex(({ queue }) => queue.length > 0 && queue[0]!.bytes <= PACKET_BYTES),
+    )
+  const numbers = ready.map(({ queue }) => queue[0]?.number ?? 0)
+  return Math.max(0, numbers.indexOf(Math.min(...numbers)))
 }

@@ -1,18 +1,19 @@
 /** Runs one swarm scenario. The result has its figures, which are exact for its seed, and its violations. F is the size of the content. */
 import { rounded, type Figures, type Outcome, type Runnable, exceeded, runnables } from './scenario.ts'
 import { SCENARIOS, type Scenario } from './swarm-scenarios.ts'
+import { UNEVEN_SCENARIOS } from './uneven-scenarios.ts'
 import { SwarmWorld } from './swarm-world.ts'
 
 /** The scenarios as `main.ts` runs them. */
-export const SWARM_RUNNABLES: readonly Runnable[] = runnables('swarm', SCENARIOS, simulate, describe)
+export const SWARM_RUNNABLES: readonly Runnable[] = runnables('swarm', [...SCENARIOS, ...UNEVEN_SCENARIOS], simulate, describe)
 
-function simulate({ options, boundMs, within, originAtMost, counted, befall }: Scenario, seed: string): Outcome {
+export function simulate({ options, boundMs, within, originAtMost, counted, befall }: Scenario, seed: string): Outcome {
   const world = new SwarmWorld({ ...options, seed })
   befall(world, boundMs)
   world.run(within * boundMs)
   const hosts = world.hosts.slice(1).filter((_, peer) => counted(peer))
   const times = hosts.map((host) => (host.doneAt - host.joinedAt) / boundMs).sort((a, b) => a - b)
-  const zones = [...new Set(options.peers.map((peer) => peer.zone ?? ''))].map((zone) => world.network.zoneBytes(zone))
+  const sites = [...new Set(options.peers.map((peer) => peer.site ?? ''))].map((site) => world.network.siteBytes(site))
   const duplicates = world.hosts.reduce((sum, { peer }) => sum + peer.status().duplicateBytes, 0)
   const figures: Figures = {
     /** Times from joining to the last chunk, as multiples of the bound. */
@@ -20,8 +21,8 @@ function simulate({ options, boundMs, within, originAtMost, counted, befall }: S
     last: rounded4(times.at(-1) ?? Infinity),
     /** The origin's sent bytes, as a multiple of F. */
     originSent: rounded4((world.network.hosts[0]?.sentBytes ?? 0) / options.contentBytes),
-    /** The traffic of the busiest zone link in one direction, as a multiple of F. */
-    zoneLink: rounded4(Math.max(...zones.map(({ up, down }) => Math.max(up, down))) / options.contentBytes),
+    /** The traffic of the busiest site link in one direction, as a multiple of F. */
+    siteLink: rounded4(Math.max(...sites.map(({ up, down }) => Math.max(up, down))) / options.contentBytes),
     /** The bytes that reached peers that already had them, as a share of the bytes that all peers need. */
     duplicates: rounded4(duplicates / options.contentBytes / options.peers.length),
     /** The number of counted peers that lack chunks at the end. */
@@ -38,8 +39,8 @@ function simulate({ options, boundMs, within, originAtMost, counted, befall }: S
   }
 }
 
-function describe({ median, last, originSent, zoneLink, duplicates, unfinished, leastHeld, dropped, trace }: Figures): string {
-  return `median ${median} of the bound, last ${last}, origin ${originSent} F, busiest zone link ${zoneLink} F, duplicates ${duplicates}, unfinished ${unfinished} (least held ${leastHeld} F), dropped ${dropped}, trace ${trace}`
+function describe({ median, last, originSent, siteLink, duplicates, unfinished, leastHeld, dropped, trace }: Figures): string {
+  return `median ${median} of the bound, last ${last}, origin ${originSent} F, busiest site link ${siteLink} F, duplicates ${duplicates}, unfinished ${unfinished} (least held ${leastHeld} F), dropped ${dropped}, trace ${trace}`
 }
 
 function rounded4(value: number): number {

@@ -28,6 +28,8 @@ export type Behaviour = 'honest' | 'liar' | 'silent' | 'wrong-bytes'
 export interface SwarmWorldOptions extends NetworkOptions, ContentOptions {
   readonly origin: HostOptions
   readonly peers: readonly HostOptions[]
+  /** Each node has its site as the tag `zone`. Otherwise only the addresses differ between sites. */
+  readonly hasZones?: boolean
   /** When each peer joins, ms; 0 for all unless given. */
   readonly joinAt?: (peer: number) => number
   /** How long a peer searches its disk for new entries, ms; it does not search unless given. It never finds any. */
@@ -54,6 +56,7 @@ export interface Misbehaviour {
 export interface HostWorld {
   readonly options: SwarmWorldOptions
   readonly network: Network
+  readonly hosts: readonly SwarmHost[]
   /** Every case in which a node dropped another. */
   readonly misbehaviours: Misbehaviour[]
   readonly checks: {
@@ -73,6 +76,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   readonly id: string
   readonly world: HostWorld
   readonly zone: string
+  readonly address: string
   readonly isOrigin: boolean
   readonly behaviour: Behaviour
   readonly content: BytesOnlyContent
@@ -91,11 +95,12 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   /** Counts its lives, so that callbacks from an earlier life are ignored. */
   #life = 0
 
-  constructor(world: HostWorld, index: number, zone: string, behaviour: Behaviour) {
+  constructor(world: HostWorld, index: number, place: { zone: string; address: string }, behaviour: Behaviour) {
     this.world = world
     this.index = index
     this.id = idOf(index)
-    this.zone = zone
+    this.zone = place.zone
+    this.address = place.address
     this.behaviour = behaviour
     this.isOrigin = index === 0
     const { options } = world
@@ -110,20 +115,22 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   }
 
   #newPeer(now: number): SwarmPeer {
-    const { id, zone, content, isOrigin } = this
+    const { id, address, zone, content, isOrigin } = this
     const canReuse = this.world.options.searchMs !== undefined && !isOrigin
     const have = new Bitfield(this.content.knownChunks)
     for (const [first, count] of this.disk.ranges()) have.setRange(first, count)
-    return new SwarmPeer({ id, address: id, zone, content, isOrigin, canReuse, random: this.#random }, have, now)
+    return new SwarmPeer({ id, address, zone, content, isOrigin, canReuse, random: this.#random }, have, now)
   }
 
   #newTracker(): SwarmTracker {
     return new SwarmTracker({
       originId: this.id,
-      originAddress: this.id,
+      originAddress: this.address,
       originZone: this.zone,
       runChunks: this.content.runChunks,
       runBytes: this.content.runChunks * this.world.options.chunkBytes,
+      contentBytes: this.world.options.contentBytes,
+      receivers: this.world.options.peers.length,
       random: this.#random.fork('tracker'),
     })
   }
@@ -185,7 +192,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   // ---- callbacks of the links and the network ----
 
   nextData(to: number, now: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined {
-    const range = this.peer.nextUpload(idOf(to), now)
+    const range = this.peer.nextUpload(idOf(to), now, this.links.uplinkBytes)
     this.#carryOutAll(now)
     if (range === undefined) return undefined
     const { firstChunk, count } = range
@@ -239,7 +246,10 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   #neighbour(other: number, now: number): void {
     if (this.neighbours.has(other) || !this.links.has(other)) return
     this.neighbours.add(other)
-    this.peer.handle({ type: 'neighbour-up', id: idOf(other), address: idOf(other) }, now)
+    this.peer.handle(
+      { type: 'neighbour-up', id: idOf(other), address: this.world.hosts[other]!.address, tripMs: this.links.tripMs(other) },
+      now,
+    )
   }
 
   // ---- outputs of the machines ----
@@ -323,7 +333,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
       if (!isUp) return this.#trackerLost(later)
       this.#trackers.reached()
       const { haveBytes } = this.peer.status()
-      const { id: address, zone } = this
+      const { address, zone } = this
       const isComplete = this.peer.isDone
       const troubles = { lateStripes: [], slowPeers: [], lostPeers: [] }
       this.links.send(0, this.#said({ type: 'announce', address, zone, haveBytes, isComplete, ...troubles }))

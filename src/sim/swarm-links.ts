@@ -91,6 +91,15 @@ export class SwarmLinks {
     this.#network = network
   }
 
+  /** The most bytes that all links together may have under way. */
+  get uplinkBytes(): number {
+    return this.#machine.uplink.limitBytes
+  }
+
+  tripMs(other: number): number {
+    return this.#all.get(other)!.machine.tripMs
+  }
+
   has(other: number): boolean {
     return this.#all.get(other)?.machine.remote !== undefined
   }

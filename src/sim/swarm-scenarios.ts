@@ -1,5 +1,5 @@
 /** The swarm scenarios with their bounds. `main.ts` runs them, and figures.json holds their figures. F is the size of the content. */
-import type { HostOptions } from './network-host.ts'
+import type { HostOptions, SiteOptions } from './network-host.ts'
 import type { SwarmWorldOptions } from './swarm-host.ts'
 import type { SwarmWorld } from './swarm-world.ts'
 
@@ -19,7 +19,7 @@ export interface Scenario {
   readonly befall: (world: SwarmWorld, boundMs: number) => void
 }
 
-type Variation = Partial<Omit<Scenario, 'options'>> & { readonly options?: Partial<SwarmWorldOptions> }
+export type Variation = Partial<Omit<Scenario, 'options'>> & { readonly options?: Partial<SwarmWorldOptions> }
 
 const KIB = 1024
 const MIB = 1024 * KIB
@@ -30,7 +30,7 @@ const LOW_SHARE = 0.01
 const LOWEST_SHARE = 0.002
 const LAN_MS = 0.2
 /** The share of a link's bytes that is not headers. */
-const PAYLOAD = 0.956
+export const PAYLOAD = 0.956
 
 /** 10 Gbit/s, and a content that takes 14 s at that rate. */
 const LONG_RATE = 100 * RATE
@@ -50,7 +50,12 @@ function even(share = 1): HostOptions {
   return { upBytesPerSec: RATE * share, downBytesPerSec: RATE * share }
 }
 
-function scenario(name: string, what: string, peers: readonly HostOptions[], small: boolean, variation: Variation): Scenario {
+/** Sites named s0, s1 and so on, with equal links to the core. */
+export function sitesOf(count: number, bytesPerSec: number): Record<string, SiteOptions> {
+  return Object.fromEntries(Array.from({ length: count }, (_, site) => [`s${site}`, { bytesPerSec }]))
+}
+
+export function scenario(name: string, what: string, peers: readonly HostOptions[], small: boolean, variation: Variation): Scenario {
   const options: SwarmWorldOptions = {
     seed: name,
     latencyMs: LAN_MS,
@@ -132,14 +137,24 @@ function originDies(share: number): Scenario['befall'] {
   return (world, boundMs) => world.network.at(share * boundMs, () => world.crash(0))
 }
 
+function originDiesLast(world: SwarmWorld): void {
+  const [origin, ...peers] = world.hosts
+  const isSpread = (chunk: number): boolean => peers.some(({ disk }) => disk.has(chunk))
+  if (Array.from({ length: origin!.disk.length }, (_, chunk) => chunk).every(isSpread)) world.crash(0)
+  else world.network.at(world.network.now + 100, () => originDiesLast(world))
+}
+
 export const SCENARIOS: readonly Scenario[] = [
   large('equal-1000', '1,000 peers with equal links', MANY, () => even()),
   large(
     'zones-4',
     '1,000 peers in 4 zones; a zone has a tenth of its sum to the core',
     MANY,
-    (peer) => ({ ...even(), zone: `z${peer % ZONES}` }),
-    { boundMs: (FAST_BYTES / 2 / RATE) * 1000, options: { contentBytes: FAST_BYTES / 2, coreBytesPerSec: (RATE * MANY) / ZONES / 10 } },
+    (peer) => ({ ...even(), site: `s${peer % ZONES}` }),
+    {
+      boundMs: (FAST_BYTES / 2 / RATE) * 1000,
+      options: { contentBytes: FAST_BYTES / 2, hasZones: true, sites: sitesOf(ZONES, (RATE * MANY) / ZONES / 10) },
+    },
   ),
   large(
     'slow-20-percent',
@@ -203,8 +218,8 @@ export const SCENARIOS: readonly Scenario[] = [
   failing('origin-dies-60', 'the origin dies at 60 % of the time, and some chunks with it', { within: 5, befall: originDies(0.6) }),
   failing(
     'origin-dies-last',
-    'the origin dies when the peers have all chunks together, at 60 % of the time: they send half as fast as it does',
-    { boundMs: 2 * SMALL_MS, within: 4, befall: originDies(0.6) },
+    'the origin dies as soon as the peers have all chunks together: they send half as fast as it does',
+    { boundMs: 2 * SMALL_MS, within: 4, befall: originDiesLast },
     () => ({ upBytesPerSec: RATE / 2, downBytesPerSec: RATE }),
   ),
   failing('late-joiners', 'peers join until one and a half times the bound after the first', {

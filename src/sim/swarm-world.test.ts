@@ -140,3 +140,12 @@ test('a small content reaches peers that join one after the other without a paus
     assert.ok(copies <= 1.02, `seed ${seed}: ${copies} copies`)
   }
 })
+
+test('a mesh follows a source whose segments end inside runs, and the origin sends it about once', () => {
+  const swarm = world({ contentBytes: 4 * MIB, chunkBytes: 8 * 1024, segmentChunks: 3, sourceBytesPerSec: RATE / 2 })
+  // The source takes 670 ms. A run that no single peer has would be repeated by the origin 600 ms later.
+  swarm.run(1000)
+  assert.ok(swarm.hosts[0]!.tracker!.isMesh)
+  assert.deepEqual(swarm.checks.violations, [])
+  assert.ok(swarm.network.hosts[0]!.sentBytes < 1.15 * 4 * MIB)
+})

@@ -16,6 +16,8 @@ export class SwarmWorld implements HostWorld {
   readonly checks: WorldChecks
   /** Honest nodes that are still expected to get everything. */
   readonly #awaited: Set<number> = new Set()
+  /** The number of hosts at each site. */
+  readonly #siteHosts: Map<string, number> = new Map()
 
   constructor(options: SwarmWorldOptions) {
     this.options = options
@@ -31,10 +33,19 @@ export class SwarmWorld implements HostWorld {
   }
 
   #addHost(options: HostOptions, behaviour: Behaviour): void {
-    const host = new SwarmHost(this, this.hosts.length, options.zone ?? '', behaviour)
+    const { site = '' } = options
+    const place = { zone: this.options.hasZones === true ? site : '', address: this.#nextAddress(site) }
+    const host = new SwarmHost(this, this.hosts.length, place, behaviour)
     if (this.isExpected(host)) this.#awaited.add(host.index)
     this.hosts.push(host)
     this.network.addHost(options, host)
+  }
+
+  /** Each site has a range of addresses, in subnets of 250 hosts. */
+  #nextAddress(site: string): string {
+    const hosts = this.#siteHosts.get(site) ?? 0
+    this.#siteHosts.set(site, hosts + 1)
+    return `10.${[...this.#siteHosts.keys()].indexOf(site)}.${Math.floor(hosts / 250)}.${1 + (hosts % 250)}:1`
   }
 
   #sampleAt(time: number): void {
@@ -78,6 +89,12 @@ export class SwarmWorld implements HostWorld {
     this.hosts[index]!.stop()
     this.checks.stopped(this.hosts[index]!)
     this.network.crash(index, isSilent)
+  }
+
+  /** Changes the rate of a host's uplink. */
+  setUplink(index: number, upBytesPerSec: number): void {
+    const host = this.network.hosts[index]!
+    host.options = { ...host.options, upBytesPerSec }
   }
 
   /** Cuts these hosts off from the others for a while. */

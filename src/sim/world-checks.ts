@@ -44,7 +44,6 @@ const MAX_EVENTS_PER_NODE = 512
 
 /** The part of the world that the checks look at. */
 interface World extends Omit<HostWorld, 'checks'> {
-  readonly hosts: readonly SwarmHost[]
   isExpected(host: SwarmHost): boolean
 }
 

@@ -55,7 +55,7 @@ export const ROOMS: readonly Room[] = [
   },
   {
     folder: 'src/core/swarm',
-    about: 'frames, links, the peer machine, the tracker machine and the planner of the trees',
+    about: 'frames, links, the peer machine, the tracker machine and the planners of trees and meshes',
     mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'],
     isPure: true,
   },

@@ -3,6 +3,20 @@ import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { Bitfield } from './bitfield.ts'
 
+test('the next member outside another set is found, whatever the two lengths', () => {
+  const members = fc.uniqueArray(fc.nat(199))
+  const of = (list: number[]): Bitfield => {
+    const set = new Bitfield(Math.max(-1, ...list) + 1)
+    for (const index of list) set.set(index)
+    return set
+  }
+  const run = (mine: number[], theirs: number[], from: number): void => {
+    const expected = Math.min(...mine.filter((index) => index >= from && !theirs.includes(index)))
+    assert.equal(of(mine).nextSetOutside(of(theirs), from), expected)
+  }
+  fc.assert(fc.property(members, members, fc.nat(260), run))
+})
+
 test('an empty bitfield has nothing, and is full when its length is 0', () => {
   const bits = new Bitfield(40)
   assert.equal(bits.count, 0)

@@ -105,6 +105,16 @@ export class Bitfield {
     return this.#next(from, 0)
   }
 
+  /** The least integer ≥ `from` that is in this set and not in `other`; Infinity when there is none. */
+  nextSetOutside(other: Bitfield, from: number): number {
+    const words = wordsFor(this.#length)
+    for (let at = from >>> 5, mask = -1 << (from & 31); at < words; at++, mask = -1) {
+      const word = (this.#words[at] as number) & ~(other.#words[at] ?? 0) & mask
+      if (word !== 0) return (at << 5) + 31 - Math.clz32(word & -word)
+    }
+    return Infinity
+  }
+
   /** Whether all `count` integers from `first` on are in the set; false when some are outside of the length. */
   hasRange(first: number, count: number): boolean {
     if (first < 0 || first + count > this.#length) return false

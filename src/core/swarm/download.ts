@@ -1,21 +1,22 @@
 /**
  * Decides which runs a peer requests from its neighbours: those that no subscription brings, and those that one brings too late.
  *
- * A run is covered while the parent of its stripe is connected and has not withheld it. Uncovered runs are requested at once, rarest first,
- * with ties broken at random. Each goes to the neighbour that should deliver it soonest.
+ * A run is covered while the parent of its stripe is connected and has not withheld it. In a mesh no run is covered. Uncovered runs are
+ * requested at once. `suppliers.ts` says which neighbours may be asked, and `run-choice.ts` chooses a run for each.
  *
  * Covered runs are left to the parent unless they are late (`lateness.ts`). While the stream flows, only a few late runs are requested at a
  * time, because requested runs compete with pushed ones. Near the end nothing flows any more, so every late run is requested from any
  * neighbour that has it. The very last runs are requested twice.
- *
- * The total of outstanding requests follows this peer's receive rate, so that a slow peer does not wait behind its own queue.
  */
 import { appendTo } from '../lib/multimaps.ts'
+import type { PlanMessage } from './frames.ts'
 import { appendRange, type Ranges } from './ranges.ts'
 import { Lateness } from './lateness.ts'
 import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
 import { Requests, type RequestsHost } from './requests.ts'
+import { RunChoice } from './mesh/run-choice.ts'
+import { Suppliers } from './mesh/suppliers.ts'
 import { WithheldRuns } from './withheld-runs.ts'
 
 /** The services that downloads need from the peer machine. */
@@ -24,14 +25,10 @@ export interface DownloadHost extends RequestsHost {
   reachOrigin(now: number): void
 }
 
-const ORIGIN_HANDICAP_MS = 1e6
 /** Late runs under way at a time while the stream flows. */
 const MAX_LATE_RUNS = 8
 /** How long the tracker has to name another parent before the runs of a lost one are asked for, ms. */
 const PLAN_GRACE_MS = 300
-/** Limit for outstanding bytes: as many as arrive in `OUTSTANDING_MS`, but at least the minimum. */
-const MIN_OUTSTANDING_BYTES = 1024 * 1024
-const OUTSTANDING_MS = 500
 /** The least time between two picks, ms. */
 const PICK_PAUSE_MS = 5
 
@@ -43,15 +40,14 @@ export class Downloads {
   readonly #requests: Requests
   readonly #lateness: Lateness
   readonly #withheld: WithheldRuns
+  readonly #suppliers: Suppliers
+  readonly #choice: RunChoice
   /** Chunks that a reader on this node needs next. */
   #wanted: Ranges = []
   /** For each neighbour, the requested runs that were cancelled because a hold began. */
   readonly #takenBack: Map<string, number[]> = new Map()
   #pickedAt = -Infinity
-  /** The smoothed receive rate, bytes per ms, and the bytes received since `#ratedAt`. */
-  #rate = 0
-  #ratedAt: number
-  #arrivedBytes = 0
+  #arrivedAt: number
 
   constructor(state: PeerState, host: DownloadHost, now: number) {
     this.#state = state
@@ -59,7 +55,9 @@ export class Downloads {
     this.#withheld = new WithheldRuns(state)
     this.#requests = new Requests(state, host, this.#withheld)
     this.#lateness = new Lateness(state, now)
-    this.#ratedAt = now
+    this.#choice = new RunChoice(state)
+    this.#suppliers = new Suppliers(state, now)
+    this.#arrivedAt = now
   }
 
   /** Runs asked for so far. */
@@ -83,14 +81,15 @@ export class Downloads {
   }
 
   /** A new plan has arrived. `last` are the parents of the previous one. */
-  planned(last: readonly (string | undefined)[], now: number): void {
+  planned(plan: PlanMessage, last: readonly (string | undefined)[], now: number): void {
+    this.#choice.planned(plan)
     const changed = this.#state.parents.map((parent, stripe) => parent !== last[stripe])
     this.#lateness.planned(changed, now)
     this.#withheld.renew(now)
   }
 
   withheld(from: Neighbour, ranges: Ranges, now: number): void {
-    this.#withheld.add(from, ranges, now)
+    if (!this.#state.isMesh) this.#withheld.add(from, ranges, now)
   }
 
   /** A neighbour said that it lacks a run that was requested from it. */
@@ -107,7 +106,8 @@ export class Downloads {
   arrived(neighbour: Neighbour, firstChunk: number, bytes: number, now: number): void {
     const state = this.#state
     const run = Math.floor(firstChunk / state.runChunks)
-    this.#arrivedBytes += bytes
+    this.#suppliers.arrived(bytes)
+    this.#arrivedAt = now
     neighbour.received(now)
     if (!state.hasRun(run)) return
     if (this.#withheld.size > 0) this.#withheld.delete(run)
@@ -115,10 +115,11 @@ export class Downloads {
     const askedAt = neighbour.outstanding.get(run)
     if (askedAt === undefined) this.#lateness.cameByPlan(run, now)
     else {
-      neighbour.answered(now - askedAt, bytes, now)
+      this.#suppliers.answered(neighbour, now - askedAt, state.runBytes(run), now)
+      this.#choice.answered(neighbour, now - askedAt)
       this.pulledRuns++
     }
-    if (this.#requests.arrived(neighbour, run, now) && !state.isDone) this.pickSoon(now)
+    if (this.#requests.arrived(neighbour, run, now) && !state.isDone) this.#goOn(now)
   }
 
   /** Chunks arrived by another route than from a neighbour. */
@@ -169,33 +170,35 @@ export class Downloads {
 
   /** A neighbour announced something. */
   announced(now: number): void {
-    if (this.#hasUncovered() || this.#requests.size > 0) this.pickSoon(now)
+    if (this.#hasUncovered() || this.#requests.size > 0) this.#goOn(now)
   }
 
+  /** Picks soon, after a change that may concern any neighbour. */
   pickSoon(now: number): void {
+    this.#suppliers.searchAnew()
+    this.#goOn(now)
+  }
+
+  #goOn(now: number): void {
     this.#state.timers.setSooner('pick', Math.max(now, this.#pickedAt + PICK_PAUSE_MS))
   }
 
   tick(now: number): void {
-    const passed = now - this.#ratedAt
-    if (passed > 0) {
-      this.#rate += (this.#arrivedBytes / passed - this.#rate) / 4
-      this.#ratedAt = now
-      this.#arrivedBytes = 0
-    }
+    this.#suppliers.tick(now)
     const { pace, limits, content } = this.#state
     // In a growing content, rare runs may be due to the source. The links then count as slow only if runs take long to arrive.
     const isPacedByLinks = content.isComplete && this.#state.options.isLive !== true
-    pace.limit(isPacedByLinks ? Infinity : this.#lateness.usualMs / limits.minLateMs)
+    pace.limit(isPacedByLinks ? Infinity : (this.#state.isMesh ? 2 * this.#suppliers.answerMs : this.#lateness.usualMs) / limits.minLateMs)
     if (this.#state.heldFrom === 0) return
     this.#requests.checkTimeouts(now)
     this.#lateness.look((run) => this.#isCovered(run, now), now)
     this.pick(now)
+    if (this.#needsOrigin(now)) this.#host.reachOrigin(now)
   }
 
   /** Stripes without a parent, or with one that has let several runs come late. */
   lateStripes(): number[] {
-    return this.#state.heldFrom < Infinity ? [] : this.#lateness.lateStripes()
+    return this.#state.heldFrom < Infinity || this.#state.isMesh ? [] : this.#lateness.lateStripes()
   }
 
   // ---- picking ----
@@ -205,133 +208,107 @@ export class Downloads {
     const state = this.#state
     this.#pickedAt = now
     if (state.isDone || state.heldFrom === 0 || state.options.isOrigin || state.neighbours.size === 0) return
-    let room = Math.max(MIN_OUTSTANDING_BYTES / state.pace.slowness, this.#rate * OUTSTANDING_MS)
-    for (const neighbour of state.neighbours.values()) room -= neighbour.outstandingBytes
     const orders: Map<Neighbour, number[]> = new Map()
-    const ask = (run: number): void => {
-      const neighbour = this.#bestHolder(run, now)
-      if (neighbour === undefined) {
-        if (state.availability.holders(run) === 0) this.#host.reachOrigin(now)
-        return
-      }
-      room -= state.runBytes(run)
+    const ask = (run: number, neighbour: Neighbour | undefined): void => {
+      if (neighbour === undefined || !this.#suppliers.hasRoom(neighbour)) return
       this.#requests.add(neighbour, run, now)
       appendTo(orders, neighbour, run)
     }
-    if (!this.#canAnyTake(now)) return
-    for (const run of this.#wantedRuns()) {
-      if (room <= 0) break
-      ask(run)
-    }
-    if (room > 0 && this.#hasUncovered()) {
-      for (const run of this.#uncovered(now)) {
-        if (room <= 0) break
-        ask(run)
+    for (const run of this.#wantedRuns()) ask(run, this.#bestHolder(run, now))
+    for (const neighbour of this.#hasUncovered() && state.clearedTo > 0 ? this.#suppliers.inOrder(now) : []) {
+      const isOpen = (run: number): boolean =>
+        !this.#requests.has(run) &&
+        !neighbour.outstanding.has(run) &&
+        !this.#isCovered(run, now) &&
+        (!neighbour.isOrigin || this.#mayAskOrigin(run, now))
+      while (!neighbour.isDry && this.#suppliers.mayAsk(neighbour, now)) {
+        const run = this.#choice.choose(neighbour, isOpen, now)
+        if (run === undefined) neighbour.isDry = true
+        else ask(run, neighbour)
       }
     }
-    let lateRuns = this.#lateness.isTail() ? Infinity : MAX_LATE_RUNS - this.#requests.size
-    for (const run of this.#lateness.runs) {
-      if (room <= 0 || lateRuns <= 0) break
-      if (this.#requests.has(run) || state.hasRun(run)) continue
-      lateRuns--
-      ask(run)
-    }
-    if (orders.size === 0) this.#pickDoubles(now)
+    const late = this.#lateness.runs.filter((run) => !this.#requests.has(run) && !state.hasRun(run))
+    const lateRuns = this.#lateness.isTail() ? Infinity : Math.max(0, MAX_LATE_RUNS - this.#requests.size)
+    for (const run of late.slice(0, lateRuns)) ask(run, this.#bestHolder(run, now))
+    if (orders.size === 0) for (const run of this.#repeatedRuns(now)) ask(run, this.#secondHolder(run, now))
     for (const [neighbour, runs] of orders) this.#send(neighbour, runs)
   }
 
-  /** Runs that a reader needs next and that the plan would bring much later. */
+  /** Runs that a reader needs next, unless the trees are about to bring them. */
   #wantedRuns(): number[] {
     const { runChunks, content } = this.#state
     const runs: number[] = []
     for (let i = 0; i < this.#wanted.length; i += 2) {
       const end = Math.min(this.#wanted[i]! + this.#wanted[i + 1]!, content.knownChunks)
       for (let run = Math.floor(this.#wanted[i]! / runChunks); run * runChunks < end; run++) {
-        if (!this.#state.hasRun(run) && !this.#requests.has(run) && this.#lateness.isFarAhead(run)) runs.push(run)
+        if (!this.#state.hasRun(run) && !this.#requests.has(run) && (this.#state.isMesh || this.#lateness.isFarAhead(run))) runs.push(run)
       }
     }
     return runs
   }
 
-  /** Whether any neighbour can take one more request. At a slow peer, usually none can. */
-  #canAnyTake(now: number): boolean {
-    for (const { snubbedUntil, outstandingBytes, windowBytes } of this.#state.neighbours.values()) {
-      if (snubbedUntil <= now && outstandingBytes < windowBytes) return true
-    }
-    return false
-  }
-
   #hasUncovered(): boolean {
-    if (this.#withheld.size > 0 || this.#state.parents.length === 0) return true
+    if (this.#state.isMesh || this.#withheld.size > 0 || this.#state.parents.length === 0) return true
     for (let stripe = 0; stripe < this.#state.stripes; stripe++) if (this.#state.parentOf(stripe) === undefined) return true
     return false
   }
 
   #isCovered(run: number, now: number): boolean {
     const state = this.#state
-    if (state.parents.length === 0 || this.#withheld.has(run)) return false
+    if (state.isMesh || state.parents.length === 0 || this.#withheld.has(run)) return false
     const stripe = state.stripeOf(run)
     if (state.parentOf(stripe) !== undefined) return true
     // The parent is being dialled or was just lost. There will be one in a moment.
     return state.isTrackerUp && state.parents[stripe] !== undefined && now - this.#lateness.changedAt(stripe) < PLAN_GRACE_MS
   }
 
-  /** The runs that no parent brings, in the order in which to request them. */
-  #uncovered(now: number): number[] {
-    const { availability, limits, random } = this.#state
-    const runs: { run: number; key: number }[] = []
-    this.#state.eachMissing(limits.pickWindowRuns, (run) => {
-      if (this.#requests.has(run) || this.#isCovered(run, now)) return
-      const holders = availability.holders(run)
-      if (holders > 0 || this.#mayAskOrigin(run, now)) runs.push({ run, key: holders + random.float() })
-    })
-    return runs.sort((a, b) => a.key - b.key).map(({ run }) => run)
-  }
-
-  /** The origin is asked for a run only after other peers have had time to announce it. */
+  /** In a mesh the origin announces only the runs that it is willing to repeat. In trees it is the last resort. */
   #mayAskOrigin(run: number, now: number): boolean {
-    const { availability, limits, parents } = this.#state
-    if (parents.length === 0) return true
-    const since = Math.max(availability.seenAt(run), this.#lateness.changedAt(this.#state.stripeOf(run)))
-    return now - since > limits.originGraceMs * this.#state.pace.patience
+    const state = this.#state
+    if (state.isMesh) return true
+    const seenAt = state.availability.seenAt(run)
+    if (state.availability.holders(run) > 0) {
+      const mayBring = (one: Neighbour): boolean => !one.isOrigin && one.snubbedUntil <= now && state.hasAnnounced(one, run)
+      return now - seenAt > state.limits.originHelpMs * state.pace.slowness || ![...state.neighbours.values()].some(mayBring)
+    }
+    const since = Math.max(seenAt, this.#lateness.changedAt(state.stripeOf(run)))
+    return state.parents.length === 0 || this.#isCovered(run, now) || now - since > state.limits.originGraceMs * state.pace.patience
   }
 
-  /** The neighbour that would bring the run soonest, among those that announced it and have room. */
+  /** Whether to connect to the origin, because a run is due that no neighbour has. In a mesh that is usual while runs keep coming. */
+  #needsOrigin(now: number): boolean {
+    const { availability, isDone, isMesh, limits, neighbours, options, pace } = this.#state
+    if (isDone || options.isOrigin || (isMesh && now - this.#arrivedAt < limits.originGraceMs * pace.patience)) return false
+    const due = [...this.#lateness.runs, ...this.#wantedRuns()]
+    if (this.#hasUncovered()) this.#state.eachMissing(limits.pickWindowRuns, (run) => this.#isCovered(run, now) || due.push(run))
+    return (isMesh && neighbours.size === 0) || due.some((run) => availability.holders(run) === 0 && this.#mayAskOrigin(run, now))
+  }
+
+  /** The neighbour that would bring the run soonest, among those that announced it and have room. The origin comes last. */
   #bestHolder(run: number, now: number): Neighbour | undefined {
-    const state = this.#state
-    const bytes = state.runBytes(run)
-    const isOld = now - state.availability.seenAt(run) > state.limits.originHelpMs * state.pace.slowness
     let best: Neighbour | undefined
-    let bestMs = Infinity
-    let hasOthers = false
-    for (const neighbour of state.neighbours.values()) {
-      if (neighbour.snubbedUntil > now || !state.hasAnnounced(neighbour, run)) continue
-      if (!neighbour.isOrigin) hasOthers = true
-      if (neighbour.outstanding.has(run)) continue
-      if (neighbour.outstanding.size > 0 && neighbour.outstandingBytes + bytes > neighbour.windowBytes) continue
-      const expectedMs = neighbour.expectedMs(bytes) + (neighbour.isOrigin ? ORIGIN_HANDICAP_MS : 0)
-      if (expectedMs < bestMs) {
-        best = neighbour
-        bestMs = expectedMs
-      }
+    let origin: Neighbour | undefined
+    for (const neighbour of this.#state.neighbours.values()) {
+      if (!neighbour.hasRoom(now) || neighbour.outstanding.has(run) || !this.#state.hasAnnounced(neighbour, run)) continue
+      if (neighbour.isOrigin) origin = neighbour
+      else if (neighbour.answerMs(now) < (best?.answerMs(now) ?? Infinity)) best = neighbour
     }
-    return best?.isOrigin && hasOthers && !isOld ? undefined : best
+    return best ?? (origin !== undefined && this.#mayAskOrigin(run, now) ? origin : undefined)
   }
 
-  /** Endgame: requests that have waited long are repeated at a second neighbour. */
-  #pickDoubles(now: number): void {
-    const state = this.#state
-    if (this.#requests.size === 0 || !state.content.isComplete) return
-    const missing = Math.ceil((state.content.knownChunks - state.have.count) / state.runChunks)
-    if (missing > this.#requests.size + 4) return
-    const orders: Map<Neighbour, number[]> = new Map()
-    for (const run of this.#requests.slow(now)) {
-      const second = this.#bestHolder(run, now)
-      if (second === undefined || second.isOrigin) continue
-      this.#requests.add(second, run, now)
-      appendTo(orders, second, run)
-    }
-    for (const [neighbour, runs] of orders) this.#send(neighbour, runs)
+  /** The requests that may be repeated at a second neighbour: all of them at the end, and else those that a reader waits for. */
+  #repeatedRuns(now: number): number[] {
+    const { content, have, runChunks } = this.#state
+    const isEnd = content.isComplete && Math.ceil((content.knownChunks - have.count) / runChunks) <= this.#requests.size + 4
+    const next = this.#wanted.length === 0 ? -1 : Math.floor(have.nextClear(this.#wanted[0]!) / runChunks)
+    return [...this.#requests.slow(now)].filter((run) => isEnd || run === next)
+  }
+
+  /** A neighbour that usually answers in much less time than the request has waited. */
+  #secondHolder(run: number, now: number): Neighbour | undefined {
+    const second = this.#bestHolder(run, now)
+    if (second === undefined || (second.isOrigin && !this.#state.isMesh)) return undefined
+    return 2 * second.answerMs(now) < now - this.#requests.askedAt(run) ? second : undefined
   }
 
   // ---- asking ----
@@ -357,7 +334,8 @@ export class Downloads {
         chunk = to
       }
       const parent = state.parentOf(state.stripeOf(run))
-      if (parent === undefined || this.#withheld.has(run)) continue
+      // In a mesh, a peer mostly has a run because the origin has handed it out, and then the origin pushes it to nobody else.
+      if (parent === undefined || this.#withheld.has(run) || (state.isMesh && !state.isFull(neighbour))) continue
       appendTo(covered, parent, run)
     }
     if (ranges.length > 0) state.send(neighbour.id, { type: 'request', ranges })

@@ -58,8 +58,9 @@ const plan: fc.Arbitrary<Control> = fc
     runChunks,
     fc.array(fc.integer({ min: -1, max: 5 }), { minLength: 1, maxLength: MAX_STRIPES }),
     fc.array(record({ id, address: id, isOrigin: fc.boolean() }), { minLength: 6, maxLength: 10 }),
+    fc.option(record({ remote: fc.array(fc.nat(9), { maxLength: 10 }), isGateway: fc.boolean(), isZoned: fc.boolean() })),
   )
-  .map(([run, parents, peers]) => ({ type: 'plan', runChunks: run, stripes: parents.length, parents, peers }))
+  .map(([run, parents, peers, mesh]) => ({ type: 'plan', runChunks: run, stripes: parents.length, parents, peers, ...(mesh && { mesh }) }))
 
 const CONTROL: { readonly [Type in Control['type']]: fc.Arbitrary<Control> } = {
   open: fc.uint8Array({ minLength: 32, maxLength: 32 }).map((swarmId) => ({ type: 'open', swarmId })),

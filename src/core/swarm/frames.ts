@@ -94,6 +94,17 @@ export interface PlanMessage {
   readonly parents: readonly number[]
   /** All peers that this peer should be connected to. */
   readonly peers: readonly PeerAddress[]
+  /** Set if the peers exchange runs by request, and the only parent is the origin. Older agents must not be sent it. */
+  readonly mesh?: MeshTerms
+}
+
+export interface MeshTerms {
+  /** The indices into `peers` of those at other sites. */
+  readonly remote: readonly number[]
+  /** The peer fetches runs from other sites, and shares that work with the other peers of its site in this plan. */
+  readonly isGateway: boolean
+  /** The sites are tagged zones, between which traffic costs money. */
+  readonly isZoned: boolean
 }
 
 export interface AnnounceMessage {
@@ -104,7 +115,7 @@ export interface AnnounceMessage {
   readonly isComplete: boolean
   /** Stripes whose parent fails to deliver runs that other peers already have. */
   readonly lateStripes: readonly number[]
-  /** Peers that receive far more slowly than the others. */
+  /** Children with a long backlog. Only older agents name them, and only older trackers read them. */
   readonly slowPeers: readonly string[]
   /** Peers that can't be reached or were dropped. */
   readonly lostPeers: readonly string[]
@@ -150,6 +161,11 @@ export type SwarmMessage =
   | { readonly type: 'data'; readonly firstChunk: number; readonly count: number; readonly payload: Uint8Array }
 
 const PART_KINDS: readonly ManifestPartKind[] = ['header', 'segment', 'seal', 'root', 'page']
+
+/** A plan as an older agent reads it. It requests the runs that have no parent or are withheld, and so takes part in a mesh too. */
+export function withoutMesh({ type, runChunks, stripes, parents, peers }: PlanMessage): PlanMessage {
+  return { type, runChunks, stripes, parents, peers }
+}
 
 /** The type byte of a message's frame. */
 export function frameTypeOf(message: SwarmMessage): number {
@@ -257,6 +273,10 @@ function encodeBody(message: Exclude<SwarmMessage, { type: 'data' }>): Uint8Arra
         out.text(peer.address)
         out.u8(peer.isOrigin ? 1 : 0)
       })
+      if (message.mesh === undefined) break
+      writeList(out, message.mesh.remote, (index) => out.u8(index))
+      out.u8(message.mesh.isGateway ? 1 : 0)
+      out.u8(message.mesh.isZoned ? 1 : 0)
       break
     case 'peers':
       writeList(out, message.peers, (peer) => {
@@ -369,7 +389,9 @@ function readPlan(input: Reader): PlanMessage | WireError {
     isOrigin: readFlag(input),
   }))
   if (parents.some((parent) => parent >= peers.length)) return wireError('disconnect', 'a plan that names a parent it does not list')
-  return { type: 'plan', runChunks, stripes, parents, peers }
+  const plan = { type: 'plan', runChunks, stripes, parents, peers } as const
+  if (input.remaining === 0) return plan
+  return { ...plan, mesh: { remote: readList(input, MAX_PEERS, () => input.u8()), isGateway: readFlag(input), isZoned: readFlag(input) } }
 }
 
 function isGeometry(runChunks: number, stripes: number): boolean {

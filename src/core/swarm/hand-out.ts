@@ -7,7 +7,6 @@
  * peers.
  */
 import { Bitfield } from '../lib/bitfield.ts'
-import type { PlanMessage } from './frames.ts'
 import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
 import { appendRange, splitRanges } from './ranges.ts'
@@ -18,35 +17,24 @@ const LEAD_RUNS = 48
 /** Leading stripes wait at most `HOLD_MS` for a lagging one. After that, no stripe is held for `FREE_MS`. */
 const HOLD_MS = 150
 const FREE_MS = 2000
-/**
- * While new chunks remain, the origin answers one request for an already sent range per this many new ranges. All chunks cross the origin's
- * link, so every peer waits for a range that it sends twice.
- */
-const NEW_PER_ASKED = 32
-/** If no peer has taken a new range for this long, requests are answered anyway, ms. */
-const UNTAKEN_MS = 250
 
 export class HandOut {
   readonly #state: PeerState
   /** Chunks that were handed out. */
-  readonly #released: Bitfield
+  readonly released: Bitfield
   #releasedBelow = 0
   /** Since when a stripe has been near its limit of lead, ms. */
   #leadSince: number = Infinity
   /** Until when no stripe is held back, ms. */
   #freeUntil = 0
-  /** Counts of ranges sent for the first time and sent again, and the time of the last new one, ms. */
-  #newRanges = 0
-  #repeatedRanges = 0
-  #newAt = -Infinity
 
   constructor(state: PeerState) {
     this.#state = state
-    this.#released = new Bitfield(state.content.knownChunks)
+    this.released = new Bitfield(state.content.knownChunks)
   }
 
   grow(chunks: number): void {
-    if (chunks > this.#released.length) this.#released.grow(chunks)
+    if (chunks > this.released.length) this.released.grow(chunks)
   }
 
   /** The first chunk that must not be pushed yet. */
@@ -63,22 +51,9 @@ export class HandOut {
     return (Math.floor(this.#releasedBelow / runChunks) + LEAD_RUNS) * runChunks
   }
 
-  /** Whether a neighbour's next request may be answered now. */
-  maySendAsked(neighbour: Neighbour, now: number): boolean {
-    if (this.#state.options.isLive === true) return true
-    const first = neighbour.asked[0]
-    if (first === undefined || !this.#released.has(first) || this.#releasedBelow >= this.#state.content.knownChunks) return true
-    return this.#repeatedRanges * NEW_PER_ASKED <= this.#newRanges || now - this.#newAt > UNTAKEN_MS
-  }
-
   /** A range is being sent. */
-  released(range: ChunkRange, now: number): void {
-    if (this.#released.hasRange(range.firstChunk, range.count)) this.#repeatedRanges++
-    else {
-      this.#newRanges++
-      this.#newAt = now
-    }
-    this.#released.setRange(range.firstChunk, range.count)
+  sent(range: ChunkRange, now: number): void {
+    this.released.setRange(range.firstChunk, range.count)
     this.#noteLead(range.firstChunk, now)
     this.#advance()
   }
@@ -91,36 +66,26 @@ export class HandOut {
 
   /** A peer already has these chunks, from its own disk or from others. They no longer need to be handed out. */
   elsewhere(firstChunk: number, count: number): void {
-    this.#released.setRange(firstChunk, Math.min(count, this.#released.length - firstChunk))
+    this.released.setRange(firstChunk, Math.min(count, this.released.length - firstChunk))
     this.#advance()
   }
 
   #advance(): void {
-    if (!this.#released.has(this.#releasedBelow)) return
-    this.#releasedBelow = this.#released.nextClear(this.#releasedBelow)
+    if (!this.released.has(this.#releasedBelow)) return
+    this.#releasedBelow = this.released.nextClear(this.#releasedBelow)
     for (const neighbour of this.#state.neighbours.values()) if (neighbour.subscription !== undefined) this.#state.offer(neighbour)
   }
+}
 
-  /**
-   * A plan is on its way to a peer, and may take stripes away from the origin. Those are stopped at once. The plan waits behind a window of
-   * data, and until the peer answers it, the origin would send the same runs to it and to its successor.
-   */
-  planned(to: string, { parents, peers }: PlanMessage): void {
-    let mask = 0
-    parents.forEach((parent, stripe) => (mask |= peers[parent]?.id === this.#state.options.id ? 1 << stripe : 0))
-    this.#state.neighbours.get(to)?.narrow(mask)
+/** Withholds from a new subscriber the chunks that were handed out before it came, if their receivers are still there to relay them. */
+export function withhold(state: PeerState, released: Bitfield, neighbour: Neighbour): void {
+  const others = [...state.neighbours.values()].filter((other) => other !== neighbour)
+  const ranges: number[] = []
+  const { served } = neighbour
+  for (let chunk = released.nextSet(0); chunk < released.length; chunk = released.nextSet(chunk + 1)) {
+    if (served.has(chunk) || !others.some((other) => other.served.has(chunk))) continue
+    served.set(chunk)
+    appendRange(ranges, chunk, 1)
   }
-
-  /** Withholds from a new neighbour the chunks that were handed out before it came, if their receivers are still there to relay them. */
-  withholdFrom(neighbour: Neighbour): void {
-    const others = [...this.#state.neighbours.values()].filter((other) => other !== neighbour)
-    const ranges: number[] = []
-    const { served } = neighbour
-    for (let chunk = this.#released.nextSet(0); chunk < this.#released.length; chunk = this.#released.nextSet(chunk + 1)) {
-      if (served.has(chunk) || !others.some((other) => other.served.has(chunk))) continue
-      served.set(chunk)
-      appendRange(ranges, chunk, 1)
-    }
-    for (const part of splitRanges(ranges)) this.#state.send(neighbour.id, { type: 'withheld', ranges: part })
-  }
+  for (const part of splitRanges(ranges)) state.send(neighbour.id, { type: 'withheld', ranges: part })
 }

@@ -158,7 +158,7 @@ export class Lateness {
     }
     this.#runs = []
     this.#counts = new Array<number>(state.stripes).fill(0)
-    if (state.isDone || state.parents.length === 0) return
+    if (state.isDone || state.isMesh || state.parents.length === 0) return
     const lateMs = Math.min(MAX_LATE_MS * slowness, Math.max(state.limits.minLateMs * slowness, this.usualMs))
     const isTail = this.isTail()
     state.eachMissing(state.limits.pickWindowRuns, (run) => {

@@ -12,7 +12,7 @@ const ALL_OF_IT = { runChunks: 1, stripes: 1, mask: 1 }
 /** A subscribed neighbour. See `subscribe` for `leftTo`. */
 function subscribed(leftTo?: number): Neighbour {
   const neighbour = new Neighbour('c', 'c:1', ALL)
-  neighbour.subscribe(ALL_OF_IT, leftTo, 0)
+  neighbour.subscribe(ALL_OF_IT, leftTo)
   neighbour.clearTo = ALL
   return neighbour
 }
@@ -32,7 +32,7 @@ test('the queue for a slow neighbour is bounded, and dropped runs are found agai
   const have = new Bitfield(ALL)
   for (let chunk = 0; chunk < ALL; chunk++) {
     have.set(chunk)
-    neighbour.pushFresh(chunk, 1, chunk)
+    neighbour.pushFresh(chunk, 1)
     assert.ok(neighbour.freshCount() <= 256)
   }
   const sent = drain(neighbour, have, 1).map(({ firstChunk }) => firstChunk)
@@ -48,7 +48,7 @@ function sentWhileComing(neighbour: Neighbour, then: (chunk: number) => void = (
   const sent: number[] = []
   for (let chunk = 0; chunk < ALL; chunk++) {
     have.set(chunk)
-    neighbour.pushFresh(chunk, 1, chunk)
+    neighbour.pushFresh(chunk, 1)
     then(chunk)
     if (chunk % 3 === 0) sent.push(takeNext(neighbour, have, ALL, 1, Infinity)!.firstChunk)
   }
@@ -63,7 +63,7 @@ test('runs that arrive faster than they can be sent are sent in order', () => {
 test('runs from before a subscription are sent before later ones, in order', () => {
   const neighbour = subscribed(0)
   const sent = sentWhileComing(neighbour, (chunk) => {
-    if (chunk === 40) neighbour.subscribe(ALL_OF_IT, chunk + 1, chunk)
+    if (chunk === 40) neighbour.subscribe(ALL_OF_IT, chunk + 1)
   })
   assert.deepEqual(sent, IN_ORDER)
 })
@@ -80,15 +80,26 @@ test('no range is longer than a run, nor past the end of one', () => {
   for (const { firstChunk, count } of sent) assert.equal(Math.floor(firstChunk / 8), Math.floor((firstChunk + count - 1) / 8))
 })
 
-test('its window grows with quick answers and shrinks with slow ones, within bounds', () => {
+test('its window grows with quick answers while it is used, and shrinks with late ones to a single run', () => {
   const neighbour = new Neighbour('p', undefined, 1)
   const start = neighbour.windowBytes
-  neighbour.answered(20, 65536, 0)
-  assert.equal(neighbour.windowBytes, start + 65536)
-  for (let i = 0; i < 1000; i++) neighbour.answered(20, 65536, 0)
+  const answer = (count: number, latencyMs: number, sharedMs: number): void => {
+    for (let i = 0; i < count; i++) {
+      neighbour.outstandingBytes = Math.min(neighbour.windowBytes, 12 * 1024 * 1024)
+      neighbour.answered(latencyMs, 65536, 0, sharedMs)
+    }
+  }
+  neighbour.answered(1, 65536, 0, 0)
+  assert.equal(neighbour.windowBytes, start, 'it was not used')
+  answer(1000, 10, 0)
   assert.equal(neighbour.windowBytes, 16 * 1024 * 1024)
-  for (let i = 0; i < 1000; i++) neighbour.answered(1000, 65536, 0)
-  assert.equal(neighbour.windowBytes, 64 * 1024)
+  answer(1000, 500, 490)
+  assert.equal(neighbour.windowBytes, 16 * 1024 * 1024, 'all neighbours are as late, so the queue is at this end')
+  answer(1000, 500, 0)
+  assert.equal(neighbour.windowBytes, 0)
+  assert.ok(neighbour.hasRoom(0))
+  neighbour.outstanding.set(1, 0)
+  assert.ok(!neighbour.hasRoom(0))
 })
 
 test('pauses after unanswered requests double, up to sixteenfold, and end with an answer', () => {
@@ -100,7 +111,7 @@ test('pauses after unanswered requests double, up to sixteenfold, and end with a
   }
   assert.deepEqual(pauses, [100, 200, 400, 800, 1600, 1600])
   neighbour.received(50)
-  neighbour.answered(50, 1, 0)
+  neighbour.answered(50, 1, 0, 0)
   assert.deepEqual([neighbour.strikes, neighbour.snubbedUntil], [0, 0])
 })
 
@@ -112,11 +123,10 @@ test('unrequested chunks clear the strikes of a neighbour, but not its count of 
   assert.deepEqual([neighbour.strikes, neighbour.takenBack], [0, 1])
 })
 
-test('the expected time of a neighbour rises with its backlog', () => {
+test('a request that has waited long counts as the time of an answer', () => {
   const neighbour = new Neighbour('p', undefined, 1)
-  const idle = neighbour.expectedMs(65536)
-  neighbour.outstandingBytes = 131072
-  assert.ok(neighbour.expectedMs(65536) > idle)
+  neighbour.outstanding.set(7, 1000).set(3, 1500)
+  assert.deepEqual([neighbour.answerMs(1010), neighbour.answerMs(1900)], [neighbour.latencyMs, 900])
 })
 
 test('on a long path its window grows to twice the bytes that the path holds, and not with a queue', () => {
@@ -124,7 +134,7 @@ test('on a long path its window grows to twice the bytes that the path holds, an
   const neighbour = new Neighbour('p', undefined, 1)
   for (let answer = 0; answer < 10_000; answer++) {
     neighbour.outstandingBytes = Math.max(runBytes, neighbour.windowBytes)
-    neighbour.answered(Math.max(delayMs, neighbour.outstandingBytes / rate), runBytes, answer)
+    neighbour.answered(Math.max(delayMs, neighbour.outstandingBytes / rate), runBytes, answer, 0)
   }
   assert.ok(Math.abs(neighbour.windowBytes - 2 * rate * delayMs) <= runBytes, `${neighbour.windowBytes} bytes`)
 })

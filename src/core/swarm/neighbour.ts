@@ -16,8 +16,15 @@ export interface Subscription {
 
 /** Limit for the chunk indices that a neighbour may name while the content's end is unknown. */
 export const MAX_CHUNKS: number = 4 * 1024 * 1024
+/** The first window for the repairs of trees. */
 const START_WINDOW_BYTES = 256 * 1024
-const MIN_WINDOW_BYTES = 64 * 1024
+const LONG_PATH_MS = 300
+/** An answer is late if it takes `LATE_MS` longer than this many times the path's delay. */
+const PATH_TIMES = 1.5
+const LATE_MS = 15
+/** A wait that all neighbours share does not count, up to a limit. Its part beyond `STEADY_MS` varies, so twice that is allowed. */
+const STEADY_MS = 150
+const MAX_SHARED_MS = 2000
 /** Quick answers let the window of requests grow to this. Only a path that holds more bytes gets a larger one. */
 const MAX_WINDOW_BYTES = 16 * 1024 * 1024
 /** The window on a long path, in bandwidth-delay products. With two it doubles in each round trip until the path is full. */
@@ -33,6 +40,12 @@ export class Neighbour {
   readonly address: string | undefined
   /** It is the content's origin, and is asked only for runs that no other neighbour has. */
   isOrigin = false
+  /** The plan says that it is at another site. */
+  isRemote = false
+  /** It is left over from the trees, so its site is unknown. It is asked for nothing. */
+  isLeftOver = false
+  /** It had no run to request at the last search, and has announced nothing since. */
+  isDry = false
   /** Chunks it has announced. */
   readonly announced: Bitfield
   /** Chunks not to send to it: it announced them, was sent them or gets them from others, and has not requested them since. */
@@ -53,11 +66,6 @@ export class Neighbour {
   /** Chunk ranges gained since it subscribed, `[first, count, …]`, oldest first from `freshHead` on. */
   fresh: number[] = []
   freshHead = 0
-  /** When `fresh` was last empty, ms. */
-  freshSince = 0
-  /** The fresh ranges queued in this period, and those that were waiting when it began. */
-  freshPushed = 0
-  freshWaitingBefore = 0
   /** Fresh ranges sent since the last requested range. */
   freshInTurn = 0
   /** Chunk ranges it asked for, `[first, count, …]`. */
@@ -80,6 +88,8 @@ export class Neighbour {
   outstandingBytes = 0
   windowBytes: number = START_WINDOW_BYTES
   readonly #path: PathSize = new PathSize()
+  /** The round trip that the driver has measured, ms. */
+  tripMs: number = Infinity
   /** Smoothed time from request to arrival, ms. */
   latencyMs = 100
   /** Its consecutive request timeouts without any data. */
@@ -109,6 +119,11 @@ export class Neighbour {
     this.served = new Bitfield(chunks)
   }
 
+  /** The delay of the path to it without queues, ms. */
+  get delayMs(): number {
+    return Math.min(this.tripMs, this.#path.delayMs)
+  }
+
   grow(chunks: number): void {
     if (chunks > this.announced.length) this.announced.grow(chunks)
     if (chunks > this.served.length) this.served.grow(chunks)
@@ -127,11 +142,11 @@ export class Neighbour {
    * Restarts pushing. With `leftTo`, chunks go in order, and new ones are left to the scan until it has passed chunk `leftTo`. Without it,
    * new chunks go first.
    */
-  subscribe(subscription: Subscription, leftTo: number | undefined, now: number): void {
+  subscribe(subscription: Subscription, leftTo: number | undefined): void {
     this.subscription = subscription
     this.cursor = 0
     this.#leftTo = leftTo
-    this.#dropFresh(now)
+    this.#dropFresh()
   }
 
   /** Stops pushing the stripes that are not in `mask`, until it subscribes again. The scan finds the waiting chunks of the others. */
@@ -140,7 +155,7 @@ export class Neighbour {
     if (subscription === undefined || (subscription.mask & ~mask) === 0) return
     this.subscription = { ...subscription, mask: (subscription.mask & mask) >>> 0 }
     for (let at = this.freshHead; at < this.fresh.length; at += 2) this.leaveToScan(this.fresh[at]!, this.fresh[at + 1]!)
-    this.#dropFresh(this.freshSince)
+    this.#dropFresh()
   }
 
   hasFresh(): boolean {
@@ -155,12 +170,11 @@ export class Neighbour {
    * An origin needs this because it reads faster than it sends. It would otherwise send the end of its content before the middle, and then
    * get requests for the middle.
    */
-  pushFresh(first: number, count: number, now: number): void {
-    this.freshPushed++
+  pushFresh(first: number, count: number): void {
     const isFull = this.freshCount() >= MAX_FRESH
     if (this.#leftTo !== undefined && (isFull || this.cursor < this.#leftTo)) return this.leaveToScan(first, count)
     if (isFull) this.cursor = 0
-    if (isFull || !this.hasFresh()) this.#dropFresh(now)
+    if (isFull || !this.hasFresh()) this.#dropFresh()
     this.fresh.push(first, count)
   }
 
@@ -170,10 +184,9 @@ export class Neighbour {
     if (this.#leftTo !== undefined) this.#leftTo = Math.max(this.#leftTo, first + count)
   }
 
-  #dropFresh(now: number): void {
+  #dropFresh(): void {
     this.fresh.length = 0
     this.freshHead = 0
-    this.freshSince = now
   }
 
   /** Runs waiting in `fresh`. */
@@ -188,9 +201,19 @@ export class Neighbour {
     }
   }
 
-  /** How long another request of `bytes` would take, going by the last ones, ms. */
-  expectedMs(bytes: number): number {
-    return this.latencyMs * (1 + (this.outstandingBytes + bytes) / this.windowBytes)
+  /** In a mesh all ask the same few holders at once, so the window begins with a single run, unless the path is long. */
+  beginMesh(): void {
+    this.windowBytes = this.tripMs > LONG_PATH_MS && this.tripMs < Infinity ? START_WINDOW_BYTES : 0
+  }
+
+  /** How long a request takes, going by the last ones and by the oldest that is open, ms. */
+  answerMs(now: number): number {
+    return Math.max(this.latencyMs, now - (this.outstanding.values().next().value ?? now))
+  }
+
+  /** Whether one more run may be requested from it. */
+  hasRoom(now: number): boolean {
+    return !this.isLeftOver && this.snubbedUntil <= now && (this.outstanding.size === 0 || this.outstandingBytes < this.windowBytes)
   }
 
   /** It sent chunks, asked for or not: it is not silent. */
@@ -201,9 +224,10 @@ export class Neighbour {
 
   /**
    * An answer to a request came after `latencyMs`: the window grows while answers are quick and shrinks when they wait. On a long path even
-   * the quickest answer takes long, so there the window follows the bytes that the path holds.
+   * the quickest answer takes long, so there the window follows the bytes that the path holds. `sharedMs` is the wait that all
+   * neighbours' answers have.
    */
-  answered(latencyMs: number, bytes: number, now: number): void {
+  answered(latencyMs: number, bytes: number, now: number, sharedMs: number): void {
     this.latencyMs += (latencyMs - this.latencyMs) / 4
     this.takenBack = 0
     this.snubbedUntil = 0
@@ -213,14 +237,18 @@ export class Neighbour {
     const mostBytes = Math.max(MAX_WINDOW_BYTES, pathBytes)
     const isShortOfPath = pathBytes >= MIN_PATH_BYTES && this.windowBytes < pathBytes
     if (this.windowBytes > mostBytes) this.windowBytes = Math.max(mostBytes, this.windowBytes - bytes / 2)
-    else if (latencyMs < 100 || isShortOfPath) this.windowBytes = Math.min(mostBytes, this.windowBytes + bytes)
-    else if (latencyMs > 400) this.windowBytes = Math.max(MIN_WINDOW_BYTES, this.windowBytes - bytes / 2)
+    else if (
+      latencyMs > PATH_TIMES * this.delayMs + Math.min(sharedMs + Math.max(0, sharedMs - STEADY_MS), MAX_SHARED_MS) + LATE_MS &&
+      !isShortOfPath
+    )
+      this.windowBytes = Math.max(0, this.windowBytes - bytes / 2)
+    else if (2 * this.outstandingBytes >= this.windowBytes) this.windowBytes = Math.min(mostBytes, this.windowBytes + bytes)
   }
 
   /** It left requests unanswered and sent nothing. It gets a small window, and a pause that doubles with each strike. */
   snub(now: number, pauseMs: number): void {
     this.strikes++
-    this.windowBytes = MIN_WINDOW_BYTES
+    this.windowBytes = 0
     this.snubbedUntil = now + pauseMs * 2 ** Math.min(this.strikes - 1, 4)
   }
 

@@ -210,13 +210,26 @@ class Player {
     }
   }
 
-  /** `p - q run 2 also r o*`: stripe 0 from p, nobody for stripe 1, stripe 2 from q; the origin has a star. */
+  /**
+   * `p - q run 2 also r o*`: stripe 0 from p, nobody for stripe 1, stripe 2 from q; the origin has a star. A leading
+   * `mesh` or `gateway` makes it the plan of a mesh, in which peers at other sites have a tilde.
+   */
   #plan(words: string[]): PlanMessage {
+    const kind = ['mesh', 'gateway'].includes(words[0]!) ? words.shift() : undefined
     const also = words.includes('also') ? words.splice(words.indexOf('also')).slice(1) : []
     const runChunks = words.includes('run') ? Number(words.splice(words.indexOf('run'))[1]) : this.#peer.runChunks
     const names = [...new Set([...words, ...also])].filter((name) => name !== '-')
-    const peers = names.map((name) => ({ id: name.replace('*', ''), address: `${name.replace('*', '')}:1`, isOrigin: name.endsWith('*') }))
-    return { type: 'plan', runChunks, stripes: words.length, parents: words.map((name) => names.indexOf(name)), peers }
+    const ids = names.map((name) => name.replace(/[*~]/g, ''))
+    const peers = ids.map((id, index) => ({ id, address: `${id}:1`, isOrigin: names[index]!.includes('*') }))
+    const mesh = { remote: [...names.keys()].filter((index) => names[index]!.includes('~')), isGateway: kind === 'gateway', isZoned: false }
+    return {
+      type: 'plan',
+      runChunks,
+      stripes: words.length,
+      parents: words.map((name) => names.indexOf(name)),
+      peers,
+      ...(kind && { mesh }),
+    }
   }
 
   #flush(): void {

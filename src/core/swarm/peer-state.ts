@@ -33,6 +33,7 @@ export class PeerState {
   stripes = 1
   /** Per stripe the planned parent's id; empty before there is a plan. */
   parents: (string | undefined)[] = []
+  isMesh = false
   isTrackerUp = true
   /** Parents may send chunks below this. */
   clearedTo = 0
@@ -126,22 +127,30 @@ export class PeerState {
     return neighbour.announced.hasRange(run * this.runChunks, this.runLength(run))
   }
 
+  /** Whether a neighbour has announced the whole content. */
+  isFull({ announced }: Neighbour): boolean {
+    return this.content.isComplete && announced.count === this.content.knownChunks
+  }
+
   /**
-   * Visits the first `most` missing runs, in order. A run counts only if it is wholly known, was searched for on this node's disk, and is
-   * not left to another route.
+   * The chunks among which runs may be requested, from the first missing run on. A run counts only if it is wholly known, was searched for
+   * on this node's disk, and is not left to another route.
    */
-  eachMissing(most: number, visit: (run: number) => void): void {
+  wantedSpan(): { from: number; to: number } {
     const { have, content, runChunks } = this
-    const known = content.knownChunks
-    if (this.wantedFrom >= known) return
-    let chunk = have.nextClear(Math.max(this.wantedFrom, this.#firstMissing * runChunks))
-    this.#firstMissing = Math.floor(chunk / runChunks)
-    for (let count = 0; count < most && chunk < known; count++) {
-      const run = Math.floor(chunk / runChunks)
-      if ((run + 1) * runChunks > this.heldFrom || run * runChunks + this.runLength(run) > this.clearedTo) break
-      if (content.isComplete || (run + 1) * runChunks <= known) visit(run)
-      if ((run + 1) * runChunks >= known) break
-      chunk = have.nextClear((run + 1) * runChunks)
+    const chunk = have.nextClear(Math.max(this.wantedFrom, this.#firstMissing * runChunks))
+    if (this.wantedFrom < content.knownChunks) this.#firstMissing = Math.floor(chunk / runChunks)
+    const end = Math.min(content.knownChunks, this.clearedTo, this.heldFrom)
+    return { from: chunk, to: end === this.contentEnd() ? end : end - (end % runChunks) }
+  }
+
+  /** Visits the first `most` missing runs of `wantedSpan`, in order. */
+  eachMissing(most: number, visit: (run: number) => void): void {
+    const { from, to } = this.wantedSpan()
+    for (let count = 0, chunk = from; count < most && chunk < to; count++) {
+      const run = Math.floor(chunk / this.runChunks)
+      visit(run)
+      chunk = this.have.nextClear((run + 1) * this.runChunks)
     }
   }
 

@@ -7,9 +7,9 @@ import type { Ranges } from './ranges.ts'
 export type PeerInput =
   /**
    * A neighbour is connected, and both sides have opened a channel for the content. `address` is its swarm address, if known, which may be
-   * passed on to other peers.
+   * passed on to other peers. `tripMs` is the round trip of the empty connection, if known.
    */
-  | { readonly type: 'neighbour-up'; readonly id: string; readonly address?: string }
+  | { readonly type: 'neighbour-up'; readonly id: string; readonly address?: string; readonly tripMs?: number }
   /** The connection ended or could not be made. */
   | { readonly type: 'neighbour-down'; readonly id: string }
   | { readonly type: 'message'; readonly from: string; readonly message: SwarmMessage }
@@ -104,7 +104,7 @@ export interface PeerLimits {
   readonly tickMs: number
   /** How often the tracker hears of progress, ms. */
   readonly announceIntervalMs: number
-  /** The same during the first `earlyMs` of a transfer, while the slow peers are still unknown, ms. */
+  /** The same during the first `earlyMs` of a transfer, while the tracker finds out whether the trees hold, ms. */
   readonly earlyAnnounceIntervalMs: number
   readonly earlyMs: number
   /** The shortest time after which a run that others have, but the plan did not bring, counts as late, ms. */
@@ -140,7 +140,7 @@ export interface PeerLimits {
   readonly originConnectMs: number
   /** How long an idle neighbour is kept when there are many neighbours, ms. */
   readonly idleNeighbourMs: number
-  /** Runs that one pick looks at. */
+  /** A peer prefers the runs within this many of its first missing one. */
   readonly pickWindowRuns: number
 }
 

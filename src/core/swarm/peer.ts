@@ -1,16 +1,14 @@
 /**
  * The peer machine: one node's part in the swarm of one content.
  *
- * A content travels in runs of consecutive chunks. The runs are dealt round-robin into a few stripes, and the tracker plans one tree of
- * peers for each stripe. Chunks reach a peer in two ways.
+ * A content travels in runs of consecutive chunks. Chunks reach a peer in two ways.
  *
- * Push, by plan. The tracker names a parent for each stripe, and the peer subscribes to it. The parent then sends each run of the stripe as
- * soon as it has it, without waiting for an announcement or a request. It sends only as far as the peer has cleared. A peer clears a chunk
+ * Push, by plan. The runs are dealt round-robin into a few stripes. The tracker names a parent for each stripe, and the peer subscribes to
+ * it. The parent then sends each run of the stripe as soon as it has it, but only as far as the peer has cleared. A peer clears a chunk
  * once it knows the manifest entry and has searched its own disk for it.
  *
- * Pull, by request. Peers announce their chunks to their neighbours. A peer requests the runs that the plan does not bring, rarest first,
- * from neighbours that announced them. This covers a stripe without a parent, a parent that is gone, late or too slow, and runs that were
- * handed out before the peer joined. Pull is a complete protocol by itself: without a tracker it carries the whole content.
+ * Pull, by request. Peers announce their chunks to their neighbours, and request those that the plan does not bring. In trees this repairs
+ * gaps. In a mesh only the origin pushes, each run to one peer, and requests carry all the rest. They also do so without a tracker.
  *
  * Either way, a peer verifies each run against the manifest before it writes or relays it. A neighbour that sends wrong bytes is dropped.
  *
@@ -23,12 +21,13 @@ import { Availability } from './availability.ts'
 import { Downloads } from './download.ts'
 import type { PlanMessage, SwarmMessage } from './frames.ts'
 import type { Ranges } from './ranges.ts'
-import { HandOut } from './hand-out.ts'
+import { HandOut, withhold } from './hand-out.ts'
 import { ManifestExchange } from './manifest-exchange.ts'
 import { MAX_CHUNKS, type Neighbour, type Subscription } from './neighbour.ts'
 import { Neighbourhood } from './neighbourhood.ts'
 import { PeerState } from './peer-state.ts'
 import type { PeerInput, PeerLimits, PeerOptions, PeerOutput, PeerStatus } from './peer-types.ts'
+import { SuperSeeding } from './mesh/super-seeding.ts'
 import { noteAsked, noteServed, pushFresh, takeNext, type ChunkRange } from './upload.ts'
 
 /** On slow links the tick interval grows by at most this factor. */
@@ -46,8 +45,9 @@ export class SwarmPeer {
   readonly #neighbourhood: Neighbourhood
   readonly #downloads: Downloads
   readonly #manifest: ManifestExchange
-  /** At the origin only. */
-  readonly #handOut: HandOut | undefined
+  /** The origin's part while there are trees, and in a mesh. */
+  #handOut: HandOut | undefined
+  #seeding: SuperSeeding | undefined
   /** Neighbours that want something sent unasked. */
   #children: Neighbour[] = []
   #reuseAskedTo = 0
@@ -144,7 +144,7 @@ export class SwarmPeer {
       case 'received':
         return this.#received(input, now)
       case 'neighbour-up':
-        return this.#neighbourUp(input.id, input.address, now)
+        return this.#neighbourUp(input.id, input.address, input.tripMs ?? Infinity, now)
       case 'neighbour-down':
         return this.#neighbourhood.down(input.id, now)
       case 'stored':
@@ -166,9 +166,9 @@ export class SwarmPeer {
       case 'skip':
         return this.#skip(input.toChunk, now)
       case 'handed-out':
-        return this.#handOut?.elsewhere(input.firstChunk, input.count)
+        return (this.#seeding ?? this.#handOut)?.elsewhere(input.firstChunk, input.count, now)
       case 'planned':
-        return this.#handOut?.planned(input.to, input.plan)
+        return this.#planned(input.to, input.plan, now)
       case 'tracker':
         return this.#trackerChanged(input.isUp, now)
     }
@@ -204,22 +204,28 @@ export class SwarmPeer {
     }
   }
 
-  /** The next range to send to a neighbour whose link has room. If there is none, `uploadable` will be emitted when that changes. */
-  nextUpload(id: string, now: number): ChunkRange | undefined {
-    const neighbour = this.#state.neighbours.get(id)
+  /**
+   * The next range to send to a neighbour whose link has room. If there is none, `uploadable` will be emitted when that changes.
+   * `uplinkBytes` is the limit for the data under way on all links. A mesh sends runs in parts of half that, to keep a thin uplink free.
+   */
+  nextUpload(id: string, now: number, uplinkBytes: number = Infinity): ChunkRange | undefined {
+    const { have, content, isMesh, neighbours, runChunks } = this.#state
+    const neighbour = neighbours.get(id)
     if (neighbour === undefined) return undefined
-    const { have, content, runChunks } = this.#state
-    const maySendAsked = this.#handOut?.maySendAsked(neighbour, now)
-    const range = takeNext(neighbour, have, content.knownChunks, runChunks, this.#handOut?.holdFrom(now), maySendAsked)
+    const partChunks = isMesh && have.count > 0 ? Math.max(1, Math.floor((uplinkBytes / 2) * (have.count / this.#haveBytes))) : Infinity
+    const range =
+      this.#seeding === undefined
+        ? takeNext(neighbour, have, content.knownChunks, runChunks, this.#handOut?.holdFrom(now), partChunks)
+        : this.#seeding.next(neighbour, now)
     if (range === undefined) neighbour.isOffered = false
-    else this.#handOut?.released(range, now)
+    else this.#handOut?.sent(range, now)
     return range
   }
 
   // ---- neighbours ----
 
-  #neighbourUp(id: string, address: string | undefined, now: number): void {
-    const neighbour = this.#neighbourhood.up(id, address, now)
+  #neighbourUp(id: string, address: string | undefined, tripMs: number, now: number): void {
+    const neighbour = this.#neighbourhood.up(id, address, tripMs, now)
     if (neighbour === undefined) return
     this.#state.pace.met(now)
     this.#subscribe(neighbour, now)
@@ -236,12 +242,30 @@ export class SwarmPeer {
     const state = this.#state
     if (plan.runChunks !== state.runChunks) this.#changeRuns(plan.runChunks, now)
     const lastParents = state.parents
+    const isNewMesh = plan.mesh !== undefined && !state.isMesh
+    state.isMesh = plan.mesh !== undefined
     state.stripes = plan.stripes
     state.parents = plan.parents.map((index) => (index < 0 ? undefined : plan.peers[index]?.id))
-    this.#downloads.planned(lastParents, now)
-    this.#neighbourhood.follow(plan, now)
-    for (const neighbour of state.neighbours.values()) this.#subscribe(neighbour, now)
+    this.#downloads.planned(plan, lastParents, now)
+    this.#neighbourhood.follow(plan, isNewMesh, lastParents.length > 0, now)
+    for (const neighbour of state.neighbours.values()) {
+      // In the trees the origin had announced everything, and so it was told nothing.
+      if (isNewMesh && neighbour.isOrigin) this.#announcements.tellAll(neighbour)
+      this.#subscribe(neighbour, now, isNewMesh)
+    }
     this.#downloads.pickSoon(now)
+  }
+
+  /** The tracker on this node has sent a plan. */
+  #planned(to: string, plan: PlanMessage, now: number): void {
+    if (plan.mesh !== undefined) {
+      this.#handOut = undefined
+      this.#seeding ??= new SuperSeeding(this.#state, this.#announcements, now)
+    }
+    // The plan waits behind a window of data. Until the peer answers it, the origin would send the same runs to it and to its successor.
+    let mask = 0
+    plan.parents.forEach((parent, stripe) => (mask |= plan.peers[parent]?.id === this.options.id ? 1 << stripe : 0))
+    if (this.#seeding === undefined || mask === 0) this.#state.neighbours.get(to)?.narrow(mask)
   }
 
   #changeRuns(runChunks: number, now: number): void {
@@ -259,13 +283,13 @@ export class SwarmPeer {
   }
 
   /** Sends a neighbour a new subscription, if it differs from the last one. */
-  #subscribe(neighbour: Neighbour, now: number): void {
+  #subscribe(neighbour: Neighbour, now: number, isNewGeometry: boolean = false): void {
     const state = this.#state
     let mask = 0
     if (!this.isDone) state.parents.forEach((parent, stripe) => (mask |= parent === neighbour.id ? 1 << stripe : 0))
     this.#manifest.prefer(neighbour, now)
     const wantsManifest = this.#manifest.isWantedFrom(neighbour)
-    if (mask === neighbour.mask && wantsManifest === neighbour.isManifestParent) return
+    if (mask === neighbour.mask && wantsManifest === neighbour.isManifestParent && !(isNewGeometry && mask !== 0)) return
     this.#announcements.tell(neighbour)
     neighbour.mask = mask
     neighbour.isManifestParent = wantsManifest
@@ -286,8 +310,10 @@ export class SwarmPeer {
     const { timers } = this.#state
     if (isUp === this.#state.isTrackerUp) return
     this.#state.isTrackerUp = isUp
-    if (!isUp) timers.set('peers', now)
-    else {
+    if (!isUp) {
+      timers.set('peers', now)
+      this.#neighbourhood.keepLeftOver()
+    } else {
       timers.delete('peers')
       if (!this.options.isOrigin) this.#announcements.startAgain(now)
     }
@@ -313,6 +339,7 @@ export class SwarmPeer {
         return this.#theirLost(neighbour, message.ranges, now)
       case 'request':
         this.#announcements.wasAsked(neighbour, now)
+        this.#neighbourhood.wasAsked(neighbour, now)
         if (!noteAsked(neighbour, message.ranges, this.#state.content.knownChunks)) {
           return this.#neighbourhood.drop(from, 'it asked for more than a peer may have outstanding')
         }
@@ -320,13 +347,13 @@ export class SwarmPeer {
       case 'cancel':
         return noteServed(neighbour, message.ranges, this.#state.content.knownChunks)
       case 'subscribe':
-        return this.#theirSubscription(neighbour, message, message.manifestFrom, now)
+        return this.#theirSubscription(neighbour, message, message.manifestFrom)
       case 'clear':
         neighbour.clearTo = message.to
         return this.#state.offer(neighbour)
       case 'withheld':
         this.#downloads.withheld(neighbour, message.ranges, now)
-        return this.#downloads.pickSoon(now)
+        return this.#state.isMesh ? undefined : this.#downloads.pickSoon(now)
       case 'manifest': {
         const error = this.#manifest.accept(message.part)
         return error === undefined ? this.#grow(now) : this.#neighbourhood.drop(from, error.message)
@@ -358,6 +385,8 @@ export class SwarmPeer {
       if (neighbour.isOrigin) neighbour.announced.setRange(first, count)
       else availability.announce(neighbour.announced, first, count, chunks, now)
     }
+    neighbour.isDry = false
+    this.#seeding?.announced(neighbour, ranges, now)
     if (ranges.length > 0) pace.begun(now)
     if (!isFirst) pace.announced(availability.seenRuns - seenRuns, now)
     if (!this.isDone) this.#downloads.announced(now)
@@ -382,13 +411,14 @@ export class SwarmPeer {
     this.#downloads.pickSoon(now)
   }
 
-  #theirSubscription(neighbour: Neighbour, wanted: Subscription, manifestFrom: number, now: number): void {
+  #theirSubscription(neighbour: Neighbour, wanted: Subscription, manifestFrom: number): void {
     const { runChunks, stripes, mask } = wanted
-    neighbour.subscribe({ runChunks, stripes, mask }, this.options.isOrigin ? this.#state.content.knownChunks : undefined, now)
+    neighbour.subscribe({ runChunks, stripes, mask }, this.options.isOrigin ? this.#state.content.knownChunks : undefined)
     this.#children = this.#children.filter((child) => child !== neighbour)
     if (mask !== 0) {
       this.#children.push(neighbour)
-      this.#handOut?.withholdFrom(neighbour)
+      const origin = this.#seeding ?? this.#handOut
+      if (origin !== undefined) withhold(this.#state, origin.released, neighbour)
     }
     neighbour.manifestFrom = manifestFrom
     if (manifestFrom >= 0) this.#manifest.sendTo(neighbour)
@@ -475,11 +505,10 @@ export class SwarmPeer {
     this.#announcements.gained(firstChunk, count, now)
     for (const child of this.#children) {
       if (child === from || child.subscription === undefined) continue
-      pushFresh(child, child.subscription, firstChunk, count, now)
-      if (!child.isOffered) this.#state.offer(child)
-      else if (child.hasFresh()) this.#announcements.checkChild(child, now)
+      if (this.#seeding === undefined) pushFresh(child, child.subscription, firstChunk, count)
+      this.#state.offer(child)
     }
-    if (have.count === content.knownChunks) this.#checkDone()
+    if (have.count === content.knownChunks) this.#checkDone(now)
   }
 
   #addChunks(firstChunk: number, count: number): boolean {
@@ -506,12 +535,14 @@ export class SwarmPeer {
     for (const neighbour of neighbours.values()) this.#state.send(neighbour.id, { type: 'lost', ranges: [firstChunk, count] })
   }
 
-  #checkDone(): void {
+  #checkDone(now: number): void {
     const state = this.#state
     if (state.isDone || !state.content.isComplete || state.have.count < state.content.knownChunks) return
     state.isDone = true
     state.emit({ type: 'complete' })
     if (!this.options.isOrigin) state.timers.set('announce', 0)
+    // A subscription keeps the content in use at the parent, and without a tracker no plan would end it.
+    for (const neighbour of state.neighbours.values()) if (neighbour.mask !== 0) this.#subscribe(neighbour, now)
   }
 
   // ---- the manifest, and this node's disk ----
@@ -537,7 +568,7 @@ export class SwarmPeer {
       state.emit({ type: 'reuse', fromChunk: this.#reuseAskedTo, upTo: known })
       this.#reuseAskedTo = known
     }
-    this.#checkDone()
+    this.#checkDone(now)
   }
 
   /** The last run may be shorter than the others, so only now can its holders be counted. */
@@ -609,10 +640,10 @@ export class SwarmPeer {
     const isHeld = this.#state.heldFrom === 0 && this.#state.content.isComplete
     this.#state.timers.set('tick', now + this.limits.tickMs * Math.max(times, isHeld ? HELD_TICK_TIMES : 1))
     this.#neighbourhood.dismissIdle(now)
+    this.#seeding?.tick(now)
     // Chunks that the origin held back may be due now.
-    if (this.#handOut !== undefined) {
-      for (const child of this.#children) this.#state.offer(child)
-      for (const neighbour of this.#state.neighbours.values()) if (neighbour.asked.length > 0) this.#state.offer(neighbour)
+    if ((this.#seeding ?? this.#handOut) !== undefined) {
+      for (const one of this.#state.neighbours.values()) if (this.#children.includes(one) || one.asked.length > 0) this.#state.offer(one)
     }
     if (!this.isDone) this.#manifest.tick(now)
     this.#downloads.tick(now)
@@ -620,7 +651,7 @@ export class SwarmPeer {
 
   /** A node stays in each swarm for a minute after the end, and may be in hundreds. Their timers must not keep it busy. */
   #mayRest(now: number): boolean {
-    if (!this.isDone || this.options.isOrigin || now - this.#lastInputAt < QUIET_MS) return false
+    if (!this.isDone || this.options.isOrigin || this.#seeding?.isIdle === false || now - this.#lastInputAt < QUIET_MS) return false
     for (const neighbour of this.#state.neighbours.values()) if (neighbour.outstanding.size > 0 || neighbour.hasFresh()) return false
     return true
   }

@@ -22,6 +22,8 @@ interface Asked {
 
 /** A peer that sends more slowly than this is useless, bytes per ms. */
 const USEFUL_RATE = 32
+/** A request may be repeated at another neighbour after this long, ms. */
+const SLOW_MS = 150
 /** The first pause for a neighbour that withdrew a requested run, ms. */
 const TAKEN_BACK_PAUSE_MS = 100
 
@@ -122,12 +124,14 @@ export class Requests {
     neighbour.triedWith = -1
   }
 
-  /** Runs that have waited so long that a second neighbour should be asked. */
+  /** When a run under way was first requested, ms. */
+  askedAt(run: number): number {
+    return this.#asked.get(run)!.at
+  }
+
+  /** Runs that have waited so long that a second neighbour may be asked. */
   *slow(now: number): Generator<number> {
-    for (const [run, asked] of this.#asked) {
-      const first = this.#state.neighbours.get(asked.from)
-      if (!asked.isDouble && now - asked.at >= Math.max(150, 2 * (first?.latencyMs ?? 0))) yield run
-    }
+    for (const [run, asked] of this.#asked) if (!asked.isDouble && now - asked.at >= SLOW_MS) yield run
   }
 
   /** Gives a strike to each neighbour that has been silent for too long, and probes or drops it. */

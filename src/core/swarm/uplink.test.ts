@@ -5,6 +5,13 @@ import { Uplink, type UplinkUser } from './uplink.ts'
 
 const FRAME_BYTES = 16 * 1024
 
+interface Frame {
+  readonly sender: Sender
+  readonly bytes: number
+  readonly at: number
+  readonly loadBytes: number
+}
+
 /** A clock, an uplink with a fixed rate, and links that always have something to send. */
 class World {
   now = 1000
@@ -12,7 +19,7 @@ class World {
   readonly uplink: Uplink<Sender>
   readonly senders: Sender[]
   /** The frames on the wire, in order. */
-  readonly queue: { readonly sender: Sender; readonly bytes: number }[] = []
+  readonly queue: Frame[] = []
   mostUnderWay = 0
   #credit = 0
 
@@ -34,9 +41,9 @@ class World {
       this.now += 10
       this.#credit = this.queue.length === 0 ? 0 : this.#credit + this.rate * 10
       while (this.queue.length > 0 && this.#credit >= this.queue[0]!.bytes) {
-        const { sender, bytes } = this.queue.shift()!
-        this.#credit -= bytes
-        sender.arrived(bytes)
+        const frame = this.queue.shift()!
+        this.#credit -= frame.bytes
+        frame.sender.arrived(frame)
       }
       if (this.now % 1000 === 0) this.uplink.release(this.now)
       this.mostUnderWay = Math.max(this.mostUnderWay, this.underWay())
@@ -68,41 +75,44 @@ class Sender implements UplinkUser {
       if (this.underWayBytes === 0) this.movedAt = this.#world.now
       this.leftBytes -= FRAME_BYTES
       this.underWayBytes += FRAME_BYTES
-      uplink.add(this, FRAME_BYTES, this.#world.now)
-      queue.push({ sender: this, bytes: FRAME_BYTES })
+      uplink.add(this, FRAME_BYTES)
+      queue.push({ sender: this, bytes: FRAME_BYTES, at: this.#world.now, loadBytes: uplink.underWayBytes })
     }
   }
 
-  arrived(bytes: number): void {
+  arrived({ bytes, at, loadBytes }: Frame): void {
     if (this.isStuck) return
     this.underWayBytes -= bytes
     this.ackedBytes += bytes
     this.movedAt = this.#world.now
-    this.#world.uplink.acknowledged(this, bytes, this.#world.now)
+    const { uplink, now } = this.#world
+    uplink.measured(bytes, loadBytes, now - at, now - at, now)
+    uplink.add(this, -bytes)
+    uplink.release(now)
     this.pump()
   }
 }
 
-test('thirty links over a slow uplink have no more under way than it carries in seconds, never run dry, and share it', () => {
+test('thirty links over a slow uplink have two frames under way, never run dry, and share it', () => {
   const world = new World(20, 30)
   world.start(60_000)
   const before = world.senders.map(({ ackedBytes }) => ackedBytes)
   world.run(300_000)
   const carried = world.senders.map(({ ackedBytes }, index) => ackedBytes - before[index]!)
-  assert.ok(world.mostUnderWay <= 6 * 1000 * 20, `${world.mostUnderWay} bytes were under way`)
+  assert.ok(world.mostUnderWay <= 2 * FRAME_BYTES, `${world.mostUnderWay} bytes were under way`)
   const all = carried.reduce((sum, bytes) => sum + bytes, 0)
   assert.ok(all > 0.99 * 300_000 * 20, `${all} bytes were carried`)
   assert.ok(Math.min(...carried) > 0.5 * Math.max(...carried), `${Math.min(...carried)} to ${Math.max(...carried)} bytes per link`)
 })
 
 test('on a quick uplink the links are limited only by their own windows', () => {
-  const world = new World(20_000, 30)
+  const world = new World(50_000, 30)
   world.start(1000)
   world.run(2000)
   assert.equal(world.mostUnderWay, 30 * 128 * 1024)
 })
 
-test('links that acknowledge nothing hold up the others for no more than ten seconds', () => {
+test('links that acknowledge nothing hold up the others only for a while', () => {
   const world = new World(20, 4)
   for (const stuck of world.senders.slice(0, 3)) stuck.isStuck = true
   world.start(40_000)
@@ -111,29 +121,33 @@ test('links that acknowledge nothing hold up the others for no more than ten sec
   assert.ok(world.senders[3]!.ackedBytes - before > 0.9 * 60_000 * 20, `${world.senders[3]!.ackedBytes - before} bytes`)
 })
 
-test('an uplink that becomes quicker or slower is followed', () => {
-  const world = new World(20, 30)
-  world.start(60_000)
-  world.rate = 2000
-  world.run(20_000)
-  assert.ok(world.uplink.limitBytes > 1000 * 2000, `${world.uplink.limitBytes} after it became quicker`)
-  world.rate = 20
-  world.run(300_000)
-  assert.ok(world.uplink.limitBytes < 6 * 1000 * 20, `${world.uplink.limitBytes} after it became slower`)
+test('an uplink that becomes quicker or slower is followed within seconds', () => {
+  const world = new World(200, 30)
+  world.start(10_000)
+  world.rate = 5000
+  world.run(2000)
+  assert.ok(world.uplink.limitBytes > 100 * 5000, `${world.uplink.limitBytes} after it became quicker`)
+  world.rate = 500
+  world.run(5000)
+  assert.ok(world.uplink.limitBytes < 300 * 500, `${world.uplink.limitBytes} after it became slower`)
 })
 
-test('an ended link frees its bytes in flight for others, and loses its turn', () => {
-  const world = new World(0, 2)
-  const [first, second] = world.senders
-  first!.windowBytes = Infinity
-  first!.pump()
-  second!.pump()
-  assert.equal(second!.underWayBytes, 0)
-  const lost = first!.underWayBytes
+test('a node that is receiving keeps a shorter queue than one that only sends', () => {
+  const [sending, receiving] = [new World(2500, 30), new World(2500, 30)]
+  receiving.uplink.receivedAt = Infinity
+  for (const world of [sending, receiving]) world.start(10_000)
+  assert.ok(receiving.underWay() < 110 * 2500, `${receiving.underWay()} bytes`)
+  assert.ok(sending.underWay() > 150 * 2500, `${sending.underWay()} bytes`)
+})
+
+test('two links are limited only by their own windows, and an ended link frees its bytes for a third', () => {
+  const world = new World(0, 3)
+  const [first, second, third] = world.senders
+  for (const sender of world.senders) sender.pump()
+  assert.deepEqual([first!.underWayBytes, second!.underWayBytes, third!.underWayBytes], [128 * 1024, 128 * 1024, 0])
   first!.leftBytes = 0
   first!.underWayBytes = 0
-  world.uplink.add(first!, -lost, world.now)
+  world.uplink.add(first!, -128 * 1024)
   world.uplink.forget(first!, world.now)
-  assert.equal(first!.underWayBytes, 0)
-  assert.equal(second!.underWayBytes, 128 * 1024)
+  assert.deepEqual([first!.underWayBytes, third!.underWayBytes], [0, 128 * 1024])
 })

@@ -1,27 +1,30 @@
 /**
  * Limits the data that a node has under way on all its links together.
  *
- * Each link has its own window (`link-window.ts`). On a slow uplink, the windows of thirty links add up to minutes of data, and every
- * answer to a request or ping would wait behind it. So the sum is limited to two seconds of the uplink's rate, as measured by
- * acknowledgements. Links that find no room take turns. On fast links the sum never comes near the limit.
+ * Each link has its own window (`link-window.ts`). On a slow uplink, the windows of thirty links add up to minutes of data. The node's own
+ * requests and acknowledgements would wait behind it, and its download would suffer. So the sum has a window too, which keeps the
+ * queue short. Links that find no room take turns.
  *
  * Data on links that acknowledge nothing is not counted, so that peers that do not read cannot hold up the others. docs/specs/02-swarm.md
  * §3.
  */
+import { RecentLeast } from '../lib/recent-least.ts'
 
-/**
- * The limit starts at `START_BYTES` and grows with each acknowledged byte. Once the rate is measured, the limit is `UNDER_WAY_MS` of data,
- * but not below the minimum.
- */
-const START_BYTES = 256 * 1024
-const UNDER_WAY_MS = 2000
-const MIN_UNDER_WAY_BYTES = 64 * 1024
-/** A measurement covers this much time with data under way, ms. */
-const PERIOD_MS = 500
-/** A lower measurement keeps at least this share of the previous rate, because a period may have had little to send. */
-const FADE = 0.7
-/** A link without an acknowledgement for this long is not counted, ms. */
-const STALLED_MS = 10_000
+const START_BYTES = 64 * 1024
+const MIN_BYTES = 16 * 1024
+/** The least wait among the last frames is taken for the uplink's own queue. The others may have waited at their receivers. */
+const WAIT_SAMPLES = 6
+const WAIT_SPAN_MS = 250
+/** The queue that a node aims at while it receives data, ms. */
+const AIMED_WAIT_MS = 90
+/** The same for a node that has received no data for `RECEIVING_MS`. It has no download to protect. */
+const SENDER_WAIT_MS = 180
+const RECEIVING_MS = 2000
+/** This many links are limited only by their own windows. A node of a tree has as many children. */
+const FREE_LINKS = 2
+/** A link is not counted if it acknowledges nothing for this many usual round trips, and at least for `MIN_STALLED_MS`. */
+const STALLED_TRIPS = 4
+const MIN_STALLED_MS = 1000
 
 /** A link, as the uplink sees it. */
 export interface UplinkUser {
@@ -32,52 +35,57 @@ export interface UplinkUser {
 }
 
 export class Uplink<User extends UplinkUser> {
+  /** The current limit for data under way. */
+  limitBytes: number = START_BYTES
+  /** When data last came on any link, ms. */
+  receivedAt: number = -Infinity
   readonly #onTurn: (user: User) => void
+  /** The links with data under way. */
   readonly #users: Set<User> = new Set()
   /** The links that found no room, the longest waiting first. */
   readonly #waiting: Set<User> = new Set()
   /** The link that has its turn right now. */
   #turn: User | undefined
   #underWayBytes = 0
-  /** Bytes per ms; undefined until it was measured. */
-  #rate: number | undefined
-  /** The current measurement: bytes acknowledged, time with data under way, ms, and the start of the current busy spell. */
-  #ackedBytes = 0
-  #busyMs = 0
-  #busySince = 0
+  readonly #waits: RecentLeast = new RecentLeast(WAIT_SAMPLES, WAIT_SPAN_MS)
+  /** The smoothed round trip of data, ms. */
+  #tripMs = MIN_STALLED_MS
 
   /** `onTurn` is called when there is room for a link that `admits` refused. The link may have nothing left to send by then. */
   constructor(onTurn: (user: User) => void) {
     this.#onTurn = onTurn
   }
 
-  /** The current limit for data under way, bytes. */
-  get limitBytes(): number {
-    if (this.#rate === undefined) return START_BYTES + this.#ackedBytes
-    return Math.max(MIN_UNDER_WAY_BYTES, this.#rate * UNDER_WAY_MS)
-  }
-
   /** Whether a link may send now; if not, its turn comes. */
   admits(user: User, now: number): boolean {
-    if ((this.#waiting.size === 0 || this.#turn === user) && this.#hasRoom(now)) return true
+    if ((this.#waiting.size === 0 || this.#turn === user) && this.#hasRoom(user, now)) return true
     this.#waiting.add(user)
     return false
   }
 
   /** Adds `bytes`, which may be negative, to the data under way. The link's own count must already include them. */
-  add(user: User, bytes: number, now: number): void {
-    if (this.#underWayBytes === 0) this.#busySince = now
+  add(user: User, bytes: number): void {
     this.#underWayBytes += bytes
     if (user.underWayBytes > 0) this.#users.add(user)
     else this.#users.delete(user)
-    if (this.#underWayBytes === 0) this.#busyMs += now - this.#busySince
   }
 
-  acknowledged(user: User, bytes: number, now: number): void {
-    this.#ackedBytes += bytes
-    this.add(user, -bytes, now)
-    this.#measure(now)
-    this.release(now)
+  /** The bytes under way on all links. */
+  get underWayBytes(): number {
+    return this.#underWayBytes
+  }
+
+  /**
+   * A link's `bytes` were acknowledged after `tripMs`, and have waited `linkWaitMs` on their way. They were sent with `loadBytes` under
+   * way. The limit moves towards the load that would wait for `AIMED_WAIT_MS`, as in FAST TCP, or doubles while nothing waits.
+   */
+  measured(bytes: number, loadBytes: number, tripMs: number, linkWaitMs: number, now: number): void {
+    const aimMs = now - this.receivedAt < RECEIVING_MS ? AIMED_WAIT_MS : SENDER_WAIT_MS
+    this.#tripMs += (tripMs - this.#tripMs) / 8
+    const waitMs = Math.min(tripMs, this.#waits.add(linkWaitMs, now))
+    const fitBytes = waitMs < aimMs / 2 ? 2 * loadBytes : (loadBytes * (tripMs - waitMs + aimMs)) / tripMs
+    if (fitBytes < this.limitBytes && waitMs <= aimMs) return
+    this.limitBytes = Math.max(MIN_BYTES, this.limitBytes + (fitBytes - this.limitBytes) * Math.min(1, bytes / loadBytes))
   }
 
   /** A link has ended. The caller subtracts its data with `add`. */
@@ -90,7 +98,7 @@ export class Uplink<User extends UplinkUser> {
   release(now: number): void {
     if (this.#turn !== undefined) return
     for (const user of this.#waiting) {
-      if (!this.#hasRoom(now)) return
+      if (!this.#hasRoom(user, now)) return
       this.#waiting.delete(user)
       this.#turn = user
       this.#onTurn(user)
@@ -98,25 +106,17 @@ export class Uplink<User extends UplinkUser> {
     }
   }
 
-  #hasRoom(now: number): boolean {
-    const { limitBytes } = this
-    return this.#underWayBytes < limitBytes || this.#movingBytes(now) < limitBytes
-  }
-
-  /** The bytes under way on links that are not stalled. */
-  #movingBytes(now: number): number {
-    const from = now - STALLED_MS
+  #hasRoom(user: User, now: number): boolean {
+    if (this.#underWayBytes < this.limitBytes) return true
+    const from = now - Math.max(MIN_STALLED_MS, STALLED_TRIPS * this.#tripMs)
     let bytes = 0
-    for (const user of this.#users) if (user.movedAt >= from) bytes += user.underWayBytes
-    return bytes
-  }
-
-  #measure(now: number): void {
-    const busyMs = this.#busyMs + (this.#underWayBytes > 0 ? now - this.#busySince : 0)
-    if (busyMs < PERIOD_MS) return
-    this.#rate = Math.max(this.#ackedBytes / busyMs, (this.#rate ?? 0) * FADE)
-    this.#ackedBytes = 0
-    this.#busyMs = 0
-    this.#busySince = now
+    let others = 0
+    for (const other of this.#users) {
+      if (other.movedAt < from) continue
+      bytes += other.underWayBytes
+      if (other !== user) others++
+    }
+    // While links wait, each takes one run in its turn.
+    return bytes < this.limitBytes || (others < FREE_LINKS && (this.#waiting.size === 0 || user.underWayBytes === 0))
   }
 }

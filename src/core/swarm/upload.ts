@@ -25,13 +25,13 @@ export function covers(subscription: Subscription, chunk: number): boolean {
 }
 
 /** Queues new chunks for a child, cut into runs. Long ranges are left to the scan, which sends them in order. */
-export function pushFresh(child: Neighbour, subscription: Subscription, first: number, count: number, now: number): void {
+export function pushFresh(child: Neighbour, subscription: Subscription, first: number, count: number): void {
   const size = subscription.runChunks
   const end = first + count
   if (count > 64 * size) return child.leaveToScan(first, count)
   for (let from = first; from < end;) {
     const to = Math.min(end, (Math.floor(from / size) + 1) * size)
-    if (covers(subscription, from)) child.pushFresh(from, to - from, now)
+    if (covers(subscription, from)) child.pushFresh(from, to - from)
     from = to
   }
 }
@@ -65,7 +65,7 @@ export function noteServed(neighbour: Neighbour, ranges: Ranges, known: number):
  * @param known how many chunks the manifest knows
  * @param runChunks the longest range to send at once
  * @param holdFrom chunks from here on are held back
- * @param maySendAsked whether requested ranges may be sent too
+ * @param mostAsked the longest part of a requested run to send at once
  */
 export function takeNext(
   neighbour: Neighbour,
@@ -73,28 +73,34 @@ export function takeNext(
   known: number,
   runChunks: number,
   holdFrom: number = Infinity,
-  maySendAsked: boolean = true,
+  mostAsked: number = Infinity,
 ): ChunkRange | undefined {
-  const range = maySendAsked
-    ? chooseNext(neighbour, have, known, runChunks, holdFrom)
-    : (takeFresh(neighbour, have, runChunks, holdFrom) ?? takeScanned(neighbour, have, Math.min(known, holdFrom), runChunks))
+  const range = chooseNext(neighbour, have, known, runChunks, holdFrom, mostAsked)
   if (range !== undefined) neighbour.served.setRange(range.firstChunk, range.count)
   return range
 }
 
-function chooseNext(neighbour: Neighbour, have: Bitfield, known: number, runChunks: number, holdFrom: number): ChunkRange | undefined {
+function chooseNext(
+  neighbour: Neighbour,
+  have: Bitfield,
+  known: number,
+  runChunks: number,
+  holdFrom: number,
+  mostAsked: number,
+): ChunkRange | undefined {
   const isAskedsTurn = neighbour.freshInTurn >= FRESH_PER_ASKED
-  const first = isAskedsTurn ? takeAsked(neighbour, have, runChunks) : takeFresh(neighbour, have, runChunks, holdFrom)
+  const first = isAskedsTurn ? takeAsked(neighbour, have, runChunks, mostAsked) : takeFresh(neighbour, have, runChunks, holdFrom)
   if (first !== undefined) {
     neighbour.freshInTurn = isAskedsTurn ? 0 : neighbour.freshInTurn + 1
     return first
   }
   neighbour.freshInTurn = 0
-  const second = isAskedsTurn ? takeFresh(neighbour, have, runChunks, holdFrom) : takeAsked(neighbour, have, runChunks)
+  const second = isAskedsTurn ? takeFresh(neighbour, have, runChunks, holdFrom) : takeAsked(neighbour, have, runChunks, mostAsked)
   return second ?? takeScanned(neighbour, have, Math.min(known, holdFrom), runChunks)
 }
 
-function takeAsked(neighbour: Neighbour, have: Bitfield, runChunks: number): ChunkRange | undefined {
+/** Takes the next range that the neighbour has requested. The caller counts it as served. */
+export function takeAsked(neighbour: Neighbour, have: Bitfield, runChunks: number, most: number = Infinity): ChunkRange | undefined {
   const { asked, served } = neighbour
   while (asked.length > 0) {
     // The manifest may know more chunks than `have` covers yet.
@@ -106,7 +112,7 @@ function takeAsked(neighbour: Neighbour, have: Bitfield, runChunks: number): Chu
       continue
     }
     const runEnd = (Math.floor(first / runChunks) + 1) * runChunks
-    const count = Math.min(end, runEnd, have.nextClear(first), served.nextSet(first)) - first
+    const count = Math.min(end, runEnd, first + most, have.nextClear(first), served.nextSet(first)) - first
     if (first + count >= end) asked.splice(0, 2)
     else {
       asked[0] = first + count

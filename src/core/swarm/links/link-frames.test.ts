@@ -13,6 +13,8 @@ test('each message has its bytes, and comes back from them', () => {
     [{ type: 'bye', reason: 'x' }, '00000002020000000178'],
     [{ type: 'ping', token: new Uint8Array(8) }, '00000008030000000000000000000000'],
     [{ type: 'ack', bytes: 0xfffefdfc }, '0000000407000000fffefdfc'],
+    [{ type: 'hello', version: 1, highest: 2, self: SELF, meant: 'c' }, `0000001a0100000001016103623a31${'07'.repeat(16)}016302`],
+    [{ type: 'ack', bytes: 1, at: 0xfffefdfc }, '000000080700000000000001fffefdfc'],
   ]
   for (const [message, hex] of vectors) {
     const frame = encodeLinkFrame(message)
@@ -28,5 +30,5 @@ test('a truncated frame is an error, but fields that later versions append to a 
   assert.ok(isWireError(decodeLinkBody(7, new Uint8Array(3))))
   assert.ok(isWireError(decodeLinkBody(7, new Uint8Array(5))))
   const later = new Uint8Array([...hello.subarray(8), 2, 0xff])
-  assert.deepEqual(decodeLinkBody(1, later), { type: 'hello', version: 1, self: SELF, meant: '' })
+  assert.deepEqual(decodeLinkBody(1, later), { type: 'hello', version: 1, highest: 2, self: SELF, meant: '' })
 })

@@ -9,7 +9,9 @@ import { wireError, type WireError } from '../../wire/wire-error.ts'
 import { Writer } from '../../wire/writer.ts'
 import { FRAME_HEADER_BYTES, FRAME_TYPES, MAX_ID_BYTES, writeFrameHeader } from '../frames.ts'
 
+/** The version that a hello begins with, and the highest one that this node speaks. Version 2 has meshes and times of arrival. */
 export const PROTOCOL_VERSION = 1
+export const HIGHEST_VERSION = 2
 const INSTANCE_BYTES = 16
 const TOKEN_BYTES = 8
 const MAX_REASON_BYTES = 1024
@@ -28,14 +30,21 @@ export type LinkMessage =
    * `meant` names the member expected at the other end; empty accepts any. It is undefined from older versions, which name no member and
    * read no addressee in calls. With `lane` the connection is for the lanes' bundle of that token (docs/specs/02-swarm.md §8).
    */
-  | { readonly type: 'hello'; readonly version: number; readonly self: Hello; readonly meant: string | undefined; readonly lane?: string }
+  | {
+      readonly type: 'hello'
+      readonly version: number
+      readonly highest?: number
+      readonly self: Hello
+      readonly meant: string | undefined
+      readonly lane?: string
+    }
   /** Answers a hello with `lane`. No frame follows it: from here on the connection carries runs. */
   | { readonly type: 'lane' }
   | { readonly type: 'bye'; readonly reason: string }
   /** The other side sends the token back. */
   | { readonly type: 'ping' | 'pong'; readonly token: Uint8Array }
-  /** Bytes of chunks that have come over the connection, modulo 2³². */
-  | { readonly type: 'ack'; readonly bytes: number }
+  /** Bytes of chunks that have come over the connection, modulo 2³². From version 2 on: when the last of them came, ms modulo 2³². */
+  | { readonly type: 'ack'; readonly bytes: number; readonly at?: number }
 
 /** Whether frames of this type are a link's own. */
 export function isLinkFrame(frameType: number): boolean {
@@ -54,10 +63,8 @@ export function encodeLinkFrame(message: LinkMessage): Uint8Array {
       out.text(message.self.address)
       out.bytes(message.self.instance)
       if (message.meant !== undefined) out.text(message.meant)
-      if (message.lane !== undefined) {
-        out.varint(message.version)
-        out.text(message.lane)
-      }
+      if (message.highest !== undefined || message.lane !== undefined) out.varint(message.highest ?? message.version)
+      if (message.lane !== undefined) out.text(message.lane)
       return frameOf(FRAME_TYPES.hello, out.finish())
     }
     case 'bye': {
@@ -71,9 +78,10 @@ export function encodeLinkFrame(message: LinkMessage): Uint8Array {
     case 'pong':
       return frameOf(FRAME_TYPES[message.type], message.token)
     case 'ack': {
-      const frame = new Uint8Array(FRAME_HEADER_BYTES + 4)
-      writeFrameHeader(frame, 0, 4, FRAME_TYPES.ack, 0)
-      for (let i = 0; i < 4; i++) frame[FRAME_HEADER_BYTES + i] = message.bytes >>> (24 - 8 * i)
+      const length = message.at === undefined ? 4 : 8
+      const frame = new Uint8Array(FRAME_HEADER_BYTES + length)
+      writeFrameHeader(frame, 0, length, FRAME_TYPES.ack, 0)
+      for (let i = 0; i < length; i++) frame[FRAME_HEADER_BYTES + i] = (i < 4 ? message.bytes : message.at!) >>> (24 - 8 * (i % 4))
       return frame
     }
   }
@@ -94,7 +102,8 @@ export function decodeLinkBody(frameType: number, body: Uint8Array): LinkMessage
       return { type: frameType === FRAME_TYPES.ping ? 'ping' : 'pong', token: copyBytes(body.subarray(0, TOKEN_BYTES)) }
     default: {
       const bytes = input.u32()
-      return input.done() ? { type: 'ack', bytes } : wireError('disconnect', 'an acknowledgement that is not understood')
+      const ack = input.remaining === 4 ? { bytes, at: input.u32() } : { bytes }
+      return input.done() ? { type: 'ack', ...ack } : wireError('disconnect', 'an acknowledgement that is not understood')
     }
   }
 }
@@ -115,8 +124,7 @@ function readHello(input: Reader): LinkMessage | WireError {
   const instance = copyBytes(input.bytes(INSTANCE_BYTES))
   if (input.failed) return wireError('disconnect', 'a hello that is not understood')
   const meant = input.done() ? undefined : input.text(MAX_ID_BYTES)
-  // The highest version that the other side speaks comes next. This version has no choice to make.
-  if (!input.done()) input.varint()
+  const highest = input.done() ? {} : { highest: input.varint() }
   const lane = input.done() ? '' : input.text(MAX_ID_BYTES)
-  return { type: 'hello', version, self: { name, address, instance }, meant, ...(lane === '' ? {} : { lane }) }
+  return { type: 'hello', version, ...highest, self: { name, address, instance }, meant, ...(lane === '' ? {} : { lane }) }
 }

@@ -10,7 +10,7 @@
  * (docs/decisions/0006-speed.md).
  */
 import { LinkAcks } from './link-acks.ts'
-import { PROTOCOL_VERSION, type Hello, type LinkMessage } from './link-frames.ts'
+import { HIGHEST_VERSION, PROTOCOL_VERSION, type Hello, type LinkMessage } from './link-frames.ts'
 import { LinkSilence, LOOK_EVERY_MS } from './link-silence.ts'
 import { LinkWindow, type WindowLimits } from './link-window.ts'
 import type { Uplink } from '../uplink.ts'
@@ -54,6 +54,10 @@ export class LinkMachine {
   remote: Hello | undefined
   /** Whether the other side reads the addressee in a call. Older versions treat an addressee as a fault. */
   readsAddressee = false
+  /** The highest version that both sides speak. */
+  version: number = PROTOCOL_VERSION
+  /** The round trip of the hello, ms; Infinity if the other side does not tell. */
+  tripMs: number = Infinity
   /** The token of the bundle that the connection is for, on both sides; undefined for a link. */
   lane: string | undefined
   isEnded = false
@@ -64,6 +68,10 @@ export class LinkMachine {
   readonly #acks: LinkAcks = new LinkAcks()
   #receivedDataBytes = 0
   #unackedBytes = 0
+  #receivedAt = 0
+  /** When the hello was sent, and whether the other side has told its time of arrival. */
+  readonly #openedAt: number
+  #isTimed = false
 
   /** Creates the link for an established connection. `start` sends the hello. */
   constructor(identity: LinkIdentity, shared: LinkShared, outlet: LinkOutlet, now: number) {
@@ -71,13 +79,21 @@ export class LinkMachine {
     this.lane = identity.lane
     this.#shared = shared
     this.#outlet = outlet
+    this.#openedAt = now
     this.#silence = new LinkSilence(now)
     this.window = new LinkWindow(shared, shared.uplink, () => outlet.onRoom())
   }
 
   start(): void {
     const { self, meant = '', lane } = this.#identity
-    this.#outlet.say({ type: 'hello', version: PROTOCOL_VERSION, self, meant, ...(lane === undefined ? {} : { lane }) })
+    this.#outlet.say({
+      type: 'hello',
+      version: PROTOCOL_VERSION,
+      highest: HIGHEST_VERSION,
+      self,
+      meant,
+      ...(lane === undefined ? {} : { lane }),
+    })
   }
 
   /** When something was last received, ms. */
@@ -109,7 +125,7 @@ export class LinkMachine {
           ? this.end('it answered a hello for a lane that was not sent', now)
           : this.#outlet.onLane?.()
       case 'ack':
-        return this.#acknowledged(message.bytes, now)
+        return this.#acknowledged(message.bytes, message.at, now)
     }
   }
 
@@ -125,6 +141,7 @@ export class LinkMachine {
     if (this.#unackedBytes === 0 && !atOnce) this.#shared.awaitsAcknowledgement(this, now)
     this.#receivedDataBytes += bytes
     this.#unackedBytes += bytes
+    this.#receivedAt = this.#shared.uplink.receivedAt = now
     if (atOnce || this.#unackedBytes >= this.#acks.dueBytes(this.#receivedDataBytes)) this.acknowledge()
   }
 
@@ -132,7 +149,8 @@ export class LinkMachine {
   acknowledge(): void {
     if (this.isEnded || this.#unackedBytes === 0) return
     this.#unackedBytes = 0
-    this.#outlet.say({ type: 'ack', bytes: this.#receivedDataBytes % 2 ** 32 })
+    const bytes = this.#receivedDataBytes % 2 ** 32
+    this.#outlet.say(this.version < 2 ? { type: 'ack', bytes } : { type: 'ack', bytes, at: this.#receivedAt >>> 0 })
   }
 
   // ---- out ----
@@ -169,12 +187,12 @@ export class LinkMachine {
     this.isEnded = true
     this.#outlet.say({ type: 'bye', reason })
     this.#shared.ended(this)
-    this.window.end(now)
+    this.window.end()
     this.#outlet.onEnd(reason, now)
     this.window.leave(now)
   }
 
-  #greeted({ version, self: remote, meant, lane }: Extract<LinkMessage, { type: 'hello' }>, now: number): void {
+  #greeted({ version, highest = version, self: remote, meant, lane }: Extract<LinkMessage, { type: 'hello' }>, now: number): void {
     if (this.remote !== undefined) return this.end('it said hello twice', now)
     if (version !== PROTOCOL_VERSION) {
       return this.end(`it speaks version ${version} of the swarm protocol, this node version ${PROTOCOL_VERSION}`, now)
@@ -182,15 +200,24 @@ export class LinkMachine {
     const { name } = this.#identity.self
     if (meant !== undefined && meant !== '' && meant !== name) return this.end(`this is ${name}, not ${meant}`, now)
     this.readsAddressee = meant !== undefined
+    this.version = Math.min(highest, HIGHEST_VERSION)
+    if (this.version >= 2) this.tripMs = now - this.#openedAt
     this.lane ??= lane
     this.remote = remote
     this.#silence.answered(now)
     this.#outlet.onHello(remote)
+    // The hello's time of arrival gives the other side the delay of the empty path.
+    if (this.version >= 2 && this.lane === undefined && !this.isEnded) this.#outlet.say({ type: 'ack', bytes: 0, at: now >>> 0 })
   }
 
-  #acknowledged(total: number, now: number): void {
+  #acknowledged(total: number, arrivedAt: number | undefined, now: number): void {
+    if (!this.#isTimed && total === 0 && arrivedAt !== undefined) {
+      this.#isTimed = true
+      this.tripMs = now - this.#openedAt
+      return this.window.greeted(this.#openedAt, arrivedAt, now)
+    }
     const { movedAt } = this.window
-    const bytes = this.window.acknowledged(total, now)
+    const bytes = this.window.acknowledged(total, now, arrivedAt)
     if (bytes < 0) this.end('it acknowledged more than it was sent', now)
     else if (bytes > 0) this.#outlet.onAcknowledged(bytes, now - movedAt, now)
     if (this.#acks.restate(this.window.sizeBytes, this.window.hasWaited)) this.ping(now)

@@ -57,6 +57,8 @@ interface SentFrame {
   /** The bytes that were under way before it, and all bytes handed over up to its end. */
   readonly aheadBytes: number
   readonly handedBytes: number
+  /** The bytes under way on all links, with its own. */
+  readonly loadBytes: number
 }
 
 export class LinkWindow implements UplinkUser {
@@ -82,6 +84,8 @@ export class LinkWindow implements UplinkUser {
   /** The quickest recent round trip, taken as the path's delay without queueing, ms. */
   #quickestMs = Infinity
   #quickestAt = 0
+  /** The least time from sending to arrival, with the difference between the two clocks, ms. */
+  #leastOneWayMs = Infinity
   /** The recent acknowledgement rate, bytes per ms, and the byte count and time at which the current measurement began. */
   #ackRate = Infinity
   #ratedBytes = 0
@@ -122,7 +126,7 @@ export class LinkWindow implements UplinkUser {
   reserve(bytes: number, now: number): void {
     if (this.underWayBytes === 0) this.movedAt = now
     this.#reservedBytes += bytes
-    this.#uplink.add(this, bytes, now)
+    this.#uplink.add(this, bytes)
   }
 
   /** Data was handed over. */
@@ -130,34 +134,43 @@ export class LinkWindow implements UplinkUser {
     if (this.isEmpty) this.movedAt = now
     const aheadBytes = this.#handedBytes - this.#ackedBytes
     this.#handedBytes += bytes
-    this.#frames.push({ at: now, bytes, aheadBytes, handedBytes: this.#handedBytes })
-    this.#uplink.add(this, bytes, now)
+    this.#uplink.add(this, bytes)
+    this.#frames.push({ at: now, bytes, aheadBytes, handedBytes: this.#handedBytes, loadBytes: this.#uplink.underWayBytes })
   }
 
-  /** Handles an acknowledgement of `total` bytes since the start, modulo 2³². Returns the new bytes, or -1 if that many were never sent. */
-  acknowledged(total: number, now: number): number {
+  /**
+   * Handles an acknowledgement of `total` bytes since the start, modulo 2³². `arrivedAt` is the time of their arrival on the receiver's
+   * clock. Returns the new bytes, or -1 if that many were never sent.
+   */
+  acknowledged(total: number, now: number, arrivedAt?: number): number {
     const bytes = (total - (this.#ackedBytes % 2 ** 32) + 2 ** 32) % 2 ** 32
     if (this.#ackedBytes + bytes > this.#handedBytes) return -1
     this.#ackedBytes += bytes
     this.movedAt = now
-    this.#adapt(bytes, now)
-    this.#uplink.acknowledged(this, bytes, now)
+    this.#adapt(bytes, arrivedAt, now)
+    this.#uplink.add(this, -bytes)
+    this.#uplink.release(now)
     if (this.#wasFull && this.hasRoom(now)) this.#onRoom()
     return bytes
   }
 
+  /** The other side has told when the hello arrived. That gives the delay of the empty path. */
+  greeted(sentAt: number, arrivedAt: number, now: number): void {
+    this.#waitMs(sentAt, arrivedAt, now)
+  }
+
   /** The link has ended, so nothing more will be acknowledged. Other links get their turn when `leave` is called. */
-  end(now: number): void {
+  end(): void {
     const lostBytes = this.#handedBytes - this.#ackedBytes
     this.#ackedBytes = this.#handedBytes
-    this.#uplink.add(this, -lostBytes, now)
+    this.#uplink.add(this, -lostBytes)
   }
 
   leave(now: number): void {
     this.#uplink.forget(this, now)
   }
 
-  #adapt(ackedBytes: number, now: number): void {
+  #adapt(ackedBytes: number, arrivedAt: number | undefined, now: number): void {
     this.#measureRate(now)
     const frame = this.#takeAcknowledged()
     if (frame === undefined) return
@@ -169,6 +182,7 @@ export class LinkWindow implements UplinkUser {
       this.#quickestMs = tripMs
       this.#quickestAt = now
     }
+    this.#uplink.measured(ackedBytes, frame.loadBytes, tripMs, this.#waitMs(frame.at, arrivedAt, now), now)
     const neededBytes = PRODUCTS * this.#path.bytes + this.#laneBytes(frame.bytes)
     const mostBytes = Math.min(this.#limits.maxWindowBytes, Math.max(MAX_QUEUED_BYTES, neededBytes))
     const isLate = tripMs > Math.min(MAX_TRIP_MS, this.#quickestMs + MAX_WAIT_MS)
@@ -177,6 +191,18 @@ export class LinkWindow implements UplinkUser {
     // The rate of a whole period lags far behind a window that doubles in each round trip.
     else if (this.#wasFull && (this.#windowBytes < this.#ackRate * MAX_TRIP_MS || neededBytes > MAX_QUEUED_BYTES))
       this.#windowBytes = Math.min(mostBytes, this.#windowBytes + ackedBytes)
+  }
+
+  /**
+   * How long a frame has waited in queues on its way there, as in LEDBAT (RFC 6817). The way back does not count, since a full uplink of
+   * the receiver says nothing about this node's. Of an older agent only the round trip is known, and half of its wait is taken.
+   */
+  #waitMs(sentAt: number, arrivedAt: number | undefined, now: number): number {
+    if (arrivedAt === undefined) return (now - sentAt - this.#path.delayMs) / 2
+    const oneWayMs = (arrivedAt - Math.floor(sentAt)) | 0
+    // The clocks may drift or jump, but the way there has never waited longer than the round trip.
+    this.#leastOneWayMs = Math.max(Math.min(this.#leastOneWayMs, oneWayMs), oneWayMs - (now - sentAt))
+    return oneWayMs - this.#leastOneWayMs
   }
 
   /** The bytes that the lanes need in addition to those on the path. */

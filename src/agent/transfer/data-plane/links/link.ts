@@ -153,6 +153,16 @@ export class Link implements LinkOutlet {
     return this.#machine.readsAddressee
   }
 
+  /** Whether the other side reads the plan of a mesh. Earlier versions treat its last fields as an error. */
+  get readsMesh(): boolean {
+    return this.#machine.version >= 2
+  }
+
+  /** The round trip of the hello, ms; Infinity if it is unknown. */
+  get tripMs(): number {
+    return this.#machine.tripMs
+  }
+
   // ---- lanes ----
 
   /** The token of the bundle that this connection is for; undefined for a link. */
@@ -303,6 +313,11 @@ export class Link implements LinkOutlet {
   /** Chunks were sent that are not acknowledged yet. */
   get isSending(): boolean {
     return !this.#machine.window.isEmpty
+  }
+
+  /** The most bytes that all links of this node may have under way. */
+  get uplinkBytes(): number {
+    return this.#options.links.uplink.limitBytes
   }
 
   /** Bytes of chunks, of all contents, that are being read for the link or are not acknowledged yet. */

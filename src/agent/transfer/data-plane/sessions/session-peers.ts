@@ -3,7 +3,7 @@
  * announced themselves. It turns their messages and the ends of their links into inputs of the machines.
  */
 import { Random } from '../../../../core/lib/random.ts'
-import type { AnnounceMessage, SwarmMessage } from '../../../../core/swarm/frames.ts'
+import { withoutMesh, type AnnounceMessage, type SwarmMessage } from '../../../../core/swarm/frames.ts'
 import type { PeerOutput } from '../../../../core/swarm/peer-types.ts'
 import { SwarmTracker, type TrackerOutput } from '../../../../core/swarm/planning/tracker.ts'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
@@ -59,6 +59,9 @@ export class SessionPeers {
       originZone: host.zone,
       runChunks,
       runBytes: runChunks * manifest.averageBytes,
+      contentBytes: manifest.expectedBytes,
+      receivers: view.receivers,
+      isLive: view.isLive,
       random: new Random(`tracker ${swarmId}`),
       limits: host.trackerLimits,
     })
@@ -102,7 +105,7 @@ export class SessionPeers {
     const { host, peer } = this.#session
     this.#links.set(link.name, link)
     host.linkChanged(this.#session, link)
-    peer.handle({ type: 'neighbour-up', id: link.name }, host.now())
+    peer.handle({ type: 'neighbour-up', id: link.name, tripMs: link.tripMs }, host.now())
   }
 
   /** The peer `from` says that the peer `id` sent it wrong bytes. Returns whether this has changed the tracker's mind. */
@@ -136,9 +139,11 @@ export class SessionPeers {
   carryOut(output: PeersOutput): void {
     const { host, swarmId, peer } = this.#session
     switch (output.type) {
-      case 'plan':
-        this.#tracked.get(output.to)?.send(swarmId, output.message)
+      case 'plan': {
+        const link = this.#tracked.get(output.to)
+        link?.send(swarmId, link.readsMesh ? output.message : withoutMesh(output.message))
         return peer.handle({ type: 'planned', to: output.to, plan: output.message }, host.now())
+      }
       case 'send':
         this.#session.lanes.content.follow()
         this.#links.get(output.to)?.send(swarmId, output.message)
