@@ -113,6 +113,18 @@ test('a tracker whose file is overwritten sends its receivers away, also if it h
   await assert.rejects(fetched, { code: 'content-not-found', message: /on origin/ })
 })
 
+test('a publication whose file is overwritten just before its end fails as path-changed', async (t) => {
+  const origin = await openNode(t, 'origin')
+  const path = await fileOf(origin, 'one', randomBytes(2 * MIB))
+  const finishing = t.mock.method(Content.prototype, 'finish', async function (this: Content) {
+    finishing.mock.restore()
+    await overwrite(path)
+    await assert.rejects(this.read(0, 1))
+    return this.finish()
+  })
+  await assert.rejects(publish(origin, path), { code: 'path-changed' })
+})
+
 test('a fetch goes on with its own tracker when the tracker of another ticket has lost the content', async (t) => {
   const [first, second, receiver] = await Promise.all([openNode(t, 'first'), openNode(t, 'second'), openNode(t, 'receiver')])
   const bytes = randomBytes(2 * MIB)

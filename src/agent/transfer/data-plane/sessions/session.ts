@@ -410,7 +410,8 @@ export class Session implements SessionState {
     try {
       await this.io.finish()
     } catch (error) {
-      return this.fail(error)
+      // The source has changed between its reading and the sync.
+      return this.hasLost ? this.giveUp() : this.fail(error)
     }
     this.finishedAt = this.#idleSince = this.host.now()
     for (const waiter of this.#waiters) waiter.resolve()
