@@ -75,6 +75,10 @@ class Script {
     this.give({ type: 'offer', request: this.outputs.length, id: 'd', from: FROM, attempt: 0, terms: TERMS, ...more })
   }
 
+  hold(name: Held): void {
+    this.#holding = name
+  }
+
   release(): void {
     this.#holding = undefined
     for (const input of this.#held.splice(0)) this.give(input)
@@ -146,6 +150,17 @@ test('neither a cancel nor a later attempt interrupts a hook or repeats it', () 
   script.release()
   assert.equal(script.steps, 'prepare fetch verify place hook finish')
   assert.deepEqual(script.of('answer').at(-1)?.result, { receipt: { at: 0, contentId: 'f', status: 'done' } })
+})
+
+test('a later attempt replaces a run that is making its receipt, which needs no drop', () => {
+  const script = new Script('fetch')
+  script.offer()
+  script.hold('finish')
+  script.give({ type: 'step-failed', run: script.of('begin')[0]!.run, step: 'fetch', failure: { code: 'content-not-found', params: {} } })
+  script.offer({ attempt: 1 })
+  script.release()
+  assert.deepEqual([script.of('drop'), script.ends], [[], ['d content-not-found', 'd done']])
+  assert.equal(script.of('call').filter(({ method }) => method === 'receipt').length, 1)
 })
 
 test('a turn from an earlier coordinator does not count, and its calls are refused', () => {

@@ -142,8 +142,9 @@ export class Reception<Terms extends OrderTerms, Receipt> {
   /** Ends the run without a receipt. */
   drop(): void {
     this.#context.writeOrder.leave(this.run)
+    // The step `finish` is the driver's last use of a run, so no drop may follow it.
+    if (this.#phase.name !== 'finish') this.#context.outputs.push({ type: 'drop', run: this.run })
     this.#phase = { name: 'ended', receipt: undefined }
-    this.#context.outputs.push({ type: 'drop', run: this.run })
   }
 
   /** The agent stops. A run that is changing its destination or making its receipt goes on. */
