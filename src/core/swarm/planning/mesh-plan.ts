@@ -143,8 +143,8 @@ export class MeshPlan {
   }
 
   setFeedable(node: MeshNode, canBeFed: boolean): void {
-    if (node.canBeFed === canBeFed) return
-    node.canBeFed = canBeFed && node.canPassOn
+    if (node.canBeFed === (canBeFed && node.canPassOn)) return
+    node.canBeFed = !node.canBeFed
     if (node.isFed) this.#changed.add(node)
     node.isFed = false
     this.#isFeedingDue = true

@@ -191,8 +191,8 @@ test('no more peers are taken than the limit says', () => {
   assert.equal(tracker.peers().length, 3)
 })
 
-test('in a live content, a peer that can not reach its parent gets another one', () => {
-  const tracker = trackerWith({}, LIVE)
+test('a peer that can not reach its parent gets another one', () => {
+  const tracker = trackerWith()
   join(tracker, 30)
   plansOf(tracker)
   const { parent, child } = innerEdge(tracker)
@@ -276,17 +276,15 @@ test('the trees become a mesh for all when a peer keeps falling behind, however 
   }
 })
 
-test('the trees become a mesh when a parent is lost, but not for one late stripe or a lost extra neighbour', () => {
-  const isMeshAfter = (what: (edge: ReturnType<typeof innerEdge>) => Partial<AnnounceMessage>): boolean => {
-    const tracker = trackerWith()
-    join(tracker, 30)
-    const edge = innerEdge(tracker)
-    announce(tracker, edge.child, 100, what(edge))
+test('the trees become a mesh when one peer is in three complaints', () => {
+  const tracker = trackerWith()
+  join(tracker, 30)
+  const { child, stripe } = innerEdge(tracker)
+  const isMeshAfter = (now: number): boolean => {
+    announce(tracker, child, now, { lateStripes: [stripe] })
     return tracker.isMesh
   }
-  assert.ok(!isMeshAfter(({ stripe }) => ({ lateStripes: [stripe] })))
-  assert.ok(isMeshAfter(({ parent }) => ({ lostPeers: [parent] })))
-  assert.ok(!isMeshAfter(() => ({ lostPeers: ['somebody else'] })))
+  assert.deepEqual([100, 5000, 10_000].map(isMeshAfter), [false, false, true])
 })
 
 test('in a mesh, an accused peer is named to nobody and is not fed, but keeps its neighbours', () => {

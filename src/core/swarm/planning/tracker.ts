@@ -3,7 +3,7 @@
  *
  * A peer joins by announcing itself, and gets a new plan whenever its place changes. There are two kinds of plan. Trees
  * (`stripe-forest.ts`) cost the least, but give every peer the same load, so they suit only equal links. A mesh (`mesh-plan.ts`) lets each
- * link carry what it can. A large swarm begins with trees, and becomes a mesh for good as soon as a peer falls behind, loses its parent, or
+ * link carry what it can. A large swarm begins with trees, and becomes a mesh for good as soon as a peer falls behind or
  * is the cause of several complaints. A small one is a mesh from the start.
  *
  * A live content stays in its trees, because they have the least delay and its source sets the pace. There a peer that causes several
@@ -189,11 +189,7 @@ export class SwarmTracker {
     if (peer === undefined) return
     peer.haveBytes = message.haveBytes
     peer.isComplete ||= message.isComplete
-    if (this.#mesh === undefined && !peer.isComplete) {
-      const isBehind = this.#lag.isFallingBehind(id, peer.haveBytes, now)
-      const parents = this.#forest.nodes.get(id)!.parents.map((parent) => parent?.id)
-      if (isBehind || message.lostPeers.some((lost) => parents.includes(lost))) this.#becomeMesh()
-    }
+    if (this.#mesh === undefined && !peer.isComplete && this.#lag.isFallingBehind(id, peer.haveBytes, now)) this.#becomeMesh()
     if (this.#mesh === undefined) this.#reportedInTrees(peer, message, now)
     if (this.#mesh === undefined) return
     const node = this.#mesh.nodes.get(id)!
