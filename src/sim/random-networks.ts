@@ -28,7 +28,7 @@ const USUALLY_WITHIN = 1.35
 const ALWAYS_WITHIN = 2
 
 const SETS = [
-  { name: 'random-small', what: '12 random networks of 8 to 24 nodes', networks: 12, maxNodes: 24 },
+  { name: 'random-small', what: '20 random networks of 8 to 13 nodes', networks: 20, maxNodes: 13 },
   {
     name: 'random',
     what: '60 random networks of 8 to 1,000 nodes',

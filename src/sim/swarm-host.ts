@@ -192,7 +192,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   // ---- callbacks of the links and the network ----
 
   nextData(to: number, now: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined {
-    const range = this.peer.nextUpload(idOf(to), now, this.links.uplinkBytes)
+    const range = this.peer.nextUpload(idOf(to), now, this.peer.isMesh ? this.links.meshLimit(now) : Infinity)
     this.#carryOutAll(now)
     if (range === undefined) return undefined
     const { firstChunk, count } = range

@@ -91,9 +91,8 @@ export class SwarmLinks {
     this.#network = network
   }
 
-  /** The most bytes that all links together may have under way. */
-  get uplinkBytes(): number {
-    return this.#machine.uplink.limitBytes
+  meshLimit(now: number): number {
+    return this.#machine.uplink.meshLimit(now)
   }
 
   tripMs(other: number): number {

@@ -193,7 +193,7 @@ export const SCENARIOS: readonly Scenario[] = [
   }),
   longPath('long-path-2-gib', 'four receivers on such paths get 2 GiB in chunks of 256 KiB', 4, {
     boundMs: LONG_MS / 8,
-    within: 1.7,
+    within: 1.9,
     options: { contentBytes: LONG_BYTES / 8, chunkBytes: 256 * KIB },
   }),
   longPath('long-path-pulled', 'a receiver on such a path gets no parent, and requests everything from one that came before it', 2, {

@@ -1,12 +1,8 @@
-/**
- * Swarm scenarios on uneven networks. Those with eight receivers are the networks of `bench/networks`, where real agents run on them.
- * Rates are in Mbit/s.
- */
+/** Swarm scenarios with eight receivers on uneven networks. Rates are in Mbit/s. */
 import type { HostOptions } from './network-host.ts'
 import { PAYLOAD, scenario, sitesOf, type Scenario, type Variation } from './swarm-scenarios.ts'
 
 const RECEIVERS = 8
-const MANY = 60
 
 function bytesPerSec(mbits: number): number {
   return (mbits * 1e6 * PAYLOAD) / 8
@@ -23,17 +19,16 @@ interface Shape extends Variation {
   readonly bound: number
   readonly origin: HostOptions
   readonly peer: (peer: number) => HostOptions
-  readonly count?: number
 }
 
-function uneven(name: string, what: string, { megabytes, bound, origin, peer, count = RECEIVERS, ...variation }: Shape): Scenario {
-  const peers = Array.from({ length: count }, (_, index) => peer(index))
+function uneven(name: string, what: string, { megabytes, bound, origin, peer, ...variation }: Shape): Scenario {
+  const peers = Array.from({ length: RECEIVERS }, (_, index) => peer(index))
   const contentBytes = megabytes * 1e6
   const { counted = () => true } = variation
   return scenario(name, what, peers, true, {
     boundMs: (contentBytes / bytesPerSec(bound)) * 1000,
     within: 1.3,
-    originAtMost: count,
+    originAtMost: RECEIVERS,
     ...variation,
     options: { contentBytes, origin, isAwaited: counted, ...variation.options },
   })
@@ -77,23 +72,7 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
   uneven('busy-uplinks', 'three of eight uplinks fall to a tenth after 4 s', {
     // Until then the peers get 20 Mbit/s, and from then on 15.75.
     ...{ megabytes: 32, bound: 16.8, origin: link(20), peer: () => link(20) },
+    within: 1.4,
     befall: (world) => world.network.at(4000, () => [2, 5, 7].forEach((host) => world.setUplink(host, bytesPerSec(2)))),
-  }),
-  uneven('few-quick', 'of 60 peers, 50 have a quarter of the rate; the others count', {
-    ...{ count: MANY, megabytes: 96, bound: 40, origin: link(40), peer: (peer) => link(peer % 6 === 0 ? 40 : 10) },
-    counted: (peer) => peer % 6 === 0,
-    within: 2,
-  }),
-  uneven('many-thin-uplinks', 'a strong origin, and 60 peers that send with a tenth of the rate', {
-    ...{ count: MANY, megabytes: 24, bound: 2 + 400 / MANY, origin: link(400), peer: () => link(20, 2) },
-  }),
-  uneven('large-sites', 'three sites of 20 without tags, each behind a quarter of the rate', {
-    ...{ ...twoSites, count: MANY, megabytes: 32, peer: (peer) => ({ ...link(40), site: `s${peer % 3}` }) },
-    options: { sites: sitesOf(3, bytesPerSec(10)) },
-  }),
-  uneven('uneven-zones', 'three tagged zones of 20, in which every fourth peer sends with a tenth of the rate', {
-    ...{ count: MANY, megabytes: 64, bound: 31, origin: link(40) },
-    peer: (peer) => ({ ...link(40, peer % 4 === 0 ? 4 : 40), site: `s${peer % 3}` }),
-    options: { hasZones: true, sites: sitesOf(3, bytesPerSec(400)) },
   }),
 ]

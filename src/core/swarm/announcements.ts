@@ -1,5 +1,5 @@
 /**
- * A peer's reports about itself. Neighbours hear which chunks it has. The tracker hears its progress and its troubles.
+ * A peer's reports about itself. Neighbours hear which chunks it has. The tracker hears its progress and which peers are too slow.
  *
  * Neighbours are told in batches. Nearly all of them get the same batch, the chunks gained since the last one, so it is built once. Chunks
  * that a neighbour already has are not removed from it, because the gaps would make the list of ranges longer.
@@ -12,6 +12,13 @@ import { mergeRanges, splitRanges, type Ranges } from './ranges.ts'
 
 /** A neighbour counts as asking for this long after its last request, ms. */
 const ASKING_MS = 1000
+/** A child is slow if, for this long, it has this many more fresh runs waiting than the child with the fewest. */
+const SLOW_CHILD_RUNS = 6
+const SLOW_CHILD_MS = 150
+/** The period over which a peer checks whether it keeps up with sending to its children, ms. */
+const LOAD_PERIOD_MS = 500
+/** A peer is overloaded when more than this share of the runs queued for its children in a period stays unsent. */
+const OVERLOAD_SHARE = 0.5
 /**
  * When runs are rare, neighbours and tracker are told less often, but at least this often, ms. All announcements to the tracker cross the
  * origin's link: 300 peers that announced every two seconds filled half of a 200 kbit/s link.
@@ -35,12 +42,17 @@ export class Announcements {
   #announcedAt: number = -Infinity
   #lastKey = ''
   #lostPeers: string[] = []
+  #loadCheckedAt: number
+  #isOverloaded = false
+  /** Children reported as slow, and when. */
+  readonly #reportedAt: Map<string, number> = new Map()
   /** The chunks that are announced, if those are not all that are here. */
   #shown: Bitfield | undefined
 
   constructor(state: PeerState, now: number) {
     this.#state = state
     this.#startedAt = now
+    this.#loadCheckedAt = now
     state.timers.set('have', now + state.limits.fastHaveIntervalMs)
     if (!state.options.isOrigin) state.timers.set('announce', now + state.limits.earlyAnnounceIntervalMs)
   }
@@ -110,7 +122,7 @@ export class Announcements {
       for (let at = Math.max(0, logPosition - this.#base); at < this.#log.length; at += 2) if (!announced.has(this.#log[at]!)) return true
       return false
     }
-    this.#tellThose((one) => (isMesh && !one.isLeftOver ? !one.isOrigin && lacks(one) : now - one.askedAt < ASKING_MS))
+    this.#tellThose((one) => (isMesh ? !one.isOrigin && lacks(one) : now - one.askedAt < ASKING_MS))
   }
 
   #tellThose(isDue: (neighbour: Neighbour) => boolean): void {
@@ -156,13 +168,22 @@ export class Announcements {
     this.announceSoon(now)
   }
 
+  /** Called when a run is queued for a child that has a backlog. If the backlog is long, the tracker should hear of it at once. */
+  checkChild(child: Neighbour, now: number): void {
+    if (child.freshCount() < SLOW_CHILD_RUNS || now - child.freshSince < SLOW_CHILD_MS * this.#state.pace.slowness) return
+    if (now - (this.#reportedAt.get(child.id) ?? -Infinity) < LOAD_PERIOD_MS * this.#state.pace.slowness) return
+    this.#reportedAt.set(child.id, now)
+    this.announceSoon(now)
+  }
+
   announce(haveBytes: number, lateStripes: readonly number[], now: number): void {
     const { options, limits, timers, isDone, pace } = this.#state
     const isEarly = now - this.#startedAt < limits.earlyMs
     const pauseMs = Math.min((isEarly ? limits.earlyAnnounceIntervalMs : limits.announceIntervalMs) * pace.slowness, MAX_ANNOUNCE_PAUSE_MS)
     if (!options.isOrigin) timers.set('announce', now + pauseMs)
+    const slowPeers = this.#slowPeers(now)
     const lostPeers = this.#lostPeers
-    const key = `${haveBytes} ${isDone} ${lateStripes.join()}`
+    const key = `${haveBytes} ${isDone} ${lateStripes.join()} ${slowPeers.join()}`
     if (key === this.#lastKey && lostPeers.length === 0) return
     this.#lostPeers = []
     this.#lastKey = key
@@ -176,9 +197,44 @@ export class Announcements {
         haveBytes,
         isComplete: isDone,
         lateStripes: lateStripes.slice(0, MAX_STRIPES),
-        slowPeers: [],
+        slowPeers: slowPeers.slice(0, MAX_REPORTED),
         lostPeers,
       },
     })
+  }
+
+  /**
+   * The peers to report as slow: children with a much longer backlog than the others, and this peer itself if it cannot keep up. An equal
+   * backlog at all children means either a burst or an overload of this peer. Watching a whole period tells the two apart.
+   */
+  #slowPeers(now: number): string[] {
+    let least = Infinity
+    let waiting = 0
+    let pushed = 0
+    const children: Neighbour[] = []
+    for (const neighbour of this.#state.neighbours.values()) {
+      if (neighbour.subscription === undefined || neighbour.subscription.mask === 0) continue
+      // A child that has not cleared the waiting runs is not slow.
+      if (neighbour.hasFresh() && neighbour.fresh[neighbour.freshHead]! >= neighbour.clearTo) continue
+      children.push(neighbour)
+      least = Math.min(least, neighbour.freshCount())
+      waiting += neighbour.freshCount()
+      pushed += neighbour.freshPushed
+    }
+    if (now - this.#loadCheckedAt > LOAD_PERIOD_MS * this.#state.pace.slowness) {
+      const before = children.reduce((sum, child) => sum + child.freshWaitingBefore, 0)
+      this.#isOverloaded = children.length > 1 && least >= SLOW_CHILD_RUNS && waiting - before > OVERLOAD_SHARE * pushed
+      this.#loadCheckedAt = now
+      for (const child of children) {
+        child.freshWaitingBefore = child.freshCount()
+        child.freshPushed = 0
+      }
+    }
+    const base = children.length > 1 ? least : 0
+    const slow = children.filter(
+      (child) => child.freshCount() >= base + SLOW_CHILD_RUNS && now - child.freshSince >= SLOW_CHILD_MS * this.#state.pace.slowness,
+    )
+    const ids = slow.map((child) => child.id)
+    return this.#isOverloaded && !this.#state.options.isOrigin ? [...ids, this.#state.options.id] : ids
   }
 }

@@ -115,7 +115,7 @@ export interface AnnounceMessage {
   readonly isComplete: boolean
   /** Stripes whose parent fails to deliver runs that other peers already have. */
   readonly lateStripes: readonly number[]
-  /** Children with a long backlog. Only older agents name them, and only older trackers read them. */
+  /** Peers that receive far more slowly than the others. */
   readonly slowPeers: readonly string[]
   /** Peers that can't be reached or were dropped. */
   readonly lostPeers: readonly string[]

@@ -17,6 +17,13 @@ const LEAD_RUNS = 48
 /** Leading stripes wait at most `HOLD_MS` for a lagging one. After that, no stripe is held for `FREE_MS`. */
 const HOLD_MS = 150
 const FREE_MS = 2000
+/**
+ * While new chunks remain, the origin answers one request for an already sent range per this many new ranges. All chunks cross the origin's
+ * link, so every peer waits for a range that it sends twice.
+ */
+const NEW_PER_ASKED = 32
+/** If no peer has taken a new range for this long, requests are answered anyway, ms. */
+const UNTAKEN_MS = 250
 
 export class HandOut {
   readonly #state: PeerState
@@ -27,6 +34,10 @@ export class HandOut {
   #leadSince: number = Infinity
   /** Until when no stripe is held back, ms. */
   #freeUntil = 0
+  /** Counts of ranges sent for the first time and sent again, and the time of the last new one, ms. */
+  #newRanges = 0
+  #repeatedRanges = 0
+  #newAt = -Infinity
 
   constructor(state: PeerState) {
     this.#state = state
@@ -51,8 +62,21 @@ export class HandOut {
     return (Math.floor(this.#releasedBelow / runChunks) + LEAD_RUNS) * runChunks
   }
 
+  /** Whether a neighbour's next request may be answered now. */
+  maySendAsked(neighbour: Neighbour, now: number): boolean {
+    if (this.#state.options.isLive === true) return true
+    const first = neighbour.asked[0]
+    if (first === undefined || !this.released.has(first) || this.#releasedBelow >= this.#state.content.knownChunks) return true
+    return this.#repeatedRanges * NEW_PER_ASKED <= this.#newRanges || now - this.#newAt > UNTAKEN_MS
+  }
+
   /** A range is being sent. */
   sent(range: ChunkRange, now: number): void {
+    if (this.released.hasRange(range.firstChunk, range.count)) this.#repeatedRanges++
+    else {
+      this.#newRanges++
+      this.#newAt = now
+    }
     this.released.setRange(range.firstChunk, range.count)
     this.#noteLead(range.firstChunk, now)
     this.#advance()

@@ -12,7 +12,7 @@ const ALL_OF_IT = { runChunks: 1, stripes: 1, mask: 1 }
 /** A subscribed neighbour. See `subscribe` for `leftTo`. */
 function subscribed(leftTo?: number): Neighbour {
   const neighbour = new Neighbour('c', 'c:1', ALL)
-  neighbour.subscribe(ALL_OF_IT, leftTo)
+  neighbour.subscribe(ALL_OF_IT, leftTo, 0)
   neighbour.clearTo = ALL
   return neighbour
 }
@@ -32,7 +32,7 @@ test('the queue for a slow neighbour is bounded, and dropped runs are found agai
   const have = new Bitfield(ALL)
   for (let chunk = 0; chunk < ALL; chunk++) {
     have.set(chunk)
-    neighbour.pushFresh(chunk, 1)
+    neighbour.pushFresh(chunk, 1, chunk)
     assert.ok(neighbour.freshCount() <= 256)
   }
   const sent = drain(neighbour, have, 1).map(({ firstChunk }) => firstChunk)
@@ -48,7 +48,7 @@ function sentWhileComing(neighbour: Neighbour, then: (chunk: number) => void = (
   const sent: number[] = []
   for (let chunk = 0; chunk < ALL; chunk++) {
     have.set(chunk)
-    neighbour.pushFresh(chunk, 1)
+    neighbour.pushFresh(chunk, 1, chunk)
     then(chunk)
     if (chunk % 3 === 0) sent.push(takeNext(neighbour, have, ALL, 1, Infinity)!.firstChunk)
   }
@@ -63,7 +63,7 @@ test('runs that arrive faster than they can be sent are sent in order', () => {
 test('runs from before a subscription are sent before later ones, in order', () => {
   const neighbour = subscribed(0)
   const sent = sentWhileComing(neighbour, (chunk) => {
-    if (chunk === 40) neighbour.subscribe(ALL_OF_IT, chunk + 1)
+    if (chunk === 40) neighbour.subscribe(ALL_OF_IT, chunk + 1, chunk)
   })
   assert.deepEqual(sent, IN_ORDER)
 })

@@ -42,8 +42,6 @@ export class Neighbour {
   isOrigin = false
   /** The plan says that it is at another site. */
   isRemote = false
-  /** It is left over from the trees, so its site is unknown. It is asked for nothing. */
-  isLeftOver = false
   /** It had no run to request at the last search, and has announced nothing since. */
   isDry = false
   /** Chunks it has announced. */
@@ -66,6 +64,11 @@ export class Neighbour {
   /** Chunk ranges gained since it subscribed, `[first, count, …]`, oldest first from `freshHead` on. */
   fresh: number[] = []
   freshHead = 0
+  /** When `fresh` was last empty, ms. */
+  freshSince = 0
+  /** The fresh ranges queued in this period, and those that were waiting when it began. */
+  freshPushed = 0
+  freshWaitingBefore = 0
   /** Fresh ranges sent since the last requested range. */
   freshInTurn = 0
   /** Chunk ranges it asked for, `[first, count, …]`. */
@@ -142,11 +145,11 @@ export class Neighbour {
    * Restarts pushing. With `leftTo`, chunks go in order, and new ones are left to the scan until it has passed chunk `leftTo`. Without it,
    * new chunks go first.
    */
-  subscribe(subscription: Subscription, leftTo: number | undefined): void {
+  subscribe(subscription: Subscription, leftTo: number | undefined, now: number): void {
     this.subscription = subscription
     this.cursor = 0
     this.#leftTo = leftTo
-    this.#dropFresh()
+    this.#dropFresh(now)
   }
 
   /** Stops pushing the stripes that are not in `mask`, until it subscribes again. The scan finds the waiting chunks of the others. */
@@ -155,7 +158,7 @@ export class Neighbour {
     if (subscription === undefined || (subscription.mask & ~mask) === 0) return
     this.subscription = { ...subscription, mask: (subscription.mask & mask) >>> 0 }
     for (let at = this.freshHead; at < this.fresh.length; at += 2) this.leaveToScan(this.fresh[at]!, this.fresh[at + 1]!)
-    this.#dropFresh()
+    this.#dropFresh(this.freshSince)
   }
 
   hasFresh(): boolean {
@@ -170,11 +173,12 @@ export class Neighbour {
    * An origin needs this because it reads faster than it sends. It would otherwise send the end of its content before the middle, and then
    * get requests for the middle.
    */
-  pushFresh(first: number, count: number): void {
+  pushFresh(first: number, count: number, now: number): void {
+    this.freshPushed++
     const isFull = this.freshCount() >= MAX_FRESH
     if (this.#leftTo !== undefined && (isFull || this.cursor < this.#leftTo)) return this.leaveToScan(first, count)
     if (isFull) this.cursor = 0
-    if (isFull || !this.hasFresh()) this.#dropFresh()
+    if (isFull || !this.hasFresh()) this.#dropFresh(now)
     this.fresh.push(first, count)
   }
 
@@ -184,9 +188,10 @@ export class Neighbour {
     if (this.#leftTo !== undefined) this.#leftTo = Math.max(this.#leftTo, first + count)
   }
 
-  #dropFresh(): void {
+  #dropFresh(now: number): void {
     this.fresh.length = 0
     this.freshHead = 0
+    this.freshSince = now
   }
 
   /** Runs waiting in `fresh`. */
@@ -213,7 +218,7 @@ export class Neighbour {
 
   /** Whether one more run may be requested from it. */
   hasRoom(now: number): boolean {
-    return !this.isLeftOver && this.snubbedUntil <= now && (this.outstanding.size === 0 || this.outstandingBytes < this.windowBytes)
+    return this.snubbedUntil <= now && (this.outstanding.size === 0 || this.outstandingBytes < this.windowBytes)
   }
 
   /** It sent chunks, asked for or not: it is not silent. */

@@ -9,9 +9,6 @@ import { MAX_NAMED_PEERS, type NamedPeer, type PlanMessage } from './frames.ts'
 import { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
 
-/** A neighbour from the time of the trees is dismissed after this long without a request, ms. */
-const LEFT_OVER_MS = 2000
-
 export class Neighbourhood {
   readonly #state: PeerState
   readonly #contacts: Contacts
@@ -19,9 +16,6 @@ export class Neighbourhood {
   readonly #left: (neighbour: Neighbour, now: number) => void
   /** The peers that the plan places at other sites. */
   #remote: ReadonlySet<string | undefined> = new Set()
-  /** The neighbours from the time of the trees that no plan of the mesh has named. */
-  readonly #leftOver: Set<string> = new Set()
-  #meshAt = 0
 
   /** @param left called when a neighbour has been removed */
   constructor(state: PeerState, announcements: Announcements, left: (neighbour: Neighbour, now: number) => void) {
@@ -48,7 +42,7 @@ export class Neighbourhood {
     }
     const neighbour = new Neighbour(id, address ?? this.#contacts.addressOf(id), content.knownChunks)
     neighbour.isOrigin = this.#contacts.isOrigin(id)
-    this.#place(neighbour)
+    neighbour.isRemote = this.#remote.has(id)
     neighbour.tripMs = tripMs
     if (this.#state.isMesh) neighbour.beginMesh()
     neighbour.activeAt = now
@@ -91,18 +85,12 @@ export class Neighbourhood {
 
   // ---- connecting ----
 
-  /** Connects to those that the plan names. `isNewMesh` says that it is the first plan of a mesh. */
-  follow(plan: PlanMessage, isNewMesh: boolean, hadTrees: boolean, now: number): void {
+  /** Connects to those that the plan names. */
+  follow(plan: PlanMessage, now: number): void {
     const state = this.#state
     this.#contacts.plan(plan.peers)
     this.#remote = new Set(plan.mesh?.remote.map((index) => plan.peers[index]?.id))
-    if (isNewMesh) this.#meshAt = now
-    for (const neighbour of isNewMesh ? state.neighbours.values() : []) {
-      neighbour.beginMesh()
-      if (hadTrees) this.#leftOver.add(neighbour.id)
-    }
-    for (const { id } of plan.peers) this.#leftOver.delete(id)
-    for (const neighbour of state.neighbours.values()) this.#place(neighbour)
+    for (const neighbour of state.neighbours.values()) neighbour.isRemote = this.#remote.has(neighbour.id)
     for (const peer of plan.peers) {
       if (peer.id === state.options.id || this.#contacts.isBanned(peer.id, now)) continue
       const neighbour = state.neighbours.get(peer.id)
@@ -115,22 +103,6 @@ export class Neighbourhood {
         neighbour.isOrigin = true
       }
     }
-  }
-
-  /** A neighbour has made a request. Once it must have its plan of the mesh, that shows that the plan names this peer. */
-  wasAsked(neighbour: Neighbour, now: number): void {
-    if (neighbour.isLeftOver && now - this.#meshAt > LEFT_OVER_MS / 4 && this.#leftOver.delete(neighbour.id)) this.#place(neighbour)
-  }
-
-  /** Without a tracker every neighbour is needed, wherever it is. */
-  keepLeftOver(): void {
-    this.#leftOver.clear()
-    for (const neighbour of this.#state.neighbours.values()) this.#place(neighbour)
-  }
-
-  #place(neighbour: Neighbour): void {
-    neighbour.isRemote = this.#remote.has(neighbour.id)
-    neighbour.isLeftOver = this.#leftOver.has(neighbour.id)
   }
 
   /** Connects to the origin for a run that no neighbour has. Attempts are rate-limited. */
@@ -161,12 +133,12 @@ export class Neighbourhood {
 
   // ---- making room ----
 
-  /** Dismisses idle neighbours that are left over from the trees, and others too when more than half of the places are taken. */
+  /** When more than half of the places are taken, dismisses neighbours that have been idle for long. */
   dismissIdle(now: number): void {
     const { neighbours, limits } = this.#state
     for (const neighbour of neighbours.values()) {
-      const keptMs = neighbour.isLeftOver ? LEFT_OVER_MS : neighbours.size * 2 > limits.maxNeighbours ? limits.idleNeighbourMs : Infinity
-      if (now - neighbour.activeAt >= keptMs && this.#isIdle(neighbour)) this.#dismiss(neighbour, now)
+      if (neighbours.size * 2 <= limits.maxNeighbours) return
+      if (now - neighbour.activeAt >= limits.idleNeighbourMs && this.#isIdle(neighbour)) this.#dismiss(neighbour, now)
     }
   }
 

@@ -104,7 +104,7 @@ export interface PeerLimits {
   readonly tickMs: number
   /** How often the tracker hears of progress, ms. */
   readonly announceIntervalMs: number
-  /** The same during the first `earlyMs` of a transfer, while the tracker finds out whether the trees hold, ms. */
+  /** The same during the first `earlyMs` of a transfer, while the slow peers are still unknown, ms. */
   readonly earlyAnnounceIntervalMs: number
   readonly earlyMs: number
   /** The shortest time after which a run that others have, but the plan did not bring, counts as late, ms. */

@@ -107,6 +107,10 @@ export class SwarmPeer {
     return this.#state.wantedFrom
   }
 
+  get isMesh(): boolean {
+    return this.#state.isMesh || this.#seeding !== undefined
+  }
+
   get isDone(): boolean {
     return this.#state.isDone
   }
@@ -209,13 +213,14 @@ export class SwarmPeer {
    * `uplinkBytes` is the limit for the data under way on all links. A mesh sends runs in parts of half that, to keep a thin uplink free.
    */
   nextUpload(id: string, now: number, uplinkBytes: number = Infinity): ChunkRange | undefined {
-    const { have, content, isMesh, neighbours, runChunks } = this.#state
+    const { have, content, neighbours, runChunks } = this.#state
     const neighbour = neighbours.get(id)
     if (neighbour === undefined) return undefined
-    const partChunks = isMesh && have.count > 0 ? Math.max(1, Math.floor((uplinkBytes / 2) * (have.count / this.#haveBytes))) : Infinity
+    const partChunks = have.count > 0 ? Math.max(1, Math.floor((uplinkBytes / 2) * (have.count / this.#haveBytes))) : Infinity
+    const mostAsked = this.#handOut?.maySendAsked(neighbour, now) === false ? 0 : partChunks
     const range =
       this.#seeding === undefined
-        ? takeNext(neighbour, have, content.knownChunks, runChunks, this.#handOut?.holdFrom(now), partChunks)
+        ? takeNext(neighbour, have, content.knownChunks, runChunks, this.#handOut?.holdFrom(now), mostAsked)
         : this.#seeding.next(neighbour, now)
     if (range === undefined) neighbour.isOffered = false
     else this.#handOut?.sent(range, now)
@@ -242,17 +247,12 @@ export class SwarmPeer {
     const state = this.#state
     if (plan.runChunks !== state.runChunks) this.#changeRuns(plan.runChunks, now)
     const lastParents = state.parents
-    const isNewMesh = plan.mesh !== undefined && !state.isMesh
     state.isMesh = plan.mesh !== undefined
     state.stripes = plan.stripes
     state.parents = plan.parents.map((index) => (index < 0 ? undefined : plan.peers[index]?.id))
     this.#downloads.planned(plan, lastParents, now)
-    this.#neighbourhood.follow(plan, isNewMesh, lastParents.length > 0, now)
-    for (const neighbour of state.neighbours.values()) {
-      // In the trees the origin had announced everything, and so it was told nothing.
-      if (isNewMesh && neighbour.isOrigin) this.#announcements.tellAll(neighbour)
-      this.#subscribe(neighbour, now, isNewMesh)
-    }
+    this.#neighbourhood.follow(plan, now)
+    for (const neighbour of state.neighbours.values()) this.#subscribe(neighbour, now)
     this.#downloads.pickSoon(now)
   }
 
@@ -283,13 +283,13 @@ export class SwarmPeer {
   }
 
   /** Sends a neighbour a new subscription, if it differs from the last one. */
-  #subscribe(neighbour: Neighbour, now: number, isNewGeometry: boolean = false): void {
+  #subscribe(neighbour: Neighbour, now: number): void {
     const state = this.#state
     let mask = 0
     if (!this.isDone) state.parents.forEach((parent, stripe) => (mask |= parent === neighbour.id ? 1 << stripe : 0))
     this.#manifest.prefer(neighbour, now)
     const wantsManifest = this.#manifest.isWantedFrom(neighbour)
-    if (mask === neighbour.mask && wantsManifest === neighbour.isManifestParent && !(isNewGeometry && mask !== 0)) return
+    if (mask === neighbour.mask && wantsManifest === neighbour.isManifestParent) return
     this.#announcements.tell(neighbour)
     neighbour.mask = mask
     neighbour.isManifestParent = wantsManifest
@@ -310,10 +310,8 @@ export class SwarmPeer {
     const { timers } = this.#state
     if (isUp === this.#state.isTrackerUp) return
     this.#state.isTrackerUp = isUp
-    if (!isUp) {
-      timers.set('peers', now)
-      this.#neighbourhood.keepLeftOver()
-    } else {
+    if (!isUp) timers.set('peers', now)
+    else {
       timers.delete('peers')
       if (!this.options.isOrigin) this.#announcements.startAgain(now)
     }
@@ -339,7 +337,6 @@ export class SwarmPeer {
         return this.#theirLost(neighbour, message.ranges, now)
       case 'request':
         this.#announcements.wasAsked(neighbour, now)
-        this.#neighbourhood.wasAsked(neighbour, now)
         if (!noteAsked(neighbour, message.ranges, this.#state.content.knownChunks)) {
           return this.#neighbourhood.drop(from, 'it asked for more than a peer may have outstanding')
         }
@@ -347,7 +344,7 @@ export class SwarmPeer {
       case 'cancel':
         return noteServed(neighbour, message.ranges, this.#state.content.knownChunks)
       case 'subscribe':
-        return this.#theirSubscription(neighbour, message, message.manifestFrom)
+        return this.#theirSubscription(neighbour, message, message.manifestFrom, now)
       case 'clear':
         neighbour.clearTo = message.to
         return this.#state.offer(neighbour)
@@ -411,9 +408,9 @@ export class SwarmPeer {
     this.#downloads.pickSoon(now)
   }
 
-  #theirSubscription(neighbour: Neighbour, wanted: Subscription, manifestFrom: number): void {
+  #theirSubscription(neighbour: Neighbour, wanted: Subscription, manifestFrom: number, now: number): void {
     const { runChunks, stripes, mask } = wanted
-    neighbour.subscribe({ runChunks, stripes, mask }, this.options.isOrigin ? this.#state.content.knownChunks : undefined)
+    neighbour.subscribe({ runChunks, stripes, mask }, this.options.isOrigin ? this.#state.content.knownChunks : undefined, now)
     this.#children = this.#children.filter((child) => child !== neighbour)
     if (mask !== 0) {
       this.#children.push(neighbour)
@@ -505,8 +502,9 @@ export class SwarmPeer {
     this.#announcements.gained(firstChunk, count, now)
     for (const child of this.#children) {
       if (child === from || child.subscription === undefined) continue
-      if (this.#seeding === undefined) pushFresh(child, child.subscription, firstChunk, count)
-      this.#state.offer(child)
+      if (this.#seeding === undefined) pushFresh(child, child.subscription, firstChunk, count, now)
+      if (!child.isOffered) this.#state.offer(child)
+      else if (child.hasFresh()) this.#announcements.checkChild(child, now)
     }
     if (have.count === content.knownChunks) this.#checkDone(now)
   }

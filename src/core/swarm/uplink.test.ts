@@ -21,6 +21,7 @@ class World {
   /** The frames on the wire, in order. */
   readonly queue: Frame[] = []
   mostUnderWay = 0
+  isMesh = true
   #credit = 0
 
   constructor(rate: number, count: number) {
@@ -86,6 +87,7 @@ class Sender implements UplinkUser {
     this.ackedBytes += bytes
     this.movedAt = this.#world.now
     const { uplink, now } = this.#world
+    if (this.#world.isMesh) uplink.meshLimit(now)
     uplink.measured(bytes, loadBytes, now - at, now - at, now)
     uplink.add(this, -bytes)
     uplink.release(now)
@@ -138,6 +140,13 @@ test('a node that is receiving keeps a shorter queue than one that only sends', 
   for (const world of [sending, receiving]) world.start(10_000)
   assert.ok(receiving.underWay() < 110 * 2500, `${receiving.underWay()} bytes`)
   assert.ok(sending.underWay() > 150 * 2500, `${sending.underWay()} bytes`)
+})
+
+test('a node that serves only trees lets seconds of data wait', () => {
+  const world = new World(200, 30)
+  world.isMesh = false
+  world.start(30_000)
+  assert.ok(world.underWay() > 1500 * 200 && world.underWay() < 2500 * 200, `${world.underWay()} bytes`)
 })
 
 test('two links are limited only by their own windows, and an ended link frees its bytes for a third', () => {

@@ -15,11 +15,13 @@ const MIN_BYTES = 16 * 1024
 /** The least wait among the last frames is taken for the uplink's own queue. The others may have waited at their receivers. */
 const WAIT_SAMPLES = 6
 const WAIT_SPAN_MS = 250
-/** The queue that a node aims at while it receives data, ms. */
+/** The queue that a node aims at while it serves a mesh and receives data, ms. */
 const AIMED_WAIT_MS = 90
-/** The same for a node that has received no data for `RECEIVING_MS`. It has no download to protect. */
+/** The same for a node that has received no data for `RECENT_MS`. It has no download to protect. */
 const SENDER_WAIT_MS = 180
-const RECEIVING_MS = 2000
+/** The same for a node that has served no mesh for as long. Trees have fixed loads, and a short queue only lets a slow uplink run dry. */
+const TREE_WAIT_MS = 2000
+const RECENT_MS = 2000
 /** This many links are limited only by their own windows. A node of a tree has as many children. */
 const FREE_LINKS = 2
 /** A link is not counted if it acknowledges nothing for this many usual round trips, and at least for `MIN_STALLED_MS`. */
@@ -37,8 +39,9 @@ export interface UplinkUser {
 export class Uplink<User extends UplinkUser> {
   /** The current limit for data under way. */
   limitBytes: number = START_BYTES
-  /** When data last came on any link, ms. */
+  /** When data last came on any link, and when a mesh last had something to send, ms. */
   receivedAt: number = -Infinity
+  #meshAt = -Infinity
   readonly #onTurn: (user: User) => void
   /** The links with data under way. */
   readonly #users: Set<User> = new Set()
@@ -70,6 +73,12 @@ export class Uplink<User extends UplinkUser> {
     else this.#users.delete(user)
   }
 
+  /** A mesh is about to send. Returns the limit, which from now on keeps the queue short. */
+  meshLimit(now: number): number {
+    this.#meshAt = now
+    return this.limitBytes
+  }
+
   /** The bytes under way on all links. */
   get underWayBytes(): number {
     return this.#underWayBytes
@@ -80,12 +89,16 @@ export class Uplink<User extends UplinkUser> {
    * way. The limit moves towards the load that would wait for `AIMED_WAIT_MS`, as in FAST TCP, or doubles while nothing waits.
    */
   measured(bytes: number, loadBytes: number, tripMs: number, linkWaitMs: number, now: number): void {
-    const aimMs = now - this.receivedAt < RECEIVING_MS ? AIMED_WAIT_MS : SENDER_WAIT_MS
+    const meshMs = now - this.receivedAt < RECENT_MS ? AIMED_WAIT_MS : SENDER_WAIT_MS
+    const aimMs = now - this.#meshAt < RECENT_MS ? meshMs : TREE_WAIT_MS
     this.#tripMs += (tripMs - this.#tripMs) / 8
     const waitMs = Math.min(tripMs, this.#waits.add(linkWaitMs, now))
     const fitBytes = waitMs < aimMs / 2 ? 2 * loadBytes : (loadBytes * (tripMs - waitMs + aimMs)) / tripMs
     if (fitBytes < this.limitBytes && waitMs <= aimMs) return
-    this.limitBytes = Math.max(MIN_BYTES, this.limitBytes + (fitBytes - this.limitBytes) * Math.min(1, bytes / loadBytes))
+    this.limitBytes = Math.max(
+      aimMs === TREE_WAIT_MS ? START_BYTES : MIN_BYTES,
+      this.limitBytes + (fitBytes - this.limitBytes) * Math.min(1, bytes / loadBytes),
+    )
   }
 
   /** A link has ended. The caller subtracts its data with `add`. */

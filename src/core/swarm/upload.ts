@@ -25,13 +25,13 @@ export function covers(subscription: Subscription, chunk: number): boolean {
 }
 
 /** Queues new chunks for a child, cut into runs. Long ranges are left to the scan, which sends them in order. */
-export function pushFresh(child: Neighbour, subscription: Subscription, first: number, count: number): void {
+export function pushFresh(child: Neighbour, subscription: Subscription, first: number, count: number, now: number): void {
   const size = subscription.runChunks
   const end = first + count
   if (count > 64 * size) return child.leaveToScan(first, count)
   for (let from = first; from < end;) {
     const to = Math.min(end, (Math.floor(from / size) + 1) * size)
-    if (covers(subscription, from)) child.pushFresh(from, to - from)
+    if (covers(subscription, from)) child.pushFresh(from, to - from, now)
     from = to
   }
 }
@@ -65,7 +65,7 @@ export function noteServed(neighbour: Neighbour, ranges: Ranges, known: number):
  * @param known how many chunks the manifest knows
  * @param runChunks the longest range to send at once
  * @param holdFrom chunks from here on are held back
- * @param mostAsked the longest part of a requested run to send at once
+ * @param mostAsked the longest part of a requested run to send at once; with 0, requests wait
  */
 export function takeNext(
   neighbour: Neighbour,
@@ -102,7 +102,7 @@ function chooseNext(
 /** Takes the next range that the neighbour has requested. The caller counts it as served. */
 export function takeAsked(neighbour: Neighbour, have: Bitfield, runChunks: number, most: number = Infinity): ChunkRange | undefined {
   const { asked, served } = neighbour
-  while (asked.length > 0) {
+  while (asked.length > 0 && most > 0) {
     // The manifest may know more chunks than `have` covers yet.
     const end = Math.min(asked[0]! + asked[1]!, have.length)
     let first = have.nextSet(asked[0]!)

@@ -21,8 +21,6 @@ const STUCK_RUNS = 4
 const PENALTY_TIMES = 4
 /** While the link is busy with new runs, it repeats one run for this many new ones. */
 const NEW_PER_REPEAT = 8
-/** After the trees, their queues get this long to empty. A plan waits behind them, and would wait many times longer beside new runs, ms. */
-const DRAIN_MS = 300
 /**
  * The link has room to spare while it carries less than this share of its peak. A rate spans one patience, and the peak fades with each.
  */
@@ -61,7 +59,6 @@ export class SuperSeeding {
   /** Whether repeats take nothing from new runs, and the new runs since the last repeat. */
   #mayRepeat = false
   #newInTurn = 0
-  readonly #startAt: number
 
   /** Withdraws the origin's announcements. */
   constructor(state: PeerState, announcements: Announcements, now: number) {
@@ -69,10 +66,7 @@ export class SuperSeeding {
     this.#announcements = announcements
     this.#ratedAt = now
     announcements.withdraw()
-    // The chunks that went into the trees are spreading already.
-    for (const { served } of state.neighbours.values()) for (const range of served.ranges()) this.elsewhere(...range, now)
-    this.#startAt = this.released.count > 0 ? now + DRAIN_MS : now
-    this.#pushedAt = this.#startAt
+    this.#pushedAt = now
   }
 
   /** Whether `tick` has nothing left to do. */
@@ -85,7 +79,7 @@ export class SuperSeeding {
     const { have, runChunks } = this.#state
     let range = this.#mayRepeat || this.#newInTurn >= NEW_PER_REPEAT ? takeAsked(neighbour, have, runChunks) : undefined
     if (range !== undefined) this.#newInTurn = 0
-    else if (now >= this.#startAt && (neighbour.subscription?.mask ?? 0) !== 0) range = this.#push(neighbour, now)
+    else if ((neighbour.subscription?.mask ?? 0) !== 0) range = this.#push(neighbour, now)
     if (range === undefined) return undefined
     neighbour.served.setRange(range.firstChunk, range.count)
     this.#sentChunks += range.count
@@ -111,7 +105,7 @@ export class SuperSeeding {
     return undefined
   }
 
-  /** The trees or multicast carry these chunks. Those that were not handed out yet now need not be. */
+  /** A peer has these chunks, or multicast carries them. Those that were not handed out yet now need not be. */
   elsewhere(firstChunk: number, count: number, now: number): void {
     const end = Math.min(firstChunk + count, this.#state.have.length)
     this.released.grow(this.#state.have.length)

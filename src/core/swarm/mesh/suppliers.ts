@@ -14,7 +14,9 @@ const OUTSTANDING_MS = 500
 const MIN_OUTSTANDING_RUNS = 4
 /** The repairs of trees come in bursts, and may always have this much on quick links. */
 const REPAIR_BYTES = 1024 * 1024
-/** This many neighbours may each be asked for one run beyond that limit. Otherwise the slow ones would use it up. */
+/** Repairs wait behind the runs that the trees push, so this wait counts as shared, ms. */
+const REPAIR_WAIT_MS = 250
+/** In a mesh, this many neighbours may each be asked for one run beyond that limit. Otherwise the slow ones would use it up. */
 const FREE_SUPPLIERS = 12
 /** The least wait among this many answers is taken for a queue at this end. */
 const WAIT_SAMPLES = 8
@@ -54,7 +56,7 @@ export class Suppliers {
     }
     // A neighbour that answers in half the time of all others is not late, however much its answers vary.
     const sharedMs = Math.max(this.#waits.add(Math.max(0, latencyMs - neighbour.delayMs), now), Math.min(othersMs / 2, OUTSTANDING_MS))
-    neighbour.answered(latencyMs, bytes, now, sharedMs)
+    neighbour.answered(latencyMs, bytes, now, this.#state.isMesh ? sharedMs : REPAIR_WAIT_MS)
     if (!this.#isSpared(neighbour)) this.answerMs += (latencyMs - this.answerMs) / 8
   }
 
@@ -79,17 +81,19 @@ export class Suppliers {
 
   /** Whether the total allows one more request to this neighbour. */
   hasRoom(neighbour: Neighbour): boolean {
+    const { isMesh, pace } = this.#state
     const runBytes = this.#state.runBytes(0)
+    const free = isMesh ? FREE_SUPPLIERS : 0
     let bytes = 0
     let asked = 0
     let delayMs = Infinity
     for (const other of this.#state.neighbours.values()) {
       if (other.outstanding.size === 0) continue
-      bytes += other.outstandingBytes - (asked++ < FREE_SUPPLIERS ? runBytes : 0)
+      bytes += other.outstandingBytes - (asked++ < free ? runBytes : 0)
       delayMs = Math.min(delayMs, other.delayMs)
     }
-    if (neighbour.outstanding.size === 0 && (asked < FREE_SUPPLIERS || neighbour.isOrigin)) return true
-    const leastBytes = Math.max(MIN_OUTSTANDING_RUNS * runBytes, this.#state.isMesh ? 0 : REPAIR_BYTES / this.#state.pace.slowness)
+    if (isMesh && neighbour.outstanding.size === 0 && (asked < free || neighbour.isOrigin)) return true
+    const leastBytes = isMesh ? MIN_OUTSTANDING_RUNS * runBytes : REPAIR_BYTES / pace.slowness
     return bytes < Math.max(leastBytes, this.#rate * (OUTSTANDING_MS + (delayMs === Infinity ? 0 : delayMs)))
   }
 
@@ -99,8 +103,8 @@ export class Suppliers {
    */
   mayAsk(neighbour: Neighbour, now: number): boolean {
     if (!neighbour.hasRoom(now) || !this.hasRoom(neighbour)) return false
-    if (!this.#isSpared(neighbour) || neighbour.latencyMs < SPARED_SHARE * this.answerMs) return true
-    const others = [...this.#state.neighbours.values()].filter((one) => !this.#isSpared(one) && !one.isLeftOver)
+    if (!this.#state.isMesh || !this.#isSpared(neighbour) || neighbour.latencyMs < SPARED_SHARE * this.answerMs) return true
+    const others = [...this.#state.neighbours.values()].filter((one) => !this.#isSpared(one))
     if (2 * others.filter(({ outstanding }) => outstanding.size > 0).length < Math.min(FREE_SUPPLIERS, others.length || 1)) return true
     return neighbour.outstanding.size === 0 && now - neighbour.receivedAt > SPARED_PAUSE * neighbour.latencyMs
   }

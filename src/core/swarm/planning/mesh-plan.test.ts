@@ -12,7 +12,7 @@ function place(peer: number, sites: number, zone = ''): Place {
 
 function meshOf(places: readonly Place[]): MeshPlan {
   const mesh = new MeshPlan(ORIGIN, new Random('mesh'))
-  mesh.add(places)
+  for (const one of places) mesh.add(one)
   mesh.takeChanged()
   return mesh
 }
@@ -26,7 +26,7 @@ test('after any joins and departures, every peer is connected to one that is fed
     const mesh = meshOf([])
     for (const peer of steps) {
       const known = mesh.nodes.get(`p${peer}`)
-      if (known === undefined) mesh.add([place(peer, sites)])
+      if (known === undefined) mesh.add(place(peer, sites))
       else mesh.remove(known)
       mesh.takeChanged()
     }
@@ -72,12 +72,4 @@ test('the origin feeds another zone only through its gateways', () => {
     nodes.filter(({ isFed }) => isFed),
     nodes.filter(({ isGateway }) => isGateway),
   )
-})
-
-test('quick peers among many slow ones become neighbours, and are fed', () => {
-  const mesh = meshOf(Array.from({ length: 200 }, (_, peer) => place(peer, 1)))
-  const nodes = [...mesh.nodes.values()]
-  const quick = nodes.filter((_, peer) => peer % 40 === 39)
-  for (const now of [0, 1000]) for (const node of nodes) mesh.progressed(node, quick.includes(node) ? 4000 : 1000, now)
-  for (const node of quick) assert.ok(node.isFed && quick.every((other) => other === node || neighboursOf(node).has(other)))
 })

@@ -6,6 +6,7 @@
  * Every other peer has a few random neighbours at its own site. docs/specs/02-swarm.md §6.
  */
 import type { Random } from '../../lib/random.ts'
+import type { PlanMessage } from '../frames.ts'
 
 export interface Place {
   readonly id: string
@@ -19,9 +20,6 @@ export interface MeshNode extends Place {
   readonly named: Set<MeshNode>
   /** The nodes whose plans name it. */
   readonly namedBy: Set<MeshNode>
-  haveBytes: number
-  /** When its neighbours were last compared with it, ms. */
-  comparedAt: number
   isGateway: boolean
   /** It gets new runs from the origin. */
   isFed: boolean
@@ -37,17 +35,12 @@ const GATEWAYS = 12
 /** The neighbours that a node is given when it joins. Later nodes choose it about as often. */
 const NEIGHBOURS = 5
 const MIN_REMOTE_NEIGHBOURS = 2
-/** A node should have this many neighbours with at least `LEVEL_SHARE` of its bytes. That is checked once in `COMPARE_MS`. */
-const LEVEL_NEIGHBOURS = 4
-const LEVEL_SHARE = 0.85
-const COMPARE_MS = 1000
-const MAX_NEIGHBOURS = 32
-/** A new neighbour is the best of this many random candidates: in turns, the one with the most bytes and with the fewest neighbours. */
+/** A new neighbour is the one with the fewest neighbours among this many random candidates. */
 const CANDIDATES = 3
 
 export class MeshPlan {
   readonly nodes: Map<string, MeshNode> = new Map()
-  readonly originSite: string
+  readonly #origin: Place & { readonly site: string }
   readonly #random: Random
   /** The nodes that may be named, by site. */
   readonly #sites: Map<string, MeshNode[]> = new Map()
@@ -56,37 +49,20 @@ export class MeshPlan {
   #isFeedingDue = false
 
   constructor(origin: Place, random: Random) {
-    this.originSite = siteOf(origin)
+    this.#origin = { ...origin, site: siteOf(origin) }
     this.#random = random
   }
 
-  /** Adds peers. Those that are added together can all choose each other. */
-  add(places: readonly Place[]): void {
-    const nodes = places.map(({ id, address, zone }): MeshNode => {
-      const site = siteOf({ id, address, zone })
-      return {
-        id,
-        address,
-        zone,
-        site,
-        named: new Set(),
-        namedBy: new Set(),
-        haveBytes: 0,
-        comparedAt: -Infinity,
-        isGateway: false,
-        isFed: false,
-        canPassOn: true,
-        canBeFed: true,
-      }
-    })
-    for (const node of nodes) {
-      this.nodes.set(node.id, node)
-      if (!this.#sites.has(node.site)) this.#sites.set(node.site, [])
-      this.#sites.get(node.site)!.push(node)
-    }
-    for (const node of nodes) this.#promote(node)
-    for (const node of nodes) this.#connect(node)
+  add({ id, address, zone }: Place): MeshNode {
+    const site = siteOf({ id, address, zone })
+    const flags = { isGateway: false, isFed: false, canPassOn: true, canBeFed: true }
+    const node: MeshNode = { id, address, zone, site, named: new Set(), namedBy: new Set(), ...flags }
+    this.nodes.set(id, node)
+    this.#sites.set(site, [...(this.#sites.get(site) ?? []), node])
+    this.#promote(node)
+    this.#connect(node)
     this.#isFeedingDue = true
+    return node
   }
 
   remove(node: MeshNode): void {
@@ -118,30 +94,6 @@ export class MeshPlan {
     this.#connect(node, lost)
   }
 
-  /**
-   * Notes a node's progress. A node that is ahead of most of its neighbours gets one that is as far as itself, because slower ones have few
-   * runs for it. It also takes the place of a fed node that is far behind.
-   */
-  progressed(node: MeshNode, haveBytes: number, now: number): void {
-    node.haveBytes = haveBytes
-    if (!node.canBeFed || now - node.comparedAt < COMPARE_MS) return
-    node.comparedAt = now
-    const isLevel = (other: MeshNode): boolean => other.haveBytes >= LEVEL_SHARE * haveBytes
-    const all = new Set([...node.named, ...node.namedBy])
-    if ([...all].filter(isLevel).length >= LEVEL_NEIGHBOURS || all.size >= MAX_NEIGHBOURS) return
-    const isFit = (other: MeshNode): boolean => other !== node && !all.has(other) && isLevel(other) && other.namedBy.size < MAX_NEIGHBOURS
-    for (const other of this.#random.shuffle((this.#sites.get(node.site) ?? []).filter(isFit)).slice(0, LEVEL_NEIGHBOURS)) {
-      // A gateway takes each peer of its site that its plan names for a gateway too.
-      if (node.isGateway) this.#name(other, node)
-      else this.#name(node, other)
-    }
-    const behind = node.isFed || !this.#mayFeed(node) ? undefined : [...this.nodes.values()].find((other) => other.isFed && !isLevel(other))
-    if (behind === undefined) return
-    behind.isFed = false
-    node.isFed = true
-    this.#changed.add(behind).add(node)
-  }
-
   setFeedable(node: MeshNode, canBeFed: boolean): void {
     if (node.canBeFed === (canBeFed && node.canPassOn)) return
     node.canBeFed = !node.canBeFed
@@ -156,6 +108,14 @@ export class MeshPlan {
     const changed = [...this.#changed]
     this.#changed = new Set()
     return changed
+  }
+
+  planOf(node: MeshNode, runChunks: number): PlanMessage {
+    const all = [this.#origin, ...node.named]
+    const peers = all.map(({ id, address }, index) => ({ id, address, isOrigin: index === 0 }))
+    const remote = [...all.keys()].filter((index) => all[index]!.site !== node.site)
+    const mesh = { remote, isGateway: node.isGateway, isZoned: [node, ...all].some(({ zone }) => zone !== '') }
+    return { type: 'plan', runChunks, stripes: 1, parents: [node.isFed ? 0 : -1], peers, mesh }
   }
 
   /** Makes the node a gateway if its site needs one more, and returns whether it did. */
@@ -181,8 +141,7 @@ export class MeshPlan {
     const free = candidates.filter((other) => other !== node && other !== avoid && !node.named.has(other))
     for (; wanted > 0 && free.length > 0; wanted--) {
       const picks = Array.from({ length: CANDIDATES }, () => this.#random.pick(free))
-      const costOf = ({ haveBytes, namedBy }: MeshNode): number => namedBy.size - (wanted % 2 === 1 ? haveBytes : 0)
-      const other = picks.reduce((best, pick) => (costOf(pick) < costOf(best) ? pick : best))
+      const other = picks.reduce((best, pick) => (pick.namedBy.size < best.namedBy.size ? pick : best))
       free.splice(free.indexOf(other), 1)
       this.#name(node, other)
       if (node.isGateway) this.#name(other, node)
@@ -199,7 +158,7 @@ export class MeshPlan {
 
   /** Another zone gets its one copy through its gateways alone. */
   #mayFeed({ isGateway, site, zone }: MeshNode): boolean {
-    return isGateway || zone === '' || site === this.originSite
+    return isGateway || zone === '' || site === this.#origin.site
   }
 
   /** Fills the origin's places: with gateways, those at its own site first, and then with other peers unless they are in another zone. */
@@ -208,7 +167,7 @@ export class MeshPlan {
     const nodes = [...this.nodes.values()]
     const places = MAX_FED - nodes.filter(({ isFed }) => isFed).length
     if (places === 0) return
-    const rank = ({ isGateway, site }: MeshNode): number => (isGateway ? 0 : 2) + (site === this.originSite ? 0 : 1)
+    const rank = ({ isGateway, site }: MeshNode): number => (isGateway ? 0 : 2) + (site === this.#origin.site ? 0 : 1)
     const waiting = nodes.filter((node) => node.canBeFed && !node.isFed && this.#mayFeed(node))
     for (const node of this.#random
       .shuffle(waiting)

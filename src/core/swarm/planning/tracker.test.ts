@@ -200,8 +200,8 @@ test('a peer that can not reach its parent gets another one', () => {
   assert.ok(!parentsIn(plansOf(tracker).get(child)!).includes(parent))
 })
 
-test('in a live content, a peer with a late stripe is moved, but not within the pause, and not when its parent is late', () => {
-  const tracker = trackerWith({}, LIVE)
+test('a peer to which a stripe comes late is moved, but not again within the pause, and not when its parent is late itself', () => {
+  const tracker = trackerWith()
   join(tracker, 30)
   const { parent, child, stripe } = innerEdge(tracker)
   plansOf(tracker)
@@ -216,85 +216,91 @@ test('in a live content, a peer with a late stripe is moved, but not within the 
   assert.equal(plansOf(tracker).size, 0, 'it was moved just now')
 })
 
-test('in a live content, a peer that keeps starving its children becomes a leaf', () => {
-  const tracker = trackerWith({ reparentPauseMs: 1000 }, LIVE)
-  join(tracker, 40)
-  const { nodes } = tracker.forest()
-  for (let count = 0; count < 30 && nodes.get('p0')!.canPassOn; count++) {
-    const [child] = childrenOf(tracker, 'p0')
-    const stripe = nodes.get(child ?? '')?.parents.findIndex((parent) => parent?.id === 'p0') ?? -1
-    if (stripe >= 0) announce(tracker, child!, count, { lateStripes: [stripe] })
-    // The next peer to join gets the slot.
-    announce(tracker, `q${count}`, count)
+test('one parent that sees runs pile up is enough to make a leaf of a peer that gets far less than others', () => {
+  const tracker = trackerWith()
+  const ids = join(tracker, 40)
+  const now = progress(tracker, ids, 0, 4, (id) => (id === 'p0' ? 0.1 : 1))
+  const reporter = [...tracker.forest().nodes.get('p0')!.parents].find((parent) => !parent!.isOrigin)!.id
+  announce(tracker, reporter, now, { slowPeers: ['p0'] })
+  assert.equal(tracker.forest().nodes.get('p0')!.isSlow, true)
+  assert.deepEqual(childrenOf(tracker, 'p0'), [])
+})
+
+test('a peer that is held up for a moment is no leaf, also where runs pile up before it', () => {
+  const tracker = trackerWith()
+  const ids = join(tracker, 40)
+  let now = progress(tracker, ids, 0, 3)
+  for (let round = 0; round < 5; round++) {
+    now = progress(tracker, ids, now, 2, (id) => (id === 'p0' ? 0.1 : 1))
+    for (const { id, haveBytes } of tracker.peers())
+      announce(tracker, id, now, { haveBytes, slowPeers: childrenOf(tracker, id).filter((child) => child === 'p0') })
+    now = progress(tracker, ids, now, 1)
   }
-  assert.deepEqual(
-    [...nodes.values()].filter(({ canPassOn }) => !canPassOn).map(({ id }) => id),
-    ['p0'],
-  )
-  assert.ok(!tracker.isMesh)
+  assert.ok(tracker.forest().nodes.get('p0')!.canPassOn)
+})
+
+test('one report does not make a peer of normal speed a leaf, nor does the report of a stranger make a slow peer one', () => {
+  const tracker = trackerWith()
+  const ids = join(tracker, 40)
+  const now = progress(tracker, ids, 0, 4, (id) => (id === 'p0' ? 0.1 : 1))
+  const parents = tracker
+    .forest()
+    .nodes.get('p0')!
+    .parents.map((parent) => parent!.id)
+  const stranger = ids.find((id) => id !== 'p0' && !parents.includes(id))!
+  announce(tracker, stranger, now, { slowPeers: ['p0'] })
+  for (const id of ids.slice(1)) announce(tracker, id, now, { slowPeers: childrenOf(tracker, id).filter((child) => child !== 'p0') })
+  assert.ok([...tracker.forest().nodes.values()].every((node) => node.canPassOn))
+})
+
+test('a slow peer that then gets as much as others is an inner node again', () => {
+  const tracker = trackerWith()
+  const ids = join(tracker, 40)
+  const now = progress(tracker, ids, 0, 4, (id) => (id === 'p0' ? 0.1 : 1))
+  for (const id of ids) announce(tracker, id, now, { slowPeers: ['p0'] })
+  assert.equal(tracker.forest().nodes.get('p0')!.isSlow, true)
+  progress(tracker, ids, now, 8)
+  assert.equal(tracker.forest().nodes.get('p0')!.canPassOn, true)
+})
+
+test('a peer that reports overload for a second becomes a leaf, and one that reports it once does not', () => {
+  const tracker = trackerWith()
+  join(tracker, 40)
+  announce(tracker, 'p1', 1000, { slowPeers: ['p1'] })
+  for (let now = 1000; now <= 2000; now += 200) announce(tracker, 'p0', now, { haveBytes: now * RUN_BYTES, slowPeers: ['p0'] })
+  announce(tracker, 'p1', 4000, { slowPeers: ['p1'] })
+  const { nodes } = tracker.forest()
+  assert.deepEqual([nodes.get('p0')!.canPassOn, nodes.get('p0')!.isSlow, nodes.get('p1')!.canPassOn], [false, false, true])
+  assert.deepEqual(childrenOf(tracker, 'p0'), [])
+})
+
+test('a parent that starves more children than it has slots becomes a leaf, unless it has no more data than they do', () => {
+  for (const [has, isLeaf] of [
+    [100 * STEP_BYTES, true],
+    [0, false],
+  ] as const) {
+    const tracker = trackerWith({ reparentPauseMs: 1000 })
+    const now = progress(tracker, join(tracker, 40), 0, 3)
+    const { nodes } = tracker.forest()
+    for (let count = 0; count < 30 && nodes.get('p0')!.canPassOn; count++) {
+      announce(tracker, 'p0', now + count, { haveBytes: has })
+      const [child] = childrenOf(tracker, 'p0')
+      const stripe = nodes.get(child ?? '')?.parents.findIndex((parent) => parent?.id === 'p0') ?? -1
+      if (stripe >= 0) announce(tracker, child!, now + count, { lateStripes: [stripe] })
+      // The next peer to join gets the slot.
+      announce(tracker, `q${count}`, now + count)
+    }
+    assert.equal(nodes.get('p0')!.canPassOn, !isLeaf)
+  }
 })
 
 test('when half of all are leaves, no more are made', () => {
   const tracker = trackerWith()
   const ids = join(tracker, 20)
-  ids.forEach((id, index) => tracker.handle({ type: 'accused', from: ids[(index + 1) % ids.length]!, id }, 100))
-  assert.equal([...tracker.forest().nodes.values()].filter((node) => !node.canPassOn).length, 10)
-})
-
-test('a few peers are a mesh from the start: all know each other, and the origin is their only parent', () => {
-  const tracker = trackerWith({}, { receivers: 12 })
-  const ids = join(tracker, 12)
-  const plans = plansOf(tracker)
-  for (const id of ids) {
-    const plan = plans.get(id)!
-    assert.deepEqual(parentsIn(plan), ['origin'])
-    assert.deepEqual(plan.peers.map((peer) => peer.id).sort(), ['origin', ...ids.filter((other) => other !== id)].sort())
-    assert.deepEqual(plan.mesh, { remote: [], isGateway: true, isZoned: false })
-  }
-  for (const other of [{ receivers: 13 }, { receivers: 1 }, { contentBytes: 1e6 }, { contentBytes: undefined }, LIVE]) {
-    assert.ok(!trackerWith({}, { receivers: 5, ...other }).isMesh, JSON.stringify(other))
-  }
-})
-
-test('the trees stay while all keep the pace, also if a peer began late or is held up for a moment', () => {
-  const tracker = trackerWith()
-  const ids = join(tracker, 40)
-  let now = progress(tracker, ids, 0, 5, (id) => (id === 'p7' ? 0 : 1))
-  for (let round = 0; round < 5; round++) {
-    now = progress(tracker, ids, now, 3)
-    now = progress(tracker, ids, now, 1, (id) => (id === 'p3' ? 0.1 : 1))
-  }
-  assert.ok(!tracker.isMesh)
-})
-
-test('the trees become a mesh for all when a peer keeps falling behind, however many are slow', () => {
-  for (const slow of [1, 39]) {
-    const tracker = trackerWith()
-    const ids = join(tracker, 40)
-    progress(tracker, ids, 0, 6, (id) => (ids.indexOf(id) >= ids.length - slow ? 0.7 : 1))
-    assert.equal([...plansOf(tracker).values()].filter(({ mesh }) => mesh !== undefined).length, 40)
-  }
-})
-
-test('the trees become a mesh when one peer is in three complaints', () => {
-  const tracker = trackerWith()
-  join(tracker, 30)
-  const { child, stripe } = innerEdge(tracker)
-  const isMeshAfter = (now: number): boolean => {
-    announce(tracker, child, now, { lateStripes: [stripe] })
-    return tracker.isMesh
-  }
-  assert.deepEqual([100, 5000, 10_000].map(isMeshAfter), [false, false, true])
-})
-
-test('in a mesh, an accused peer is named to nobody and is not fed, but keeps its neighbours', () => {
-  const tracker = trackerWith({}, { receivers: 5 })
-  join(tracker, 5)
-  plansOf(tracker)
-  tracker.handle({ type: 'accused', from: 'p1', id: 'p0' }, 100)
-  const plans = plansOf(tracker)
-  assert.deepEqual([parentsIn(plans.get('p0')!), plans.get('p0')!.peers.length], [[undefined], 5])
-  for (const id of ['p1', 'p2', 'p3', 'p4']) assert.ok(plans.get(id)!.peers.every((peer) => peer.id !== 'p0'))
+  for (let now = 1000; now <= 3000; now += 200)
+    for (const id of ids) announce(tracker, id, now, { haveBytes: now * RUN_BYTES, slowPeers: [id] })
+  const leaves = [...tracker.forest().nodes.values()].filter((node) => !node.canPassOn)
+  assert.equal(leaves.length, 10)
 })
 
 test('a peer that has everything needs no parent', () => {
@@ -323,25 +329,73 @@ test('a restarted tracker plans from incoming announcements, even after its orig
   assert.ok(parentsIn(plans.get('p1')!).every((parent) => parent !== undefined && parent !== 'origin'))
 })
 
-test('the origin feeds no peer that multicast does not reach, while the session lasts', () => {
+void test('a peer that multicast does not reach is placed below one that it does, while the session lasts', () => {
   const tracker = trackerWith()
   const ids = join(tracker, 6)
-  const outside = childrenOf(tracker, 'origin')
+  const topOf = (): string[] => childrenOf(tracker, 'origin')
+  const outside = topOf()
+  const covered = ids.filter((id) => !outside.includes(id))
+  tracker.handle({ type: 'covered', ids: covered }, 100)
+  assert.ok(topOf().length > 0)
+  assert.deepEqual(
+    topOf().filter((id) => !covered.includes(id)),
+    [],
+  )
+  for (const id of outside) for (const parent of tracker.forest().nodes.get(id)!.parents) assert.notEqual(parent, undefined)
+  // One that joins later does not take their place, however quick it is.
+  announce(tracker, 'late', 200)
+  const now = progress(tracker, [...ids, 'late'], 200, 20)
+  assert.ok(topOf().every((id) => covered.includes(id)))
+  tracker.handle({ type: 'covered', ids: [] }, now)
+  assert.ok([...tracker.forest().nodes.values()].every((node) => node.canPassOn))
+})
+
+void test('no peer is made a leaf if multicast reaches none of the tracked peers', () => {
+  const tracker = trackerWith()
+  join(tracker, 3)
+  tracker.handle({ type: 'covered', ids: ['somebody else'] }, 100)
+  assert.ok([...tracker.forest().nodes.values()].every((node) => node.canPassOn))
+})
+
+test('a few peers are a mesh from the start: all know each other, and the origin is their only parent', () => {
+  const tracker = trackerWith({}, { receivers: 12 })
+  const ids = join(tracker, 12)
+  const plans = plansOf(tracker)
+  for (const id of ids) {
+    const plan = plans.get(id)!
+    assert.deepEqual(parentsIn(plan), ['origin'])
+    assert.deepEqual(plan.peers.map((peer) => peer.id).sort(), ['origin', ...ids.filter((other) => other !== id)].sort())
+    assert.deepEqual(plan.mesh, { remote: [], isGateway: true, isZoned: false })
+  }
+  for (const other of [{ receivers: 13 }, { receivers: 1 }, { contentBytes: 1e6 }, { contentBytes: undefined }, LIVE]) {
+    assert.ok(!trackerWith({}, { receivers: 5, ...other }).isMesh, JSON.stringify(other))
+  }
+})
+
+test('in a mesh, an accused peer is named to nobody and is not fed, but keeps its neighbours', () => {
+  const tracker = trackerWith({}, { receivers: 5 })
+  join(tracker, 5)
+  plansOf(tracker)
+  tracker.handle({ type: 'accused', from: 'p1', id: 'p0' }, 100)
+  const plans = plansOf(tracker)
+  assert.deepEqual([parentsIn(plans.get('p0')!), plans.get('p0')!.peers.length], [[undefined], 5])
+  for (const id of ['p1', 'p2', 'p3', 'p4']) assert.ok(plans.get(id)!.peers.every((peer) => peer.id !== 'p0'))
+})
+
+test('in a mesh, the origin feeds no peer that multicast does not reach, while the session lasts', () => {
+  const tracker = trackerWith({}, { receivers: 6 })
+  const ids = join(tracker, 6)
+  const outside = ids.slice(0, 2)
   const covered = ids.filter((id) => !outside.includes(id))
   const fed = (): string[] => [...plansOf(tracker)].filter(([, plan]) => parentsIn(plan).includes('origin')).map(([id]) => id)
   plansOf(tracker)
   tracker.handle({ type: 'covered', ids: covered }, 100)
-  assert.deepEqual(fed().sort(), covered)
+  assert.deepEqual(
+    [...plansOf(tracker)].map(([id, plan]) => [id, ...parentsIn(plan)]),
+    outside.map((id) => [id, undefined]),
+  )
   announce(tracker, 'late', 200)
   assert.ok(!fed().includes('late'))
   tracker.handle({ type: 'covered', ids: [] }, 300)
   assert.deepEqual(fed().sort(), ['late', ...outside].sort())
-})
-
-test('the trees stay if multicast reaches all peers, or none of them', () => {
-  const tracker = trackerWith()
-  const ids = join(tracker, 3)
-  tracker.handle({ type: 'covered', ids: ['somebody else'] }, 100)
-  tracker.handle({ type: 'covered', ids }, 200)
-  assert.ok(!tracker.isMesh)
 })

@@ -315,9 +315,9 @@ export class Link implements LinkOutlet {
     return !this.#machine.window.isEmpty
   }
 
-  /** The most bytes that all links of this node may have under way. */
-  get uplinkBytes(): number {
-    return this.#options.links.uplink.limitBytes
+  /** A mesh is about to send. Returns the most bytes that all links of this node may have under way. */
+  meshLimit(now: number): number {
+    return this.#options.links.uplink.meshLimit(now)
   }
 
   /** Bytes of chunks, of all contents, that are being read for the link or are not acknowledged yet. */

@@ -316,7 +316,7 @@ export class Session implements SessionState {
   /** Sends the next range on a link with room, or in its lanes. Returns its length in bytes, or 0 if there is none. */
   sendNext(link: Link, now: number): number {
     if (this.io.isBusy(link) || this.lanes.isAwaited(link)) return 0
-    const range = this.peer.nextUpload(link.name, now, link.uplinkBytes)
+    const range = this.peer.nextUpload(link.name, now, this.peer.isMesh ? link.meshLimit(now) : Infinity)
     if (range === undefined) {
       this.lanes.onSent?.()
       return 0
