@@ -159,3 +159,10 @@ test('a lack of file descriptors is no bug, in whichever way Node reports it', (
   assert.equal(codeOf('Worker initialization failure: EAGAIN', { code: 'ERR_WORKER_INIT_FAILED' }), 'internal')
   assert.equal(codeOf('no file is named EMFILE', {}), 'internal')
 })
+
+test('a full disk has its own code wherever a write meets it, but the limit of inotify does not', () => {
+  const errorOf = (fields: object): PolycastError => asPolycastError(Object.assign(new Error('no space'), fields))
+  assert.equal(errorOf({ code: 'ENOSPC', syscall: 'write' }).code, 'no-space')
+  assert.equal(errorOf({ code: 'EDQUOT', syscall: 'open', path: '/srv/a' }).message, 'The disk that holds /srv/a is full.')
+  assert.equal(errorOf({ code: 'ENOSPC', syscall: 'watch' }).code, 'internal')
+})

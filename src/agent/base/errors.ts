@@ -54,10 +54,18 @@ export function isPolycastError(error: unknown, code?: ErrorCode): error is Poly
   return error instanceof PolycastError && (code === undefined || error.code === code)
 }
 
-/** The error itself if it is a PolycastError, else an `internal` one around it. A lack of file descriptors has its own code. */
+/** The error itself if it is a PolycastError, else an `internal` one around it. A lack of descriptors or of space has its own code. */
 export function asPolycastError(error: unknown): PolycastError {
   if (error instanceof PolycastError) return error
-  return lackOfDescriptors(error) ?? fail('internal', { reason: error instanceof Error ? error.message : String(error) }, error)
+  const reason = error instanceof Error ? error.message : String(error)
+  return lackOfDescriptors(error) ?? lackOfSpace(error) ?? fail('internal', { reason }, error)
+}
+
+/** Any write may meet a full disk. Node names no path for a write to a descriptor. */
+function lackOfSpace(error: unknown): PolycastError | undefined {
+  // `watch` reports the limit of inotify with the same code.
+  if (!isRecord(error) || (error['code'] !== 'ENOSPC' && error['code'] !== 'EDQUOT') || error['syscall'] === 'watch') return undefined
+  return fail('no-space', { path: typeof error['path'] === 'string' ? error['path'] : 'the files being written' }, error)
 }
 
 /** Node reports the lack in three ways: by its code, in the message of a thread that cannot start, and by the bare number in `node:os`. */
