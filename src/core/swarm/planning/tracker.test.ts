@@ -367,7 +367,14 @@ test('a few peers are a mesh from the start: all know each other, and the origin
     assert.deepEqual(plan.peers.map((peer) => peer.id).sort(), ['origin', ...ids.filter((other) => other !== id)].sort())
     assert.deepEqual(plan.mesh, { remote: [], isGateway: true, isZoned: false })
   }
-  for (const other of [{ receivers: 13 }, { receivers: 1 }, { contentBytes: 1e6 }, { contentBytes: undefined }, LIVE]) {
+  for (const other of [
+    { receivers: 13 },
+    { receivers: 1 },
+    { contentBytes: 1e6 },
+    { contentBytes: undefined },
+    { originZone: 'a' },
+    LIVE,
+  ]) {
     assert.ok(!trackerWith({}, { receivers: 5, ...other }).isMesh, JSON.stringify(other))
   }
 })

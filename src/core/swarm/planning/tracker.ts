@@ -181,7 +181,8 @@ export class SwarmTracker {
       slackBytes: 64 * options.runBytes,
     })
     const { originId: id, originAddress: address, originZone: zone, receivers = Infinity, contentBytes = 0 } = options
-    const isMesh = receivers > 1 && receivers <= FEW_PEERS && contentBytes >= MIN_MESH_BYTES && options.isLive !== true
+    // Between zones, traffic costs money. A mesh would send runs out of the origin's zone and fetch them back.
+    const isMesh = receivers > 1 && receivers <= FEW_PEERS && contentBytes >= MIN_MESH_BYTES && options.isLive !== true && zone === ''
     this.#mesh = isMesh ? new MeshPlan({ id, address, zone }, options.random) : undefined
   }
 
