@@ -16,7 +16,7 @@ export interface Subscription {
 
 /** Limit for the chunk indices that a neighbour may name while the content's end is unknown. */
 export const MAX_CHUNKS: number = 4 * 1024 * 1024
-/** The first window for the repairs of trees. */
+/** The first window for the repairs of trees, and in a mesh for a neighbour whose round trip is above `LONG_PATH_MS`. */
 const START_WINDOW_BYTES = 256 * 1024
 const LONG_PATH_MS = 300
 /** An answer is late if it takes `LATE_MS` longer than this many times the path's delay. */

@@ -86,7 +86,7 @@ export class Uplink<User extends UplinkUser> {
 
   /**
    * A link's `bytes` were acknowledged after `tripMs`, and have waited `linkWaitMs` on their way. They were sent with `loadBytes` under
-   * way. The limit moves towards the load that would wait for `AIMED_WAIT_MS`, as in FAST TCP, or doubles while nothing waits.
+   * way. The limit moves towards the load that would wait as long as is aimed at, as in FAST TCP, or doubles while nothing waits.
    */
   measured(bytes: number, loadBytes: number, tripMs: number, linkWaitMs: number, now: number): void {
     const meshMs = now - this.receivedAt < RECENT_MS ? AIMED_WAIT_MS : SENDER_WAIT_MS

@@ -5,6 +5,7 @@
  * else can supply. A run from another site has one gateway that fetches it, chosen by rendezvous hashing, so it crosses the site's link
  * once. Other peers take it only when it is overdue and the link has room. docs/specs/02-swarm.md §5.
  */
+import { hashUnits } from '../../lib/text-hash.ts'
 import type { PlanMessage } from '../frames.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
@@ -29,21 +30,19 @@ const OVERDUE_COST = 1000
 
 export class RunChoice {
   readonly #state: PeerState
-  /** The hashes of the ids of the other gateways of this site; undefined if this peer is no gateway. */
-  #gateways: Map<string, number> | undefined
+  /** The ids of the other gateways of this site; undefined if this peer is no gateway. */
+  #gateways: string[] | undefined
   /** The smoothed time that neighbours at this site take to answer, ms. */
   #localMs = 0
   #isZoned = false
-  readonly #ownHash: number
 
   constructor(state: PeerState) {
     this.#state = state
-    this.#ownHash = hashOf(state.options.id)
   }
 
   planned({ peers, mesh }: PlanMessage): void {
     const local = peers.filter(({ isOrigin }, index) => !isOrigin && mesh?.remote.includes(index) === false)
-    this.#gateways = mesh?.isGateway === true ? new Map(local.map(({ id }) => [id, hashOf(id)])) : undefined
+    this.#gateways = mesh?.isGateway === true ? local.map(({ id }) => id) : undefined
     this.#isZoned = mesh?.isZoned === true
   }
 
@@ -102,23 +101,7 @@ export class RunChoice {
   /** Whether this peer fetches the run for its site. */
   #isOwn(run: number): boolean {
     if (this.#gateways === undefined) return false
-    const own = mix(this.#ownHash, run)
-    for (const [id, hash] of this.#gateways) if (mix(hash, run) > own && this.#state.neighbours.has(id)) return false
-    return true
+    const own = hashUnits(this.#state.options.id, run)
+    return !this.#gateways.some((id) => hashUnits(id, run) > own && this.#state.neighbours.has(id))
   }
-}
-
-/** FNV-1a over the code units. */
-function hashOf(id: string): number {
-  let hash = 0x811c9dc5
-  for (let at = 0; at < id.length; at++) hash = Math.imul(hash ^ id.charCodeAt(at), 0x01000193)
-  return hash
-}
-
-/** The finaliser of MurmurHash3. */
-function mix(hash: number, run: number): number {
-  let mixed = hash ^ Math.imul(run, 0x9e3779b1)
-  mixed = Math.imul(mixed ^ (mixed >>> 16), 0x85ebca6b)
-  mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35)
-  return (mixed ^ (mixed >>> 16)) >>> 0
 }
