@@ -52,6 +52,10 @@ export class SuperSeeding {
   readonly #stuckShares: WeakMap<Neighbour, number> = new WeakMap()
   #quickestMs = Infinity
   #pushedAt: number
+  /** The number of chunks that are here, and since when. The source is stalled if none has come for one patience. */
+  #haveCount = 0
+  #grownAt: number
+  #isStalled = false
   #sentChunks = 0
   #ratedAt: number
   #peakRate = 0
@@ -67,6 +71,7 @@ export class SuperSeeding {
     this.#ratedAt = now
     announcements.withdraw()
     this.#pushedAt = now
+    this.#grownAt = now
   }
 
   /** Whether `tick` has nothing left to do. */
@@ -86,7 +91,10 @@ export class SuperSeeding {
     return range
   }
 
-  /** A run goes to one subscriber as a whole, because peers request only from neighbours that have all of a run. */
+  /**
+   * A run goes to one subscriber as a whole, because peers request only from neighbours that have all of a run. For the same reason, a run
+   * in which the source has stalled goes to every subscriber.
+   */
   #push(neighbour: Neighbour, now: number): ChunkRange | undefined {
     const { have, runChunks } = this.#state
     const { clearTo, served } = neighbour
@@ -100,6 +108,8 @@ export class SuperSeeding {
         if (!isBegun) this.#give({ firstChunk: from, count: end - from, to: neighbour, at: now })
         return { firstChunk, count: Math.min(end, served.nextSet(firstChunk)) - firstChunk }
       }
+      const held = Math.min(end, clearTo, have.nextClear(firstChunk), served.nextSet(firstChunk))
+      if (this.#isStalled && held > firstChunk && !have.hasRange(from, end - from)) return { firstChunk, count: held - firstChunk }
       firstChunk = have.nextSetOutside(served, end)
     }
     return undefined
@@ -133,6 +143,8 @@ export class SuperSeeding {
     const subscribers = [...this.#state.neighbours.values()].filter(({ subscription }) => (subscription?.mask ?? 0) !== 0)
     const leader = subscribers.reduce<Neighbour | undefined>((a, b) => (b.announced.count > (a?.announced.count ?? -1) ? b : a), undefined)
     this.#measure(patienceMs, now)
+    if (this.#state.have.count !== this.#haveCount) [this.#haveCount, this.#grownAt] = [this.#state.have.count, now]
+    this.#isStalled = now - this.#grownAt > patienceMs
     while (this.#young.length > 0 && now - this.#young[0]!.at >= patienceMs) this.#review(this.#young.shift()!, patienceMs, now)
     this.#mayRepeat = this.#hasSpare || now - this.#pushedAt > patienceMs / 4
     if (this.#mayRepeat && this.#deferred.length > 0) this.#announcements.show(this.#deferred.splice(0), now)
