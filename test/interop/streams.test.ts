@@ -31,7 +31,7 @@ async function listAt(agent: Agent, name: string): Promise<string> {
 async function hasStopped(agent: Agent, name: string): Promise<void> {
   await until(`${agent.name} knows that ${name} has stopped`, async () => {
     const { streams } = await agent.api<StreamList>('GET', '/v1/streams')
-    return streams.every((one) => one.name !== name || one.state === 'ended')
+    return streams.every((one) => one.name !== name || ['ended', 'down'].includes(one.state))
   })
 }
 
@@ -185,9 +185,12 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
     await shell(t, b, `polycast stream send cam1 ${next}`)
     await outputOf(player)
     assert.deepEqual(readFileSync(file('moved.ts')).subarray(-5000), readFileSync(next).subarray(-5000))
+    // While d takes the stream for live, it would replace the ended list by one without the dead node's segments.
+    await hasStopped(d, 'cam1')
     await until('its list has ended', async () => (await listAt(d, 'cam1')).includes('ENDLIST'))
-    const [, last, first] = /~(\d+)\.ts\n#EXT-X-DISCONTINUITY\n.*\ncam1~(\d+)/.exec(await listAt(d, 'cam1')) ?? []
-    assert.equal(Number(first) - Number(last), 1, 'the numbers of segments go on')
+    const list = await listAt(d, 'cam1')
+    const [, last, first] = /~(\d+)\.ts\n#EXT-X-DISCONTINUITY\n.*\ncam1~(\d+)/.exec(list) ?? []
+    assert.equal(Number(first) - Number(last), 1, `the numbers of segments go on:\n${list}`)
     assert.match(await refusal(t, b, 'polycast stream play cam1 --from 1h -o -', 1), /may be at a, which is down/)
     await shell(t, b, `polycast stream play cam1 --from 1h --allow-gaps -o - | cmp - ${next}`)
   })
