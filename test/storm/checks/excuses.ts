@@ -46,6 +46,8 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'source-short': [outage],
   'delivered-files-missing': [removedByOwner],
   'content-not-found': [noHolder],
+  // A get says this instead if its node has a part of the content.
+  'transfer-stalled': [noHolder],
   'member-unreachable': [silentMember],
   'member-left': [stoppedMember],
   'api-unreachable': [agentDown],
