@@ -49,6 +49,25 @@ test('choosing files', async (t) => {
     for (const name of ['a', 'b']) assert.ok((await readFile(n1.received(`model/${name}`))).equals(blob))
   })
 
+  await t.test('a dry run refuses as the delivery would', async () => {
+    await put(source('shop'), { index: '1', config: '1' })
+    assert.match((await send('shop', '-n', '--dest', '.')).stdout, /n1: failed +dest-is-root/)
+    const release = ['-n', '--release', '--shared', 'config', '--shared', 'uploads/', '--shared', '.env']
+    await put(n1.received('shop'), { 'shared/.env': 'own' })
+    const { code, stdout } = await send('shop', ...release)
+    assert.deepEqual([code, stdout.match(/^n\d(?=: failed +shared-path-missing.*shared\/\.env)/gm)?.toSorted()], [3, ['n2', 'n3']])
+  })
+
+  await t.test('the sender does not remove its own source', async () => {
+    const build = sender.received('own/build')
+    await put(build, { a: '1', '.env': 'secret' })
+    const here = (...flags: string[]): Promise<CliResult> => sender.cli('send', build, '--to', 'name=s', '--here', ...flags)
+    assert.match((await here('--dest', 'own', '--delete')).stdout, /dest-not-writable.*would remove its own source/)
+    assert.match((await here('--dest', 'own/build', '--replace', '--exclude', '.env')).stdout, /would remove the excluded files/)
+    mustPass(await here('--dest', 'own/build', '--delete', '--exclude', '.env'))
+    assert.deepEqual(await namesIn(sender.received('own')), ['build', 'build/.env', 'build/a'])
+  })
+
   await t.test('a dry run tells the changes of each member, and makes none', async () => {
     const big = sampleBytes('big', 3 * MIB)
     await put(source('site'), { big, same: '1', edited: '1', 'old/page': '1', script: '1' })

@@ -1,14 +1,17 @@
 /**
- * Tells whether this process may make, rename and remove names, without trying it. An answer errs towards yes, and the real call then
- * reports its own error.
+ * Tells whether this process may make, rename and remove names, and give files away, without changing a name. An answer errs towards yes,
+ * and the real call then reports its own error.
  */
 import * as fs from 'node:fs'
 import { errnoName } from '../failures.ts'
 import type { NativePath } from '../native-path.ts'
+import { closing } from './closing.ts'
 import type { Directory } from './directory.ts'
 import type { Look } from './look.ts'
 
-const { W_OK, X_OK } = fs.constants
+const { W_OK, X_OK, O_DIRECTORY, O_WRONLY } = fs.constants
+/** Linux makes a file without a name with this flag of open(2). */
+const O_TMPFILE = 0o20000000 | O_DIRECTORY
 const STICKY = 0o1000
 /** Bits of capabilities(7). */
 const CAP_DAC_OVERRIDE = 1
@@ -33,6 +36,18 @@ export async function whyUnchangeable(directory: Directory, mayOpenUp: boolean):
     if (process.geteuid?.() !== 0 && hasCapability(CAP_DAC_OVERRIDE)) return undefined
     return mayOpenUp && isOwn(await fs.promises.stat(directory.at('.'))) ? undefined : error
   }
+}
+
+/** Whether a new file in a directory may be given to this owner and group. */
+export async function mayGiveAway(directory: Directory, uid: number | undefined, gid: number | undefined): Promise<boolean> {
+  if (process.platform !== 'linux' || (uid === undefined && gid === undefined)) return true
+  const mayChown = (handle: fs.promises.FileHandle): Promise<boolean> =>
+    handle.chown(uid ?? -1, gid ?? -1).then(
+      () => true,
+      (error: unknown) => errnoName(error) !== 'EPERM',
+    )
+  // File servers and some other file systems have no such files.
+  return closing(fs.promises.open(directory.at('.'), O_TMPFILE | O_WRONLY, 0o600), mayChown).catch(() => true)
 }
 
 /** Whether an entry of one directory may be removed or replaced by a rename. */

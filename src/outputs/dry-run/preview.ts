@@ -1,6 +1,8 @@
 /** A dry run at one destination. It makes and checks the plan of a real output from the content's fingerprints. Nothing is written. */
 import type { DeliveredRecords } from '../delivered.ts'
-import { OutputFailure } from '../failures.ts'
+import type { Directory } from '../disk/directory.ts'
+import { mayGiveAway } from '../disk/permissions.ts'
+import { NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
 import { shownPath, type Job, type OutputHost } from '../job.ts'
 import { atDestination, openJob } from '../output.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
@@ -43,8 +45,10 @@ export function previewOutput(
     const preview = await previewOf(job, source, plan, request)
     try {
       checkRemovalLimit(job, plan)
-      if (request.isComparison === true) return { preview }
+      if (request.isComparison === true) return await checkOwner(job, job.parent).then(() => ({ preview }))
       await checkFeasible(job, plan)
+      const made = plan.steps.find(({ action }) => action === 'make')
+      if (made !== undefined) await job.directories.in(made.home, (home) => checkOwner(job, home))
       await checkRoom(job, plan.steps)
       return { preview }
     } catch (error) {
@@ -52,6 +56,11 @@ export function previewOutput(
       return { preview, refusal: error }
     }
   })
+}
+
+/** An output finds this out with its first staged file. */
+async function checkOwner(job: Job, directory: Directory): Promise<void> {
+  if (!(await mayGiveAway(directory, job.rights.uid, job.rights.gid))) throw notWritable(shownPath(job, ''), NOT_TO_THEM)
 }
 
 async function previewOf(job: Job, source: PresentBytes, { steps, removals }: Plan, request: PreviewRequest): Promise<Preview> {

@@ -47,6 +47,17 @@ test('steps that the user may not take are found before the first change', onlyR
   assertRefused({ z: 'v1' }, { mode: '0640' }, /site\/z.*may not give files/)
 })
 
+test('a dry run refuses an owner or a group that the user may not give new files to', onlyRoot, (context) => {
+  const { root, foresee } = makeSite(context, {})
+  for (const placing of [{ owner: 'root' }, { group: 'root' }]) {
+    const order = { source: 'v1', dest: join(root, 'new'), records: join(root, 'records'), placing }
+    const { error = '' } = asNobody(order)
+    assert.match(error, /may not give files/)
+    assert.equal(asNobody({ ...order, isDryRun: true }).error, error)
+  }
+  assert.equal(foresee({ index: 'v2' }, { owner: 'nobody' }).error, undefined)
+})
+
 test('a stale file that cannot be removed is reported as left, and goes once it can', onlyRoot, (context) => {
   const { site, deliver, foresee } = makeSite(context, { 'old/page': 'v1' })
   const left = { count: 1, paths: ['old/page'] }

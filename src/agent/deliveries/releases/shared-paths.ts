@@ -14,6 +14,7 @@ import { lookAt } from '../../../outputs/disk/look.ts'
 import { rightsFor, setRights } from '../../../outputs/disk/rights.ts'
 import type { OrderedRights } from '../../../outputs/disk/rights.ts'
 import { nativePath, realPath } from '../../../outputs/native-path.ts'
+import { CURRENT } from '../../../outputs/release-links.ts'
 import { removeTree } from '../../../outputs/removal.ts'
 import { errnoOf, explainError } from '../../base/errno.ts'
 import { fail } from '../../base/errors.ts'
@@ -33,12 +34,23 @@ export interface Sharing {
 const SHARED = 'shared'
 /** A copy, until it is whole. */
 const UNFINISHED = '.polycast-copy'
+const NOT_IN_RELEASE = 'the release does not have it either'
 /** Begins the new name of a release's own entry that a link has replaced. It may hold data, so it stays as long as its release does. */
 const REPLACED = '.polycast-replaced-'
 
 /** A shared path as it is below a release: without the slash that marks a directory. */
 export function barePath(path: string): string {
   return path.replace(/\/$/, '')
+}
+
+/** For a dry run: refuses a shared path that neither the destination nor the content has. Errors: shared-path-missing. */
+export async function checkShared(dest: string, paths: readonly string[], entries: readonly TreeEntry[]): Promise<void> {
+  for (const path of paths) {
+    if (path !== barePath(path) || entries.some((entry) => entry.path === path)) continue
+    const found = await Promise.all([SHARED, CURRENT].map((folder) => realPath(join(dest, folder, path)).catch(() => undefined)))
+    if (found.every((real) => real === undefined))
+      throw fail('shared-path-missing', { path: join(dest, SHARED, path), reason: NOT_IN_RELEASE })
+  }
 }
 
 /** Errors: shared-path-missing, release-in-the-way. */
@@ -80,7 +92,7 @@ async function provide(sharing: Sharing, running: string | undefined, staged: st
   }
   const entries = []
   for await (const entry of samples(path)) entries.push(entry)
-  if (entries.length === 0 && given === path) throw missing('the release does not have it either')
+  if (entries.length === 0 && given === path) throw missing(NOT_IN_RELEASE)
   const copied = entries.length > 0 ? entries : [{ kind: 'directory', mode: 0o755, path } as const]
   await inShared(staged, async (shared) => {
     await removeTree(shared.at(UNFINISHED))

@@ -6,6 +6,7 @@ import { deserialiseError, fail, isPolycastError, serialiseError } from '../../.
 import type { PolycastError } from '../../../base/errors.ts'
 import type { Receipt } from '../delivery-info.ts'
 import type { InboundRecord } from '../ledger/ledger-records.ts'
+import { wantedPath } from './destination.ts'
 import { plainKind } from './kinds/plain-kind.ts'
 import { releaseKind } from './kinds/release-kind.ts'
 import { undoKind } from './kinds/undo-kind.ts'
@@ -44,7 +45,7 @@ export class InboundRun {
 
   /** Completes the sentence "It waits for …". Only the order's coordinator is told. Undefined while its transfer moves. */
   async waitOf(stage: RunStage, behind: string | undefined, asker: string): Promise<string | undefined> {
-    const { ticket, steps = {}, image, path, dest } = this.#record
+    const { ticket, steps = {}, image, path } = this.#record
     if (asker !== coordinatorOf(this.#record).name) return undefined
     if (stage === 'turn') return 'a turn in a batch'
     if (stage === 'confirmation') return `${asker} to confirm the order`
@@ -54,7 +55,7 @@ export class InboundRun {
     // A release and an undo run their hook as a part of the switch.
     const isSwitch = stage === 'place' && (steps.isRelease === true || steps.undoes !== undefined)
     const hook = stage === 'before' ? steps.before : stage === 'hook' || isSwitch ? steps.hook : undefined
-    return hook === undefined ? `the disk of ${path ?? dest}` : `the hook ${hook}`
+    return hook === undefined ? `the disk of ${path ?? wantedPath(this.#record)}` : `the hook ${hook}`
   }
 
   /** Stops the step under way, and releases the content. */

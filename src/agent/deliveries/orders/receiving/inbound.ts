@@ -264,7 +264,7 @@ export class Inbounds {
         // The coordinator repeats the offer until the directory is there, or its delivery has failed.
         throw fail('overloaded', { reason: 'the directory that it goes into is still being delivered' }, error)
       })
-      await checkPlace(this.#parts, terms, place, isTree)
+      await checkPlace(this.#parts, { id, ...terms }, place, isTree)
       terms.path = place.path
     }
     return { ...terms, ...(within === undefined ? {} : { within }) }

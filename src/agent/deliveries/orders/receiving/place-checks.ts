@@ -1,5 +1,9 @@
 /** Refuses an order that cannot be carried out at its destination, before anything is fetched. */
 import { basename, dirname } from 'node:path'
+import { isOwn } from '../../../../core/delivery/lead.ts'
+import { isWithin } from '../../../../outputs/disk/directory.ts'
+import { realPath } from '../../../../outputs/native-path.ts'
+import type { Placing } from '../../../../outputs/placing.ts'
 import { holdsReleases, RELEASES } from '../../../../outputs/release-links.ts'
 import { fail } from '../../../base/errors.ts'
 import type { ReleasePlace } from '../../releases/releases.ts'
@@ -7,21 +11,33 @@ import type { InboundTerms } from '../ledger/ledger-records.ts'
 import { checkCanBeWritten } from './destination.ts'
 import type { ReceivingParts } from './order-kind.ts'
 
-/** Errors: hook-unknown, dest-has-releases, those of `checkCanBeWritten` and of `Releases.check`. */
+/** Errors: hook-unknown, dest-has-releases, dest-not-writable, those of `checkCanBeWritten` and of `Releases.check`. */
 export async function checkPlace(
   parts: ReceivingParts,
-  { placing, steps: { hook, before, isRelease, isForced, undoes } = {} }: InboundTerms,
+  { id, placing, steps: { hook, before, isRelease, isForced, undoes } = {} }: InboundTerms & { readonly id: string },
   place: ReleasePlace,
   isTree: boolean | undefined,
 ): Promise<void> {
   if (isRelease !== true) {
     if (isForced !== true) await checkNoReleases(parts, place.path, placing?.delete === true || placing?.replace === true)
+    await checkSourceStays(parts, id, place.path, placing)
     await checkCanBeWritten(place.path, isTree, placing)
   }
   // An undo may find nothing to do.
   if (undoes !== undefined) return
   for (const name of [hook, before]) if (name !== undefined) parts.hooks.check(name)
   if (isRelease === true) await (await parts.releases()).check(place)
+}
+
+/** Refuses a delivery to the ordering node itself that would remove its source, or the files that were excluded from it. */
+async function checkSourceStays({ ledger, calls }: ReceivingParts, id: string, path: string, placing: Placing = {}): Promise<void> {
+  const order = ledger.orders.get(id)
+  if (order?.source.kind !== 'path' || !isOwn(order, calls.selfName) || (placing.delete !== true && placing.replace !== true)) return
+  const source = await realPath(order.source.path).catch(() => undefined)
+  if (source === undefined || !isWithin(path, source)) return
+  if (source !== path) throw fail('dest-not-writable', { path, reason: `the delivery would remove its own source, ${source}` })
+  if (placing.replace === true && order.choice?.rules !== undefined)
+    throw fail('dest-not-writable', { path, reason: 'it is the source, and replacing it would remove the excluded files' })
 }
 
 /** Refuses a plain delivery to a destination of releases, and one that would remove such a destination or its releases. */

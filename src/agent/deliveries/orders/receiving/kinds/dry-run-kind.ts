@@ -11,6 +11,7 @@ import { wordedFailure } from '../../../../base/output-failure.ts'
 import { orCancelled } from '../../../../transfer/contents/acquisitions.ts'
 import type { Sealed } from '../../../../transfer/contents/publications.ts'
 import { previewHostOf } from '../../../../transfer/data-plane/preview-host.ts'
+import { checkShared } from '../../../releases/shared-paths.ts'
 import type { InboundRecord } from '../../ledger/ledger-records.ts'
 import { deliveredRecords } from '../audit.ts'
 import { resolveWithin, wantedPath } from '../destination.ts'
@@ -31,6 +32,7 @@ export async function fetchAndPreview(content: OrderContent): Promise<Fetched> {
 async function previewFor(parts: ReceivingParts, record: InboundRecord, content: Sealed): Promise<Outcome> {
   const prints = await readFingerprints(parts, content)
   const { path, dest, request } = await chooseDestination(parts, record, prints.treeBytes > 0)
+  await checkShared(path, record.steps?.shared ?? [], prints.entries)
   const { attributes } = record
   const host = { ...(await previewHostOf(parts.dataPlane, parts.dataDirectory)), records: deliveredRecords(parts) }
   try {
@@ -50,7 +52,7 @@ async function chooseDestination(
   const { destRoots } = parts
   const { steps, placing = {}, within } = record
   const isRelease = steps?.isRelease === true
-  const place = await resolveWithin(destRoots, { ...record, createDirectories: false }, within).catch((error: unknown) => {
+  const place = await resolveWithin(destRoots, { ...record, isTree, createDirectories: false }, within).catch((error: unknown) => {
     if (!record.createDirectories || !isPolycastError(error, 'dest-missing-directory')) throw error
   })
   if (place === undefined) {
