@@ -326,6 +326,23 @@ test('send with the id of a delivery that has ended says that nothing was sent',
   assert.equal(String(await api.bed.delivered('n2', 'f')), 'first')
 })
 
+test('send with the id of a running delivery says that it has joined that one', async (t) => {
+  const api = await TestApi.open(t, ['n1', 'n2'])
+  const bytes = randomBytes(8 * KIB)
+  let finish = (): void => undefined
+  api.bed.cluster.source(URL_A, bytes, new Promise<void>((resolve) => (finish = resolve)))
+  const order = ['send', URL_A, '--to', 'all', '--id', 'once']
+  const first = start(api, order)
+  await until(() => api.bed.of('n1').find('once')?.info().state === 'running')
+  const second = start(api, [...order, '--json'])
+  await new Promise((resolve) => second.child.stdout?.once('data', resolve))
+  finish()
+  const [begun, again] = await Promise.all([first.result, second.result])
+  assert.deepEqual([begun.code, again.code], [0, 0])
+  assert.doesNotMatch(begun.stderr, /joined/)
+  assert.match(again.stdout, /"event":"done".*"This order has joined the delivery once, which was already running/)
+})
+
 test('a reader that stops reading is no failure', async (t) => {
   const api = await TestApi.open(t, ['n1'])
   const listing = start(api, ['content', 'ls'])

@@ -2,6 +2,8 @@
 import { z } from 'zod'
 import { onAbort } from '../../base/waiting.ts'
 import { deserialiseError, fail } from '../../base/errors.ts'
+import type { DeliveryEvent, DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
+import { isMadeId } from '../../deliveries/orders/ids.ts'
 import type { ReplyMode } from './api.ts'
 import { EventStream } from './event-stream.ts'
 import type { RouteReply, RouteRequest } from './route.ts'
@@ -28,6 +30,19 @@ export interface ReplyQuery {
 export interface Following<Event extends { event: string }, Info> {
   info(): Info
   follow(listener: (event: Event) => void): () => void
+}
+
+/** A delivery as a repeated order sees it. If the user chose its id and it still runs, a warning says that no new one began. */
+export function joined(delivery: Following<DeliveryEvent, DeliveryInfo>): Following<DeliveryEvent, DeliveryInfo> {
+  const { id, endedAt } = delivery.info()
+  if (isMadeId(id) || endedAt !== undefined) return delivery
+  const warning = `This order has joined the delivery ${id}, which was already running. To send a changed source, use another id.`
+  const warned = (info: DeliveryInfo): DeliveryInfo => ({ ...info, warnings: [...(info.warnings ?? []), warning] })
+  return {
+    info: () => warned(delivery.info()),
+    follow: (listener) =>
+      delivery.follow((event) => listener('delivery' in event ? { ...event, delivery: warned(event.delivery) } : event)),
+  }
 }
 
 /** Answers with the order as the client wants it; `onClose` is called when the client went away before the end. */

@@ -23,6 +23,8 @@ export function stateOf(order: ReceivedOrder): Exclude<DeliveryInfo['state'], 'p
   return receipts.length > 0 && done === receipts.length ? 'done' : done > 0 ? 'partial' : 'failed'
 }
 
+const READ_AGAIN = 'The source was read again during the delivery, so any change since the order was delivered too.'
+
 /** Why an ended delivery isn't done: undefined if it is. */
 export function partialError(order: ReceivedOrder): PolycastError | undefined {
   const shortfall = shortfallOf(Object.entries(order.members))
@@ -42,6 +44,7 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
   const { source, lead, steps = {} } = order
   const warnings = [
     ...(order.warnings ?? []),
+    ...(source.kind === 'path' && order.anewFrom !== undefined ? [READ_AGAIN] : []),
     ...departedWarning(order),
     ...revokedWarning(order),
     ...platformWarning(order),

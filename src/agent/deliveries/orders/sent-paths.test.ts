@@ -69,7 +69,7 @@ test('a source that changes while it is sent is read again, and the receivers ge
   const info = delivery.info()
   assert.equal(info.state, 'done')
   assert.equal(receiptOf(info, 'n2').status, 'done')
-  assert.deepEqual(info.warnings, ['told by the second reading'])
+  assert.match(info.warnings?.join('\n') ?? '', /^told by the second reading\nThe source was read again during the delivery.*$/)
   assert.deepEqual(
     inputs.map((input) => 'path' in input && input.orderedAt),
     [undefined, info.createdAt],

@@ -12,7 +12,7 @@ import type { SendOrder } from '../../../deliveries/orders/sending/orders.ts'
 import type { GetOrder } from '../../../deliveries/orders/getting/gets.ts'
 import { isContentId, isS3, parseSendSource } from '../../../transfer/contents/source-name.ts'
 import { mustHaveName, ownContent, withOwnSourceKey } from '../content-rights.ts'
-import { replyQuery, replyWith } from '../order-reply.ts'
+import { joined, replyQuery, replyWith } from '../order-reply.ts'
 import type { ReplyQuery } from '../order-reply.ts'
 import { json, lines, route } from '../route.ts'
 import type { Command } from '../../../../core/delivery/leadership/leadership-types.ts'
@@ -93,7 +93,8 @@ export const ORDER_ROUTES: readonly Route[] = [
       const { deliveries } = request.parts
       await request.parts.decided(request.body.selector)
       const same = await deliveries.orders.findSame(request.body)
-      if (same !== undefined) return replyWith(request, deliveries.cluster.watch(same), () => undefined)
+      if (same !== undefined) return replyWith(request, joined(deliveries.cluster.watch(same)), () => undefined)
+      const isRepeated = deliveries.find(request.body.id ?? '') !== undefined
       const isDetached = request.query.reply === 'start'
       const order = withOwnSourceKey(withoutOwnKeys(request.body, request.caller), request.caller)
       const delivery = await deliveries.send(order, isDetached, ageOf(request.raw), request.caller.signer).catch((error: unknown) => {
@@ -101,10 +102,10 @@ export const ORDER_ROUTES: readonly Route[] = [
         if (isPolycastError(error, 'delivery-moved')) return deliveries.cluster.show(String(error.params['id']))
         throw error
       })
-      if ('state' in delivery) return replyWith(request, deliveries.cluster.watch(delivery), () => undefined)
+      if ('state' in delivery) return replyWith(request, joined(deliveries.cluster.watch(delivery)), () => undefined)
       if (isDetached) await untilRead(request, delivery)
       else if (request.closed.aborted && request.body.id === undefined) delivery.cancel(LEFT)
-      return replyWith(request, delivery, () => undefined)
+      return replyWith(request, isRepeated ? joined(delivery) : delivery, () => undefined)
     },
   }),
   route<{ scope: 'node' | 'cluster' }>({
