@@ -332,6 +332,18 @@ test('the content of a running delivery stays, regardless of its holder', async 
   )
 })
 
+test('a content that an order needs outlives the delivered file that held it', async (context) => {
+  const { store } = await openSample(context, temporaryDirectory(context))
+  const dest = join(temporaryDirectory(context), 'app')
+  const [first, second] = [sampleOf('v1'), sampleOf('v2')]
+  const needed = await put(store, first, 'v1')
+  store.need(needed.id)
+  await needed.output(dest, { overwrite: true })
+  await (await put(store, second, 'v2')).output(dest, { overwrite: true })
+  assert.deepEqual(Buffer.from(await needed.readBytes(0, first.bytes.length)), Buffer.from(first.bytes))
+  assert.deepEqual(fs.readFileSync(dest), Buffer.from(second.bytes))
+})
+
 test('the last version that was written anywhere stays longest, also after a restart', async (context) => {
   const directory = temporaryDirectory(context)
   const out = temporaryDirectory(context)

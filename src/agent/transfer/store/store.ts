@@ -41,7 +41,7 @@ import { OpenFiles } from './disk/data-file.ts'
 import { randomName } from './disk/files.ts'
 import { findContents, type FoundContents } from './find-contents.ts'
 import { EvictionOrder } from './space/eviction-order.ts'
-import { diskSpace } from './space/free-space.ts'
+import { diskSpace, isDiskTight } from './space/free-space.ts'
 import { collectOrphans, removeUnfinished } from './space/garbage.ts'
 import type { Handover } from './placed/handover.ts'
 import { ImageRoom } from './space/image-room.ts'
@@ -452,7 +452,8 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     }
   }
 
-  output(content: Content, dest: string, options: OutputOptions, handover: Handover): Promise<Written> {
+  async output(content: Content, dest: string, options: OutputOptions, handover: Handover): Promise<Written> {
+    await this.#saveNeeded(resolve(dest), content)
     const source: OutputSource = {
       id: content.contentId ?? content.id,
       totalBytes: content.totalBytes ?? 0,
@@ -476,6 +477,14 @@ class StoreOnDisk implements Store, ContentHost<Content> {
         tell: (event) => this.report({ type: 'output', ...event }),
       }),
     )
+  }
+
+  /** Copies a content back into the store if an open order needs it, and its files are about to be replaced. Without room it is lost. */
+  async #saveNeeded(path: string, successor: Content): Promise<void> {
+    for (const old of this.#table.ofContentId(this.#versions.at(path)[0] ?? '')) {
+      if (old.contentId === successor.contentId || old.placedAt !== path || !this.isNeeded(old) || !this.#readable(old)) continue
+      if (!(await isDiskTight(old.directory, old.manifest))) await old.location.reclaim().catch(() => undefined)
+    }
   }
 
   // The table.
