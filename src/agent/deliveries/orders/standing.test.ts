@@ -111,6 +111,23 @@ test('a cancelled standing order is not done because its last member was', async
   assert.deepEqual([state, ...members.map(({ receipt }) => receipt?.status)], ['cancelled', 'done', 'done'])
 })
 
+test('a standing order is not done because an absent member returns while older orders are being ended', async (t) => {
+  const bed = await Bed.open(t, ['ci', 'web1', 'web2'])
+  let finish: ((notice: undefined) => void) | undefined
+  bed.of('ci').cluster.endReplaced = () => new Promise((resolve) => (finish = resolve))
+  bed.kill('web2')
+  const delivery = await bed.of('ci').send({ source: await bed.file('f', Buffer.from('v1')), selector: 'role=web', standing: true })
+  const events: string[] = []
+  delivery.follow(({ event }) => events.push(event))
+  await passUntil(bed.clock, () => finish !== undefined)
+  bed.cluster.pieceGate = () => new Promise(() => undefined)
+  await bed.start('web2', { role: 'web' })
+  await bed.shown('ci', delivery.id, ({ error }) => error === undefined)
+  finish!(undefined)
+  await until(() => events.includes('done') || events.includes('error'))
+  assert.equal(events.at(-1), 'error')
+})
+
 test('a failed member is tried again in growing pauses', async (t) => {
   const site = await ReleaseBed.open(t, ['ci'], 1)
   const { bed } = site

@@ -77,6 +77,8 @@ export class Outbound {
   /** Follows the delivery at its new coordinator, after this node has stepped down. */
   #watched: WatchedDelivery | undefined
   #hasCaughtUp = false
+  /** A standing order as it was when it began to stand. Its failed members may be tried again before its followers are told. */
+  #stood: DeliveryInfo | undefined
   #unwatch: (() => void) | undefined
   #resolveEnded: () => void = () => undefined
   #resolveFinished: () => void = () => undefined
@@ -236,6 +238,7 @@ export class Outbound {
       case 'served':
         return this.#supply.served()
       case 'end-replaced':
+        this.#stood = this.info()
         return this.#then(this.#parts.endReplaced(order), (notice) => ({ type: 'replaced-ended', ...(notice ? { notice } : {}) }))
       case 'progress': {
         if (output.members.length > 0) this.#standstill.moved()
@@ -248,7 +251,7 @@ export class Outbound {
         if (output.receipt.error?.code === 'delivery-superseded') this.#catchUpWith(output.receipt.member)
         return this.#followers.tell({ event: 'receipt', id, receipt: output.receipt })
       case 'at-rest':
-        return this.#followers.tell(lastEventOf(this.info())!)
+        return this.#followers.tell(lastEventOf(this.#stood?.error ? { ...this.#stood, ...this.#shownNotice } : this.info())!)
       case 'stalled':
         return log.warn(
           { logCode: 'delivery-stalled', delivery: id, member: output.member, reason: output.reason },
