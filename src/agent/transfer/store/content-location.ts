@@ -201,9 +201,12 @@ export class ContentLocation {
       for (const [chunk, count] of runsOf(manifest, have.ranges())) {
         const position = manifest.chunkOffset(chunk)
         const buffer = Buffer.allocUnsafe(manifest.rangeBytes(chunk, count))
-        bad.push(...(await readVerified(manifest, this.sources(), chunk, count, buffer)))
+        const unread = await readVerified(manifest, this.sources(), chunk, count, buffer)
         await content.data.write([buffer], position)
         content.pages.wrote(position, buffer.length)
+        // A running transfer may borrow more chunks meanwhile, so only the copied loans end.
+        for (let copied = chunk; copied < chunk + count; copied++) if (!unread.includes(copied)) content.loans.remove(copied)
+        bad.push(...unread)
       }
       await content.pages.sync()
       if (bad.length > 0) await content.drop(bad)

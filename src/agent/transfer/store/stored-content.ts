@@ -553,7 +553,7 @@ export class Content implements StoredContent, ContentState {
     await this.#reopen()
     await change()
     this.#isShared = false
-    this.loans.clear()
+    if (placements.length > 0) this.loans.clear()
     this.placedAt = at
     this.#takenBytes = diskBytes(this.directory)
     if (this.stamp !== undefined) this.stamp = await readStamp(this.path)

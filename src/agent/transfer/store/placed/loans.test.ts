@@ -15,6 +15,7 @@ import {
 } from '../testing/store-fixture.ts'
 import type { Sample } from '../testing/store-fixture.ts'
 import type { Store, StoredContent } from '../store.ts'
+import type { Content } from '../stored-content.ts'
 
 const FILE_BYTES = 4 * 1024 * 1024
 
@@ -61,6 +62,27 @@ test('a new version of a directory is delivered where the disk has no room for b
     assert.ok(Buffer.concat(delivered).equals(next.bytes.subarray(next.manifest.treeBytes)))
   }
   assert.ok(fs.statfsSync(directory).bfree * fs.statfsSync(directory).bsize > 8 * 1024 * 1024, 'nothing is there twice')
+})
+
+test('chunks that are borrowed while earlier loans are being copied stay borrowed', async (context) => {
+  const { store } = await openSample(context, temporaryDirectory(context))
+  const site = join(temporaryDirectory(context), 'site')
+  await (await put(store, version(1, 1, 1), 'site')).output(site)
+  const next = version(1, 2, 1)
+  const content = (await store.create(next.manifest, { name: 'site', dest: site })) as Content
+  await content.reuse(content.have.length >> 1)
+  const { data } = content
+  const write = data.write.bind(data)
+  data.write = async (...args) => {
+    data.write = write
+    await content.reuse(0)
+    return write(...args)
+  }
+  await content.location.readyForFetch(site)
+  for (let chunk = content.have.nextClear(0); chunk < content.have.length; chunk = content.have.nextClear(chunk))
+    await content.write(chunk, 1, partsOf(next, chunk, 1))
+  await content.finish()
+  assert.ok(await isWhole(content, next))
 })
 
 test('a content that was not delivered before a crash does not count as complete', async (context) => {
