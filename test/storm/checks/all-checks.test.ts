@@ -189,6 +189,10 @@ describe('excuses', () => {
   )
   const collected = (...members: string[]): Entries => ({ collections: members.map((member) => ({ member, from: 105_000, to: 105_001 })) })
   fires('fails', 'a content is not found though one member has it', { orders: [v1, get], ...collected('s1') }, collected('s1', 's2'))
+
+  const upload = failing(done('v1', 100, 110, { kind: 'upload', at: 's1' }), 'content-not-found')
+  const edits = [{ at: 104_000, place: PLACE, member: 's1', path: '' }]
+  fires('fails', 'an upload is collected at its origin while its order is open', { orders: [upload], ...collected('s1', 's2') }, { edits })
 })
 
 describe('standstill', () => {

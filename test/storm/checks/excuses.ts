@@ -95,8 +95,7 @@ function fullDisk({ history, order, member, span }: Failed): string | undefined 
 function spoiledSource({ history, order, span }: Failed): string | undefined {
   const { spoiled } = order.source
   if (spoiled === undefined || !overlaps(spoiled, span)) return undefined
-  const isCopyEdited = history.edits.some(({ member, place }) => member === order.at && place === order.place)
-  const hasCopy = order.isCopied === true && (order.acceptedAt ?? Infinity) < spoiled.from && !isCopyEdited
+  const hasCopy = order.isCopied === true && (order.acceptedAt ?? Infinity) < spoiled.from && !isEditedAtOrigin(history, order)
   return hasCopy ? undefined : 'a changed source'
 }
 
@@ -111,9 +110,13 @@ function outage({ history, order, span }: Failed): string | undefined {
   return nameOf(faultsAmong(history, [UPSTREAM]).find((fault) => overlaps(fault, span)))
 }
 
-/** Each node that has had a content may have dropped it, or be out of reach. */
+/**
+ * Each node that has had a content may have dropped it, or be out of reach. The origin of an open order drops nothing, but the delivered
+ * file may be its only copy of a source that cannot be read again.
+ */
 function noHolder({ history, order, member, span }: Failed): string | undefined {
-  const delivery = history.orders.find(({ id }) => id === order.source.deliveredBy)
+  const isGone = (order.kind === 'upload' || order.source.spoiled !== undefined) && isEditedAtOrigin(history, order)
+  const delivery = isGone ? order : history.orders.find(({ id }) => id === order.source.deliveredBy)
   if (delivery === undefined) return undefined
   const since = { from: delivery.from, to: span.to! }
   const isReplaced = history.orders.some((other) => other.place === delivery.place && other !== delivery && overlaps(other, since))
@@ -122,7 +125,12 @@ function noHolder({ history, order, member, span }: Failed): string | undefined 
     history.collections.some((collection) => collection.member === holder && overlaps(collection, since)) ||
     history.edits.some((edit) => edit.member === holder && edit.place === delivery.place) ||
     faultsAmong(history, [member, holder]).some((fault) => overlaps(effectOf(fault), fault.kind === 'full-disk' ? since : span))
-  return isReplaced || Object.keys(delivery.receipts).every(mayLack) ? 'the loss of each copy' : undefined
+  const holders = Object.keys(delivery.receipts).filter((name) => !isGone || name !== member)
+  return isReplaced || holders.every(mayLack) ? 'the loss of each copy' : undefined
+}
+
+function isEditedAtOrigin({ edits }: History, order: Order): boolean {
+  return edits.some(({ member, place }) => member === order.at && place === order.place)
 }
 
 /**

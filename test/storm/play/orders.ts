@@ -87,7 +87,9 @@ function recordReceipt({ fleet, recorder }: World, place: Place, order: Order, n
 function recordResult(world: World, { place }: OrderPlan, order: Order, { error, delivery, exitCode }: LastEvent): void {
   const { recorder } = world
   if (order.kind === 'get') recordReceipt(world, place, order, order.at, { at: recorder.now(), error: failureOf(error) })
-  order.result = { error: failureOf(error), origin: delivery?.origin, contentId: delivery?.contentId, exitCode }
+  // A delivery without a standby names no origin.
+  const origin = delivery && (delivery.origin ?? order.at)
+  order.result = { error: failureOf(error), origin, contentId: delivery?.contentId, exitCode }
   const done = Object.keys(order.receipts).filter((name) => order.receipts[name]!.error === undefined)
   const how = error === undefined ? 'is done' : `ends with ${error.code}`
   recorder.note(place.name, `${order.id} ${how} after ${recorder.now() - order.from} ms; done on ${done.toSorted().join(' ') || 'none'}`)
