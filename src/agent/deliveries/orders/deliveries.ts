@@ -148,7 +148,7 @@ export class Deliveries {
       orders: () => this.cluster.orders(),
       inUseHere: (params) => this.inbounds.releaseInUse(params),
     })
-    this.orders = new Orders({ ...common, outbounds, destinations: this.destinations, dataDirectory, timeoutMs })
+    this.orders = new Orders({ ...common, publications, outbounds, destinations: this.destinations, dataDirectory, timeoutMs })
   }
 
   /** Registers the calls of deliveries. The node answers them only after `resume`. */

@@ -62,7 +62,7 @@ export interface ReadingAgain {
 
 type PathInput = Extract<PublishInput, { path: string }>
 
-interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'time' | 'log'> {
+interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'time' | 'log'> {
   readonly known: KnownContents
   /** Loads the reader of S3's prefixes. */
   readonly prefixes: () => Promise<S3Prefixes>
@@ -79,6 +79,8 @@ const MAX_ENDS = 1024
 /** The publications of a node. */
 export class Publications {
   readonly #parts: Parts
+  /** Lets go of an uploaded content that waits for its order, by its id. */
+  readonly #awaiting = new Map<string, () => void>()
   readonly #bySwarm = new Map<string, Publication>()
   readonly #ends = new Map<string, Sealed | PolycastError>()
 
@@ -176,6 +178,19 @@ export class Publications {
    */
   want(swarmId: string): () => void {
     return this.#parts.dataPlane.watchSwarm(swarmId, () => undefined)
+  }
+
+  /** Keeps an uploaded content until `ordered` is called for it, or for `ms` if its client has gone. */
+  keepForOrder(contentId: string, ms: number): void {
+    const ends = [this.want(contentId), this.#parts.clock.schedule(ms, () => this.ordered(contentId))]
+    this.ordered(contentId)
+    this.#awaiting.set(contentId, () => ends.forEach((end) => end()))
+  }
+
+  /** The order for a content keeps it from now on, or was refused. */
+  ordered(contentId: string): void {
+    this.#awaiting.get(contentId)?.()
+    this.#awaiting.delete(contentId)
   }
 
   /** A complete content of this node as a publication. */

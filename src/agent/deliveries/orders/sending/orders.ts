@@ -15,6 +15,7 @@ import { fail, serialiseError } from '../../../base/errors.ts'
 import type { FileAttributes, Placing } from '../../../transfer/data-plane/output-request.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
 import { orCancelled } from '../../../transfer/contents/acquisitions.ts'
+import type { Publications } from '../../../transfer/contents/publications.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
 import { sourceText } from '../getting/get-run.ts'
@@ -91,6 +92,7 @@ export interface SendOrder extends StepWishes, ChoiceWishes {
 export type OrderedPlacing = Omit<Placing, 'spare' | 'dryRun' | 'isUnprivileged'>
 
 interface Parts extends Pick<OutboundParts, 'ledger' | 'calls' | 'clock' | 'time' | 'guard' | 'dataPlane' | 'supplies' | 'closing'> {
+  readonly publications: Pick<Publications, 'ordered'>
   readonly ranks: Ranks
   readonly outbounds: Outbounds
   readonly destinations: Destinations
@@ -151,6 +153,7 @@ export class Orders {
     const delivery = this.#send({ ...order, id }, { abort, isKept, ageMs, signer }).finally(() => {
       unlisten()
       this.#opening.delete(id)
+      this.#parts.publications.ordered(order.source)
     })
     // An order that was refused leaves its source alone, unless it runs although its record could not be written.
     delivery.catch(() => this.#outbounds.find(id) ?? abort.abort())

@@ -6,7 +6,7 @@ import { appendFile, chmod, mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
 import { toHex } from '../../../../core/lib/bytes.ts'
-import { until } from '../../../base/testing/test-time.ts'
+import { pass, until } from '../../../base/testing/test-time.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { loopbackSettings } from '../../../transfer/data-plane/testing/plane-settings.ts'
 import { encodeManifest, proofOf } from '../../../transfer/data-plane/uploads/upload-format.ts'
@@ -63,6 +63,25 @@ test('an upload gives the content that the agent makes of the same path', async 
     assert.deepEqual((await dataPlane.verify(await upload.finish())).bad, [])
     assert.equal((await (await dataPlane.publish({ path, hasTimes }, {})).sealed).contentId, upload.contentId, path)
   }
+})
+
+test('a finished upload is kept until its order begins, or for a minute', async (t) => {
+  const { bed, uploads, begin } = await setUp(t)
+  const finished = async (name: string): Promise<string> => {
+    const upload = await begin(await bed.file(name, randomBytes(KIB)))
+    await upload.send()
+    await upload.finish()
+    await uploads.end(upload.id, undefined)
+    return upload.contentId
+  }
+  const ids = [await finished('ordered'), await finished('abandoned')]
+  const wants = (): unknown[] => ids.map((id) => bed.node('n1').watchers.get(id)?.size)
+  assert.deepEqual(wants(), [1, 1])
+  // The fake node does not see the bytes, so the order is refused.
+  await assert.rejects(bed.awaited(bed.of('n1').send({ source: ids[0]!, selector: 'all' })))
+  assert.deepEqual(wants(), [0, 1])
+  await pass(bed.clock, 60_000)
+  assert.deepEqual(wants(), [0, 0])
 })
 
 test('chunks that arrived earlier, lie in another content, or repeat within the upload are not sent', async (t) => {

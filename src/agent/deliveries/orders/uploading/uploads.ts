@@ -63,7 +63,7 @@ const MAX_UPLOADS = 64
 const MAX_UPLOADS_OF_TOKEN = 32
 /** Bodies that are in memory at the same time, unless it is a single one. */
 const MAX_BODY_BYTES = 128 * 1024 * 1024
-/** An upload without a request for this long ends. Its chunks stay. */
+/** An upload without a request for this long ends, and its chunks stay. A finished one is kept this long for its order. */
 const IDLE_MS = 60_000
 /** A request waits at most this long for a plan, because proxies close silent connections. */
 const POLL_MS = 10_000
@@ -128,6 +128,7 @@ export class Uploads {
     return this.#serve(id, signer, async ({ contentId }) => {
       if (contentId === undefined) throw fail('bad-request', { reason: 'the upload has no manifest yet' })
       await this.#parts.intake.call('finish', id)
+      this.#parts.contents.publications.keepForOrder(contentId, IDLE_MS)
       await this.#unfinished.drop(contentId)
       return contentId
     })

@@ -92,7 +92,7 @@ export class BlobBed {
     const known = this.#knownOf(name)
     const transfers = new Transfers(node)
     const unused = (): never => assert.fail('these tests have no S3 and no hub')
-    const publications = new Publications({ dataPlane: node, calls, known, time, log, prefixes: unused, hubs: unused })
+    const publications = new Publications({ dataPlane: node, calls, known, clock, time, log, prefixes: unused, hubs: unused })
     const readings = new UrlReadings({ publications, known, clock, time, log, mustProve: false })
     // These tests have no deliveries, so no content is restricted to a selector.
     const mayHave = this.#options.isSecured ? (): 'open' => 'open' : undefined
