@@ -8,7 +8,7 @@ import type { Placing } from '../../outputs/placing.ts'
 import { Absence, eventsToTheEnd } from '../client/agent-absence.ts'
 import { Context } from '../client/context.ts'
 import type { CommonOptions } from '../client/context.ts'
-import { DeliveryView, warningLines } from '../deliveries/delivery-view.ts'
+import { DeliveryView, noticeLine, warningLines } from '../deliveries/delivery-view.ts'
 import { bytesPerSecond, milliseconds } from '../arguments/duration.ts'
 import { absolutePath, isThere } from '../arguments/exact-paths.ts'
 import { Failure, failure, INTERRUPTED } from '../client/failure.ts'
@@ -190,7 +190,7 @@ async function detach(context: Context, body: SendOrder): Promise<number> {
   const delivery = await context.api.json<DeliveryInfo>('POST', '/v1/deliveries?reply=start', { body })
   if (context.isJson) context.printJson(delivery)
   else {
-    context.note(warningLines(delivery))
+    context.note(warningLines(delivery) + noticeLine(delivery.notice))
     context.print(`${delivery.id}\n`)
   }
   return 0
