@@ -27,11 +27,11 @@ export function ownOptions(command: Command): Option[] {
   return command.options.filter(({ long = '', hidden }) => !hidden && !ofTable.includes(long))
 }
 
-/** The text of `--help` after the options: exit codes and examples. */
+/** The text of `--help` around the options: exit codes, and then examples. */
 export function notesOf(command: Command): string[] {
   const notes: string[] = []
-  if (command instanceof EventEmitter)
-    command.emit('afterHelp', { error: false, command, write: (text: string) => notes.push(text.trim()) })
+  const context = { error: false, command, write: (text: string) => notes.push(text.trim()) }
+  if (command instanceof EventEmitter) for (const event of ['afterHelp', 'beforeHelp']) command.emit(event, context)
   return notes
 }
 

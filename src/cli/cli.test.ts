@@ -7,6 +7,8 @@ import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
 import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import test from 'node:test'
+import type { Command } from 'commander'
+import { createProgram } from './program.ts'
 
 const { TestApi } = await import('../agent/api/http/testing/test-api.ts')
 const { jsonLines, MAIN, run, start } = await import('./testing/test-cli.ts')
@@ -207,6 +209,22 @@ test('--help lists every command in a group, begins with up, send and get, and h
     const example = new RegExp(`^Examples:\\n(?: {2}.*\\n)* {2}polycast ${name}\\b`, 'm')
     assert.match(stdout, example)
     assert.match((await run(api, name, '--help')).stdout, example)
+  }
+})
+
+test('the help of a command with many flags begins with examples, and has its flags in groups', async () => {
+  const withMany = (command: Command): Command[] => [
+    ...(command.options.length > 10 ? [command] : []),
+    ...command.commands.flatMap(withMany),
+  ]
+  const commands = withMany(await createProgram(true))
+  assert.ok(commands.length > 0)
+  for (const command of commands) {
+    let help = ''
+    command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp()
+    assert.match(help, /^Examples:\n {2}polycast /, command.name())
+    assert.doesNotMatch(help, /^Options:/m, command.name())
+    if (command.name() === 'send') assert.equal(/^ {2}(--[a-z-]+)/m.exec(help)?.[1], '--to')
   }
 })
 

@@ -45,9 +45,13 @@ export async function createProgram(hasAgentFlags: boolean): Promise<Command> {
     .version(version(), '--version', 'print the version')
     .helpOption('--help', 'show this help')
     .showHelpAfterError('(see --help)')
-    // The list shows bare names, so that each description fits on one line.
-    .configureHelp({ subcommandTerm: (command) => (command.parent === program ? command.name() : new Help().subcommandTerm(command)) })
-    .addHelpText('after', `${EXAMPLES}\n\nRun polycast COMMAND --help for the arguments and flags of a command.`)
+    .configureHelp({
+      // The list shows bare names, so that each description fits on one line.
+      subcommandTerm: (command) => (command.parent === program ? command.name() : new Help().subcommandTerm(command)),
+      groupItems: (all, visible, groupOf) => withGeneralLast(new Help().groupItems(all, visible, groupOf)),
+    })
+    .addHelpText('before', EXAMPLES)
+    .addHelpText('after', '\nRun polycast COMMAND --help for the arguments and flags of a command.')
     .enablePositionalOptions()
   for (const [heading, parts] of Object.entries(GROUPS)) {
     program.commandsGroup(heading)
@@ -59,6 +63,14 @@ export async function createProgram(hasAgentFlags: boolean): Promise<Command> {
     await addAgent(agent)
   }
   return program.helpCommand('help [command]', 'show the help of a command')
+}
+
+/** Moves the flags without a group, such as `--api`, behind those of a command's own groups. */
+function withGeneralLast<Item>(groups: Map<string, Item[]>): Map<string, Item[]> {
+  const general = groups.get('Options:')
+  if (general === undefined || groups.size === 1) return groups
+  groups.delete('Options:')
+  return groups.set('General:', general)
 }
 
 function addCompletion(program: Command): void {

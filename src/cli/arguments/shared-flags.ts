@@ -46,7 +46,7 @@ export function dataFlags(command: Command): Command {
     .option('--config <file>', 'configuration file of the agent (POLYCAST_CONFIG)')
 }
 
-/** The examples at the end of a command's help. */
+/** The examples with which a command's help begins. */
 export function examples(...lines: string[]): string {
-  return ['\nExamples:', ...lines].join('\n  ')
+  return `${['Examples:', ...lines].join('\n  ')}\n`
 }

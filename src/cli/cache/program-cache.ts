@@ -8,10 +8,16 @@ export function addCache(program: Command): void {
   const cache = program.command('cache').description('download models and packages through the cluster')
   apiCommand(cache, 'env', "print the variables that point pip, uv, npm, apt and Hugging Face at the agent's cache")
     .addHelpText(
+      'before',
+      examples(
+        'eval "$(polycast cache env)"      set the variables in this shell',
+        'sudo -E apt-get install clang     -E passes APT_CONFIG on',
+      ),
+    )
+    .addHelpText(
       'after',
       "\nThe names in the agent's option `cache` choose the tools: `hf` Hugging Face, `pypi` pip and uv, `npm` npm." +
-        '\nFor other upstreams with plain http it writes a file for apt into `~/.cache/polycast`, and sets `APT_CONFIG` to it.\n' +
-        examples('eval "$(polycast cache env)"      set them in this shell', 'sudo -E apt-get install clang     -E passes APT_CONFIG on'),
+        '\nFor other upstreams with plain http it writes a file for apt into `~/.cache/polycast`, and sets `APT_CONFIG` to it.',
     )
     .action(withAgent(async () => (await import('./cache-env.ts')).cacheEnv))
 }

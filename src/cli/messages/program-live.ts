@@ -1,6 +1,6 @@
 /** The commands of topics and live streams: names, flags, help. */
 import { InvalidArgumentError, Option, type Command } from 'commander'
-import { apiCommand } from '../arguments/shared-flags.ts'
+import { apiCommand, examples } from '../arguments/shared-flags.ts'
 import { withAgent } from '../arguments/actions.ts'
 
 /** `pub`, `sub`, `topic`. */
@@ -12,20 +12,23 @@ export function addTopics(program: Command): void {
     .option('--report', 'wait for the subscribed nodes and for the copies of the retained value; exit 3 if one is missing')
     .action(withAgent(async () => (await import('./pub.ts')).pub, 'end'))
   apiCommand(program, 'sub <topic...>', 'subscribe to topics; * matches one level, a final ** any')
+    .addHelpText('before', examples("polycast sub 'metrics/**' --last 10", 'polycast sub deploys --as web1 --exec ./on-deploy.sh'))
+    .optionsGroup('Where to begin:')
     .addOption(new Option('--last <n>', 'begin with the last messages of each topic').argParser(whole).conflicts(['from', 'since']))
     .addOption(new Option('--last-per-key', 'begin with the last value of each key').conflicts(['last', 'from', 'since']))
     .addOption(new Option('--from <seq>', 'begin at a sequence number; 0 is the oldest that is kept').argParser(whole).conflicts('since'))
     .option('--since <time>', 'begin this long ago (10m), or at a time (2026-01-31T12:00)')
+    .option('--as <name>', 'save the position under this name, and resume from it next time')
+    .optionsGroup('Reading:')
+    .option('--count <n>', 'exit after this many messages', whole)
+    .option('--exec <command>', 'run a shell command for each message, with the payload as its input; a failure ends the subscription')
     .addOption(
       new Option(
         '--slow <choice>',
         'when a second behind: keep reading (the default), skip to the newest, or take the newest of each key',
       ).choices(['wait', 'newest', 'keys']),
     )
-    .option('--as <name>', 'save the position under this name, and resume from it next time')
     .option('--publisher-timeout <time>', 'how long to wait for a publisher that is down; 1h with --as, else 30s')
-    .option('--count <n>', 'exit after this many messages', whole)
-    .option('--exec <command>', 'run a shell command for each message, with the payload as its input; a failure ends the subscription')
     .option('--verbose', 'also print topic, publisher and sequence number, and report when subscribed')
     .action(withAgent(async () => (await import('./sub.ts')).sub, 'handle'))
   const topic = program.command('topic').description('list, clear and remove topics')

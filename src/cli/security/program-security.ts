@@ -1,6 +1,6 @@
 /** The flags and help of the commands that secure a cluster. `join` is in program-cluster.ts, since unsecured clusters use it too. */
 import type { Command } from 'commander'
-import { collect, ownFiles, SELECTOR_HELP, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
+import { collect, ownFiles, SELECTOR_HELP, apiCommand, oneSelector, examples } from '../arguments/shared-flags.ts'
 import { standalone, withAgent } from '../arguments/actions.ts'
 
 /** `token`, `revoke`, `init`, `ca`, `keys`, `keygen`. */
@@ -23,12 +23,19 @@ export function addSecurity(program: Command): void {
 function addTokens(program: Command): void {
   const token = program.command('token').description('manage join tokens and API tokens; run it on a seed')
   apiCommand(token, 'create', 'create a token; for a machine, print the command that joins it')
+    .addHelpText(
+      'before',
+      examples('polycast token create', 'polycast token create --role deliver --name ci --to role=web --dest /srv/app --ttl 30d'),
+    )
+    .optionsGroup('All tokens:')
     .option('--role <role>', 'node (the default) or seed for machines; admin, deliver, read or live for users of the API')
     .option('--name <name>', 'the name of the machine that may join with it, or of the user who gives orders')
+    .option('--ttl <time>', 'let it expire after 15m, 24h (the default), 7d')
+    .optionsGroup('Tokens for machines:')
     .option('--uses <n>', 'admit this many machines; any number by default')
     .option('--group [name]', 'let its machines take the names of those of the group that have left or are dead')
     .option('--tag <key=value>', 'with --group: give its machines a tag that they cannot change; may be repeated', collect)
-    .option('--ttl <time>', 'let it expire after 15m, 24h (the default), 7d')
+    .optionsGroup('Limits of the role deliver:')
     .option('--to <selector>', `with --role deliver: only to these members: ${SELECTOR_HELP}`, oneSelector)
     .option('--dest <dir>', 'with --role deliver: only below this directory; may be repeated', collect)
     .option('--owner <account>', 'with --to or --dest: it may give files to this user or group; may be repeated', collect)
@@ -37,6 +44,7 @@ function addTokens(program: Command): void {
       'with --to or --dest: it may also deliver this name of the catalog, such as app:*; may be repeated',
       collect,
     )
+    .optionsGroup('Limits of the role live:')
     .option('--publish <pattern>', 'for the role live: it may publish on these topics, such as metrics/**; may be repeated', collect)
     .option('--subscribe <pattern>', 'for the role live: it may read these topics; may be repeated', collect)
     .option('--send-stream <name>', 'for the role live: it may send this stream, such as cam1 or cam*; may be repeated', collect)

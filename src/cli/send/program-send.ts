@@ -8,18 +8,32 @@ import type { RuleFlag } from '../arguments/rule-flags.ts'
 export function addSend(program: Command): void {
   const rules: RuleFlag[] = []
   const command = verbose(apiCommand(program, 'send <source>', 'deliver a path, a URL, a content id or name:NAME to members'))
+    .addHelpText(
+      'before',
+      examples(
+        'polycast send app.tar --to all',
+        'polycast send ./site --to role=web --dest /srv/site --exclude .git --delete',
+        'polycast send ./build --to role=web --dest /srv/app --release --batch 1,25%',
+      ),
+    )
+    .optionsGroup('Receivers:')
     .requiredOption('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`, oneSelector)
     .option('--here', 'also deliver to this machine, if the selector matches it')
+    .option('--standing', 'also deliver to members that join later, until it is cancelled or replaced')
     .option('--dest <path>', 'where members write it, below a root that they allow; by default its name')
+    .option('--mkdir', 'create directories of --dest that are missing')
+    .optionsGroup('The delivery:')
+    .option('-n, --dry-run', 'print what each member would write, replace and remove, and change nothing')
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')
     .option('--rate <rate>', "limit each machine's upload for this delivery: 20mbit, 5MB/s")
-    .option('--mkdir', 'create directories of --dest that are missing')
-    .option('--mode <bits>', "permission bits of the written files, such as 0640, instead of the source's")
-    .option('--owner <user>', 'the owner of the written files: a user name or number of the receiving machines')
-    .option('--group <group>', 'the group of the written files: a name or number')
-    .option('--times', 'keep the modification times of the source')
-    .option('--delete', 'remove every file that is not in the source, not only those from earlier deliveries')
-    .option('--replace', 'replace an existing directory in one step, with everything in it')
+    .option(
+      '--id <id>',
+      'your own id for the delivery; repeating it joins that delivery, or shows its result and sends nothing if it has ended',
+    )
+    .option('--detach', 'print the id of the delivery and leave it running')
+    .option('--watch', 'keep running, and deliver the path again after each change')
+    .option('--pause <time>', 'with --watch: how long the path must stay unchanged before it is delivered (2s)')
+    .optionsGroup('Choosing files:')
     .option(
       '--exclude <pattern>',
       'leave out paths that match, by the rules of .gitignore, or of hf download for hf://; members keep theirs',
@@ -28,40 +42,36 @@ export function addSend(program: Command): void {
     .option('--exclude-from <file>', 'read patterns from a file, such as .gitignore')
     .option('--copy-links', 'deliver the targets of symbolic links in place of the links')
     .option('--allow-empty', 'deliver a source without files, or one that is all excluded, with no refusal, question or warning')
-    .option('-n, --dry-run', 'print what each member would write, replace and remove, and change nothing')
+    .optionsGroup('Writing files:')
+    .option('--delete', 'remove every file that is not in the source, not only those from earlier deliveries')
+    .option('--replace', 'replace an existing directory in one step, with everything in it')
     .option('--max-delete <count>', 'fail on a member, without changes, if more files than this would be removed: 100, 10%')
+    .option('--mode <bits>', "permission bits of the written files, such as 0640, instead of the source's")
+    .option('--owner <user>', 'the owner of the written files: a user name or number of the receiving machines')
+    .option('--group <group>', 'the group of the written files: a name or number')
+    .option('--times', 'keep the modification times of the source')
+    .optionsGroup('Releases and hooks:')
     .option('--release', 'members write it to a folder below DEST/releases, and switch the link DEST/current to it')
-    .option('--force', 'write to a destination that holds releases, although --release is not given')
     .option('--keep <count>', 'number of releases to keep on each member; 3 by default')
     .option('--shared <path>', 'link this path of a release to DEST/shared; end a directory with a slash; may be repeated', collect)
     .option('--before <hook>', 'run this hook in the folder of a release before the switch; if it fails, the member does not switch')
     .option('--then <hook>', "run this hook from each member's configuration once the content is in place")
     .option('--batch <sizes>', BATCH_HELP)
     .option('--max-failed <count>', MAX_FAILED_HELP)
-    .option('--standing', 'also deliver to members that join later, until it is cancelled or replaced')
+    .option('--force', 'write to a destination that holds releases, although --release is not given')
+    .optionsGroup('The source:')
     .option('--upload', 'upload the path from this machine to the agent; the default for a deliver token on another machine')
     .option('--agent-path', "send the path of the agent's machine, whatever this machine has there")
-    .option('--watch', 'keep running, and deliver the path again after each change')
-    .option('--pause <time>', 'with --watch: how long the path must stay unchanged before it is delivered (2s)')
     .option('--name <name>', 'the name of the content')
     .option('--fresh', FRESH_HELP)
+    .option('--header <header>', HEADER_HELP, collect)
+    .option('--source-key <key>', KEY_HELP)
     .option('--stale-if-error', STALE_HELP)
     .option('--no-stale-if-error', NO_STALE_HELP)
-    .option('--source-key <key>', KEY_HELP)
-    .option('--header <header>', HEADER_HELP, collect)
-    .option(
-      '--id <id>',
-      'your own id for the delivery; repeating it joins that delivery, or shows its result and sends nothing if it has ended',
-    )
-    .option('--detach', 'print the id of the delivery and leave it running')
     .addHelpText(
       'after',
       '\nExit code: 0 all have it, 3 some or none, or it has paused, 1 the source failed. Ctrl-C cancels the delivery.' +
         '\nSockets, pipes, devices, and files that are deleted while a directory is read are skipped and listed; this is not a failure.',
-    )
-    .addHelpText(
-      'after',
-      examples('polycast send app.tar --to all', 'polycast send ./build --to role=web --dest /srv/app --release --batch 1,25%'),
     )
     .action(async (source: string, options: { to: string }) => {
       const { send } = await import('./send.ts')

@@ -5,8 +5,13 @@ import { standalone } from '../arguments/actions.ts'
 
 export function addUp(program: Command): void {
   ownFiles(program.command('up').description('start the agent: create a secured cluster, or join one'))
+    .option('--json', 'print JSON, and ask no questions')
+    .addHelpText('before', examples('polycast up', 'polycast up --join 10.0.0.1:7947 --token pc1.… --tag role=web'))
+    .optionsGroup('Joining a cluster:')
     .option('--token <token>', 'join with this token from polycast up or token create; - reads it from standard input')
     .option('--join <addresses>', 'join through these seeds instead of searching the network: HOST[:PORT], comma-separated')
+    .option('--tag <key=value>', 'give this machine a tag, which lasts over restarts; may be repeated', collect)
+    .optionsGroup('Creating a cluster:')
     .addOption(new Option('--new', 'create a cluster, even if the network already has one').conflicts(['token', 'join']))
     .addOption(
       new Option('--address <host>', 'the address that other machines use to join a new cluster: HOST or HOST:PORT').conflicts([
@@ -14,10 +19,9 @@ export function addUp(program: Command): void {
         'join',
       ]),
     )
-    .option('--tag <key=value>', 'give this machine a tag, which lasts over restarts; may be repeated', collect)
+    .optionsGroup('Running the agent:')
     .option('--service', 'install the systemd service if it is missing, and enable it; needs root')
     .option('--no-service', 'run the agent in the background, until the next boot')
-    .option('--json', 'print JSON, and ask no questions')
     .addHelpText(
       'after',
       '\nOn a terminal it asks for a token if it finds a cluster, and offers to install the service.' +
@@ -25,6 +29,5 @@ export function addUp(program: Command): void {
         '\nWith --token and another --name, a clone becomes a machine of its own.' +
         '\nExit code: 0 the machine can get deliveries; 3 an agent runs, but no member has reached it.',
     )
-    .addHelpText('after', examples('polycast up', 'polycast up --join 10.0.0.1:7947 --token pc1.… --tag role=web'))
     .action(standalone(async () => (await import('./up.ts')).up))
 }

@@ -202,7 +202,7 @@ export const DELIVERY_OPTIONS = {
     flag: 'hook',
     placeholder: 'NAME=COMMAND',
     summary: 'a command that a release may ask for by its name: restart-app=/path/script; may be repeated',
-    doc: "Commands for /bin/sh that this node runs after it has switched to a release, each with a name: restart-app=systemctl restart app. An order gives only the name, so no command comes from the network. If the command fails, the node switches back and runs it again for the old release. It runs as the agent's user and gets POLYCAST_ACTION (deliver, rollback or undo), POLYCAST_PATH, POLYCAST_PREVIOUS_PATH, POLYCAST_DEST, POLYCAST_DELIVERY_ID and POLYCAST_CONTENT_ID. The file takes a list, or a map of names to commands. In the environment variable, each line is a hook.",
+    doc: "Commands for /bin/sh that this node runs after it has switched to a release, each with a name: restart-app=systemctl restart app. An order gives only the name, so no command comes from the network. If the command fails, the node switches back and runs it again for the old release. It runs as the agent's user and gets POLYCAST_ACTION (before, deliver, rollback or undo), POLYCAST_PATH, POLYCAST_PREVIOUS_PATH, POLYCAST_DEST, POLYCAST_DELIVERY_ID and POLYCAST_CONTENT_ID. The file takes a list, or a map of names to commands. In the environment variable, each line is a hook.",
   },
   hookTimeoutMs: {
     key: 'hook-timeout',
