@@ -31,6 +31,9 @@ const PAGES: Readonly<Record<string, (former: string | undefined) => string | Pr
   'polycast.1': manPage,
 }
 
+/** The pages of that folder that people write. */
+const WRITTEN = ['behaviour.md', 'compatibility.md', 'limits.md']
+
 const NOTE = 'Generated from the code by `npm run docs`: changes here are lost.'
 
 const COMMON = common(new Command()).options
@@ -75,7 +78,7 @@ function configurationPage(): string {
     '# Configuration of the agent',
     NOTE,
     `An option has one value, from the highest of: flags, environment variables, the configuration file (YAML), the default. \`polycast agent --print-config\` prints every option with its value and where that comes from, as a file that can be used as one.`,
-    `Sizes are \`10GB\` (powers of 1000) or \`10GiB\`, \`10G\` (powers of 1024); rates too, or bits as \`50mbit\`; times are \`30s\`, \`5m\`, \`1h30m\`, \`7d\`, and seconds where there is no unit. The command line takes the same. In paths \`~\` is the home directory of the agent's user. An example of a file is in [agents.md](../operating/agents.md).`,
+    `Sizes are \`10GB\` (powers of 1000) or \`10GiB\`, \`10G\` (powers of 1024); rates too, or bits as \`50mbit\`; times are \`30s\`, \`5m\`, \`1h30m\`, \`7d\`, and seconds where there is no unit. The command line takes the same. In paths \`~\` is the home directory of the agent's user. An example of a file is in [the manual](../operating/cluster.md#configure-an-agent).`,
     `These variables are also read, but are not options:\n\n${variables.join('\n')}`,
     ...groups.flatMap((group) => [`## ${group}`, ...rows.filter((row) => row.group === group).map(optionText)]),
   ].join('\n\n')
@@ -142,7 +145,7 @@ async function main(isCheck: boolean): Promise<number> {
     stale.push(name)
     if (!isCheck) await writeFile(file, wanted)
   }
-  const unknown = (await readdir(FOLDER)).filter((name) => !(name in PAGES))
+  const unknown = (await readdir(FOLDER)).filter((name) => !(name in PAGES) && !WRITTEN.includes(name))
   for (const name of stale) process.stdout.write(`docs/reference/${name}: ${isCheck ? 'not up to date, run `npm run docs`' : 'written'}\n`)
   for (const name of unknown)
     process.stdout.write(`docs/reference/${name}: nothing generates it; it belongs elsewhere, or into tools/docs.ts\n`)

@@ -245,7 +245,7 @@ test('the deb on an empty Debian, under its systemd', ON_DEBIAN, async (t) => {
 
 async function releasesAsInTheManual(t: TestContext, machine: EmptyDebian, sender: Agent): Promise<void> {
   const example = new ReleaseExample(machine, sender, (await Cluster.open(t)).directory)
-  await example.follow('Set up the members')
+  await example.follow('Restarting a service from a hook')
   await succeed(example.release('v1'))
   assert.equal(await example.served(), 'v1')
   const broken = await example.release('v2', 0o644)
@@ -259,7 +259,7 @@ async function releasesAsInTheManual(t: TestContext, machine: EmptyDebian, sende
     )
 
   await machine.must('systemctl mask --now polkit dbus.socket dbus')
-  await example.follow('Without polkit')
+  await example.follow('Restarting a service without polkit')
   await succeed(example.release('v3'))
   assert.equal(await example.served(), 'v3')
   await succeed(sender.cli('undo', 'app'))

@@ -1,4 +1,4 @@
-/** The examples of docs/libraries.md that need no cluster, and the commands of docs/http-api.md. */
+/** The examples of docs/programming.md: the programs that need no cluster, and the commands. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
@@ -24,12 +24,14 @@ for (const [name, output] of Object.entries(OUTPUTS)) {
   })
 }
 
-test('the commands of docs/http-api.md work', needs('curl'), async (t) => {
+test('the commands of docs/programming.md work', needs('curl'), async (t) => {
   const cluster = await Cluster.open(t)
   const [s1] = (await cluster.startAll(['s1', 'web1'], (name) => ({ flags: name === 's1' ? [] : ['--tag', 'role=web'] }))) as [Agent]
   const source = await cluster.file('app.conf', Buffer.from('a = 1\n'))
   // Blocks that are marked `bash` name another machine or a fixed port.
-  const blocks = [...(await readFile(path.join(ROOT, 'docs/http-api.md'), 'utf8')).matchAll(/```sh\n(.*?)```/gs)].map((match) => match[1])
+  const blocks = [...(await readFile(path.join(ROOT, 'docs/programming.md'), 'utf8')).matchAll(/```sh\n(.*?)```/gs)].map(
+    (match) => match[1],
+  )
   const printed = await shell(t, s1, `cd ${path.dirname(source)}; API=http://${s1.http}\n${blocks.join('')}`)
   for (const part of [/"id":"send-[^"]+","state":"done"/, /"event":"done"/, /"isSent":true/, /"text":"since 9:30"/, /"firstSeq":1/])
     assert.match(printed, part)

@@ -157,7 +157,7 @@ export const ROOMS: readonly Room[] = [
     "`polycast doctor`: gossip's findings, whether the ports answer from both sides, certificates and clocks, the rates of links",
     'network membership certificates gossip data-plane',
   ),
-  agentRoom('serf-rpc', "Serf's RPC protocol, for Serf's tools (docs/serf-rpc.md)", 'gossip'),
+  agentRoom('serf-rpc', "Serf's RPC protocol, for Serf's tools (docs/programming.md#working-with-serf)", 'gossip'),
   agentRoom(
     'records',
     'small facts with copies on three replicas, and their repair (docs/specs/17-records.md)',
@@ -170,7 +170,7 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom(
     'etcd',
-    'decisions that all nodes see in one order, where the option `catalog` names an etcd (docs/operating/catalog.md)',
+    'decisions that all nodes see in one order, where the option `catalog` names an etcd (docs/operating/sources.md#the-catalog)',
     'sources',
   ),
   agentRoom(
@@ -196,7 +196,7 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom(
     'catalog',
-    'moved names, pinned copies, export and import (docs/operating/catalog.md)',
+    'moved names, pinned copies, export and import (docs/operating/sources.md#the-catalog)',
     'calls records node etcd contents orders',
   ),
   agentRoom(
@@ -229,12 +229,12 @@ export const ROOMS: readonly Room[] = [
   agentRoom('loading', 'loads chains, topics and streams at their first use', 'monitoring chains topics streams'),
   agentRoom(
     'board',
-    "the dashboard's data as one document; it reads the cluster only while somebody looks (docs/operating/dashboard.md)",
+    "the dashboard's data as one document; it reads the cluster only while somebody looks (docs/operating/troubleshooting.md#the-dashboard)",
     'membership data-plane calls node contents orders distribution chains topics streams',
   ),
   agentRoom(
     'why',
-    '`polycast why`: gathers the measurements of members; `judging/`: pure functions that name the cause (docs/operating/why.md)',
+    '`polycast why`: gathers the measurements of members; `judging/`: pure functions that name the cause (docs/operating/troubleshooting.md#a-delivery-was-slow)',
     'network data-plane calls doctor contents orders distribution board',
   ),
   agentRoom(
@@ -256,12 +256,12 @@ export const ROOMS: readonly Room[] = [
   agentRoom('archives', 'writes and reads tar.gz as a stream'),
   agentRoom(
     'backup',
-    '`polycast backup` and `restore`, which work on a data directory without its agent (docs/operating/backup.md)',
+    '`polycast backup` and `restore`, which work on a data directory without its agent (docs/operating/cluster.md#back-up)',
     'certificates store data-plane records orders catalog trust chains startup archives',
   ),
   agentRoom(
     'support',
-    '`polycast support`: collects logs, configuration and reports, and frees them of secrets (docs/operating/support.md)',
+    '`polycast support`: collects logs, configuration and reports, and frees them of secrets (docs/operating/troubleshooting.md#ask-for-help)',
     'monitoring certificates store orders config http setup',
   ),
   {

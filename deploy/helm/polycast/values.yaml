@@ -49,7 +49,7 @@ ports: {}
 podAnnotations: {}
 podLabels: {}
 
-# For the Prometheus Operator and Grafana: docs/operating/monitoring.md.
+# For the Prometheus Operator and Grafana: docs/operating/troubleshooting.md.
 monitoring:
   podMonitor: false
   # The alert rules. They cover all releases that a Prometheus scrapes.

@@ -2,7 +2,7 @@
  * A receiver's process on a machine with shared cores. Its socket buffers datagrams until the process has its turn, and drops them when it
  * is full.
  *
- * The costs were measured on 16 agents that receive 64 MB on one machine (docs/performance.md).
+ * The costs were measured on 16 agents that receive 64 MB on one machine (bench/multicast/README.md).
  */
 import { TURN_MS, type Work } from '../processor.ts'
 

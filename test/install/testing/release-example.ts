@@ -1,4 +1,4 @@
-/** The example of docs/operating/releases.md on a machine with the deb. Its files and commands are read from that page. */
+/** The example of a release in docs/reference/behaviour.md on a machine with the deb. Its files and commands are read from that page. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
@@ -23,7 +23,7 @@ export class ReleaseExample {
 
   /** Follows the page up to its next heading: runs each block of shell, and writes each other block to the path in its first line. */
   async follow(heading: string): Promise<void> {
-    const page = readFileSync(path.join(ROOT, 'docs/operating/releases.md'), 'utf8')
+    const page = readFileSync(path.join(ROOT, 'docs/reference/behaviour.md'), 'utf8')
     const section = page.split(/^#{2,} /m).find((text) => text.startsWith(`${heading}\n`))
     assert.ok(section !== undefined, `the page has no section ${heading}`)
     for (const [, language, text = ''] of section.matchAll(/^```(\w+)\n([^]*?)^```$/gm)) {

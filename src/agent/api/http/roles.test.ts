@@ -61,8 +61,8 @@ test('no route of the document answers without a token, nor to a role that is to
   assert.equal(api.leaves, 1)
 })
 
-test("the manual's table of roles agrees with the table of routes", async () => {
-  const page = await readFile(new URL('../../../../docs/operating/trust.md', import.meta.url), 'utf8')
+test("the specification's table of roles agrees with the table of routes", async () => {
+  const page = await readFile(new URL('../../../../docs/specs/14-access.md', import.meta.url), 'utf8')
   const rows = page.split('\n').flatMap((line) => {
     const [, , routes = '', ...cells] = line.split('|').map((cell) => cell.trim())
     const patterns = [...routes.matchAll(/`([A-Z*]+) (\/\S*)`/g)].map(([, method, path = '']) => ({ method, path }))

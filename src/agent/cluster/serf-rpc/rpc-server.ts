@@ -1,5 +1,5 @@
 /**
- * The server for Serf's RPC, so that `serf members` and similar tools work with a Polycast agent (docs/serf-rpc.md).
+ * The server for Serf's RPC, so that `serf members` and similar tools work with a Polycast agent (docs/programming.md#working-with-serf).
  *
  * It is off by default. Any client that reaches the port can send events, change tags and make the node leave. So the server listens only
  * on loopback unless told otherwise, and can require a key.

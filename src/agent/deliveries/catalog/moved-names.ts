@@ -1,4 +1,4 @@
-/** Moved names: a name such as `app:latest` stands for a content id. They lie in records, or in etcd. docs/operating/catalog.md. */
+/** Moved names: a name such as `app:latest` stands for a content id. They lie in records, or in etcd. docs/operating/sources.md. */
 import { isContentId } from '../../transfer/contents/source-name.ts'
 import { fail } from '../../base/errors.ts'
 import type { VersionedRecord } from '../../cluster/records/record.ts'

@@ -1,4 +1,4 @@
-/** The live streams of a node: takes sources, and serves viewers and playlists (docs/streams.md). */
+/** The live streams of a node: takes sources, and serves viewers and playlists (docs/messages.md#live-streams). */
 import { streamProblem } from '../../../core/live/topic-names.ts'
 import { pause } from '../../base/waiting.ts'
 import { BusyInterval } from '../../base/time/busy-interval.ts'

@@ -1,5 +1,5 @@
 /**
- * The layout of a backup: a tar.gz of regular files, named as in the data directory (docs/operating/backup.md).
+ * The layout of a backup: a tar.gz of regular files, named as in the data directory (docs/operating/cluster.md#back-up).
  *
  *     backup = "backup.json" state* placed* values* "journal" ("contents/ID/manifest" "contents/ID/data" ["contents/ID/have"])*
  *

@@ -7,7 +7,7 @@ export const CATALOG_OPTIONS = {
     default: 'embedded',
     placeholder: 'WHERE',
     summary: 'embedded, or etcd://HOST:PORT[,HOST:PORT…][/PREFIX]; etcds:// for TLS',
-    doc: 'Where names are stored, and where the coordinator of a rolling delivery is elected. embedded needs nothing but the agents. With etcd (3.4 or newer) each of these decisions is atomic, and fails while etcd is down; the agent starts and plain deliveries work without it. The port is 2379 if none is given. The prefix is /polycast/CLUSTER by default, so clusters of different names stay apart. Give all agents of a cluster the same value. docs/operating/catalog.md has details.',
+    doc: 'Where names are stored, and where the coordinator of a rolling delivery is elected. embedded needs nothing but the agents. With etcd (3.4 or newer) each of these decisions is atomic, and fails while etcd is down; the agent starts and plain deliveries work without it. The port is 2379 if none is given. The prefix is /polycast/CLUSTER by default, so clusters of different names stay apart. Give all agents of a cluster the same value. docs/reference/behaviour.md#names-in-etcd has details.',
   },
   catalogCaFile: {
     key: 'catalog-ca-file',

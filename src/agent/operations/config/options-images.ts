@@ -10,7 +10,7 @@ export const IMAGE_OPTIONS = {
     offIsNone: true,
     placeholder: 'HOST:PORT',
     summary: 'address of the registry mirror for the local container engine; off disables it',
-    doc: 'Where the agent serves container images to docker, containerd, podman and CRI-O, as their registry does: each layer then leaves its registry once for the whole cluster. With port 5001 the agent also listens at port 501 if it may, since no ordinary user can take that port while the agent is stopped. If the port is taken, the log says so and the agent runs without a mirror. It listens only for this machine, unless insecure allows another address. off opens no port. docs/operating/image-mirror.md has details.',
+    doc: 'Where the agent serves container images to docker, containerd, podman and CRI-O, as their registry does: each layer then leaves its registry once for the whole cluster. With port 5001 the agent also listens at port 501 if it may, since no ordinary user can take that port while the agent is stopped. If the port is taken, the log says so and the agent runs without a mirror. It listens only for this machine, unless insecure allows another address. off opens no port. docs/operating/images.md has details.',
   },
   mirrorRegistry: {
     key: 'mirror-registry',
@@ -46,7 +46,7 @@ export const IMAGE_OPTIONS = {
     isLive: true,
     placeholder: 'FILE',
     summary: 'YAML file with settings for each registry: upstreams, certificates, a login',
-    doc: "Settings for each registry: its upstreams in order, certificate authorities, a client certificate, plain HTTP, headers, a login of the agent's, whether it is blocked, and whether only seeds may reach it. SIGHUP reads the file again. docs/operating/registries.md has the fields.",
+    doc: "Settings for each registry: its upstreams in order, certificate authorities, a client certificate, plain HTTP, headers, a login of the agent's, whether it is blocked, and whether only seeds may reach it. SIGHUP reads the file again. docs/reference/behaviour.md#fields-of-the-registries-file has the fields.",
   },
   engineSettings: {
     key: 'engine-settings',

@@ -44,7 +44,7 @@ export const NODE_OPTIONS = {
     flag: 'tag',
     placeholder: 'KEY=VALUE',
     summary: 'a tag that selectors can match; may be repeated',
-    doc: 'Labels of this node, for selectors such as role=web,zone=eu. All tags of a node together may have 512 bytes, since every member knows them all. The tag zone also tells the swarm which members are near each other (docs/operating/sites.md). polycast tags changes them while the agent runs, and for its next starts. If both a command and the configuration change a tag, the later change wins.',
+    doc: 'Labels of this node, for selectors such as role=web,zone=eu. All tags of a node together may have 512 bytes, since every member knows them all. The tag zone also tells the swarm which members are near each other (docs/operating/network.md#several-sites-and-zones). polycast tags changes them while the agent runs, and for its next starts. If both a command and the configuration change a tag, the later change wins.',
   },
   isInsecure: {
     key: 'insecure',
@@ -70,7 +70,7 @@ export const ADDRESS_OPTIONS = {
     default: { computed: 'bind, or an address of this machine, which is followed, where bind is 0.0.0.0 or ::' },
     placeholder: 'IP',
     summary: 'address that the other members are told to reach this node at',
-    doc: 'The address that the other members connect to. If bind is every address, the agent picks one that members can reach, waits until the machine has one, and follows it when it changes. It never picks loopback or link-local addresses, or those that many machines share (10.0.2.15 behind the NAT of VirtualBox, bridges to local containers). Set it where the machine has several and the wrong one is taken, or where others see it at another one (address translation, with the same ports). An address that is set never changes. docs/operating/agents.md has details.',
+    doc: 'The address that the other members connect to. If bind is every address, the agent picks one that members can reach, waits until the machine has one, and follows it when it changes. It never picks loopback or link-local addresses, or those that many machines share (10.0.2.15 behind the NAT of VirtualBox, bridges to local containers). Set it where the machine has several and the wrong one is taken, or where others see it at another one (address translation, with the same ports). An address that is set never changes. docs/operating/cluster.md#configure-an-agent has details.',
   },
   gossipPort: {
     key: 'gossip-port',

@@ -35,7 +35,7 @@ export const SOURCE_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'FILE',
     summary: 'additional certificate authorities for https sources',
-    doc: "Further authorities for https: sources and proxies, as certificates in PEM. They are trusted in addition to those that Node brings and those of the machine's own store, where update-ca-certificates and update-ca-trust put a company's authority; SSL_CERT_FILE, SSL_CERT_DIR, NODE_EXTRA_CA_CERTS and AWS_CA_BUNDLE of the environment count as well. A file that changes is read again.",
+    doc: "Further authorities for https: sources and proxies, as certificates in PEM. They are trusted in addition to those that Node brings and those of the machine's own store, where update-ca-certificates and update-ca-trust put a company's authority. SSL_CERT_FILE and SSL_CERT_DIR replace that store, and NODE_EXTRA_CA_CERTS and AWS_CA_BUNDLE add to it. A file that changes is read again.",
   },
   s3Endpoint: {
     key: 's3-endpoint',

@@ -1,4 +1,4 @@
-/** The answer of `polycast why`, as the HTTP API has it. Plain data. docs/operating/why.md explains each cause. */
+/** The answer of `polycast why`, as the HTTP API has it. Plain data. docs/operating/troubleshooting.md explains each cause. */
 
 export const CAUSES = [
   'source',

@@ -1,4 +1,4 @@
-/** The operator's commands at a seed of a secured cluster: tokens, revocations, and replacing the authority (docs/operating/trust.md). */
+/** The operator's commands at a secured seed: tokens, revocations, and replacing the authority (docs/operating/security.md). */
 import { createPublicKey, randomBytes, X509Certificate } from 'node:crypto'
 import { readAccessToken, writeAccessToken } from '../access/access-token.ts'
 import { checkLimitsOf, limitsIn } from '../access/token-limits.ts'

@@ -1,4 +1,4 @@
-/** `polycast send --watch`: delivers a path at once, and again after each change, one delivery at a time (docs/operating/watching.md). */
+/** `polycast send --watch`: delivers a path at once, and again after each change, one delivery at a time (docs/operating/deliveries.md). */
 import { stat } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
 import type { SendOrder } from '../../../agent/deliveries/orders/sending/orders.ts'

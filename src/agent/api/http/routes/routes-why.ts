@@ -6,7 +6,7 @@ import { answer } from '../schemas/named-objects.ts'
 
 const whyReport: z.ZodType<WhyReport> = answer(
   'WhyReport',
-  'The cause that limited a delivery, with its evidence. docs/operating/why.md explains each cause.',
+  'The cause that limited a delivery, with its evidence. docs/operating/troubleshooting.md#a-delivery-was-slow explains each cause.',
   {
     subject: z.object({
       kind: z.enum(SUBJECT_KINDS),
