@@ -45,7 +45,7 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'source-failed': [outage],
   'source-short': [outage],
   'delivered-files-missing': [removedByOwner],
-  'content-not-found': [noHolder],
+  'content-not-found': [noHolder, spoiledForStandby],
   // A get says this instead if its node has a part of the content.
   'transfer-stalled': [noHolder],
   'member-unreachable': [silentMember],
@@ -97,6 +97,13 @@ function spoiledSource({ history, order, span }: Failed): string | undefined {
   if (spoiled === undefined || !overlaps(spoiled, span)) return undefined
   const hasCopy = order.isCopied === true && (order.acceptedAt ?? Infinity) < spoiled.from && !isEditedAtOrigin(history, order)
   return hasCopy ? undefined : 'a changed source'
+}
+
+/** A standby cannot look at the origin's path, so it knows only that the content is gone. */
+function spoiledForStandby(failed: Failed): string | undefined {
+  const { history, order } = failed
+  const mayBeTakenOver = faultsAmong(history, coordinatorsOf(history, order)).some((fault) => overlaps(effectOf(fault), order))
+  return mayBeTakenOver ? spoiledSource(failed) : undefined
 }
 
 /** A member checks the files of its standing orders after each start. */

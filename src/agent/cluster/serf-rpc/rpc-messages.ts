@@ -1,7 +1,7 @@
 /**
  * The parts that the messages of Serf's RPC share, as msgpack codecs (docs/reference/behaviour.md#serfs-rpc-protocol).
- * A message is a map whose keys are the field names
- * in Go. A missing field reads as zero, and an unknown field is skipped. The table in `rpc-commands.ts` has the requests and responses.
+ * A message is a map whose keys are the field names in Go. A missing field reads as zero, and an unknown field is skipped.
+ * The table in `rpc-commands.ts` has the requests and responses.
  */
 import { bytes, dictionary, list, struct, text, U16, U64, U8, type Kind } from '../../../core/gossip/codec/msgpack-kinds.ts'
 
