@@ -134,6 +134,6 @@ test('a machine without an agent sends its own files', async (t) => {
       response.writeHead(isKnown ? 200 : 404, { connection: 'close' }).end(JSON.stringify(isKnown ? {} : { error }))
     })
     const { stderr } = await sendAt(await listening(t, old), token, '--upload')
-    assert.match(stderr, /older version, which takes no uploads/)
+    assert.match(stderr, /older version, which does not support uploads/)
   })
 })

@@ -142,7 +142,7 @@ test('polycast up on an empty Debian: for a user, and as a service that replaces
   await machine.must(`install /mnt/polycast-${VERSION} /usr/local/bin/polycast; install -d -o nobody /srv/home`)
   const asNobody = 'setpriv --reuid=nobody --regid=nogroup --clear-groups env HOME=/srv/home polycast up'
 
-  assert.match((await machine.run(`${asNobody} --service`)).stderr, /a service takes root/)
+  assert.match((await machine.run(`${asNobody} --service`)).stderr, /a service requires root/)
   assert.match(
     (await machine.run(`install /usr/local/bin/polycast /root; chmod 700 /root; /root/polycast up --service`)).stderr,
     /could not run \/root/,

@@ -164,7 +164,7 @@ test('it never joins or starts an open agent, and names each obstacle', async (t
   assertFails(
     await up(0, ...(await config(`http-port: ${port(open.http)}\n`))),
     1,
-    /An agent is already running at .* another data directory/,
+    /An agent is already running at .* its data directory is not /,
   )
   assertFails(await run(1, 'up', '--data', open.dataDirectory), 1, /is in use by another agent/)
   assertFails(await up(1, ...(await config('insecure: yes\n'))), 2, /insecure is set \(.*agent\.yaml:1\)/)

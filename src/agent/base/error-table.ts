@@ -160,13 +160,13 @@ export const ERRORS = {
     status: 403,
   },
   'image-unsupported': {
-    message: 'The image {name} cannot be brought: {reason}.',
+    message: 'The image {name} cannot be pulled: {reason}.',
     advice: 'Push it again with a current docker, podman or skopeo. Until then the engines pull it from its registry, if they can.',
     status: 422,
   },
   'image-not-here': {
     message: 'The image {name} cannot be pinned: {reason}.',
-    advice: 'Bring it first, with: polycast image pull {name} --to SELECTOR',
+    advice: 'Pull it first, with: polycast image pull {name} --to SELECTOR',
     status: 409,
   },
   'image-pinned': {
@@ -176,7 +176,7 @@ export const ERRORS = {
   },
   'member-without-image-changes': {
     message: 'The agent of {name} is an older version, which cannot remove or pin images.',
-    advice: 'Upgrade its agent, and give the command again.',
+    advice: 'Upgrade its agent, and run the command again.',
     status: 409,
   },
   'member-without-images': {
@@ -201,9 +201,9 @@ export const ERRORS = {
     status: 403,
   },
   'registry-settings-unusable': {
-    message: 'The settings of registries in {path} cannot be used: {reason}.',
+    message: 'The registry settings in {path} cannot be used: {reason}.',
     advice:
-      'Run polycast image setup again, and check that the user of the agent may read the files. Until then engines pull by their own settings, past the mirror.',
+      'Run polycast image setup again, and check that the user of the agent may read the files. Until then engines use their own settings and bypass the mirror.',
     status: 503,
   },
   'mirror-unsupported': {
@@ -405,7 +405,7 @@ export const ERRORS = {
     isRetryable: true,
   },
   'release-not-found': {
-    message: 'No release {what} is in the history.',
+    message: 'The history has no release {what}.',
     advice: 'polycast releases lists the destinations, and polycast releases DEST their releases.',
     status: 404,
   },
@@ -461,7 +461,7 @@ export const ERRORS = {
   },
   'path-ambiguous': {
     message: "{path} exists on this machine and on the agent's machine, {node}, and the two differ. Nothing was sent.",
-    advice: "Add --upload to send the one of this machine, or --agent-path to send the agent's.",
+    advice: "Add --upload to send the one on this machine, or --agent-path to send the agent's.",
     status: 409,
     exitCode: 2,
   },
@@ -473,12 +473,12 @@ export const ERRORS = {
     isRetryable: true,
   },
   'upload-too-large': {
-    message: '{path} has {size}, and {node} takes uploads of at most {limit}.',
+    message: '{path} is {size}, but {node} accepts uploads of at most {limit}.',
     advice: 'Leave files out with --exclude, send a URL, or raise the option upload-limit of that agent.',
     status: 413,
   },
   'upload-unsupported': {
-    message: 'The agent at {url} is of an older version, which takes no uploads. Nothing was sent.',
+    message: 'The agent at {url} is an older version, which does not support uploads. Nothing was sent.',
     advice: "Upgrade that agent, or send a URL. With the role admin, --agent-path sends the agent's own file of that path.",
     status: 501,
   },
@@ -653,7 +653,7 @@ export const ERRORS = {
     status: 403,
   },
   'certificate-replaced': {
-    message: 'The certificate of {name} has ended, because another machine has taken that name.',
+    message: 'The certificate of {name} is no longer valid, because another machine has taken that name.',
     advice: 'To bring the earlier machine back, run polycast up on it with a join token and another --name.',
     status: 403,
   },
@@ -679,7 +679,7 @@ export const ERRORS = {
     status: 403,
   },
   'token-not-found': {
-    message: 'No seed that answers knows a token {id}, or it was removed.',
+    message: 'The token {id} is unknown to the seeds that answer, or was removed.',
     advice: 'List them with: polycast token ls',
     status: 404,
   },
@@ -746,12 +746,12 @@ export const ERRORS = {
     status: 409,
   },
   'seed-not-by-tag': {
-    message: 'The tags role=seed and seed=yes only show that a machine is a seed, and no tag changes that.',
+    message: 'The tags role=seed and seed=yes only show that a machine is a seed; changing a tag cannot add or remove a seed.',
     advice: 'Use: polycast seed {action} NAME',
     status: 409,
   },
   'last-seed': {
-    message: '{name} is the last seed that answers, so it stays one.',
+    message: '{name} is the last seed that answers, so it must remain a seed.',
     advice: 'Start another seed, or add one first: polycast seed add NAME',
     status: 409,
   },
@@ -761,7 +761,7 @@ export const ERRORS = {
     status: 409,
   },
   'seed-change-unconfirmed': {
-    message: 'The change of {name} is not complete: {reason}.',
+    message: 'The role change of {name} is not complete: {reason}.',
     advice: 'Check the machine with polycast doctor {name}, and run the command again.',
     status: 503,
     isRetryable: true,
@@ -827,7 +827,7 @@ export const ERRORS = {
     exitCode: 3,
   },
   'members-not-met': {
-    message: 'The agent runs, but no member has met {name}: {reason}.',
+    message: 'The agent runs, but no member has seen {name} join: {reason}.',
     advice:
       'Check that the agents of the seeds run. Open the gossip port ({gossipPort}, UDP and TCP) and the swarm port between the machines, and run polycast up again.',
     status: 502,
@@ -837,7 +837,7 @@ export const ERRORS = {
   'ports-closed': {
     message: 'The agent runs, but {member} cannot reach its {ports} at {address}.',
     advice:
-      'Open that in the firewalls and security groups, and run polycast up again. If the address is wrong, write "advertise: ADDRESS" into {file}, and run polycast leave first.',
+      'Allow that traffic in the firewalls and security groups, and run polycast up again. If the address is wrong, write "advertise: ADDRESS" into {file}, and run polycast leave first.',
     status: 502,
     exitCode: 3,
     isRetryable: true,
@@ -859,24 +859,24 @@ export const ERRORS = {
   'name-in-use': {
     message: 'Another machine runs as {name}, at {address}. One of the two is a clone of the other, or has replaced it.',
     advice:
-      'To make this one a machine of its own: polycast up --name NAME --token TOKEN. If this one is to be {name}, run that on the other one, or polycast leave; then polycast up here.',
+      'To give this machine its own identity: polycast up --name NAME --token TOKEN. If it should keep the name {name}, run that command or polycast leave on the other machine; then run polycast up here.',
     status: 409,
   },
   'data-dir-copied': {
     message: 'This machine looks like a clone of {name}: {path} was last used on a machine with another id. Nothing was changed.',
     advice:
-      'To make it a machine of its own: polycast up --name NAME --token TOKEN. If it replaces {name} for good: polycast up --name {name}',
+      'To give it its own identity: polycast up --name NAME --token TOKEN. If it replaces {name} for good: polycast up --name {name}',
     status: 409,
   },
   'rename-needs-token': {
-    message: 'The certificate of this machine is for {name}. To be {wanted}, it has to join anew. Nothing was changed.',
+    message: 'The certificate of this machine is for {name}. To be renamed to {wanted}, it has to join again. Nothing was changed.',
     advice: 'Run polycast token create on a seed, and then here: polycast up --name {wanted} --token TOKEN',
     status: 401,
     exitCode: 2,
   },
   'join-port-wrong': {
     message: '{address} did not issue a certificate: {reason}. {port} is the usual port of {purpose}.',
-    advice: 'Joining uses the swarm port. Unless the seed has moved that, give: --join {usual}',
+    advice: 'Joining uses the swarm port. Unless the seed uses a different one, give: --join {usual}',
     status: 502,
   },
   'trust-damaged': {
@@ -888,7 +888,7 @@ export const ERRORS = {
   'trust-unreadable': {
     message: "The agent's user cannot read {path}.",
     advice:
-      'If the agent is that of root or the service, use sudo. Otherwise run: sudo chown -R --reference={data} {directory} && sudo chmod -R u+rwX {directory}',
+      'If the agent runs as root or as the service, use sudo. Otherwise run: sudo chown -R --reference={data} {directory} && sudo chmod -R u+rwX {directory}',
     status: 500,
   },
   'members-not-renewed': {
@@ -1058,7 +1058,7 @@ export const ERRORS = {
     status: 404,
   },
   'mirror-port-taken': {
-    message: 'Another program listens at {address}, where the mirror belongs. Engines would take their images from it.',
+    message: 'Another program listens at {address}, the address of the mirror. Engines would pull their images from that program.',
     advice:
       'ss -ltnp names the program. Stop it and restart the agent, or give the agent and setup the same free address with --mirror, such as 127.0.0.1:501. No file of any engine was changed.',
     status: 409,
@@ -1132,7 +1132,7 @@ export const ERRORS = {
   },
   'request-refused': {
     message: 'The request was refused: {reason}.',
-    advice: 'If the reason names no other way, make the request on the machine of an agent, at its loopback address.',
+    advice: 'Unless the message gives another fix, send the request from the machine of an agent to its loopback address.',
     status: 403,
   },
   'token-needed': {
@@ -1188,7 +1188,7 @@ export const ERRORS = {
   },
   'cache-not-reachable': {
     message: 'The cache of {name} listens at {address}, which only its own machine reaches.',
-    advice: 'Ask the agent of this machine, or give that one an address of the network in its option cache-bind.',
+    advice: 'Use the agent on this machine, or set the option cache-bind of the other agent to an address that other machines can reach.',
     status: 409,
   },
   usage: {
@@ -1213,7 +1213,7 @@ export const ERRORS = {
   'topic-not-found': {
     message: 'This node has published nothing on {topic}.',
     advice:
-      'polycast topic ls lists the publishers; remove the topic on each of them. polycast topic clear takes its retained values away from any node.',
+      'polycast topic ls lists the publishers; remove the topic on each of them. polycast topic clear removes its retained values, and can be run on any node.',
     status: 404,
   },
   'topic-unknown': {
@@ -1222,7 +1222,7 @@ export const ERRORS = {
     status: 404,
   },
   'too-many-clears': {
-    message: 'This node carries as many clears as it can for publishers that are down, such as {publisher}.',
+    message: 'This node has reached its limit of pending topic clears for publishers that are down, such as {publisher}.',
     advice: 'Clear the whole topic with polycast topic clear and no --key, or start the publisher.',
     status: 409,
   },
@@ -1238,8 +1238,8 @@ export const ERRORS = {
     exitCode: 2,
   },
   'publisher-down': {
-    message: '{publisher} is down, and no other node has the messages that are wanted.',
-    advice: 'They come when it is back. If it is gone for good, run polycast forget --prune {publisher}.',
+    message: '{publisher} is down, and no other node has the requested messages.',
+    advice: 'The messages arrive when the publisher is back. If it is gone for good, run polycast forget --prune {publisher}.',
     status: 503,
     isRetryable: true,
   },
@@ -1302,14 +1302,15 @@ export const ERRORS = {
     status: 415,
   },
   'stream-not-ready': {
-    message: 'The stream {name} has no {lack} to begin with yet.',
+    message: 'The stream {name} has no {lack} yet at which playback could start.',
     advice: 'Try again. Have the encoder make a key frame every second or two (-g).',
     status: 503,
     isRetryable: true,
   },
   'recording-incomplete': {
     message: 'A part of the recording of {name} may be at {publisher}, which is down.',
-    advice: 'Start that agent, or choose a later --from. With --allow-gaps (by HTTP gaps=true) you get the parts of the other nodes.',
+    advice:
+      'Start that agent, or choose a later --from. With --allow-gaps (gaps=true over HTTP) you get the parts that the other nodes have.',
     status: 502,
     isRetryable: true,
   },

@@ -321,7 +321,7 @@ export const LOG_CODES = {
   },
   'thread-blocked': {
     level: 'error',
-    meaning: 'A transfer thread stays in one system call, and cannot be ended. The agent is not ready until the call returns.',
+    meaning: 'A transfer thread is blocked in a system call, and cannot be ended. The agent is not ready until the call returns.',
     advice: 'Check dmesg, and the disks and file servers of the data directory, the sources and the destinations.',
     page: 'docs/reference/behaviour.md#when-a-transfer-thread-hangs',
   },
@@ -333,7 +333,7 @@ export const LOG_CODES = {
   },
   'no-file-descriptors': {
     level: 'warn',
-    meaning: 'The agent has no free file descriptor, so it accepts no connections. It goes on when some are free again.',
+    meaning: 'The agent has no free file descriptor, so it accepts no connections. It resumes when some are free again.',
     advice: 'Raise the limit of open files of the agent (ulimit -n, or LimitNOFILE in its systemd unit).',
     page: 'docs/reference/behaviour.md#when-transfers-cannot-start',
   },
@@ -464,7 +464,7 @@ export const LOG_CODES = {
   'old-files-left': {
     level: 'warn',
     meaning: 'A delivery has put its new version in place, and could not remove some old files.',
-    advice: 'Remove the paths in the field left by hand. They belong to another user, or are protected or mounted.',
+    advice: 'The field left lists the paths: remove them by hand. They belong to another user, or are protected or mounted.',
     page: 'docs/reference/behaviour.md#refused-deliveries',
   },
   'delivery-refused-here': {
@@ -542,7 +542,8 @@ export const LOG_CODES = {
   },
   'release-history-not-written': {
     level: 'warn',
-    meaning: 'The link current has changed, and the history of releases could not be written. The hook may run once more after a restart.',
+    meaning:
+      'The link named current was switched, but the history of releases could not be written. The hook may run once more after a restart.',
     advice: 'Check that the disk of the destination has free space and is writable.',
     page: 'docs/operating/releases.md',
   },
@@ -610,14 +611,14 @@ export const LOG_CODES = {
   },
   'cache-passed-through': {
     level: 'warn',
-    meaning: 'The cluster could not bring a large file, so it goes directly from the upstream to the client. The upstream gets more load.',
+    meaning: 'The cluster could not fetch a large file, so it goes directly from the upstream to the client. The upstream gets more load.',
     advice: 'Fix the cause in the field reason. A full disk and a small quota are the usual ones.',
     page: 'docs/operating/models-and-packages.md#troubleshooting',
   },
   'blob-not-removed': {
     level: 'warn',
     meaning: 'A layer that failed its digest check could not be removed, and still takes space in the store.',
-    advice: 'Remove the content in the line with polycast content rm.',
+    advice: 'The log line names the content: remove it with polycast content rm.',
   },
   'blob-reader-lost': {
     level: 'error',
@@ -670,7 +671,7 @@ export const LOG_CODES = {
   },
   'values-dropped': {
     level: 'warn',
-    meaning: 'The last values of the keys of a topic exceed their limits, so those that have been quiet longest are dropped.',
+    meaning: 'The retained values of a topic exceed their limits, so the least recently updated keys are dropped.',
     advice: 'Raise live-quota if it is below 128 MiB. Otherwise spread the keys over several topics, or give their messages a --ttl.',
   },
   'values-not-held': {

@@ -50,5 +50,7 @@ async function tokenOf(environment: Environment): Promise<string> {
 async function cleaned(text: string, origin: string): Promise<string> {
   const token = text.replaceAll(/[\r\n]/g, '').trim()
   if (/^[\x21-\x7e]*$/.test(token)) return token
-  throw await failure('usage', { reason: `${origin} does not hold a Hugging Face token: it has spaces or other characters that none has.` })
+  throw await failure('usage', {
+    reason: `${origin} does not hold a Hugging Face token: it has spaces or other characters that a token cannot have.`,
+  })
 }

@@ -33,7 +33,7 @@ test('the command line finds the token of the agent on its machine, and knows a 
   await ask(plain)
   await ask(plain, eye)
   await ask(sealed, eye)
-  await assert.rejects(ask(plain, 'nonsense'), /token was refused: it is none of Polycast/)
+  await assert.rejects(ask(plain, 'nonsense'), /token was refused: it is not a Polycast token/)
   await assert.rejects(
     ask(sealed, new TrustFixture(Date.now()).token({ name: 'eye', role: 'read' })),
     /A server answers.*certificate is not accepted/,

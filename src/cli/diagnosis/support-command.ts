@@ -30,7 +30,7 @@ const PRIVACY =
 /** Runs the command. Missing parts are no failure. */
 export async function support(given: string | undefined, options: SupportOptions): Promise<number> {
   const timeoutMs = Math.ceil(await milliseconds('--timeout', options.timeout ?? '20s'))
-  if (timeoutMs === 0 || timeoutMs > MAX_TIMEOUT_MS) throw await failure('usage', { reason: '--timeout is above 0, and at most 1h.' })
+  if (timeoutMs === 0 || timeoutMs > MAX_TIMEOUT_MS) throw await failure('usage', { reason: '--timeout must be above 0 and at most 1h.' })
   if (given === '-' && process.stdout.isTTY) throw await failure('usage', { reason: 'An archive is not written to a terminal.' })
   const folder = `polycast-support-${hostname().replace(/[^\w.-]/g, '_')}-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}`
   const file = given ?? `${folder}.tar.gz`

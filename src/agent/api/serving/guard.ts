@@ -17,7 +17,7 @@ export function checkCaller(request: IncomingMessage, hasTokens: boolean = false
   const { host, origin } = request.headers
   const isSealed = request.socket instanceof TLSSocket
   if (hasTokens && !isSealed && !isFromHere(request.socket))
-    throw fail('request-refused', { reason: 'it comes from another machine in plain text: https:// instead of http:// seals it' })
+    throw fail('request-refused', { reason: 'it comes from another machine in plain text: use https:// instead of http://' })
   if (host === undefined) throw fail('request-refused', { reason: 'it has no Host header' })
   if (!hasTokens && !isLoopbackHost(host))
     throw fail('request-refused', { reason: 'its Host header is not a loopback address of this machine' })

@@ -21,7 +21,7 @@ export interface EtcdAddress {
 
 /** Parses the address. Returns a string with the reason if the text is invalid. */
 export function parseEtcdAddress(text: string): EtcdAddress | string {
-  if (text.includes('@')) return 'user and password belong into the file of the option catalog-user-file'
+  if (text.includes('@')) return 'user and password belong in the file of the option catalog-user-file'
   const [, scheme, hosts = '', path = ''] = /^(etcds?):\/\/([^/]*)(.*)$/is.exec(text) ?? []
   if (scheme === undefined) return `it takes ${EMBEDDED}, etcd://HOST:PORT[,HOST:PORT…][/PREFIX], or the same with etcds:// for TLS`
   if ((hosts + path).includes('://')) return 'the scheme is written once: etcd://HOST:PORT,HOST:PORT'

@@ -34,7 +34,7 @@ export function parseSelector(text: string): Selector {
     if (equals === term.length - 1) throw invalid(text, position + equals + 1, 'the value after "=" is missing')
     const bad = /[\s=]/.exec(term.slice(0, equals) + term.slice(equals + 1))
     if (bad !== null)
-      throw invalid(text, position + bad.index + (bad.index >= equals ? 1 : 0), 'keys and values hold no blanks and no further "="')
+      throw invalid(text, position + bad.index + (bad.index >= equals ? 1 : 0), 'keys and values must not contain spaces or another "="')
     const key = term.slice(0, equals)
     const values = terms.get(key) ?? new Set()
     values.add(term.slice(equals + 1))

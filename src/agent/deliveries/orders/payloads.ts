@@ -170,5 +170,5 @@ export class Payloads {
 }
 
 function otherThanSaid(id: string): Error {
-  return fail('content-damaged', { id, reason: 'it is longer or shorter than the node that named it said' })
+  return fail('content-damaged', { id, reason: 'its size differs from the size that its sender announced' })
 }

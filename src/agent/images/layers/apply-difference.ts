@@ -32,7 +32,7 @@ export async function* applyDifference(
     if (!equalBytes(await take(bytes, MAGIC.length), MAGIC)) throw damaged('it does not begin as one')
     const reader = new DifferenceReader(old, blobBytes, new LayerKernel())
     while (!reader.isOver) {
-      if (!(await bytes.hasMore())) throw fail('difference-impossible', { reason: 'the node that made it has given it up' })
+      if (!(await bytes.hasMore())) throw fail('difference-impossible', { reason: 'the node that was computing it gave up' })
       reader.begin(await takeGroup(bytes))
       let needs = reader.next()
       if (needs === 'over') throw damaged('a group of it is empty')

@@ -93,7 +93,7 @@ test('a difference that is cut off, damaged or none is refused; what came before
     },
     { code: 'difference-damaged', message: /cut off/ },
   )
-  await assert.rejects(all(applied(difference.subarray(0, 4))), { code: 'difference-impossible', message: /given it up/ })
+  await assert.rejects(all(applied(difference.subarray(0, 4))), { code: 'difference-impossible', message: /was computing it gave up/ })
   await assert.rejects(all(applied(newer)), { code: 'difference-damaged', message: /does not begin as one/ })
   const random = new Random(4)
   for (let i = 0; i < 12; i++) {

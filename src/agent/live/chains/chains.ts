@@ -259,7 +259,7 @@ export class Chains {
   #hear(params: PushParams, publisher: string): Replica {
     const replica = this.copyOf(this.host.directory.heard(publisher, params.head))
     if (!(replica instanceof Replica) || replica.publisher !== publisher || replica.head.epoch !== params.head.epoch)
-      throw fail('overloaded', { reason: `it has not heard yet that ${params.head.name} has begun anew` })
+      throw fail('overloaded', { reason: `it has not heard yet that ${params.head.name} has restarted` })
     const { clearedBelow = 0 } = params.head
     if (clearedBelow > (replica.head.clearedBelow ?? 0)) replica.head = { ...replica.head, clearedBelow }
     replica.followNew(params.head.parts)

@@ -64,7 +64,7 @@ export class KeyedStart {
       if (snapshot !== undefined) return snapshot
       if (tries === QUIET_TRIES)
         onWaiting(
-          fail('member-unreachable', { address: chain.publisher, reason: 'neither it nor another node gives the values of its keys' }),
+          fail('member-unreachable', { address: chain.publisher, reason: 'neither it nor another node provides its retained values' }),
         )
       await pause(this.#chains.host.clock, RETRY_MS * Math.min(tries, 10), signal)
     }

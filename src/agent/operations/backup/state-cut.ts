@@ -44,7 +44,7 @@ export async function cutState(directory: string): Promise<Map<string, HeldFile>
     }
     await delay(PAUSE_MS)
   }
-  throw fail('data-dir-unusable', { path: directory, reason: 'its files change without a pause; try again, or stop the agent first' })
+  throw fail('data-dir-unusable', { path: directory, reason: 'its files keep changing; try again, or stop the agent first' })
 }
 
 /** Opens a regular file; undefined if there is none. A link is refused, because root may run this. Errors: data-dir-unusable. */

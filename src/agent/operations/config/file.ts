@@ -37,10 +37,10 @@ export function readConfigText(path: string, text: string): FileEntry[] {
   }
   const [document, another] = documents.filter(({ contents }) => contents !== null && !(isScalar(contents) && contents.value === null))
   if (document === undefined) return []
-  if (another !== undefined) throw refuse(another.contents, 'a second document begins (---), but all options are to be in one')
+  if (another !== undefined) throw refuse(another.contents, 'a second document begins (---), but all options must be in one')
   if (!isMap(document.contents)) {
     report(findSlip(plain))
-    throw refuse(document.contents, 'the file is to be a map of options, one "option: value" per line')
+    throw refuse(document.contents, 'the file must be a map of options, one "option: value" per line')
   }
   visit(document, {
     Scalar(_, scalar) {
@@ -61,7 +61,7 @@ function requireUnique(map: YAMLMap, refuse: Refuse): void {
   const seen = new Set<unknown>()
   for (const { key } of map.items) {
     if (!isScalar(key)) continue
-    if (seen.has(key.value)) throw refuse(key, `keys are to be unique, and ${String(key.value)} is there twice`)
+    if (seen.has(key.value)) throw refuse(key, `keys must be unique, and ${String(key.value)} is there twice`)
     seen.add(key.value)
   }
 }

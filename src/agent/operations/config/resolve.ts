@@ -239,13 +239,13 @@ function checkTogether(config: AgentConfig, where: (name: OptionName) => string,
   }
   const mirrorHost = parseListenAddress(config.mirror)?.host ?? 'localhost'
   if (!config.isInsecure && !isLoopback(mirrorHost) && mirrorHost !== 'localhost')
-    throw refuse('mirror', 'from other machines everybody could have the images of this one; the option insecure allows that')
+    throw refuse('mirror', 'anyone on the network could pull the images of this machine; the option insecure allows that')
   const cacheHost = parseListenAddress(config.cacheBind)?.host ?? 'localhost'
   if (!config.isInsecure && !isLoopback(cacheHost) && cacheHost !== 'localhost')
-    throw refuse('cacheBind', 'from other machines everybody could reach the upstreams as this one does; the option insecure allows that')
+    throw refuse('cacheBind', 'anyone on the network could reach the upstreams through this machine; the option insecure allows that')
   const preheatHost = parseListenAddress(config.preheatBind)?.host ?? 'localhost'
   if (!config.isInsecure && config.preheatKeyFile === '' && !isLoopback(preheatHost) && preheatHost !== 'localhost')
-    throw refuse('preheatBind', 'everybody who reaches it could order images; name a file with a token by preheat-key-file')
+    throw refuse('preheatBind', 'everybody who reaches it could order images; set preheat-key-file to a file with a token')
   for (const name of ['catalogCaFile', 'catalogCertFile', 'catalogKeyFile'] as const)
     if (config[name] !== '' && /^etcd:/i.test(config.catalog)) throw refuse(name, 'etcd:// is without TLS; write etcds:// in catalog')
   if ((config.catalogCertFile === '') !== (config.catalogKeyFile === ''))

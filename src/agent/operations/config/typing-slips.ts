@@ -24,7 +24,7 @@ export function withoutInvisibles(text: string): string {
 /** The first NUL. Files have them when UTF-16 was appended to UTF-8, as `>>` of PowerShell 5 does. */
 export function findNul(text: string): Slip | undefined {
   const line = text.split('\n').findIndex((one) => one.includes('\0')) + 1
-  return line === 0 ? undefined : { line, reason: 'it has a NUL byte, as a mix of two encodings has: save the whole file as UTF-8' }
+  return line === 0 ? undefined : { line, reason: 'it has a NUL byte, which suggests a mix of two encodings: save the whole file as UTF-8' }
 }
 
 const SLIPS: readonly (readonly [RegExp, string])[] = [

@@ -230,12 +230,12 @@ export class Doctor {
   }
 }
 
-const NO_ANSWER: PortTrial['from'] = { result: 'unknown', reason: 'it did not say in time' }
+const NO_ANSWER: PortTrial['from'] = { result: 'unknown', reason: 'it did not answer in time' }
 
 function wayBack(reply: Reply | undefined): PortTrial['from'] {
   if (reply === undefined) return NO_ANSWER
   if (reply.down !== undefined) return { result: 'unknown', reason: 'its thread for transfers cannot start' }
-  return reply.port ?? { result: 'unknown', reason: 'it is of a version that cannot be asked' }
+  return reply.port ?? { result: 'unknown', reason: 'its version does not support this check' }
 }
 
 /** Sorts the link to one member first, then the others from the slowest up. */

@@ -180,7 +180,7 @@ function leaveStranger({ isSecured, info }: LocalAgent, machine: Machine, wish: 
   const isService = isTheService(info, machine)
   const isClusterWished = wish.new === true || wish.token !== undefined || wish.join !== undefined
   if (info?.dataDirectory !== config.dataDirectory && (isClusterWished || wish.data !== undefined || wish.config !== undefined))
-    throw refuse(`it has another data directory than ${config.dataDirectory}`)
+    throw refuse(`its data directory is not ${config.dataDirectory}`)
   if (isClusterWished) throw refuse('it is not secured')
   if (wish.name !== undefined && wish.name !== info?.name) throw refuse(`it is not called ${wish.name}`)
   if (wish.service === true && !isService) throw refuse('it is not the service')

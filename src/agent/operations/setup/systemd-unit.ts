@@ -31,7 +31,7 @@ export type Service =
 export async function findService(): Promise<Service> {
   // The test of sd_booted(3).
   if (!existsSync('/run/systemd/system')) return { state: 'impossible', reason: 'systemd does not run on this machine' }
-  if (process.getuid?.() !== 0) return { state: 'impossible', reason: 'a service takes root' }
+  if (process.getuid?.() !== 0) return { state: 'impossible', reason: 'a service requires root' }
   const wanted = 'LoadState,UnitFileState,MainPID,ExecStart,Environment,EnvironmentFiles,User,WorkingDirectory'
   let shown: string
   try {

@@ -58,7 +58,7 @@ test('of a copied ledger nothing goes on but what is half in place', async (t) =
   await endCopiedOrders(file, 'n1')
   const after = await Ledger.open(file)
   t.after(() => after.close())
-  assert.match(after.orders.get('running')?.ended?.error?.message ?? '', /a matter of n1/)
+  assert.match(after.orders.get('running')?.ended?.error?.message ?? '', /it belongs to n1/)
   assert.deepEqual([after.orders.get('ended')?.ended?.at, after.orders.get('ended')?.untold], [1, undefined])
   assert.deepEqual([after.inbounds.get('waiting')?.isAcknowledged, after.inbounds.get('placing')?.isAcknowledged], [true, false])
   assert.notEqual(after.series, series)

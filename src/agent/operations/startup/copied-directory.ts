@@ -103,7 +103,7 @@ export async function endCopiedOrders(ledgerPath: string, original: string): Pro
   const ledger = await Ledger.open(ledgerPath)
   try {
     const at = Date.now()
-    const error = serialiseError(fail('cancelled', { reason: `it is a matter of ${original}, of whose data directory this one is a copy` }))
+    const error = serialiseError(fail('cancelled', { reason: `it belongs to ${original}, whose data directory was copied to this node` }))
     await ledger.record({ t: 'series', id: randomBytes(8).toString('hex') })
     for (const { id, ended, untold } of [...ledger.orders.values()]) {
       if (ended === undefined) await ledger.record({ t: 'order-ended', id, at, isCancelled: true, sentBytes: 0, error })

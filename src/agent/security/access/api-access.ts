@@ -93,7 +93,7 @@ export class ApiAccess {
       throw fail('token-refused', { reason: 'it belongs to another agent, or to this one before it was replaced' })
     if (token.startsWith('pc1.')) throw fail('token-refused', { reason: 'it is a join token, not an API token' })
     const credential = readAccessToken(token)
-    if (credential === undefined) throw fail('token-refused', { reason: 'it is none of Polycast, or a part of it was lost' })
+    if (credential === undefined) throw fail('token-refused', { reason: 'it is not a Polycast token, or it is incomplete' })
     const identity = this.#peers.examine(credential.certificate, this.#now())
     if (identity instanceof Error)
       throw fail('token-refused', { reason: identity.message.replace(/^The/, 'the').replace(/\.$/, '') }, identity)

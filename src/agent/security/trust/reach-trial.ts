@@ -16,7 +16,7 @@ type TrialDataPlane = Pick<AgentDataPlane, 'tryPort'>
 /** Answers the calls of this node's data plane, which has checked the asker's certificate. */
 export function serveReachTrials(calls: Pick<Calls, 'handle' | 'selfName'>, gossip: TrialGossip, dataPlane: TrialDataPlane): void {
   calls.handle(TRUST_TRY_REACH, (question, { name }) => {
-    if (name !== calls.selfName) throw fail('bad-request', { reason: 'a member can have only its own ports tried' })
+    if (name !== calls.selfName) throw fail('bad-request', { reason: 'a member may request a check of its own ports only' })
     return tryReach(gossip, dataPlane, question)
   })
 }

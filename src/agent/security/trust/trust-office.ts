@@ -178,7 +178,8 @@ export class TrustOffice {
   async revoke(name: string, isForced: boolean = false): Promise<Revoked> {
     const { issuer } = this.#renewer
     await issuer.authority()
-    if (name === this.#gossip.self.name) throw fail('bad-request', { reason: `${name} is this seed itself: order it at another one` })
+    if (name === this.#gossip.self.name)
+      throw fail('bad-request', { reason: `${name} is this seed itself: run the command on another seed` })
     const member = this.#gossip.members().find((one) => one.name === name)
     const history = await this.#tokens.historyOf(name)
     const isKnown = member !== undefined || history.isKnown

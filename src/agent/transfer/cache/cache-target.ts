@@ -40,7 +40,7 @@ export function readTarget(upstreams: readonly Upstream[], { target, host, ownPo
   const asked = URL.parse(isAbsolute ? target : `http://${host}${target}`)
   if (asked?.protocol !== 'http:' || (!isAbsolute && /[/\\?#@]/.test(host))) throw refused(undefined, 'it is not an http: URL')
   // Some servers decode a path before they resolve it.
-  if (/(?:^|[/\\])\.\.(?:$|[/\\;])/.test(decodeAscii(asked.pathname))) throw refused(asked, 'its path leads upwards')
+  if (/(?:^|[/\\])\.\.(?:$|[/\\;])/.test(decodeAscii(asked.pathname))) throw refused(asked, 'its path contains a .. segment')
   // A client with a proxy variable may send even its requests for the cache as a proxy's requests.
   const isProxied = isAbsolute && !(isLoopbackHost(asked.host) && portOf(asked) === ownPort)
   return isProxied ? proxiedTarget(upstreams, asked) : namedTarget(upstreams, asked)

@@ -211,7 +211,7 @@ export function wayThrough(proxy: Proxy | undefined): string {
 
 /** Explains the status of a proxy's refusal. */
 export function refusalOf(status: number): string {
-  return status === 407 ? 'it asks for a user and password, which belong into its URL' : 'it refuses'
+  return status === 407 ? 'it asks for a user and password, which must be given in its URL' : 'it refuses'
 }
 
 function authorizationFor(proxy: Proxy | undefined): Record<string, string> {

@@ -51,7 +51,7 @@ export class Retries {
     const { retryPauseMs, longestPauseMs, longestAskedPauseMs, onRetry } = this.#settings
     const { retryAfterMs = 0 } = error
     if (retryAfterMs > longestAskedPauseMs) {
-      const reason = `${error.message} and asks to wait ${Math.ceil(retryAfterMs / 1000)} s, longer than this agent does`
+      const reason = `${error.message} and asks to wait ${Math.ceil(retryAfterMs / 1000)} s, longer than this agent will wait`
       throw fail('source-failed', { url, reason }, error)
     }
     const growing = retryPauseMs * 2 ** (failures - 1) * (0.75 + Math.random() / 2)

@@ -50,7 +50,7 @@ export async function openSocks(socket: Socket, target: SocksTarget, signal: Abo
   if (method === USER_AND_PASSWORD && hasUser) {
     socket.write(Buffer.concat([Buffer.from([1]), counted(target.user), counted(target.password)]))
     if ((await take(socket, 2, signal))[1] !== 0) throw new Error('it refuses the user and password')
-  } else if (method !== NO_AUTHENTICATION) throw new Error('it asks for a user and password, which belong into its URL')
+  } else if (method !== NO_AUTHENTICATION) throw new Error('it asks for a user and password, which must be given in its URL')
   const port = Buffer.alloc(2)
   port.writeUInt16BE(target.port)
   socket.write(Buffer.concat([Buffer.from([VERSION, CONNECT, 0]), addressOf(target.host), port]))

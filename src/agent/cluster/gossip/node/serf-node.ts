@@ -110,7 +110,7 @@ export class SerfNode {
   async start(): Promise<void> {
     const { name, bind, advertise = bind, tags = {}, profile = 'lan' } = this.#options
     const address = ipBytes(advertise)
-    if (address === undefined) throw fail('bad-request', { reason: `"${advertise}" is no IP address` })
+    if (address === undefined) throw fail('bad-request', { reason: `"${advertise}" is not an IP address` })
     const port = await this.#sockets.start()
     const machine = new SerfMachine(
       {

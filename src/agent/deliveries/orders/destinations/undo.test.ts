@@ -47,7 +47,7 @@ test('each undo goes back one good release, from any node and without bytes', as
   await assert.rejects(undo(site, undone.id), failsWith('usage'))
   await assert.rejects(undo(site, 'nothing'), failsWith('delivery-not-found'))
   const plain = await bed.send('ci', { source: await bed.file('f', Buffer.from('f')), selector: 'name=web1' })
-  await assert.rejects(undo(site, plain.id), /is no release/)
+  await assert.rejects(undo(site, plain.id), /is not a release/)
 })
 
 test('a release that is sent again adds no step, and its undo brings all members to the one before', async (t) => {

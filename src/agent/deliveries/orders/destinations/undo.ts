@@ -94,7 +94,7 @@ async function planOf({ cluster, destinations }: UndoParts, text: string, { toRe
   const [history] = found
   if (history === undefined) {
     await cluster.show(text)
-    throw fail('usage', { reason: `${text} is no release, so its members have nothing to go back to. Send the earlier version.` })
+    throw fail('usage', { reason: `${text} is not a release, so its members have nothing to go back to. Send the earlier version.` })
   }
   if (found.length > 1)
     throw fail('usage', {

@@ -54,7 +54,7 @@ export function stepsOf(wishes: StepWishes, undoes?: string): { steps?: Steps; r
     throw fail('usage', { reason: '--before and --shared are for a release: add --release.' })
   if (maxFailed !== undefined && batch === undefined)
     throw fail('usage', { reason: 'A limit of failures needs batches: without them all members switch at once.' })
-  if (keep !== undefined && release !== true) throw fail('usage', { reason: 'The number of releases to keep is for a release.' })
+  if (keep !== undefined && release !== true) throw fail('usage', { reason: '--keep applies only to releases: add --release.' })
   const steps: Steps = {
     ...(release === true ? { isRelease: true } : {}),
     ...(keep === undefined ? {} : { keep }),
@@ -96,7 +96,9 @@ function newRollout(batch: string, maxFailed: string = '0'): Rollout {
   const batches = batch.replaceAll(/\s/g, '').split(',')
   const limit = maxFailed.replaceAll(/\s/g, '')
   if (batches.length > MAX_BATCHES || !batches.every((size) => isAmount(size) && parseFloat(size) > 0))
-    throw fail('usage', { reason: `The batches "${batch.slice(0, 80)}" are not up to ${MAX_BATCHES} sizes above 0, such as 1,10%,100%.` })
+    throw fail('usage', {
+      reason: `The batches "${batch.slice(0, 80)}" must be a list of at most ${MAX_BATCHES} sizes above 0, such as 1,10%,100%.`,
+    })
   if (!isAmount(limit))
     throw fail('usage', { reason: `The limit of failures "${maxFailed.slice(0, 80)}" is not a number or a share, such as 2 or 5%.` })
   return { batches, maxFailed: limit, begun: 0, turn: [], accepted: 0 }

@@ -65,7 +65,7 @@ export function readRequest({ target, ownHosts, defaultHost, hasHost = false }: 
       throw unsupported('below tags/ there is only tags/list')
     default:
       if (!isDigest(reference))
-        throw fail('image-name-invalid', { name: reference.slice(0, 200), reason: 'it is no digest of sha256 or sha512' })
+        throw fail('image-name-invalid', { name: reference.slice(0, 200), reason: 'it is not a sha256 or sha512 digest' })
       if (kind === 'blobs') return { kind: 'blob', ...named, digest: reference }
       return { kind: 'referrers', ...named, path: `referrers/${reference}`, query: url.searchParams }
   }
@@ -74,7 +74,7 @@ export function readRequest({ target, ownHosts, defaultHost, hasHost = false }: 
 function repositoryOf(name: string, given: string | undefined, defaultHost: string, hasHost: boolean): Repository {
   const host = given === undefined ? undefined : registryHost(given)
   if (given !== undefined && host === undefined) {
-    throw fail('image-name-invalid', { name: given.slice(0, 200), reason: 'it is no registry, HOST or HOST:PORT' })
+    throw fail('image-name-invalid', { name: given.slice(0, 200), reason: 'it is not a registry of the form HOST or HOST:PORT' })
   }
   const repository = host === undefined ? (splitHost(name, hasHost) ?? repositoryAt(defaultHost, name)) : repositoryAt(host, name)
   if (isRepositoryName(repository.name)) return repository

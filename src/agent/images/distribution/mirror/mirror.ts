@@ -129,7 +129,8 @@ export class Mirror {
       throw fail('request-refused', { reason: 'it comes from a web page' })
     if (headers.via?.includes(OWN_MARK) === true)
       throw fail('registry-failed', { host: headers.host ?? '', reason: 'it is this mirror itself' })
-    if (method !== 'GET' && method !== 'HEAD') throw fail('mirror-unsupported', { reason: `it takes nothing (${method.slice(0, 16)})` })
+    if (method !== 'GET' && method !== 'HEAD')
+      throw fail('mirror-unsupported', { reason: `it is read-only and does not accept ${method.slice(0, 16)}` })
   }
 
   /** Gives the repository the upstreams of the engine that asks. Errors: registry-blocked, registry-settings-unusable. */

@@ -130,7 +130,7 @@ export class BlobOrders {
     const { url, headers, tls } = (await way.source.locate?.()) ?? way.source
     const { repository, digest, size, credential } = blob
     const totalBytes = size ?? (await access.registryOnBlob(repository, digest, credential)).size
-    if (totalBytes === undefined) throw fail('source-failed', { url, reason: 'it does not tell how long the blob is' })
+    if (totalBytes === undefined) throw fail('source-failed', { url, reason: 'it does not report the size of the blob' })
     const options = { ...source, headers, tls }
     const read = (http: HttpSourceOptions): Promise<string> => readBlobKey(createHttpSource(new URL(url), http), digest, totalBytes, signal)
     return totalBytes > MAX_SHORT_BYTES ? read(options) : this.#parts.connections.use(options, read)

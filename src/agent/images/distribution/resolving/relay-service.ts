@@ -83,6 +83,6 @@ export class RelayService {
     const { routes, calls } = this.#parts
     const route = routes.withPlaces(repository, places)
     if (calls.self.isSeed && route?.isViaSeeds === true) return { ...repository, route }
-    throw fail('bad-request', { reason: `this node is no seed with "via: seeds" and the same upstreams for ${repository.host}` })
+    throw fail('bad-request', { reason: `this node is not a seed with "via: seeds" and the same upstreams for ${repository.host}` })
   }
 }

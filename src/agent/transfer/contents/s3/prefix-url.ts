@@ -65,7 +65,7 @@ export function parsePrefixUrl(url: string): PrefixUrl {
 function packed({ rules, allowsEmpty }: SourceChoice): string {
   const text = deflateRawSync(JSON.stringify({ rules, allowsEmpty })).toString('base64url')
   if (text.length <= MAX_CHOICE_CHARACTERS) return text
-  throw fail('rules-unusable', { where: 'the order', reason: `they are too many for a prefix of S3; its .polycastignore may have more` })
+  throw fail('rules-unusable', { where: 'the order', reason: `there are too many for an S3 prefix; move some to its .polycastignore` })
 }
 
 function unpacked(text: string | null): SourceChoice | undefined {

@@ -132,7 +132,7 @@ export class MulticastIntake {
     if (isKeyMissing || !isSessionGroup(invitation.group)) {
       host.log('warn', 'an invitation to a multicast session was not followed', {
         logCode: 'multicast-invitation-refused',
-        reason: isKeyMissing ? 'it is of another gossip key, or of none' : `${invitation.group} is not a group for sessions`,
+        reason: isKeyMissing ? 'the session uses a different gossip key, or none' : `${invitation.group} is not a group for sessions`,
       })
       host.decline()
       return this.#release()

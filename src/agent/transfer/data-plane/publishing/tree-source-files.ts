@@ -102,7 +102,7 @@ export class ListedFiles {
       if (stats.size > 0n) return (index = system.watched(path, () => this.#addOpen(path, fd, stats)))
       const untold = await readWhole(handle, path, stats, MAX_UNTOLD_BYTES)
       if (untold !== undefined) return this.#addWhole(path, untold)
-      throw fail('path-not-readable', { path, reason: 'it is long, and its file system does not tell how long' })
+      throw fail('path-not-readable', { path, reason: 'it is large, and its file system does not report its size' })
     } finally {
       if (index === undefined || this.#held[index] !== fd) await handle.close()
     }

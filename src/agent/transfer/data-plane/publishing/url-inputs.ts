@@ -165,7 +165,7 @@ class UrlOpening {
     let last: Pick<SourceStream, 'validator'> = opened
     const stream: RemoteObject['stream'] = (offset, signal) =>
       streamOfVersion(source, { validator, offset, signal }, (whole) => {
-        if (required !== undefined) throw fail('source-changed', { url: location, reason: 'its ETag or its date is another one now' })
+        if (required !== undefined) throw fail('source-changed', { url: location, reason: 'its ETag or its date has changed' })
         last = whole
         onOtherVersion()
       })

@@ -57,7 +57,7 @@ export class UploadIntake {
   async open(id: string, encoded: Uint8Array, name: string, totalBytes: number): Promise<{ contentId: string; isComplete: boolean }> {
     const manifest = decodeManifest(encoded)
     if (isWireError(manifest)) throw fail('bad-request', { reason: `its manifest is invalid: ${manifest.message}` })
-    if (manifest.knownBytes !== totalBytes) throw fail('bad-request', { reason: 'its manifest has another size than was announced' })
+    if (manifest.knownBytes !== totalBytes) throw fail('bad-request', { reason: 'its manifest does not have the announced size' })
     const stored = await this.#host.store().create(manifest, { name })
     this.close(id)
     this.#open.set(id, { stored, release: stored.hold('an upload') })

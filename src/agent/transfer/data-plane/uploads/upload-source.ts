@@ -127,6 +127,7 @@ export class UploadSource {
 async function streamOf(path: string, isTree: boolean, options: SourceOptions): Promise<Stream> {
   if (isTree) return { ...(await openTree(path, options)), mediaType: TREE_MEDIA_TYPE }
   const { totalBytes, files, ...file } = await openFileSource(path, options.signal)
-  if (totalBytes === undefined) throw fail('path-not-readable', { path, reason: 'it is long, and its file system does not tell how long' })
+  if (totalBytes === undefined)
+    throw fail('path-not-readable', { path, reason: 'it is large, and its file system does not report its size' })
   return { ...file, totalBytes, files: FileList.of(files), tree: new Uint8Array(0), warnings: [] }
 }
