@@ -46,5 +46,7 @@ export interface ContentHost<Content> {
   reuse(content: Content, fromChunk: number): Promise<{ chunks: number; bytes: number }>
   /** The content is now the last version at a path of the machine. */
   liesAt(content: Content, path: string): void
+  /** The content is about to replace the files at a path. Takes the turn of the content that lies there. */
+  saveNeeded(successor: Content, path: string): Promise<void>
   output(content: Content, dest: string, options: OutputOptions, handover: Handover): Promise<Written>
 }

@@ -1,6 +1,8 @@
 /**
  * Tracks where one content's bytes lie: in the store's data file, or in files of the machine (placement.ts).
  * Moves them from one to the other, and checks whether those files have changed since.
+ *
+ * Reads of the data file are not verified. So all work that fills, trims, truncates or gives away that file takes turns (`inTurn`).
  */
 import { truncate } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -37,6 +39,7 @@ export class ContentLocation {
   /** The last looks at files that this content may be written over. */
   #recent: (Pick<FileList, 'paths' | 'looks'> & { readonly timer: NodeJS.Timeout }) | undefined
   #reclaiming: Promise<void> | undefined
+  #lastTurn: Promise<unknown> = Promise.resolve()
 
   constructor(content: LocatedContent, host: Host) {
     this.#content = content
@@ -47,6 +50,13 @@ export class ContentLocation {
   /** Whether `leaveAt` has named the files that the store's copy was read from. */
   get hasOrigin(): boolean {
     return this.#origin !== undefined
+  }
+
+  /** Runs `work` after all earlier work of this kind. It must not wait for another turn, of any content. */
+  inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#lastTurn.then(work)
+    this.#lastTurn = result.catch(() => undefined) // The caller gets the error.
+    return result
   }
 
   /** Where the bytes may be, the likeliest place first. */
@@ -77,7 +87,7 @@ export class ContentLocation {
     const directories = new Map<string, Promise<string>>()
     for (const [index, path] of origin.files.paths.entries()) origin.files.paths[index] = await realPathIn(directories, path)
     handover.staysIn(origin.files)
-    if (!content.isHeld) await handover.end(origin.path)
+    await this.inTurn(async () => (content.isHeld || content.isPinned || content.isRemoved ? undefined : handover.end(origin.path)))
   }
 
   save(): Promise<void> {
@@ -86,7 +96,10 @@ export class ContentLocation {
 
   /** Copies the good chunks back into the data file, so that the missing ones can be fetched. Errors: quota-exceeded, no-space. */
   reclaim(): Promise<void> {
-    this.#reclaiming ??= this.#reclaim().finally(() => (this.#reclaiming = undefined))
+    this.#reclaiming ??= this.#content
+      .recovered()
+      .then(() => this.inTurn(() => this.copyBack()))
+      .finally(() => (this.#reclaiming = undefined))
     return this.#reclaiming
   }
 
@@ -94,12 +107,16 @@ export class ContentLocation {
    * Lets a partial content take its missing chunks. Usually that is `reclaim`, but a tight disk has no room for the copy. Borrowed chunks
    * then stay where they are. Chunks in the files at `dest` are forgotten, so that the fetch finds them there and borrows them.
    */
-  async readyForFetch(dest: string | undefined): Promise<void> {
+  readyForFetch(dest: string | undefined): Promise<void> {
+    return this.inTurn(() => this.#readyForFetch(dest))
+  }
+
+  async #readyForFetch(dest: string | undefined): Promise<void> {
     const content = this.#content
     const { manifest, have, placements } = content.load()
     const [placement] = placements
     const isElsewhere = placement !== undefined && (dest === undefined || content.placedAt !== dest)
-    if (isElsewhere || !(await isDiskTight(content.directory, manifest))) return this.reclaim()
+    if (isElsewhere || !(await isDiskTight(content.directory, manifest))) return this.copyBack()
     if (placement === undefined) {
       if (!content.loans.isEmpty) await content.verify()
       return
@@ -189,7 +206,8 @@ export class ContentLocation {
     return found
   }
 
-  async #reclaim(): Promise<void> {
+  /** `reclaim`, for work that has its turn already. */
+  async copyBack(): Promise<void> {
     const content = this.#content
     const { manifest, have, placements } = content.load()
     if (placements.length === 0 && content.loans.isEmpty) return
@@ -202,10 +220,15 @@ export class ContentLocation {
         const position = manifest.chunkOffset(chunk)
         const buffer = Buffer.allocUnsafe(manifest.rangeBytes(chunk, count))
         const unread = await readVerified(manifest, this.sources(), chunk, count, buffer)
-        await content.data.write([buffer], position)
-        content.pages.wrote(position, buffer.length)
+        const good = Array.from({ length: count }, (_, index) => chunk + index).filter((one) => !unread.includes(one))
+        for (const [first, length] of unread.length === 0 ? [[chunk, count] as const] : good.map((one) => [one, 1] as const)) {
+          const at = manifest.chunkOffset(first)
+          const bytes = buffer.subarray(at - position, at - position + manifest.rangeBytes(first, length))
+          await content.data.write([bytes], at)
+          content.pages.wrote(at, bytes.length)
+        }
         // A running transfer may borrow more chunks meanwhile, so only the copied loans end.
-        for (let copied = chunk; copied < chunk + count; copied++) if (!unread.includes(copied)) content.loans.remove(copied)
+        for (const copied of good) content.loans.remove(copied)
         bad.push(...unread)
       }
       await content.pages.sync()

@@ -24,6 +24,7 @@ export interface ContentState {
   readonly isPinned: boolean
   readonly isRemoved: boolean
   load(): ContentFiles
+  recovered(): Promise<void>
   read(firstChunk: number, count: number): Promise<Uint8Array>
   drop(bad: readonly number[]): Promise<void>
   relocate(placements: readonly Placement[], at: string | undefined, change: () => Promise<void>): Promise<void>

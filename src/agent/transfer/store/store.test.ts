@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Manifest } from '../../../core/content/manifest.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
 import { isPolycastError } from '../../base/errors.ts'
@@ -20,6 +21,7 @@ import {
   type Sample,
 } from './testing/store-fixture.ts'
 import { openStore, type Store, type StoredContent } from './store.ts'
+import type { Content } from './stored-content.ts'
 
 const code = (wanted: string) => (error: unknown) => isPolycastError(error) && error.code === wanted
 
@@ -342,6 +344,26 @@ test('a content that an order needs outlives the delivered file that held it', a
   await (await put(store, second, 'v2')).output(dest, { overwrite: true })
   assert.deepEqual(Buffer.from(await needed.readBytes(0, first.bytes.length)), Buffer.from(first.bytes))
   assert.deepEqual(fs.readFileSync(dest), Buffer.from(second.bytes))
+})
+
+test('an output waits while its content is being copied back into the store', async (context) => {
+  const { store } = await openSample(context, temporaryDirectory(context))
+  const out = temporaryDirectory(context)
+  const sample = makeSample(randomBytes('large', 3 * 1024 * 1024), 65_536)
+  const content = (await put(store, sample)) as Content
+  await content.output(join(out, 'first'))
+  const { data } = content
+  const write = data.write.bind(data)
+  let second: Promise<unknown> | undefined
+  data.write = async (...args) => {
+    // An output that does not wait gets the time to end.
+    if (second !== undefined) await Promise.race([second, sleep(50)])
+    await write(...args)
+    second ??= content.output(join(out, 'second'))
+  }
+  await content.location.reclaim()
+  await second
+  assert.ok(fs.readFileSync(join(out, 'second')).equals(sample.bytes))
 })
 
 test('the last version that was written anywhere stays longest, also after a restart', async (context) => {

@@ -414,6 +414,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     this.#room.recount(content)
     this.#index.update(content)
     if (content.placedAt !== undefined) this.liesAt(content, content.placedAt)
+    if (content.isPinned) this.#inBackground(`copy the pinned ${content.id}`, content.location.reclaim())
     for (const twin of this.#table.twins(content)) this.released(twin)
   }
 
@@ -452,8 +453,16 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     }
   }
 
-  async output(content: Content, dest: string, options: OutputOptions, handover: Handover): Promise<Written> {
-    await this.#saveNeeded(resolve(dest), content)
+  /** Copies the content at a path back into the store if an open order needs it. Without room it is lost with its files. */
+  async saveNeeded(successor: Content, path: string): Promise<void> {
+    for (const old of this.#table.ofContentId(this.#versions.at(path)[0] ?? '')) {
+      const isEndangered = old.contentId !== successor.contentId && old.placedAt === path && old.stamp !== undefined
+      if (!isEndangered || !this.isNeeded(old) || !this.#readable(old)) continue
+      if (!(await isDiskTight(old.directory, old.manifest))) await old.location.reclaim().catch(() => undefined)
+    }
+  }
+
+  output(content: Content, dest: string, options: OutputOptions, handover: Handover): Promise<Written> {
     const source: OutputSource = {
       id: content.contentId ?? content.id,
       totalBytes: content.totalBytes ?? 0,
@@ -477,14 +486,6 @@ class StoreOnDisk implements Store, ContentHost<Content> {
         tell: (event) => this.report({ type: 'output', ...event }),
       }),
     )
-  }
-
-  /** Copies a content back into the store if an open order needs it, and its files are about to be replaced. Without room it is lost. */
-  async #saveNeeded(path: string, successor: Content): Promise<void> {
-    for (const old of this.#table.ofContentId(this.#versions.at(path)[0] ?? '')) {
-      if (old.contentId === successor.contentId || old.placedAt !== path || !this.isNeeded(old) || !this.#readable(old)) continue
-      if (!(await isDiskTight(old.directory, old.manifest))) await old.location.reclaim().catch(() => undefined)
-    }
   }
 
   // The table.
@@ -577,7 +578,8 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     content.isPinned = isPinned
     try {
       // A pinned content needs its own copy, independent of the files that were made from it.
-      if (isPinned && (content.placedAt !== undefined || !content.loans.isEmpty)) await content.location.reclaim()
+      // A source that is still being read would go on leaving its chunks in place, so its copy is made when it is complete.
+      if (isPinned && (content.stamp !== undefined || !content.isHeld)) await content.location.reclaim()
       await this.record(content, true)
     } catch (error) {
       content.isPinned = wasPinned

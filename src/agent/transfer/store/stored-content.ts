@@ -91,8 +91,6 @@ export class Content implements StoredContent, ContentState {
   /** The result of the recovery is only in memory, so the next start must verify the chunks again. */
   #isRecoveryUnsaved = false
   #recovering: Promise<void> | undefined
-  /** Outputs run one after the other, because the first may give the store's copy away. */
-  #outputs: Promise<unknown> = Promise.resolve()
   #isHandingOver = false
   /** Whether unwritten ranges of the data file are sure to be holes. True if this process made the file and found no bad chunk in it. */
   #hasHoles = false
@@ -465,15 +463,18 @@ export class Content implements StoredContent, ContentState {
   }
 
   finish(): Promise<void> {
-    this.#finishing ??= this.#finish().finally(() => (this.#finishing = undefined))
+    this.#finishing ??= this.location.inTurn(() => this.#finish()).finally(() => (this.#finishing = undefined))
     return this.#finishing
   }
 
   async output(dest: string, options: OutputOptions = {}): Promise<Written> {
     const release = this.hold('an output')
-    const output = this.#outputs.then(() => this.#output(dest, options))
-    this.#outputs = output.catch(() => undefined)
-    return output.finally(release)
+    try {
+      await this.#host.saveNeeded(this, resolve(dest))
+      return await this.location.inTurn(() => this.#output(dest, options))
+    } finally {
+      release()
+    }
   }
 
   async checkUnchanged(): Promise<boolean> {
@@ -598,7 +599,7 @@ export class Content implements StoredContent, ContentState {
       const written = await this.#host.output(this, dest, options, handover)
       await handover.end(resolve(dest))
       // The files do not hold all of it, and the version that has lent it chunks is about to go. Without room it becomes partial then.
-      if (!this.loans.isEmpty) await this.location.reclaim().catch(() => undefined)
+      if (!this.loans.isEmpty) await this.location.copyBack().catch(() => undefined)
       this.#host.liesAt(this, this.placedAt ?? resolve(dest))
       return written
     } catch (error) {
@@ -679,7 +680,7 @@ export class Content implements StoredContent, ContentState {
       files.claims = undefined
       this.#host.report({ type: 'recovered', id: this.id, goodChunks: good, droppedChunks: claims.count - good })
     }
-    if (this.stamp === undefined && this.isComplete) await this.finish().catch(leaveUnsaved)
+    if (this.stamp === undefined && this.isComplete) await this.#finish().catch(leaveUnsaved)
   }
 
   /** Closes the data file once nobody uses it, so that another file may take its name. */
@@ -772,7 +773,7 @@ export class Content implements StoredContent, ContentState {
     const { bad } = await this.verify()
     if (bad.length > 0) throw this.#damage(`another program wrote to it; ${bad.length} of its chunks are bad`)
     this.stamp = undefined
-    await this.finish()
+    await this.#finish()
   }
 
   #reportBad(chunks: number): void {

@@ -136,9 +136,14 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
   /** Ends a failed output. Its files are gone, so the chunks that were truncated from the store's copy are missing now. */
   async giveUp(): Promise<void> {
     if (!this.#isCut) return
-    this.#content.load().placements = []
-    await fs.promises.truncate(this.#content.path, this.#content.totalBytes ?? 0)
-    await this.#content.verify()
+    const content = this.#content
+    const files = content.load()
+    const first = files.manifest.chunkAt(files.placements[0]?.start ?? 0)
+    const cut = Array.from({ length: files.manifest.knownChunks - first }, (_, index) => first + index)
+    // They must be gone before the placements are, or a reader would get zeros for them.
+    const dropping = content.drop(cut.filter((chunk) => files.have.has(chunk) && !content.loans.has(chunk, 1)))
+    files.placements = []
+    await Promise.all([dropping, fs.promises.truncate(content.path, content.totalBytes ?? 0)])
   }
 
   /** If the disk cannot hold both, truncates the store's copy by the part that the files hold. */
