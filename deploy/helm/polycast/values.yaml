@@ -49,7 +49,7 @@ ports: {}
 podAnnotations: {}
 podLabels: {}
 
-# For the Prometheus Operator and Grafana: docs/operating/troubleshooting.md.
+# For the Prometheus Operator and Grafana: docs/reference/behaviour.md#prometheus-and-grafana.
 monitoring:
   podMonitor: false
   # The alert rules. They cover all releases that a Prometheus scrapes.

@@ -864,8 +864,7 @@ export const ERRORS = {
   },
   'data-dir-copied': {
     message: 'This machine looks like a clone of {name}: {path} was last used on a machine with another id. Nothing was changed.',
-    advice:
-      'To give it its own identity: polycast up --name NAME --token TOKEN. If it replaces {name} for good: polycast up --name {name}',
+    advice: 'To give it its own identity: polycast up --name NAME --token TOKEN. If it replaces {name} for good: polycast up --name {name}',
     status: 409,
   },
   'rename-needs-token': {

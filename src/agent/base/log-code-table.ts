@@ -64,12 +64,12 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'The file of the log was rotated, and the agent cannot open the new one. It keeps writing to the old file.',
     advice: "Let the agent's user write the new file, then send SIGHUP again.",
-    page: 'docs/operating/troubleshooting.md#logs',
+    page: 'docs/reference/behaviour.md#rotating-a-log-file',
   },
   'service-manager-unreachable': {
     level: 'warn',
     meaning: 'The agent cannot tell systemd that it is ready and alive. A unit of Type=notify then times out, and systemd ends the agent.',
-    advice: 'Fix the cause in the field reason, or use Type=simple without WatchdogSec.',
+    advice: 'Fix the cause in the field reason, or use Type=exec without WatchdogSec.',
     page: 'docs/reference/behaviour.md#writing-your-own-systemd-unit',
   },
   'drain-timed-out': {
@@ -141,7 +141,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: "The option seed or a tag contradicts this node's certificate. In a secured cluster the certificate decides.",
     advice: 'Take the option or the tag out of the configuration. To change the seeds, use polycast seed add or polycast seed remove.',
-    page: 'docs/operating/cluster.md#seeds',
+    page: 'docs/reference/behaviour.md#changing-the-seeds',
   },
   'api-alias-refused': {
     level: 'warn',
@@ -159,7 +159,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'This node has refused connections to its swarm port. The line has their number, and the sender and reason of the last one.',
     advice: 'If the sender is a member, fix the cause in the field reason. Otherwise close the port to that sender.',
-    page: 'docs/operating/security.md',
+    page: 'docs/reference/behaviour.md#findings-about-a-machine-that-is-shut-out',
   },
 
   // Members and the network.
@@ -173,7 +173,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'This node could not join through any address in the option join. The agent keeps trying.',
     advice: 'Check that an agent runs at those addresses, that port 7946 is open, and that both have the same gossip key and label.',
-    page: 'docs/reference/behaviour.md#joining-and-rejoining',
+    page: 'docs/operating/network.md#ports',
   },
   'name-claimed-twice': {
     level: 'warn',
@@ -227,13 +227,13 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: "The node's restart counter cannot be written. If the clock goes back, others may ignore this node's next state.",
     advice: 'Check that the disk of the data directory has free space and is writable.',
-    page: 'docs/reference/behaviour.md#joining-and-rejoining',
+    page: 'docs/reference/behaviour.md#entries-of-the-data-directory',
   },
   'discovery-failed': {
     level: 'warn',
     meaning: 'The agent cannot look for other agents on one interface. It tries again. The option join works without discovery.',
     advice: 'Fix the cause in the field reason, or turn the option discovery off.',
-    page: 'docs/reference/behaviour.md#joining-and-rejoining',
+    page: 'docs/operating/network.md#turning-multicast-off',
   },
   'discovery-name-taken': {
     level: 'warn',
@@ -252,7 +252,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'This node could not fetch the payload of an event, so its handlers did not run.',
     advice: 'Fix the cause in the field reason, and send the event again. The option event-payload-limit may be too low here.',
-    page: 'docs/messages.md#events',
+    page: 'docs/reference/configuration.md#event-payload-limit',
   },
   'handler-failed': {
     level: 'warn',
@@ -359,7 +359,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'The list of delivered files cannot be written. They are treated as local files, so later deliveries do not remove them.',
     advice: 'Check that the disk of the data directory has free space and is writable. Then send again.',
-    page: 'docs/operating/deliveries.md#existing-files',
+    page: 'docs/reference/behaviour.md#entries-of-the-data-directory',
   },
 
   // Transfers between nodes.
@@ -422,7 +422,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'This node could not read a path or a URL completely.',
     advice: 'Fix the cause in the field error, and run the command again.',
-    page: 'docs/operating/sources.md',
+    page: 'docs/operating/troubleshooting.md#a-delivery-has-failed',
   },
   'source-read-failed': {
     level: 'warn',
@@ -459,7 +459,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'A delivery has failed on this node. The ordering node gets a receipt with the reason.',
     advice: 'Fix the cause in the field reason, and send again. Finished members download nothing.',
-    page: 'docs/operating/deliveries.md',
+    page: 'docs/operating/troubleshooting.md#a-delivery-has-failed',
   },
   'old-files-left': {
     level: 'warn',
@@ -495,13 +495,13 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'The node that reads the source did not accept the --rate of a delivery, and may send faster.',
     advice: 'Upgrade the node in the field tracker if it runs version 0.1. Otherwise check it with polycast doctor NAME.',
-    page: 'docs/operating/deliveries.md#rates',
+    page: 'docs/reference/compatibility.md#a-cluster-during-an-upgrade',
   },
   'delivery-not-resumed': {
     level: 'warn',
     meaning: 'This node was down for longer than the cluster remembers deliveries. It has ended an order that may have been cancelled.',
     advice: 'Send again if the delivery is still wanted.',
-    page: 'docs/operating/cluster.md',
+    page: 'docs/reference/behaviour.md#rare-cases-of-failover',
   },
   'delivery-without-driver': {
     level: 'warn',
@@ -519,7 +519,7 @@ export const LOG_CODES = {
     level: 'error',
     meaning: 'The order of a delivery could not be copied to the seeds. The delivery runs, but it cannot fail over.',
     advice: 'Keep this node running until the delivery ends. Fix the cause in the field reason.',
-    page: 'docs/operating/cluster.md',
+    page: 'docs/operating/cluster.md#failover',
   },
   'ledger-not-written': {
     level: 'error',
@@ -551,7 +551,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'This seed could not add a release to the history of its destination. Another seed may have done so.',
     advice: 'Fix the cause in the field reason, such as a full disk. The agent tries again at its next start.',
-    page: 'docs/operating/releases.md',
+    page: 'docs/operating/releases.md#which-release-runs-where',
   },
   'staged-release-left': {
     level: 'warn',
@@ -571,7 +571,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'The agent cannot listen at an address of its mirror. Engines that ask there get no images from it.',
     advice: 'Free the address, or set the option mirror to another one or to off. Then restart the agent.',
-    page: 'docs/operating/images.md#when-the-mirror-is-not-used',
+    page: 'docs/operating/images.md#the-mirrors-port',
   },
   'mirror-not-started': {
     level: 'error',
@@ -702,7 +702,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'The source of a stream was refused or cut off. Encoders mostly report only a broken pipe.',
     advice: 'Read the fields reason and advice. A source sends to /v1/streams/NAME of the HTTP API, by PUT or POST.',
-    page: 'docs/messages.md#send-a-stream',
+    page: 'docs/reference/behaviour.md#inputs-of-a-stream',
   },
   'stream-source-silent': {
     level: 'warn',

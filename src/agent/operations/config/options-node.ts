@@ -70,7 +70,7 @@ export const ADDRESS_OPTIONS = {
     default: { computed: 'bind, or an address of this machine, which is followed, where bind is 0.0.0.0 or ::' },
     placeholder: 'IP',
     summary: 'address that the other members are told to reach this node at',
-    doc: 'The address that the other members connect to. If bind is every address, the agent picks one that members can reach, waits until the machine has one, and follows it when it changes. It never picks loopback or link-local addresses, or those that many machines share (10.0.2.15 behind the NAT of VirtualBox, bridges to local containers). Set it where the machine has several and the wrong one is taken, or where others see it at another one (address translation, with the same ports). An address that is set never changes. docs/operating/cluster.md#configure-an-agent has details.',
+    doc: 'The address that the other members connect to. If bind is every address, the agent picks one that members can reach, waits until the machine has one, and follows it when it changes. It never picks loopback or link-local addresses, or those that many machines share (10.0.2.15 behind the NAT of VirtualBox, bridges to local containers). Set it where the machine has several and the wrong one is taken, or where others see it at another one (address translation, with the same ports). An address that is set never changes. docs/reference/behaviour.md#the-address-of-a-member has details.',
   },
   gossipPort: {
     key: 'gossip-port',

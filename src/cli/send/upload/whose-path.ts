@@ -1,4 +1,4 @@
-/** Decides whether the path of a `send` means this machine's file or the agent's (docs/operating/deliveries.md#sending-from-ci). */
+/** Decides whether the path of a `send` means this machine's file or the agent's (docs/reference/behaviour.md). */
 import type { SendOrder } from '../../../agent/deliveries/orders/sending/orders.ts'
 import type { PathFacts, PathQuestion } from '../../../agent/deliveries/orders/uploading/upload-info.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
