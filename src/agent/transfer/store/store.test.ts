@@ -6,6 +6,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Manifest } from '../../../core/content/manifest.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
 import { isPolycastError } from '../../base/errors.ts'
+import { FileList } from '../../../outputs/disk/file-list.ts'
+import { until } from '../../base/testing/test-time.ts'
+import { openSource } from './placed/placed-source.ts'
 import { BLOCK_BYTES } from './space/garbage.ts'
 import {
   fill,
@@ -364,6 +367,25 @@ test('an output waits while its content is being copied back into the store', as
   await content.location.reclaim()
   await second
   assert.ok(fs.readFileSync(join(out, 'second')).equals(sample.bytes))
+})
+
+test('a source that is pinned while it is read is copied once it is complete, and its file is closed', async (context) => {
+  const { store } = await openSample(context, temporaryDirectory(context))
+  const [file, sample] = [join(fs.realpathSync(temporaryDirectory(context)), 'source'), sampleOf('pinned')]
+  fs.writeFileSync(file, sample.bytes)
+  const files = FileList.of([{ path: file, offset: 0, bytes: sample.bytes.length, stamp: fs.statSync(file, { bigint: true }) }])
+  const content = await store.create(sample.manifest, { name: 'source', source: await openSource(file, files) })
+  const release = content.hold()
+  await store.pin(content.id)
+  content.noteWritten(0, sample.manifest.knownChunks)
+  await content.finish()
+  await until(() => (content as Content).load().placements.length === 0)
+  release()
+  const { ino, dev } = fs.statSync(file)
+  const stats = () => fs.readdirSync('/proc/self/fd').map((fd) => fs.statSync(`/proc/self/fd/${fd}`, { throwIfNoEntry: false }))
+  await until(() => !stats().some((open) => open?.ino === ino && open.dev === dev))
+  fs.rmSync(file)
+  assert.ok(await readAll(content, sample))
 })
 
 test('the last version that was written anywhere stays longest, also after a restart', async (context) => {

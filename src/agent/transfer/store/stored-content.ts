@@ -91,6 +91,8 @@ export class Content implements StoredContent, ContentState {
   /** The result of the recovery is only in memory, so the next start must verify the chunks again. */
   #isRecoveryUnsaved = false
   #recovering: Promise<void> | undefined
+  /** Placements that it has left. Their open files may still be read until the last holder is gone. */
+  readonly #left: Placement[] = []
   #isHandingOver = false
   /** Whether unwritten ranges of the data file are sure to be holes. True if this process made the file and found no bad chunk in it. */
   #hasHoles = false
@@ -501,7 +503,7 @@ export class Content implements StoredContent, ContentState {
     return () => {
       if (!this.#holders.delete(holder) || this.#holders.size > 0) return
       this.#near.clear()
-      for (const placement of this.#files?.placements ?? []) placement.letGo()
+      this.#closePlacedFiles()
       if (this.location.hasOrigin) this.#host.unused(this)
       this.#host.released(this)
     }
@@ -550,6 +552,7 @@ export class Content implements StoredContent, ContentState {
    * `change` adjusts the data file to that while nobody reads it.
    */
   async relocate(placements: readonly Placement[], at: string | undefined, change: () => Promise<void>): Promise<void> {
+    if (this.isHeld) this.#left.push(...this.load().placements.filter((placement) => !placements.includes(placement)))
     this.load().placements = placements
     await this.#reopen()
     await change()
@@ -584,7 +587,11 @@ export class Content implements StoredContent, ContentState {
     await this.#files?.haveFile.shut()
     await this.#files?.manifestFile.shut()
     await this.data.shut()
-    for (const placement of this.#files?.placements ?? []) placement.letGo()
+    this.#closePlacedFiles()
+  }
+
+  #closePlacedFiles(): void {
+    for (const placement of [...this.#left.splice(0), ...(this.#files?.placements ?? [])]) placement.letGo()
   }
 
   async #output(dest: string, options: OutputOptions): Promise<Written> {

@@ -23,7 +23,7 @@ const FILE_BYTES = 4 * 1024 * 1024
 function version(...versions: number[]): Sample {
   const files = Object.fromEntries(versions.map((of, i) => [`${i}`, randomBytes(`${i} ${of}`, FILE_BYTES)]))
   const entries = Object.keys(files).map((path) => ({ kind: 'file', path, mode: 0o644, bytes: 0 }) as const)
-  return makeTreeSample(entries, files)
+  return makeTreeSample(entries, files, 16_384)
 }
 
 /** A store that has delivered the first version to a disk with hardly more room than one. */

@@ -75,13 +75,17 @@ export function makeEvenSample(bytes: Uint8Array, chunkBytes: number, averageByt
 }
 
 /** A directory as a content; `files` hold the bytes of the entries of kind file, by path. */
-export function makeTreeSample(entries: readonly TreeEntry[], files: Readonly<Record<string, Uint8Array>>): Sample {
+export function makeTreeSample(
+  entries: readonly TreeEntry[],
+  files: Readonly<Record<string, Uint8Array>>,
+  averageBytes: number = 1024,
+): Sample {
   const withSizes = entries.map((entry) => ({ ...entry, bytes: files[entry.path]?.length ?? 0 }))
   const tree = encodeTree(withSizes)
   const parts = sortTree(withSizes).flatMap((entry) => (entry.kind === 'file' ? [files[entry.path] ?? new Uint8Array(0)] : []))
   const bytes = concatBytes([tree, ...parts])
   if (bytes.length !== tree.length + treeFileBytes(withSizes)) throw new Error('a file without bytes')
-  return makeSample(bytes, 1024, tree.length)
+  return makeSample(bytes, averageBytes, tree.length)
 }
 
 /** The author of a content that grows. */
