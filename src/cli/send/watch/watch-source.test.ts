@@ -167,6 +167,7 @@ describe('the watch over a source', { concurrency: true }, () => {
     await watched.notices(() => write(join(site, 'assets/a'), 'one'))
     fs.rmSync(join(site, 'assets/a'))
     const next = watched.source.next(watched.stamp, 0)
+    await until(() => watched.told.length === 2)
     assert.equal(await Promise.race([next, delay(100, 'waiting')]), 'waiting')
     write(join(site, 'assets/b'), 'two')
     assert.notEqual(await next, watched.stamp)
@@ -293,4 +294,22 @@ describe('the watch over a source', { concurrency: true }, () => {
     abort.abort()
     await held
   })
+})
+
+test('the time of a check is not after a change that it may have missed', LINUX, async (context) => {
+  const site = temporaryDirectory(context)
+  write(join(site, 'index'), '1')
+  let searchedAt = Infinity
+  // The search for writers comes after the look, and is slow on a busy machine.
+  const tell = (): void => {
+    searchedAt = Date.now()
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)
+  }
+  const watched = await watching(context, site, { tell })
+  watched.deliver()
+  const log = fs.openSync(join(site, 'log'), 'w')
+  context.after(() => fs.closeSync(log))
+  write(join(site, 'index'), '2')
+  await watched.source.now()
+  assert.ok(searchedAt < Infinity && watched.source.checkedAt! <= searchedAt)
 })

@@ -5,7 +5,7 @@
  * the version that they have. Each state that is fit to be delivered has a stamp.
  */
 import { basename, join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
+import { setImmediate as nextLoop, setTimeout as delay } from 'node:timers/promises'
 import { onAbort } from '../../../agent/base/waiting.ts'
 import { openForWriting } from '../../../outputs/disk/open-files.ts'
 import { isText } from '../../../outputs/native-path.ts'
@@ -62,7 +62,10 @@ interface Change {
 
 /** The watch over one path. */
 export class SourceWatch {
-  /** When the source was last found fit and still, ms since 1970. Undefined if it is delivered because it never comes to rest. */
+  /**
+   * The start of the look that found the source fit and still, ms since 1970. That look has seen all earlier changes. Undefined if the
+   * source is delivered because it never comes to rest.
+   */
   checkedAt: number | undefined
   readonly #path: string
   readonly #options: SourceWatchOptions
@@ -85,6 +88,7 @@ export class SourceWatch {
   #changedAt = -Infinity
   #restlessSince = -Infinity
   #readAt = -Infinity
+  #lookedAt = 0
   #scanAt = 0
   #searchAt = 0
   #isSearched = false
@@ -113,9 +117,10 @@ export class SourceWatch {
   async now(): Promise<string | undefined> {
     await this.#look(true)
     await delay(await this.#tickMs(), undefined, { signal: this.#options.signal })
+    await this.#look(false)
     this.#changedAt = this.#restlessSince = -Infinity
     this.#searchWriters()
-    this.checkedAt = Date.now()
+    this.checkedAt = this.#lookedAt
     return this.#stamp()
   }
 
@@ -150,7 +155,7 @@ export class SourceWatch {
         continue
       }
       if (stamp !== undefined && (stamp !== known || performance.now() >= dueAt)) {
-        this.checkedAt = performance.now() >= this.#changedAt + this.#options.pauseMs ? Date.now() : undefined
+        this.checkedAt = performance.now() >= this.#changedAt + this.#options.pauseMs ? this.#lookedAt : undefined
         return stamp
       }
       const wakeAt = Math.min(this.#scanAt, isAtRest ? Infinity : restAt, isWritten ? this.#searchAt : Infinity)
@@ -206,6 +211,10 @@ export class SourceWatch {
   }
 
   async #look(isScan: boolean): Promise<void> {
+    this.#lookedAt = Date.now()
+    // After two turns, the event loop has polled for the events of all earlier changes.
+    await nextLoop()
+    await nextLoop()
     const startedAt = performance.now()
     this.#event = new AbortController()
     await this.#tree.refresh(isScan)
