@@ -78,6 +78,8 @@ export class ReceiverLedger<Terms, Receipt> {
         if (entry.endedAt !== undefined) inbound.endedAt = entry.endedAt
         return
       case 'inbound-acknowledged':
+        // The entry with the receipt was lost, as on a full disk. The order is over, and would count as running for good.
+        if (inbound.receipt === undefined) return void this.inbounds.delete(entry.id)
         inbound.isAcknowledged = true
         return forgetOldest(this.inbounds, this.#maxEnded, ({ isAcknowledged }) => isAcknowledged)
     }
