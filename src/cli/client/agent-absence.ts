@@ -54,7 +54,8 @@ export class Absence {
     this.#dumbConnections = error instanceof ConnectionLost && !this.#hasAnswered ? this.#dumbConnections + 1 : 0
     if (this.#dumbConnections >= MAX_DUMB_CONNECTIONS) throw error
     if (this.#since === undefined) {
-      if (!isLost(error)) throw error
+      // The last answer may have come from another agent, while the command's own one was refusing connections.
+      if (!(this.#hasAnswered ? isAway(error) : isLost(error))) throw error
       this.#since = now
       this.#context.note(`polycast: ${this.#words.news ?? 'the agent has stopped'}; waiting until it is back. ${this.#words.hope}\n`)
     } else if (!isAway(error)) throw error
