@@ -16,7 +16,7 @@ import { isDiskTight } from './space/free-space.ts'
 import { Handover } from './placed/handover.ts'
 import { findChanged, placedBytes, realPathIn, type Placement } from './placed/placement.ts'
 import { savePlacements } from './placed/places-file.ts'
-import { chunksOf, readVerified, runsOf, type ByteSource } from './verification.ts'
+import { checkChunks, chunksOf, readVerified, runsOf, type ByteSource } from './verification.ts'
 import type { ContentState } from './content-state.ts'
 
 /** An output may use looks that are this old, or as old as twice the time that they took. */
@@ -50,6 +50,11 @@ export class ContentLocation {
   /** Whether `leaveAt` has named the files that the store's copy was read from. */
   get hasOrigin(): boolean {
     return this.#origin !== undefined
+  }
+
+  /** Whether `reclaim` is running, or waits for its turn. */
+  get isReclaiming(): boolean {
+    return this.#reclaiming !== undefined
   }
 
   /** Runs `work` after all earlier work of this kind. It must not wait for another turn, of any content. */
@@ -124,6 +129,16 @@ export class ContentLocation {
     const first = manifest.chunkAt(placement.start)
     await content.drop(Array.from({ length: manifest.knownChunks - first }, (_, i) => first + i).filter((chunk) => have.has(chunk)))
     await this.#unplace().catch(rethrow('data-dir', content.path))
+  }
+
+  /** A crash may have come between the saving of a placement and the rename. A whole data file then stays the place of the bytes. */
+  async undoUnfinishedMove(): Promise<void> {
+    const { manifest, have, placements } = this.#content.load()
+    if (placements[0]?.start !== 0 || manifest.knownBytes === 0) return
+    let isWhole = true
+    const onChecked = (_: number, isGood: boolean): void => void (isWhole &&= isGood)
+    await checkChunks(manifest, [this.#content.data], have.ranges(), onChecked, () => !isWhole)
+    if (isWhole) await this.#unplace()
   }
 
   /** The bytes in those files of the machine that hold the content and look unchanged. */

@@ -456,9 +456,11 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   /** Copies the content at a path back into the store if an open order needs it. Without room it is lost with its files. */
   async saveNeeded(successor: Content, path: string): Promise<void> {
     for (const old of this.#table.ofContentId(this.#versions.at(path)[0] ?? '')) {
-      const isEndangered = old.contentId !== successor.contentId && old.placedAt === path && old.stamp !== undefined
-      if (!isEndangered || !this.isNeeded(old) || !this.#readable(old)) continue
-      if (!(await isDiskTight(old.directory, old.manifest))) await old.location.reclaim().catch(() => undefined)
+      if (old.contentId === successor.contentId) continue
+      const isEndangered = old.placedAt === path && old.stamp !== undefined && this.isNeeded(old) && this.#readable(old) !== undefined
+      // A copy that has begun, as for a pin, still reads those files.
+      if (old.location.isReclaiming || (isEndangered && !(await isDiskTight(old.directory, old.manifest))))
+        await old.location.reclaim().catch(() => undefined)
     }
   }
 

@@ -465,6 +465,8 @@ export class Content implements StoredContent, ContentState {
   }
 
   finish(): Promise<void> {
+    // A finished content must not wait for its outputs.
+    if (this.stamp !== undefined) return this.#finishing ?? this.#finish()
     this.#finishing ??= this.location.inTurn(() => this.#finish()).finally(() => (this.#finishing = undefined))
     return this.#finishing
   }
@@ -687,7 +689,9 @@ export class Content implements StoredContent, ContentState {
       files.claims = undefined
       this.#host.report({ type: 'recovered', id: this.id, goodChunks: good, droppedChunks: claims.count - good })
     }
-    if (this.stamp === undefined && this.isComplete) await this.#finish().catch(leaveUnsaved)
+    if (this.stamp !== undefined || !this.isComplete) return
+    await this.location.undoUnfinishedMove().catch(rethrow('data-dir', this.path))
+    await this.#finish().catch(leaveUnsaved)
   }
 
   /** Closes the data file once nobody uses it, so that another file may take its name. */

@@ -213,6 +213,21 @@ test('a crash right after the rename finds the bytes where they went', async (co
   assert.ok(await isReadable(store, sample))
 })
 
+test('a crash right before the rename finds the bytes in the store', async (context) => {
+  const sample = makeSample(randomBytes('crash', 50_000))
+  const { directory, content, dest } = await makeBed(context, sample)
+  const copy = temporaryDirectory(context)
+  copyDataDirectory(directory, copy)
+  await give(content, dest)
+  const inCopy = join(copy, 'contents', content.id)
+  fs.copyFileSync(join(content.directory, 'places'), join(inCopy, 'places'))
+  fs.utimesSync(join(inCopy, 'data'), 1, 1)
+  fs.rmSync(dest)
+  const { store } = await openSample(context, copy)
+  await store.settled()
+  assert.ok(await isReadable(store, sample))
+})
+
 test('a directory is written where the disk has hardly more room than its own size', async (context) => {
   const disk = mountDisk(context, 'size=24m')
   if (disk === undefined) return
