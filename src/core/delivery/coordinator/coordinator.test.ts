@@ -266,3 +266,19 @@ test('a timeout says that the member has not answered its offer', () => {
   harness.give({ type: 'copied' })
   assert.match(String(harness.order.members['a']?.error?.params['hint']), /does not answer .* polycast doctor a /)
 })
+
+test('a member that reports the earlier version while the source is read again gets the new one', () => {
+  const harness = new Harness(['a', 'b']).begin()
+  harness.report({ ...done('a'), contentId: 'v1' })
+  Object.assign(harness.order, { attempt: 1, anewFrom: 1, contentId: undefined })
+  harness.give({ type: 'supply' })
+  assert.deepEqual(harness.calls.map(({ member }) => member).toSorted(), ['a', 'b'])
+  assert.equal(harness.order.members['a'], null)
+})
+
+test('a late receipt for the version before the source was read again does not complete a delivery', () => {
+  const harness = new Harness(['a'], { attempt: 1, anewFrom: 1, contentId: 'v2' }).begin()
+  harness.give({ type: 'cancel', reason: 'enough' })
+  harness.report({ ...done('a'), contentId: 'v1' })
+  assert.equal(harness.order.members['a']?.status, 'failed')
+})

@@ -288,6 +288,9 @@ export class Coordinator<Request> {
 
   /** Records a receipt that crossed with the end of the delivery. */
   #correct(phase: Ended<Request>, late: MemberReceipt): void {
+    const { anewFrom, contentId = late.contentId } = this.#context.options.order
+    // The member has the version from before the source was read again.
+    if (anewFrom !== undefined && late.status === 'done' && late.contentId !== contentId) return
     const receipt = strayReceipt(this.#context, late) ?? late
     if ('stop' in phase) phase.stop.roster.end(phase.stop.roster.get(receipt.member)!, receipt)
     this.#context.record({ t: 'order-receipt', receipt })

@@ -147,8 +147,11 @@ export class RunningDelivery<Request> {
   }
 
   supplyChanged(): void {
-    const { attempt } = this.#context.options.order
+    const { attempt, anewFrom, contentId } = this.#context.options.order
     if (this.#offeredAttempt === undefined) this.rescue()
+    // A member may have reported the earlier version while the source was being read again.
+    for (const recipient of this.#offeredAttempt !== attempt && anewFrom === attempt ? this.roster.all() : [])
+      if (recipient.receipt?.status === 'done' && recipient.receipt.contentId !== contentId) this.#reopen(recipient)
     if (this.#offeredAttempt !== attempt) for (const recipient of this.roster.open) this.#offers.offer(recipient)
     this.#offeredAttempt = attempt
     this.#due.step ||= this.policy.isStanding
@@ -255,12 +258,14 @@ export class RunningDelivery<Request> {
 
   /** Clears a member's receipt, if it has one, and sends it an offer. */
   offer(recipient: Recipient): void {
-    if (recipient.receipt !== undefined) {
-      this.roster.reopen(recipient)
-      this.#context.record({ t: 'order-again', member: recipient.name })
-      if (!recipient.isLive) this.#beginGrace(recipient)
-    }
+    if (recipient.receipt !== undefined) this.#reopen(recipient)
     this.#offers.offer(recipient)
+  }
+
+  #reopen(recipient: Recipient): void {
+    this.roster.reopen(recipient)
+    this.#context.record({ t: 'order-again', member: recipient.name })
+    if (!recipient.isLive) this.#beginGrace(recipient)
   }
 
   /** Records a member's receipt. */
