@@ -126,6 +126,8 @@ export async function follow(
   const route = order !== undefined && 'image' in order ? '/v1/image-pulls' : '/v1/deliveries'
   const words = { hope: 'The delivery then resumes.', advice: `The delivery resumes when it is back: polycast deliveries follow ${id}` }
   const absence = new Absence(context, words)
+  // The agent has taken the upload, so it is no mistake in its address if it is away now.
+  if (order !== undefined && 'uploaded' in order) absence.end()
   const watching = new AbortController()
   const { signal } = watching
   const agents = new OtherAgents(context, id, signal)

@@ -141,11 +141,13 @@ function outcomeOf(order: ShownOrder): Pick<DeliveryInfo, 'state'> & { error?: D
 
 /**
  * The event with which following ends; undefined while it goes on. A command does not wait for a delivery that its failures have paused.
+ * It waits for each present member of a standing order, which may be one that has failed and is being tried again.
  */
 export function lastEventOf(delivery: DeliveryInfo): DeliveryEvent | undefined {
   const { state, error } = delivery
   if (error !== undefined) return { event: 'error', error, delivery }
-  return state === 'running' || state === 'paused' ? undefined : { event: 'done', delivery }
+  const isServing = state === 'standing' && delivery.members.some(({ receipt }) => receipt === undefined)
+  return state === 'running' || state === 'paused' || isServing ? undefined : { event: 'done', delivery }
 }
 
 export function progressOf(

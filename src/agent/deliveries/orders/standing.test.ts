@@ -128,6 +128,21 @@ test('a standing order is not done because an absent member returns while older 
   assert.equal(events.at(-1), 'error')
 })
 
+test('following a standing order ends only when each present member has a receipt', async (t) => {
+  const bed = await Bed.open(t, ['ci', 'web1'])
+  const delivery = await bed.of('ci').send({ source: await bed.file('f', Buffer.from('v1')), selector: 'role=web', standing: true })
+  await bed.shown('ci', delivery.id, has('web1'))
+  let release: (() => void) | undefined
+  bed.cluster.outputGate = () => new Promise((resolve) => (release = resolve))
+  await bed.start('web2', { role: 'web' })
+  await passUntil(bed.clock, () => release !== undefined)
+  const events: string[] = []
+  delivery.follow(({ event }) => events.push(event))
+  assert.ok(!events.includes('done'))
+  release!()
+  await passUntil(bed.clock, () => events.includes('done'))
+})
+
 test('a failed member is tried again in growing pauses', async (t) => {
   const site = await ReleaseBed.open(t, ['ci'], 1)
   const { bed } = site

@@ -8,6 +8,10 @@ export class Followers {
   readonly #listeners = new Map<Listener, (() => void) | undefined>()
   #isHandedOver = false
 
+  get isEmpty(): boolean {
+    return this.#listeners.size === 0
+  }
+
   /** The returned function unsubscribes. */
   add(listener: Listener): () => void {
     this.#listeners.set(listener, undefined)

@@ -79,6 +79,8 @@ export class Outbound {
   #hasCaughtUp = false
   /** A standing order as it was when it began to stand. Its failed members may be tried again before its followers are told. */
   #stood: DeliveryInfo | undefined
+  /** It stands, and has ended the orders that it replaces. */
+  #isAtRest = false
   #unwatch: (() => void) | undefined
   #resolveEnded: () => void = () => undefined
   #resolveFinished: () => void = () => undefined
@@ -203,7 +205,8 @@ export class Outbound {
     const { id, order } = this
     switch (output.type) {
       case 'record':
-        return this.#record(output.change)
+        this.#record(output.change)
+        return output.change.t === 'order-member-gone' ? this.#tellIfAtRest() : undefined
       case 'sync':
         // The failure of a write is logged by `#record`.
         return this.#then(
@@ -249,9 +252,11 @@ export class Outbound {
         observer.receipt(output.receipt)
         this.#standstill.moved()
         if (output.receipt.error?.code === 'delivery-superseded') this.#catchUpWith(output.receipt.member)
-        return this.#followers.tell({ event: 'receipt', id, receipt: output.receipt })
+        this.#followers.tell({ event: 'receipt', id, receipt: output.receipt })
+        return this.#tellIfAtRest()
       case 'at-rest':
-        return this.#followers.tell(lastEventOf(this.#stood?.error ? { ...this.#stood, ...this.#shownNotice } : this.info())!)
+        this.#isAtRest = order.standing === 'through'
+        return this.#tellLast(this.#stood?.error ? { ...this.#stood, ...this.#shownNotice } : this.info())
       case 'stalled':
         return log.warn(
           { logCode: 'delivery-stalled', delivery: id, member: output.member, reason: output.reason },
@@ -339,8 +344,18 @@ export class Outbound {
     const { state, members, createdAt, endedAt = createdAt } = delivery
     this.#parts.observer.ended(delivery)
     this.#parts.log.info({ delivery: this.id, state, members: members.length, durationMs: endedAt - createdAt }, 'a delivery ended')
-    this.#followers.tell(lastEventOf(delivery)!)
+    this.#tellLast(delivery)
     this.#resolveEnded()
+  }
+
+  #tellLast(delivery: DeliveryInfo): void {
+    const last = lastEventOf(delivery)
+    if (last !== undefined) this.#followers.tell(last)
+  }
+
+  /** Followers of a standing order may be waiting for a member that came later, or is being tried again. */
+  #tellIfAtRest(): void {
+    if (this.#isAtRest && !this.#followers.isEmpty && this.order.ended === undefined) this.#tellLast(this.info())
   }
 
   /** The event with which following ends, if that is known. Late receipts may still change the outcome of a delivery that is stopping. */
