@@ -12,6 +12,7 @@ import type { RunBatch } from '../../../outputs/disk/file-batches.ts'
 import type { Range } from '../../../outputs/output-source.ts'
 import { fromErrno, rethrow } from '../../base/errno.ts'
 import type { ContentPages } from './content-pages.ts'
+import { hasOtherNames } from './disk/files.ts'
 import { isDiskTight } from './space/free-space.ts'
 import { Handover } from './placed/handover.ts'
 import { findChanged, placedBytes, realPathIn, type Placement } from './placed/placement.ts'
@@ -134,7 +135,7 @@ export class ContentLocation {
   /** A crash may have come between the saving of a placement and the rename. A whole data file then stays the place of the bytes. */
   async undoUnfinishedMove(): Promise<void> {
     const { manifest, have, placements } = this.#content.load()
-    if (placements[0]?.start !== 0 || manifest.knownBytes === 0) return
+    if (placements[0]?.start !== 0 || manifest.knownBytes === 0 || hasOtherNames(this.#content.path)) return
     let isWhole = true
     const onChecked = (_: number, isGood: boolean): void => void (isWhole &&= isGood)
     await checkChunks(manifest, [this.#content.data], have.ranges(), onChecked, () => !isWhole)
