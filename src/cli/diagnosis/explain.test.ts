@@ -21,7 +21,7 @@ test('a log code is explained, also as it is pasted from a line', async (t) => {
   const text = await printed(t, 'udp-blocked')
   assert.match(
     text,
-    /^udp-blocked: a warning in the log\n\nA member .*\n\nTo do: Open UDP .*\nMore: {2}docs\/operating\/ports\.md#ports\n$/,
+    /^udp-blocked: a warning in the log\n\nA member .*\n\nTo do: Open UDP .*\nMore: {2}docs\/operating\/network\.md#ports\n$/,
   )
   for (const pasted of ['logCode=udp-blocked', '"logCode":"udp-blocked",', ' UDP_BLOCKED\r']) assert.equal(await printed(t, pasted), text)
 })
