@@ -13,7 +13,9 @@ const BYTES = sampleBytes('lanes', 160_000_000)
 const HASH = sha256(BYTES)
 const FLAGS = ['--threads', '2']
 /** Quick enough for lanes, and slow enough to be caught in the middle. */
-const QUICK = 40 * MIB
+const QUICK = 28 * MIB
+/** The rate once lanes are open, at which a busy machine has time to see them bring a part. */
+const STEADY = 10 * MIB
 /** Lanes that are open go on at this rate, and the transfer lasts for as long as a test needs. */
 const CRAWLING = MIB
 
@@ -32,6 +34,7 @@ async function beginInLanes(sender: Agent, receiver: Agent, file: string): Promi
   await limit(sender, QUICK)
   const { id } = await sender.begin(file, { selector: 'all', dest: 'large' })
   await until('the receiver has lanes', async () => (await receiver.metric('polycast_lanes')) > 0)
+  await limit(sender, STEADY)
   const target = (await haveBytes(receiver)) + 24 * MIB
   await until('they have brought a part', async () => (await haveBytes(receiver)) > target)
   await limit(sender, CRAWLING)
