@@ -119,7 +119,7 @@ test('the first machine begins a cluster, and the others find it or are told whe
     const keyOf = (host: number): string => readFileSync(path.join(data(host), 'trust/node.key'), 'utf8')
     for (const name of ['trust', 'api-token']) cpSync(path.join(data(1), name), path.join(data(3), name), { recursive: true })
     assertFails(await run(3, 'up', '--data', data(3)), 1, /Another machine runs as h1, at 10\.77\.1\.1.*\n.*up --name NAME --token/)
-    assertFails(await up(3), 2, /is for h1\. To be h3.*\n.*up --name h3 --token/)
+    assertFails(await up(3), 2, /is for h1\. To be renamed to h3.*\n.*up --name h3 --token/)
     assert.equal(existsSync(path.join(data(3), 'agent.log')), false)
     const { outcome, agent, reachedBy, seeds: seedNames } = await upJson(3, '--token', token, '--tag', 'role=web')
     assert.deepEqual([outcome, agent?.name, reachedBy, seedNames], ['joined', 'h3', 'h0', ['h0']])
