@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import test from 'node:test'
+import test, { type TestContext } from 'node:test'
 import type { DeliveryInfo } from './delivery-info.ts'
 import { passUntil, until } from '../../base/testing/test-time.ts'
 import { Bed, failsWith } from './testing/test-bed.ts'
@@ -10,6 +10,18 @@ import { ReleaseBed } from './testing/release-bed.ts'
 
 const has = (names: string) => (info: DeliveryInfo) =>
   info.state === 'standing' && info.members.map(({ name, receipt }) => (receipt?.status === 'done' ? name : '?')).join() === names
+
+/** A standing order that has served one member. A second one has joined, and its output waits for `release`. */
+async function withWritingLatecomer(t: TestContext) {
+  const bed = await Bed.open(t, ['ci', 'web1'])
+  const delivery = await bed.of('ci').send({ source: await bed.file('f', Buffer.from('v1')), selector: 'role=web', standing: true })
+  await bed.shown('ci', delivery.id, has('web1'))
+  let release: (() => void) | undefined
+  bed.cluster.outputGate = () => new Promise((resolve) => (release = resolve))
+  await bed.start('web2', { role: 'web' })
+  await passUntil(bed.clock, () => release !== undefined)
+  return { bed, delivery, release: release! }
+}
 
 test('machines that come later get it, also from a standby and under a name that was there before; those that go are forgotten', async (t) => {
   const bed = await Bed.open(t, ['seed1', 'seed2', 'seed3', 'web1'])
@@ -97,15 +109,9 @@ test('a latecomer that restarts while it fetches gets it, and so does one that c
 })
 
 test('a cancelled standing order is not done because its last member was', async (t) => {
-  const bed = await Bed.open(t, ['ci', 'web1'])
-  const delivery = await bed.of('ci').send({ source: await bed.file('f', Buffer.from('v1')), selector: 'role=web', standing: true })
-  await bed.shown('ci', delivery.id, has('web1'))
-  let release: (() => void) | undefined
-  bed.cluster.outputGate = () => new Promise((resolve) => (release = resolve))
-  await bed.start('web2', { role: 'web' })
-  await passUntil(bed.clock, () => release !== undefined)
+  const { delivery, release } = await withWritingLatecomer(t)
   delivery.cancel('enough')
-  release!()
+  release()
   await delivery.ended
   const { state, members } = delivery.info()
   assert.deepEqual([state, ...members.map(({ receipt }) => receipt?.status)], ['cancelled', 'done', 'done'])
@@ -129,17 +135,11 @@ test('a standing order is not done because an absent member returns while older 
 })
 
 test('following a standing order ends only when each present member has a receipt', async (t) => {
-  const bed = await Bed.open(t, ['ci', 'web1'])
-  const delivery = await bed.of('ci').send({ source: await bed.file('f', Buffer.from('v1')), selector: 'role=web', standing: true })
-  await bed.shown('ci', delivery.id, has('web1'))
-  let release: (() => void) | undefined
-  bed.cluster.outputGate = () => new Promise((resolve) => (release = resolve))
-  await bed.start('web2', { role: 'web' })
-  await passUntil(bed.clock, () => release !== undefined)
+  const { bed, delivery, release } = await withWritingLatecomer(t)
   const events: string[] = []
   delivery.follow(({ event }) => events.push(event))
   assert.ok(!events.includes('done'))
-  release!()
+  release()
   await passUntil(bed.clock, () => events.includes('done'))
 })
 
