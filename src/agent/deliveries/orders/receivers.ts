@@ -23,7 +23,7 @@ export function stateOf(order: ReceivedOrder): Exclude<DeliveryInfo['state'], 'p
   return receipts.length > 0 && done === receipts.length ? 'done' : done > 0 ? 'partial' : 'failed'
 }
 
-const READ_AGAIN = 'The source was read again during the delivery, so any change since the order was delivered too.'
+const READ_AGAIN = 'The source was read again during the delivery, so members that are done have it as it was then.'
 
 /** Why an ended delivery isn't done: undefined if it is. */
 export function partialError(order: ReceivedOrder): PolycastError | undefined {
