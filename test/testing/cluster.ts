@@ -10,12 +10,14 @@ import { spawn, type ChildProcessByStdio } from 'node:child_process'
 import { createCipheriv, createHash } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { Agent as Connections, request, type IncomingMessage } from 'node:http'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
+import { text as textOf } from 'node:stream/consumers'
 import type { TestContext } from 'node:test'
 import type { DeliveryEvent, DeliveryInfo, GetInfo, Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { ContentList, MemberList } from '#src/agent/api/http/api.js'
@@ -31,9 +33,10 @@ const MAX_RSS_BYTES = 1.5 * 1024 * MIB
 const WATCH_EVERY_MS = 250
 /** How long a condition may take to come true. No test is about this time: it only prevents hangs. */
 export const PATIENCE_MS = 180_000
-/** Each look at a condition costs CPU in the test and in its agents. So the pauses grow to a twentieth of the time waited. */
-const POLL_MS = { least: 20, most: 100, share: 0.05 }
+/** Each look at a condition costs CPU in the test and in its agents. So the pauses grow to a tenth of the time waited. */
+const POLL_MS = { least: 20, most: 200, share: 0.1 }
 const MAX_LOG_LINES = 20_000
+const KEPT_CONNECTIONS = new Connections({ keepAlive: true })
 
 /** The result of a command of the CLI. */
 export interface CliResult {
@@ -109,9 +112,8 @@ export async function runCli(...args: string[]): Promise<CliResult> {
 }
 
 function launch(launcher: readonly string[], args: readonly string[], main: string = MAIN): AgentProcess {
-  // With a flag of V8, Node compiles its own modules anew at each start. So only agents get the limit.
-  const limit = args[0] === 'agent' ? ['--max-old-space-size=512'] : []
-  const [command = '', ...rest] = [...launcher, process.execPath, ...limit, main, ...args]
+  // No flag of V8 is given: with any of them, each thread compiles Node's own modules anew, and a start costs half as much again.
+  const [command = '', ...rest] = [...launcher, process.execPath, main, ...args]
   return spawn(command, rest, { stdio: ['ignore', 'pipe', 'pipe'] })
 }
 
@@ -336,18 +338,31 @@ export class Agent {
 
   /** A request to its API; the JSON of the answer, whatever its status. */
   async api<T>(method: string, route: string, body?: unknown): Promise<T> {
-    const response = await fetch(`http://${this.http}${route}`, {
-      method,
-      headers: { ...(await this.#credentials()), ...(body === undefined ? {} : { 'content-type': 'application/json' }) },
-      ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-    })
-    return (await response.json()) as T
+    return JSON.parse(await this.#ask(method, route, body)) as T
+  }
+
+  /** The body of the answer to a request. Tests poll by it, and `fetch` would cost several times the CPU. */
+  async #ask(method: string, route: string, body?: unknown): Promise<string> {
+    const json = body === undefined ? undefined : JSON.stringify(body)
+    const content = json === undefined ? {} : { 'content-type': 'application/json', 'content-length': Buffer.byteLength(json) }
+    const headers = { ...this.#credentials(), ...content }
+    // The agent may close an idle connection just as it is used again. So only requests that can be repeated share connections.
+    const asking = request(`http://${this.http}${route}`, { method, headers, agent: method === 'GET' && KEPT_CONNECTIONS })
+    try {
+      return await textOf(
+        await new Promise<IncomingMessage>((resolve, reject) => asking.on('error', reject).on('response', resolve).end(json)),
+      )
+    } catch (error) {
+      if (!asking.reusedSocket) throw error
+      return await this.#ask(method, route, body)
+    }
   }
 
   /** The headers that an agent in a secured cluster requires. */
-  async #credentials(): Promise<Record<string, string>> {
-    const token = await readFile(path.join(this.dataDirectory, 'api-token'), 'utf8').catch(() => '')
-    return token === '' ? {} : { authorization: `Bearer ${token.trim()}` }
+  #credentials(): Record<string, string> {
+    const file = path.join(this.dataDirectory, 'api-token')
+    const token = existsSync(file) ? readFileSync(file, 'utf8').trim() : ''
+    return token === '' ? {} : { authorization: `Bearer ${token}` }
   }
 
   async members(): Promise<MemberList['members']> {
@@ -364,7 +379,7 @@ export class Agent {
 
   /** The text of all its metrics. */
   async metrics(): Promise<string> {
-    return (await fetch(`http://${this.http}/metrics`, { headers: await this.#credentials() })).text()
+    return await this.#ask('GET', '/metrics')
   }
 
   async metric(name: string): Promise<number> {
