@@ -81,7 +81,7 @@ export class RunChoice {
     const answerMs = neighbour.answerMs(now)
     let isAtSite = false
     for (const other of neighbours.values()) {
-      if (other === neighbour || other.isOrigin || other.snubbedUntil > now || !other.announced.has(run * this.#state.runChunks)) continue
+      if (other === neighbour || other.isOrigin || other.snubbedUntil > now || !this.#state.hasAnnounced(other, run)) continue
       const isNearer = neighbour.isRemote && !other.isRemote
       isAtSite ||= isNearer
       if (
