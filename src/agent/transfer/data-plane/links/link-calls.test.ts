@@ -64,3 +64,12 @@ test('a call that is for nobody any more ends with its link', async (t) => {
   a.calls.linkClosed(link, 'it is gone')
   await assert.rejects(answer, (error) => isPolycastError(error, 'member-unreachable'))
 })
+
+test('a call of the data plane that gets no answer names the member that is silent', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  const link = { remote: { address: 'b:1' }, sendCall: () => undefined } as unknown as Link
+  const asked = new LinkCalls('a', () => Promise.resolve()).ask(link, 'swarm.close', { frames: 0 })
+  t.mock.timers.tick(10_000)
+  t.mock.timers.reset()
+  await assert.rejects(asked, { code: 'member-unreachable', message: /b:1.*no answer to swarm\.close/ })
+})

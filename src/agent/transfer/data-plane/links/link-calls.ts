@@ -53,8 +53,7 @@ export class LinkCalls {
   /** Calls a method at the other end; rejects with the error it raised, or `member-unreachable` when the link ends. */
   call(link: Link, method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     // A link can close between the end of its dial and this call: the hello and the bye may come in one read.
-    if (link.isClosed)
-      return Promise.reject(fail('member-unreachable', { address: link.remote?.address ?? 'unknown', reason: 'the link has closed' }))
+    if (link.isClosed) return Promise.reject(unreachable(link, 'the link has closed'))
     const id = this.#nextId++
     const body = new Writer(256)
     body.varint(id)
@@ -69,10 +68,16 @@ export class LinkCalls {
     return unlessAborted(answered, signal).finally(() => this.#waiting.delete(id))
   }
 
-  /** Makes one of the data plane's own calls, with its timeout. */
-  ask<Name extends keyof SwarmCalls>(link: Link, name: Name, params: SwarmCalls[Name], signal?: AbortSignal): Promise<unknown> {
-    const timeout = AbortSignal.timeout(SWARM_CALL_TIMEOUTS_MS[name])
-    return this.call(link, name, params, signal === undefined ? timeout : AbortSignal.any([signal, timeout]))
+  /** Makes one of the data plane's own calls. Rejects with `member-unreachable` after its timeout. */
+  async ask<Name extends keyof SwarmCalls>(link: Link, name: Name, params: SwarmCalls[Name], signal?: AbortSignal): Promise<unknown> {
+    const timeoutMs = SWARM_CALL_TIMEOUTS_MS[name]
+    const late = new AbortController()
+    const timer = setTimeout(() => late.abort(unreachable(link, `no answer to ${name} within ${timeoutMs} ms`)), timeoutMs).unref()
+    try {
+      return await this.call(link, name, params, signal === undefined ? late.signal : AbortSignal.any([signal, late.signal]))
+    } finally {
+      clearTimeout(timer)
+    }
   }
 
   /** A call or reply came. */
@@ -99,7 +104,7 @@ export class LinkCalls {
 
   linkClosed(link: Link, reason: string): void {
     for (const waiting of this.#waiting.values()) {
-      if (waiting.link === link) waiting.reject(fail('member-unreachable', { address: link.remote?.address ?? 'unknown', reason }))
+      if (waiting.link === link) waiting.reject(unreachable(link, reason))
     }
   }
 
@@ -123,4 +128,8 @@ export class LinkCalls {
     this.#runningCount--
     link.sendCall(FRAME_TYPES.reply, reply.finish())
   }
+}
+
+function unreachable(link: Link, reason: string): Error {
+  return fail('member-unreachable', { address: link.remote?.address ?? 'unknown', reason })
 }

@@ -193,6 +193,9 @@ export class SessionPeers {
       if (!session.peer.isDone) return link.send(session.swarmId, { type: 'close', reason: 'this node does not track the content' })
       this.becomeTracker()
     }
+    // The peer may have given up a silent link that is still open here. It begins anew, and needs its plan again.
+    const old = this.#tracked.get(link.name)
+    if (old !== undefined && old !== link) this.#forget(old, this.#links.get(link.name) === old)
     this.#tracked.set(link.name, link)
     this.tracker?.handle({ type: 'announce', from: link.name, message }, session.host.now())
     session.flush()

@@ -6,6 +6,7 @@ import { fail } from '../../../base/errors.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import { hash, makeEvenSample, openSample, put, randomBytes, temporaryDirectory } from '../../store/testing/store-fixture.ts'
 import { gate, turns } from '../../../base/testing/test-time.ts'
+import type { Link } from '../links/link.ts'
 import type { SessionHost } from './swarm-session-host.ts'
 import { Session } from './session.ts'
 
@@ -104,4 +105,31 @@ test('a transfer without progress fails as stalled', async (t) => {
   for (; now < 40_000; t.mock.timers.tick(1000)) now += 1000
   await stalled
   t.mock.timers.reset()
+})
+
+test('a holder that cannot sync its content sends its peers to another one', async (t) => {
+  const { store } = await openSample(t, temporaryDirectory(t))
+  const stored = await put(store, makeEvenSample(randomBytes('held', 4096), 1024))
+  stored.finish = () => Promise.reject(fail('no-space', { path: stored.path }))
+  const session = openSession(t, stored, false)
+  session.flush()
+  await turns()
+  assert.equal(session.error?.code, 'content-not-found')
+})
+
+test('a peer that comes back on a new link gets its plan there, although its old link is still open', async (t) => {
+  const { store } = await openSample(t, temporaryDirectory(t))
+  const session = openSession(t, await put(store, makeEvenSample(randomBytes('tracked', 4096), 1024)), false, { address: 'n1:1', zone: '' })
+  const place = { address: 'n2:1', zone: '', haveBytes: 0, isComplete: false }
+  const plansOnNewLink = (): number => {
+    let plans = 0
+    const link = {
+      name: 'n2',
+      send: (_id: string, { type }: { type: string }) => (plans += Number(type === 'plan')),
+      forget: () => undefined,
+    }
+    session.peers.message(link as unknown as Link, { type: 'announce', ...place, lateStripes: [], slowPeers: [], lostPeers: [] })
+    return plans
+  }
+  assert.deepEqual([plansOnNewLink(), plansOnNewLink()], [1, 1])
 })

@@ -410,8 +410,9 @@ export class Session implements SessionState {
     try {
       await this.io.finish()
     } catch (error) {
-      // The source has changed between its reading and the sync.
-      return this.hasLost ? this.giveUp() : this.fail(error)
+      // Peers are to ask another holder if the source has changed since it was read, or if this node only serves them.
+      const onlyServes = !this.isOrigin && !this.isWanted && this.#waiters.size === 0
+      return this.hasLost || onlyServes ? this.giveUp() : this.fail(error)
     }
     this.finishedAt = this.#idleSince = this.host.now()
     for (const waiter of this.#waiters) waiter.resolve()
