@@ -524,7 +524,8 @@ export const LOG_CODES = {
   'ledger-not-written': {
     level: 'error',
     meaning: 'The node cannot write its record of deliveries and gets. They continue, but a restart could repeat or forget one.',
-    advice: 'Check that the disk of the data directory has free space and is writable. Do that before you restart the agent.',
+    advice:
+      'Make room on the disk of the data directory, or make it writable, before you restart the agent. It then writes what is missing.',
     page: 'docs/operating/cluster.md#disk-space',
   },
   'get-failed': {

@@ -20,6 +20,7 @@ const MAX_BATCH = 512
 /** A log with `keepShort` is rewritten when it has grown by this factor since the last rewrite, and is longer than its minimum. */
 const GROWTH = 4
 const MIN_LONG_BYTES = 16 * 1024 * 1024
+const NO_BYTES: Buffer = Buffer.alloc(0)
 
 /** An append, a sync, or both. */
 interface Request {
@@ -40,6 +41,8 @@ export class RecordLog {
   #doubt: { readonly cause: unknown } | undefined
   /** Set if the last rewrite of `keepShort` has failed. */
   #rewriteFailure: { readonly cause: unknown } | undefined
+  /** The records whose write has failed, if they are to be written later. */
+  #unwritten: Buffer | undefined
   #isClosed = false
   #records: (() => Iterable<unknown>) | undefined
   #minLongBytes = MIN_LONG_BYTES
@@ -105,6 +108,14 @@ export class RecordLog {
     this.#longBytes = Math.max(minLongBytes, GROWTH * shortBytes)
   }
 
+  /**
+   * Keeps the records of a failed write, and writes them before any later one. This is for an owner that applies each change at once, and
+   * whose log would otherwise have a gap for good. It needs `keepShort`.
+   */
+  keepUnwritten(): void {
+    this.#unwritten = NO_BYTES
+  }
+
   /** The length of the file, without queued records. */
   get bytes(): number {
     return this.#bytes
@@ -152,12 +163,15 @@ export class RecordLog {
     this.#file = file
     this.#bytes = bytes
     this.#doubt = undefined
+    this.#unwritten &&= NO_BYTES
     await this.#orDoubt(Promise.all([old.close(), syncDirectory(dirname(this.#path))]))
   }
 
   /** Writes and syncs what is queued, then closes the file. */
   async close(): Promise<void> {
     if (this.#isClosed) return
+    // The last chance for unwritten records. Their failure has been reported.
+    if (this.#unwritten !== undefined) this.#request(undefined, false).catch(() => undefined)
     this.#isClosed = true
     await this.#running
     try {
@@ -182,7 +196,7 @@ export class RecordLog {
       const batch = this.#queue.splice(0, MAX_BATCH)
       try {
         if (this.#doubt !== undefined || this.#bytes > this.#longBytes) await this.#shorten()
-        await this.#write(Buffer.concat(batch.flatMap(({ frame }) => frame ?? [])))
+        await this.#write(batch.flatMap(({ frame }) => frame ?? []))
         for (const { isDurable, resolve } of batch) if (!isDurable) resolve()
         if (batch.some(({ isDurable }) => isDurable)) await this.#orDoubt(this.#file.datasync())
         for (const { resolve } of batch) resolve()
@@ -206,11 +220,16 @@ export class RecordLog {
     this.#longBytes = Math.max(this.#minLongBytes, GROWTH * this.#bytes)
   }
 
-  async #write(bytes: Buffer): Promise<void> {
+  async #write(frames: readonly Buffer[]): Promise<void> {
+    const bytes = Buffer.concat([this.#unwritten ?? NO_BYTES, ...frames])
     try {
       if (bytes.length > 0) await this.#file.appendFile(bytes)
       this.#bytes += bytes.length
+      this.#unwritten &&= NO_BYTES
     } catch (error) {
+      this.#unwritten &&= bytes
+      // A rewrite takes the place of more than is worth keeping.
+      if ((this.#unwritten?.length ?? 0) > PIECE_BYTES) this.#doubt = { cause: error }
       await this.#orDoubt(this.#file.truncate(this.#bytes))
       throw error
     }

@@ -7,6 +7,7 @@ import test from 'node:test'
 import { fail, serialiseError } from '../../base/errors.ts'
 import { orCancelled } from '../../transfer/contents/acquisitions.ts'
 import { DELIVERY_PROGRESS } from './delivery-messages.ts'
+import { Ledger } from './ledger/ledger.ts'
 import { Bed, failsWith, KIB, openTestNode, URL_A } from './testing/test-bed.ts'
 import { gate, until } from '../../base/testing/test-time.ts'
 import { systemUptime } from '../../base/time/steady-time.ts'
@@ -140,4 +141,14 @@ test('nonsense from another node is refused by name', async (t) => {
       method,
     )
   }
+})
+
+test('an order that is refused because it cannot be recorded does not run', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2'])
+  const source = await bed.file('f', randomBytes(KIB))
+  const sync = t.mock.method(Ledger.prototype, 'sync', () => Promise.reject(fail('no-space', { path: 'ledger' })))
+  await assert.rejects(bed.of('n1').send({ id: 'd', source, selector: 'all', dest: 'f', standing: true }), failsWith('no-space'))
+  sync.mock.restore()
+  const { error } = await bed.shown('n1', 'd', ({ state }) => state === 'failed')
+  assert.equal(error?.code, 'no-space')
 })

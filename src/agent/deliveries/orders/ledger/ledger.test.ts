@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
-import { mkdtemp, rm, stat } from 'node:fs/promises'
+import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
 import { PACK_AFTER_MS } from '../../../base/packed.ts'
+import { mountDisk } from '../../../transfer/store/testing/store-fixture.ts'
 import type { GetRecord, OrderRecord } from './ledger-records.ts'
 import { LedgerState } from './ledger-state.ts'
 import { Ledger } from './ledger.ts'
@@ -160,4 +161,20 @@ test('the receipts of an ended delivery are packed, and can still be read, corre
   const replayed = new LedgerState({ names: 10, ended: 10 })
   for (const record of state.records()) replayed.apply(record)
   for (const { orders } of [state, replayed]) assert.deepEqual(Object.values(orders.get('d1')!.members), [receipt('n1'), first])
+})
+
+test('the changes that a full disk has refused are written once there is room', async (t) => {
+  const disk = mountDisk(t, 'size=256k')
+  if (disk === undefined) return
+  const [path, filler] = [join(disk, 'ledger'), join(disk, 'filler')]
+  const ledger = await Ledger.open(path)
+  await assert.rejects(writeFile(filler, Buffer.alloc(256 * 1024)), { code: 'ENOSPC' })
+  await assert.rejects(ledger.record({ t: 'order', order: { ...order('d'), name: 'x'.repeat(8192) } }), { code: 'no-space' })
+  await assert.rejects(ledger.record({ t: 'order-receipt', id: 'd', receipt: receipt('n1') }), { code: 'no-space' })
+  await assert.rejects(ledger.sync(), { code: 'no-space' })
+  await rm(filler)
+  await ledger.close()
+  const reopened = await Ledger.open(path)
+  await reopened.close()
+  assert.equal(reopened.orders.get('d')?.members['n1']?.status, 'done')
 })

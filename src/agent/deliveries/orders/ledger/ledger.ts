@@ -45,6 +45,7 @@ export class Ledger implements KnownContents {
     const log = await RecordLog.open(path, (record) => state.apply(record as LedgerRecord), isNeeded)
     if (log.bytes > COMPACT_BYTES) await log.rewrite(state.records())
     log.keepShort(() => state.records())
+    log.keepUnwritten()
     const ledger = new Ledger(log, state)
     if (ledger.series === '') await ledger.record({ t: 'series', id: randomBytes(8).toString('hex') })
     return ledger

@@ -155,8 +155,8 @@ export class Orders {
       this.#opening.delete(id)
       this.#parts.publications.ordered(order.source)
     })
-    // An order that was refused leaves its source alone, unless it runs although its record could not be written.
-    delivery.catch(() => this.#outbounds.find(id) ?? abort.abort())
+    // An order that was refused leaves its source alone.
+    delivery.catch(() => abort.abort())
     this.#opening.set(id, { delivery, order, createdAt: this.#parts.clock.now(), abort, signer })
     return delivery
   }

@@ -1,7 +1,7 @@
 /** The deliveries that this node drives, be they its own or inherited: it starts them, finds them, and answers their receivers. */
 import type { Answer, ReceiverRequest } from '../../../../core/delivery/coordinator/coordinator-types.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
-import { fail } from '../../../base/errors.ts'
+import { asPolycastError, fail } from '../../../base/errors.ts'
 import type { Decisions } from '../../../cluster/etcd/decisions.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'
@@ -219,8 +219,13 @@ export class Outbounds {
     this.#keep(outbound)
     const copied = this.cluster.leadership.copyAll(record)
     outbound.start(supply)
-    await written
-    await this.#parts.ledger.sync()
+    try {
+      await Promise.all([written, this.#parts.ledger.sync()])
+    } catch (error) {
+      // The caller is told that the order has failed, so it must not go on.
+      void outbound.giveUp(asPolycastError(error))
+      throw error
+    }
     const taken = `Another delivery in the cluster has the id ${id}. This one is known only to this node, and cannot fail over.`
     if (isTaken) outbound.handle({ type: 'notice', notice: taken })
     else if ((await copied).by.length < 2 && (record.lead?.voters.length ?? 0) > 1) outbound.handle({ type: 'notice', notice: NO_COPY })

@@ -295,10 +295,10 @@ export class SupplyLine {
 
   /** Takes another supply, with an `attempt` if its ticket is new. Both change together, so no offer pairs them wrongly. */
   async #replace(supply: Supply, attempt: number | undefined): Promise<void> {
-    const written = attempt === undefined ? Promise.resolve() : this.#record(supply, attempt)
-    this.#written = written.catch(() => undefined)
+    // The ledger repeats a write that has failed, and the new ticket works meanwhile.
+    this.#written = attempt === undefined ? Promise.resolve() : this.#record(supply, attempt).catch(() => undefined)
     if (supply !== this.#current) this.use(supply)
-    await written
+    await this.#written
   }
 
   async #record({ ticket, isTracker, isAnew, terms, warnings = [] }: Supply, attempt: number): Promise<void> {
