@@ -33,6 +33,7 @@ const QUOTA_SHARE = 0.8
 
 const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   cancelled: [cancel],
+  'cancel-unconfirmed': [separatedSeeds],
   'delivery-timeout': [shortTimeout],
   'delivery-superseded': [newerOrder],
   'bad-request': [secondOrigin],
@@ -45,9 +46,9 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'source-failed': [outage],
   'source-short': [outage],
   'delivered-files-missing': [removedByOwner],
-  'content-not-found': [noHolder, spoiledForStandby],
+  'content-not-found': [noHolder, spoiledForStandby, failedRenewal],
   // A get says this instead if its node has a part of the content.
-  'transfer-stalled': [noHolder],
+  'transfer-stalled': [noHolder, failedRenewal],
   'member-unreachable': [silentMember],
   'member-left': [stoppedMember],
   'api-unreachable': [agentDown],
@@ -61,6 +62,12 @@ export function excuseOf(code: string, failed: Failed): string | undefined {
 
 function cancel({ order, span }: Failed): string | undefined {
   return (order.cancelledAt ?? Infinity) <= span.to! ? 'a cancel' : undefined
+}
+
+/** An undo first cancels the release, if its seed has not heard of that release's end. A majority of the seeds must confirm that. */
+function separatedSeeds({ history, order, span }: Failed): string | undefined {
+  if (order.kind !== 'undo') return undefined
+  return nameOf(faultsAmong(history, seedsOf(history)).find((fault) => fault.kind === 'partition' && overlaps(effectOf(fault), span)))
 }
 
 function shortTimeout({ order }: Failed): string | undefined {
@@ -110,6 +117,13 @@ function spoiledForStandby(failed: Failed): string | undefined {
 function removedByOwner({ history, order, member }: Failed): string | undefined {
   const isEdited = history.edits.some((edit) => edit.member === member && edit.place === order.place)
   return order.isStanding === true && isEdited ? "the machine's owner" : undefined
+}
+
+/** The seed that read a URL is lost, and no other one can read or store it. */
+function failedRenewal(failed: Failed): string | undefined {
+  const { history, order, span } = failed
+  const isReaderLost = faultsAmong(history, seedsOf(history)).some((fault) => overlaps(fault, span))
+  return order.source.kind === 'url' && isReaderLost ? (outage(failed) ?? fullDisk(failed)) : undefined
 }
 
 function outage({ history, order, span }: Failed): string | undefined {

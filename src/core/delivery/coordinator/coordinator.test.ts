@@ -16,6 +16,7 @@ class Harness {
   /** How often the machine has asked about a member. */
   lookups = 0
   now = 0
+  isRenewable = false
   readonly dead = new Set<string>()
   #outputs: CoordinatorOutput<string>[] = []
 
@@ -42,7 +43,7 @@ class Harness {
         isSelected: () => true,
         goneForMs: () => 0,
       },
-      supply: { state: () => 'open', isRenewable: () => false, trackerAddress: () => undefined, sentBytes: () => 0 },
+      supply: { state: () => 'open', isRenewable: () => this.isRenewable, trackerAddress: () => undefined, sentBytes: () => 0 },
     })
   }
 
@@ -143,6 +144,35 @@ test('a member that returns has the full 15 s to open its port', () => {
   }
   assert.equal(harness.order.members['a']?.status, 'unreachable')
   assert.ok(harness.now - returnedAt >= 15_000, `${harness.now - returnedAt} ms`)
+})
+
+test('a coordinator that was frozen blames no member for that time', () => {
+  const harness = new Harness(['dead', 'called'])
+  harness.give({ type: 'start' })
+  const call = harness.calls.find(({ member }) => member === 'called')!
+  harness.dead.add('dead')
+  harness.give({ type: 'member', name: 'dead' })
+  harness.now = 40_000
+  harness.coordinator.handleTimeout(harness.now)
+  harness.give({ type: 'called', call, result: { state: 'failed', error: failed('called', 'member-unreachable').error! } })
+  assert.deepEqual(harness.order.members, { dead: null, called: null })
+  while (harness.nextCalls().length > 0);
+  assert.equal(harness.order.members['dead']!['status'], 'unreachable')
+})
+
+test('a stalled member fails with the reason why there is no other ticket', () => {
+  for (const [why, code, message] of [
+    ['path-changed', 'path-changed', 'path-changed'],
+    ['source-failed', 'transfer-stalled', 'transfer-stalled source-failed'],
+    ['content-not-found', 'transfer-stalled', 'transfer-stalled'],
+  ] as const) {
+    const harness = new Harness(['a']).begin()
+    harness.isRenewable = true
+    harness.report(failed('a', 'transfer-stalled'))
+    harness.give({ type: 'renewed', error: failed('a', why).error! })
+    const { error } = harness.order.members['a']!
+    assert.deepEqual([error?.code, error?.message], [code, message])
+  }
 })
 
 test('a cancel goes to the disk first, and is announced only after the standbys and the members have answered', () => {

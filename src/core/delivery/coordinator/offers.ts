@@ -150,7 +150,8 @@ export class Offers<Request> {
     if (error.code === 'delivery-moved') this.#context.emit({ type: 'doubt' })
     contact.unreachedSince = error.code === 'member-unreachable' ? Math.min(contact.unreachedSince, calledAt) : Infinity
     const patienceMs = Math.max(UNREACHED_MS, UNREACHED_ANSWER_TIMES * this.#answerMs)
-    if (now - contact.unreachedSince >= patienceMs && recipient.isLive) return { is: 'unreached', recipient, error }
+    // One failed call is not enough, because this node may have been frozen during it.
+    if (now - contact.unreachedSince >= patienceMs && contact.failures > 0 && recipient.isLive) return { is: 'unreached', recipient, error }
     const isEarly = MISUNDERSTOOD.has(error.code) && ++contact.misunderstoodCount < MAX_MISUNDERSTOOD
     if (!isEarly && !PASSING.has(error.code)) return { is: 'refused', recipient, error }
     if (contact.stage === 'outdated') this.#enqueue(contact)

@@ -16,9 +16,11 @@ import { Retries } from './retries.ts'
 import { Roster } from './roster.ts'
 import type { Recipient } from './roster.ts'
 import { TurnPolicy } from './turn-policy.ts'
-import { absentReceipt, failedReceipt, strayReceipt, unreachedReceipt } from './written-receipts.ts'
+import { absentReceipt, failedReceipt, stalledReceipt, strayReceipt, unreachedReceipt } from './written-receipts.ts'
 
 const PROGRESS_EVERY_MS = 200
+/** A timer that is later than this shows that the process was frozen. */
+const FROZEN_MS = 3000
 
 export class RunningDelivery<Request> {
   readonly roster: Roster = new Roster()
@@ -113,7 +115,12 @@ export class RunningDelivery<Request> {
 
   handleTimeout(): void {
     const { now } = this.#context
-    for (const name of this.#graces.takeDue(now)) this.#settleAbsent(this.roster.get(name)!)
+    // A node that was frozen has yet to hear which members have come back.
+    const wasFrozen = now - this.#graces.earliest() > FROZEN_MS
+    for (const name of this.#graces.takeDue(now)) {
+      if (wasFrozen) this.#beginGrace(this.roster.get(name)!)
+      else this.#settleAbsent(this.roster.get(name)!)
+    }
     this.#offers.retry()
     for (const recipient of this.#retries.takeDue()) {
       recipient.retryOf = recipient.receipt!.at
@@ -334,10 +341,8 @@ export class RunningDelivery<Request> {
     this.#settle(recipient, absentReceipt(this.#context, recipient))
   }
 
-  /** Fails a stalled member that no other ticket can help. If the source has changed or is gone, the receipt gives that reason. */
   #settleStalled(recipient: Recipient, receipt: MemberReceipt, why: Failure | string): void {
-    const isChange = typeof why !== 'string' && ['path-changed', 'path-not-found', 'source-changed'].includes(why.code)
-    this.#settle(recipient, isChange ? failedReceipt(this.#context, recipient, why) : receipt)
+    this.#settle(recipient, typeof why === 'string' ? receipt : stalledReceipt(this.#context, recipient, receipt, why))
   }
 
   /** The first receipt with a content names the release of an undo without a target. Members that were done with none do not run it. */

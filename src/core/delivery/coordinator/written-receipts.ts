@@ -33,6 +33,14 @@ export function unreachedReceipt(moment: Moment, recipient: Recipient, { params,
   return unreachable(moment, recipient, `it is alive, and its TCP port for deliveries does not answer (${params['reason'] ?? message})`)
 }
 
+/** For a stalled member that no other ticket can help. `why` is the failure of the search for one. */
+export function stalledReceipt(moment: Moment, recipient: Recipient, own: MemberReceipt, why: Failure): MemberReceipt {
+  if (['path-changed', 'path-not-found', 'source-changed'].includes(why.code)) return failedReceipt(moment, recipient, why)
+  if (own.error === undefined || why.code === own.error.code || why.code === 'content-not-found') return own
+  // The member's own code stays, because it tells a later coordinator that a ticket may still help.
+  return { ...own, error: { ...own.error, message: `${own.error.message} ${why.message}` } }
+}
+
 export function timeoutReceipt(moment: Moment, recipient: Recipient): MemberReceipt {
   if (!recipient.isLive) return absentReceipt(moment, recipient)
   const { order, describe } = moment.options

@@ -132,6 +132,19 @@ for (const held of ['check', 'prepare', 'fetch', 'verify'] as const) {
   })
 }
 
+for (const isOffered of [true, false]) {
+  test(`a later coordinator can try again after a standby's recall ${isOffered ? 'of a run' : 'before any offer'}`, () => {
+    const script = new Script('fetch')
+    if (isOffered) script.offer()
+    script.give({ ...CANCEL, from: { name: 'b', address: 'b:1' }, lead: { origin: 'a', term: 2 } })
+    script.release()
+    script.offer({ attempt: 1 })
+    assert.doesNotMatch(script.steps, /place/)
+    script.offer({ attempt: 2, lead: { origin: 'a', term: 3 } })
+    assert.equal(script.ends.at(-1), 'd done')
+  })
+}
+
 for (const code of ['content-incomplete', 'content-damaged']) {
   test(`a content that turns out as ${code} when it is placed is fetched again`, () => {
     const script = new Script('place')

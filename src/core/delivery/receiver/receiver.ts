@@ -41,8 +41,8 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
   readonly #running: Map<string, { reception: Reception<Terms, Receipt>; cancels: number[] }> = new Map()
   /** The offers that are being checked, by request. */
   readonly #checking: Map<number, Offer<Terms>> = new Map()
-  /** Orders that were cancelled before their offer was here, by id and origin. */
-  readonly #earlyCancels: Set<string> = new Set()
+  /** Orders that were cancelled before their offer was here, by id and origin, each with the term of the cancel. */
+  readonly #earlyCancels: Map<string, number> = new Map()
   /** Orders that were cancelled later. An offer that the cancel has overtaken must not start them again. */
   readonly #cancelled: WeakSet<object> = new WeakSet()
   /** The standing orders whose files are being checked, each with the calls that wait for the result. */
@@ -188,17 +188,19 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
    * coordinator chooses the content, and a captured member could repeat an order that it has seen.
    */
   #follow(call: CoordinatorCall): boolean {
-    const { id, from, lead } = call
+    const { id, from } = call
     if (originOf(call) !== from.name && this.#context.options.isSecured && from.hasSeedRole !== true)
       return this.#refuse(call, { code: 'not-a-seed', params: { name: from.name } })
     const record = this.#recordOf(call)
     if (record === undefined) return true
     const present = coordinatorOf(record)
-    const term = lead?.term ?? 1
+    const term = termOf(call)
     if (term === present.term && from.name === present.name) return true
     if (term < present.term || (term === present.term && from.name < present.name))
       return this.#refuse(call, { code: 'delivery-moved', params: { id, driver: present.name } })
     this.#context.record(id, { t: 'inbound-driver', id, driver: { name: from.name, address: from.address, term } })
+    // A coordinator also recalls the members that it has given up, and a later one may try them again.
+    this.#cancelled.delete(record)
     return true
   }
 
@@ -216,7 +218,8 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
     if (this.#context.isClosing) return this.#refuse(offer, { code: 'shutting-down', params: {} })
     if (!this.#follow(offer)) return false
     const known = this.#inbounds.get(id)
-    if (known === undefined) return !this.#earlyCancels.has(keyOf(offer)) || this.#refuse(offer, cancelled('before it was offered'))
+    if (known === undefined)
+      return termOf(offer) > (this.#earlyCancels.get(keyOf(offer)) ?? 0) || this.#refuse(offer, cancelled('before it was offered'))
     if (known.origin.name !== originOf(offer))
       return this.#refuse(offer, { code: 'bad-request', params: { reason: `the delivery ${id} belongs to another node` } })
     this.#running.get(id)?.reception.confirmed()
@@ -265,8 +268,8 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
   #cancel(call: CoordinatorCall, why: Failure): void {
     if (!this.#follow(call)) return
     const { id, request } = call
-    if (!this.#inbounds.has(id)) this.#earlyCancels.add(keyOf(call))
-    for (const oldest of this.#earlyCancels) if (this.#earlyCancels.size > MAX_EARLY_CANCELS) this.#earlyCancels.delete(oldest)
+    if (!this.#inbounds.has(id)) this.#earlyCancels.set(keyOf(call), Math.max(termOf(call), this.#earlyCancels.get(keyOf(call)) ?? 0))
+    for (const oldest of this.#earlyCancels.keys()) if (this.#earlyCancels.size > MAX_EARLY_CANCELS) this.#earlyCancels.delete(oldest)
     const record = this.#recordOf(call)
     if (record === undefined) return void this.#context.outputs.push({ type: 'answer', request, result: {} })
     this.#cancelled.add(record)
@@ -321,6 +324,10 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
 
 function originOf({ from, lead }: CoordinatorCall): string {
   return lead?.origin ?? from.name
+}
+
+function termOf({ lead }: CoordinatorCall): number {
+  return lead?.term ?? 1
 }
 
 function keyOf(call: CoordinatorCall): string {
