@@ -12,6 +12,7 @@ import { connect as connectTls } from 'node:tls'
 import type { Worker } from 'node:worker_threads'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import { until } from '../../../base/testing/test-time.ts'
+import { useBundledThreads } from '../../../base/threads/testing/bundled-threads.ts'
 import { hang, LOOP, PROMISE_LOOP, untilGivenUp } from '../../../base/threads/testing/hangs.ts'
 import { JOIN_PROTOCOL } from '../../../security/certificates/join-protocol.ts'
 import { temporaryDirectory } from '../../store/testing/store-fixture.ts'
@@ -39,6 +40,7 @@ interface Node {
 }
 
 async function open(t: TestContext, name: string, settings: Partial<WorkerOptions> = {}): Promise<Node> {
+  useBundledThreads(t)
   const directory = await mkdtemp(join(tmpdir(), 'polycast-rest-'))
   const clock = new ManualClock()
   const lines: string[] = []
