@@ -3,7 +3,7 @@ import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { brotliCompressSync, gzipSync } from 'node:zlib'
+import { brotliCompressSync, constants, gzipSync } from 'node:zlib'
 import { GROUP_HEADER_BYTES } from '../../../core/layers/difference-format.ts'
 import { rebuilt, someFiles, tarOf } from '../../../core/layers/testing/tar-fixture.ts'
 import { Random } from '../../../core/lib/random.ts'
@@ -46,6 +46,13 @@ async function made(from: Uint8Array = older, to: Uint8Array = newer, maxBytes: 
   return Buffer.concat(await all(differences.make(piecesOf(from), piecesOf(to), { maxBytes, signal: never })))
 }
 
+let usual: Promise<Buffer> | undefined
+
+/** The difference from `older` to `newer`. It is made once, and no test changes its bytes. */
+function usualDifference(): Promise<Buffer> {
+  return (usual ??= made())
+}
+
 function applied(
   difference: Uint8Array,
   from: Uint8Array = older,
@@ -57,7 +64,7 @@ function applied(
 const isRight = ({ offset, bytes }: LayerPiece): boolean => newer.compare(bytes, 0, bytes.length, offset, offset + bytes.length) === 0
 
 test('a rebuilt layer is put together from the last one and a small difference, in order', async () => {
-  const difference = await made()
+  const difference = await usualDifference()
   assert.ok(difference.length < newer.length / 100, `${difference.length} of ${newer.length} bytes`)
   const pieces = await all(applied(difference))
   assert.ok(pieces.length > 3)
@@ -75,7 +82,7 @@ test('layers that cannot be taken apart, and those with nothing in common, are t
 })
 
 test('another older layer than the right one gives bytes as far as both are the same', async () => {
-  const difference = await made()
+  const difference = await usualDifference()
   const otherFiles = files.map((file, i) => (i === 200 ? { ...file, bytes: file.bytes.map((byte) => byte ^ 1) } : file))
   const pieces = await all(applied(difference, gzipSync(tarOf(otherFiles))))
   const right = pieces.filter(isRight).reduce((sum, { bytes }) => sum + bytes.length, 0)
@@ -85,7 +92,7 @@ test('another older layer than the right one gives bytes as far as both are the 
 })
 
 test('a difference that is cut off, damaged or none is refused; what came before is good', async () => {
-  const difference = await made()
+  const difference = await usualDifference()
   const cut = applied(difference.subarray(0, difference.length - 10))
   await assert.rejects(
     async () => {
@@ -106,7 +113,7 @@ test('a difference that is cut off, damaged or none is refused; what came before
 
 test('a difference that would unpack to more than it says, or than is allowed, is refused', async () => {
   const magic = Buffer.from([0x50, 0x43, 0x44, 1])
-  const bomb = brotliCompressSync(Buffer.alloc(2 ** 27))
+  const bomb = brotliCompressSync(Buffer.alloc(2 ** 27), { params: { [constants.BROTLI_PARAM_QUALITY]: 2 } })
   for (const [plainBytes, message] of [
     [1000, /cannot be unpacked/],
     [2 ** 27, /past its limits/],
@@ -119,7 +126,7 @@ test('a difference that would unpack to more than it says, or than is allowed, i
 })
 
 test('a caller that aborts does not wait, and outside errors are passed on unchanged', async () => {
-  const difference = await made()
+  const difference = await usualDifference()
   const controller = new AbortController()
   const waiting = differences.apply(piecesOf(older), stalled(difference.subarray(0, 100), controller.signal), {
     blobBytes: newer.length,
@@ -142,7 +149,7 @@ test('a caller that aborts does not wait, and outside errors are passed on uncha
 })
 
 test('more layers at a time than there is memory for are refused at once', async () => {
-  const difference = await made()
+  const difference = await usualDifference()
   const running = [1, 2, 3, 4].map(() => applied(difference))
   for (const pieces of running) await pieces.next()
   await assert.rejects(applied(difference).next(), { code: 'overloaded' })
