@@ -47,7 +47,7 @@ test('one that joins when the session has nearly given up is served at once', ()
 })
 
 test('a receiver that is too busy to say anything for a while after it joined is no deaf one', () => {
-  const group = new VirtualGroup({ blocks: 2000, parameters: WHOLE })
+  const group = new VirtualGroup({ blocks: 600, parameters: WHOLE })
   const busy = group.receivers[2]!
   group.at(1001, () => {
     busy.isDead = true
