@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { Manifest } from '../../../core/content/manifest.ts'
 import { sampled, sampleOf } from '../../../core/lib/testing/sampling.ts'
+import { decodeRecords } from '../../base/files/file-framing.ts'
 import {
   copyDataDirectory,
   hash,
@@ -113,25 +114,54 @@ async function checkServed(store: Store, sample: Sample, what: string): Promise<
   }
 }
 
-/** Damages one file of the bed in every way: cut at every length, bits flipped. */
-async function damageEverywhere(context: TestContext, bed: Bed, file: string, completed: readonly Sample[]): Promise<void> {
+/** The bytes of a damaged file. */
+interface Damage {
+  readonly what: string
+  readonly file: string
+  readonly bytes: Uint8Array
+}
+
+/** One file of the bed, damaged in every way: cut at every length, bits flipped. */
+function damagesOf(bed: Bed, file: string): Damage[] {
   const whole = fs.readFileSync(join(bed.directory, file))
-  const all: { what: string; bytes: Uint8Array }[] = []
-  for (let length = 0; length < whole.length; length++) all.push({ what: `${file} cut at ${length}`, bytes: whole.subarray(0, length) })
+  const all: Damage[] = []
+  for (let length = 0; length < whole.length; length++)
+    all.push({ what: `${file} cut at ${length}`, file, bytes: whole.subarray(0, length) })
   // In a short file every bit; in a long one a bit of every so many bytes.
   const stride = whole.length < SHORT_BYTES ? 1 : 8 * FLIP_STRIDE + 1
   for (let bit = 0; bit < whole.length * 8; bit += stride) {
     const bytes = Buffer.from(whole)
     bytes[bit >> 3] = (bytes[bit >> 3] as number) ^ (1 << (bit & 7))
-    all.push({ what: `${file} with bit ${bit} flipped`, bytes })
+    all.push({ what: `${file} with bit ${bit} flipped`, file, bytes })
   }
-  const variants = sampleOf(all)
+  return all
+}
+
+/**
+ * Damages a file of records in every way. The store sees such a file only through `decodeRecords`. So of the damages that decode alike,
+ * it gets the first and the last: the shortest torn tail, and the longest or a flipped bit.
+ */
+function damageRecords(context: TestContext, bed: Bed, file: string, completed: readonly Sample[]): Promise<void> {
+  const alike = new Map<string, Damage[]>()
+  for (const damage of damagesOf(bed, file)) {
+    const { bodies, validBytes, isDamaged } = decodeRecords(damage.bytes)
+    const key = JSON.stringify([bodies.map((body) => body.toString('hex')), validBytes < damage.bytes.length, isDamaged])
+    alike.set(key, [alike.get(key)?.[0] ?? damage, damage])
+  }
+  return checkDamages(context, bed, [...new Set([...alike.values()].flat())], completed)
+}
+
+function damageBytes(context: TestContext, bed: Bed, sample: Sample): Promise<void> {
+  return checkDamages(context, bed, sampleOf(damagesOf(bed, fileOf(sample, 'data'))), [sample])
+}
+
+async function checkDamages(context: TestContext, bed: Bed, variants: readonly Damage[], completed: readonly Sample[]): Promise<void> {
   const base = fastDirectory(context)
   let next = 0
   const work = async (): Promise<void> => {
     while (next < variants.length) {
       const directory = join(base, String(next))
-      const { what, bytes } = variants[next++] as (typeof variants)[0]
+      const { what, file, bytes } = variants[next++]!
       fs.mkdirSync(directory)
       copyDataDirectory(bed.directory, directory)
       fs.writeFileSync(join(directory, file), bytes)
@@ -167,35 +197,35 @@ test('untouched, a bed comes back as it was', async (context) => {
 })
 
 for (const end of ['crash', 'close'] as const) {
-  test(sampled(`damage of the journal anywhere, after a ${end}`), async (context) => {
+  test(`damage of the journal anywhere, after a ${end}`, async (context) => {
     const bed = await makeBed(context, end)
-    await damageEverywhere(context, bed, 'journal', [bed.partial])
+    await damageRecords(context, bed, 'journal', [bed.partial])
   })
 }
 
-test(sampled("damage anywhere of a complete content's manifest"), async (context) => {
+test("damage anywhere of a complete content's manifest", async (context) => {
   const bed = await makeBed(context, 'crash')
-  await damageEverywhere(context, bed, fileOf(bed.complete, 'manifest'), [bed.complete])
+  await damageRecords(context, bed, fileOf(bed.complete, 'manifest'), [bed.complete])
 })
 
-test(sampled("damage anywhere of a growing content's manifest"), async (context) => {
+test("damage anywhere of a growing content's manifest", async (context) => {
   const bed = await makeBed(context, 'close')
-  await damageEverywhere(context, bed, fileOf(bed.growing, 'manifest'), [])
+  await damageRecords(context, bed, fileOf(bed.growing, 'manifest'), [])
 })
 
 for (const end of ['crash', 'close'] as const) {
-  test(sampled(`damage anywhere of a partial content's side files, after a ${end}`), async (context) => {
+  test(`damage anywhere of a partial content's side files, after a ${end}`, async (context) => {
     const bed = await makeBed(context, end)
-    await damageEverywhere(context, bed, fileOf(bed.partial, 'have'), [bed.partial])
-    await damageEverywhere(context, bed, fileOf(bed.partial, 'manifest'), [bed.partial])
+    await damageRecords(context, bed, fileOf(bed.partial, 'have'), [bed.partial])
+    await damageRecords(context, bed, fileOf(bed.partial, 'manifest'), [bed.partial])
   })
 }
 
 test(sampled('damage anywhere of the bytes, complete or partial, however the store was closed'), async (context) => {
   const crashed = await makeBed(context, 'crash')
-  await damageEverywhere(context, crashed, fileOf(crashed.partial, 'data'), [crashed.partial])
+  await damageBytes(context, crashed, crashed.partial)
   const closed = await makeBed(context, 'close')
-  await damageEverywhere(context, closed, fileOf(closed.complete, 'data'), [closed.complete])
+  await damageBytes(context, closed, closed.complete)
 })
 
 test('files that vanished, one at a time', async (context) => {
