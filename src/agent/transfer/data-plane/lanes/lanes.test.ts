@@ -7,6 +7,7 @@ import { test, type TestContext } from 'node:test'
 import { averageChunkBytes, buildSealed, Chunker, toHex } from '../../../../core/content/index.ts'
 import { fail } from '../../../base/errors.ts'
 import { until } from '../../../base/testing/test-time.ts'
+import { useBundledThreads } from '../../../base/threads/testing/bundled-threads.ts'
 import { fastDirectory } from '../../store/testing/store-fixture.ts'
 import { blake3 } from '../blake3.ts'
 import type { WorkerOptions } from '../data-plane-protocol.ts'
@@ -40,6 +41,7 @@ class Bed {
 
   /** Every link counts as quick and waits for its bundle, so the speed of the machine decides nothing. */
   constructor(t: TestContext) {
+    useBundledThreads(t)
     this.t = t
     this.directory = fastDirectory(t)
     this.path = join(this.directory, 'large')

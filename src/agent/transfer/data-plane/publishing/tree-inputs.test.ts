@@ -6,6 +6,7 @@ import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { until } from '../../../base/testing/test-time.ts'
+import { useBundledThreads } from '../../../base/threads/testing/bundled-threads.ts'
 import { isSettled } from '../../sources/source-file.ts'
 import { fastDirectory } from '../../store/testing/store-fixture.ts'
 import type { Ticket } from '../data-plane.ts'
@@ -23,6 +24,7 @@ function assertHas(found: object | undefined, wanted: object): void {
 }
 
 async function openBed(t: TestContext, settings: Partial<WorkerOptions> = {}) {
+  useBundledThreads(t)
   const root = fs.realpathSync(fastDirectory(t))
   const [site, dest] = [join(root, 'site'), join(root, 'got')]
   const [sender, receiver] = await Promise.all([openNode(t, 's'), openNode(t, 'r', settings)])
