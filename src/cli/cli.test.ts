@@ -1,6 +1,6 @@
 /** The commands as processes of their own, against the API of a node on the fake cluster. */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
@@ -197,7 +197,9 @@ test('exit codes', async (t) => {
   }
   assert.equal((await run(api, '--help')).code, 0)
   assert.equal((await run(api, 'send', '--help')).code, 0)
-  assert.match((await run(api, '--version')).stdout, /^\d+\.\d+\.\d+/)
+  // Service units and scripts start the program by this path.
+  const version = execFileSync(process.execPath, [join(import.meta.dirname, 'main.js'), '--version'], { encoding: 'utf8' })
+  assert.match(version, /^\d+\.\d+\.\d+/)
 })
 
 test('--help lists every command in a group, begins with up, send and get, and has an example of each', async (t) => {

@@ -4,8 +4,8 @@ import type { ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
 import type { TestApi } from '../../agent/api/http/testing/test-api.ts'
 
-/** The command line. */
-export const MAIN: string = join(import.meta.dirname, '../main.js')
+/** The command line as it ships. */
+export const MAIN: string = join(import.meta.dirname, '../../bundle/polycast.cjs')
 
 /** How a command ended. */
 export interface Result {
