@@ -1,13 +1,12 @@
 /** Images through real agents: each layer leaves its registry once for the whole cluster, even if the agent that reads it fails. */
 import assert from 'node:assert/strict'
-import { readdir, readFile } from 'node:fs/promises'
-import path from 'node:path'
 import { test } from 'node:test'
 import { gate } from '#src/agent/base/testing/test-time.js'
 import type { ImageList } from '#src/agent/images/distribution/image-info.js'
 import { basic, digestOf, MockRegistry, refuse, sendBytes, type Fault } from '#src/agent/images/distribution/testing/mock-registry.js'
 import { eventsOf, MIB, sampleBytes, until } from '../testing/cluster.ts'
-import { askMirror, damage, get, startMirrors } from '../testing/mirror-client.ts'
+import { textsBelow } from '../testing/file-texts.ts'
+import { askMirror, damage, get, startMirrors, type Mirrors } from '../testing/mirror-client.ts'
 
 /** The fields that Harbor reads of a job. */
 interface HarborJob {
@@ -18,8 +17,14 @@ interface HarborJob {
   }
 }
 
-test('nodes that pull at once take each layer from the registry once', async (t) => {
-  const { registry, agents } = await startMirrors(t, 4)
+test('four agents', async (t) => {
+  const mirrors = await startMirrors(t, 4)
+  await t.test('nodes that pull at once take each layer from the registry once', () => pullAtOnce(mirrors))
+  await t.test('a private image is brought to members by the login of the node that orders it', () => bringPrivateImage(mirrors))
+  await t.test('image pull follows its order at another agent when its own is lost', () => loseOwnAgent(mirrors))
+})
+
+async function pullAtOnce({ registry, agents }: Mirrors): Promise<void> {
   const layers = [sampleBytes('one', 5 * MIB), sampleBytes('two', MIB), Buffer.from('small'), Buffer.alloc(0)]
   const image = registry.push('team/app', 'v1', layers)
   await Promise.all(
@@ -52,22 +57,94 @@ test('nodes that pull at once take each layer from the registry once', async (t)
   const why = await agents[0]!.cli('image', 'why', digestOf(layers[0]!))
   assert.equal(why.code, 0, why.stderr)
   assert.match(why.stdout, /registry|other nodes/)
-})
+}
+
+async function bringPrivateImage({ cluster, registry, agents }: Mirrors): Promise<void> {
+  const layers = [sampleBytes('five', 2 * MIB), sampleBytes('six', 100)]
+  const user = { user: 'alice', password: 'correct-horse-battery' }
+  const image = registry.push('private/app', 'v1', layers)
+  registry.gates.set('private/app', { scheme: 'bearer', ...user })
+  const auth = { auths: { [registry.host]: { auth: basic(user).slice('Basic '.length) } } }
+  const file = await cluster.file('auth.json', Buffer.from(JSON.stringify(auth)))
+  const [first, second] = agents
+  const pull = await first!.cli('image', 'pull', `${registry.host}/private/app:v1`, '--to', 'all', '--json', '--authfile', file)
+  const last = eventsOf(pull).at(-1)
+  assert.ok(last?.event === 'done', `${pull.stdout}${pull.stderr}`)
+  assert.equal(last.delivery.members.length, agents.length)
+  for (const layer of layers) {
+    assert.equal(registry.count('GET', `/v2/private/app/blobs/${digestOf(layer)}`), 1)
+  }
+  const { images } = await second!.api<ImageList>('GET', '/v1/images')
+  assert.deepEqual(
+    images.filter(({ name }) => name.includes('/private/')).map(({ haveBytes, totalBytes }) => haveBytes === totalBytes),
+    [true],
+  )
+  assert.match((await second!.cli('image', 'why', `${registry.host}/private/app:v1`)).stdout, /2\.0 MiB +(?:other nodes|registry) /)
+
+  // The image is on the second node now, which has never seen a secret.
+  const bob = { user: 'bob', password: 'of-another-repository' }
+  registry.push('other/app', 'v1', [Buffer.from('of Bob')])
+  registry.gates.set('other/app', { scheme: 'bearer', ...bob })
+  const tokenFor = async (repository: string, login: typeof user): Promise<string> => {
+    const answer = await fetch(`http://${registry.host}/token?scope=repository:${repository}:pull`, {
+      headers: { authorization: basic(login) },
+    })
+    return `Bearer ${((await answer.json()) as { token: string }).token}`
+  }
+  const [ofAlice, ofBob] = [await tokenFor('private/app', user), await tokenFor('other/app', bob)]
+  await get(second!, '/v2/other/app/manifests/v1', { authorization: ofBob })
+  for (const target of ['manifests/v1', `manifests/${image.digest}`, `blobs/${digestOf(layers[0]!)}`]) {
+    await get(second!, `/v2/private/app/${target}`, { authorization: ofAlice })
+    for (const headers of [{}, { authorization: 'Bearer wrong' }, { authorization: ofBob }])
+      assert.equal((await askMirror(second!, `/v2/private/app/${target}`, headers)).status, 401, target)
+    if (target !== 'manifests/v1') assert.equal((await askMirror(second!, `/v2/other/app/${target}`, { authorization: ofBob })).status, 404)
+  }
+
+  const secrets = [user.password, basic(user), ofAlice, ofBob].map((secret) => secret.replace(/^\w+ /, ''))
+  for (const agent of agents) {
+    const files = await textsBelow(agent.dataDirectory)
+    const written = [JSON.stringify(agent.log), await agent.metrics(), ...files.values()].join('\n')
+    for (const secret of secrets) assert.ok(!written.includes(secret), `${agent.name} has written ${secret}`)
+  }
+}
+
+async function loseOwnAgent({ registry, agents }: Mirrors): Promise<void> {
+  const layer = sampleBytes('lost', MIB)
+  registry.push('team/lost', 'v1', [layer])
+  const [killed, isKilled] = gate()
+  registry.faults.set(
+    `/v2/team/lost/blobs/${digestOf(layer)}`,
+    (request, response) => void killed.then(() => sendBytes(request, response, layer)),
+  )
+  // No other command has asked this one for other agents.
+  const own = agents.at(-1)!
+  const pull = own.startCli('image', 'pull', `${registry.host}/team/lost:v1`, '--to', 'name=n2,name=n3')
+  await until('the command knows other agents', async () => (await own.metrics()).includes('route="/v1/deliveries/{id}/apis"'))
+  await own.end('SIGKILL')
+  isKilled()
+  const { code, stdout, stderr } = await pull.result
+  assert.equal(code, 0, stderr)
+  assert.match(stderr, /following the delivery at /)
+  assert.match(stdout, /2 of 2 members have/)
+}
 
 test('an image is brought to all members, over a restart of the agent that it was ordered at', async (t) => {
   const { registry, agents } = await startMirrors(t, 3)
   const layer = sampleBytes('three', 2 * MIB)
   const image = registry.push('team/app', 'v1', [layer])
   const blob = `/v2/team/app/blobs/${digestOf(layer)}`
-  // The first request is never answered.
+  // The first request is never answered. It is cut after the restart, since its reader may be another agent.
+  const [restarted, isRestarted] = gate()
   registry.faults.set(blob, (request, response, count) => {
     if (count > 1) sendBytes(request, response, layer)
+    else void restarted.then(() => response.destroy())
   })
   const [first] = agents
   const pull = first!.startCli('image', 'pull', `${registry.host}/team/app:v1`, '--to', 'all', '--json')
   await until('the layer is asked for', () => registry.count('GET', blob) > 0)
   await first!.end('SIGTERM')
   await first!.start()
+  isRestarted()
   const { code, stdout, stderr } = await pull.result
   assert.equal(code, 0, stderr)
   const last = eventsOf({ code, signal: null, stdout, stderr }).at(-1)
@@ -102,26 +179,6 @@ test('an image is brought to all members, over a restart of the agent that it wa
   const none = await first!.cli('image', 'pull', `${registry.host}/team/none:v1`, '--to', 'all')
   assert.equal(none.code, 1, none.stdout)
   assert.match(none.stderr, /registry/)
-})
-
-test('image pull follows its order at another agent when its own is lost', async (t) => {
-  const { registry, agents } = await startMirrors(t, 3)
-  const layer = sampleBytes('lost', MIB)
-  registry.push('team/app', 'v1', [layer])
-  const [killed, isKilled] = gate()
-  registry.faults.set(
-    `/v2/team/app/blobs/${digestOf(layer)}`,
-    (request, response) => void killed.then(() => sendBytes(request, response, layer)),
-  )
-  const [first] = agents
-  const pull = first!.startCli('image', 'pull', `${registry.host}/team/app:v1`, '--to', 'name=n2,name=n3')
-  await until('the command knows other agents', async () => (await first!.metrics()).includes('route="/v1/deliveries/{id}/apis"'))
-  await first!.end('SIGKILL')
-  isKilled()
-  const { code, stdout, stderr } = await pull.result
-  assert.equal(code, 0, stderr)
-  assert.match(stderr, /following the delivery at /)
-  assert.match(stdout, /2 of 2 members have/)
 })
 
 test('three agents, of which one has no room for a layer', async (t) => {
@@ -186,55 +243,4 @@ test('three agents, of which one has no room for a layer', async (t) => {
       }
     }
   })
-})
-
-test('a private image is brought to members by the login of the node that orders it', async (t) => {
-  const { cluster, registry, agents } = await startMirrors(t, 3)
-  const layers = [sampleBytes('five', 2 * MIB), sampleBytes('six', 100)]
-  const user = { user: 'alice', password: 'correct-horse-battery' }
-  const image = registry.push('private/app', 'v1', layers)
-  registry.gates.set('private/app', { scheme: 'bearer', ...user })
-  const auth = { auths: { [registry.host]: { auth: basic(user).slice('Basic '.length) } } }
-  const file = await cluster.file('auth.json', Buffer.from(JSON.stringify(auth)))
-  const [first, second] = agents
-  const pull = await first!.cli('image', 'pull', `${registry.host}/private/app:v1`, '--to', 'all', '--json', '--authfile', file)
-  const last = eventsOf(pull).at(-1)
-  assert.ok(last?.event === 'done', `${pull.stdout}${pull.stderr}`)
-  assert.equal(last.delivery.members.length, agents.length)
-  for (const layer of layers) {
-    assert.equal(registry.count('GET', `/v2/private/app/blobs/${digestOf(layer)}`), 1)
-  }
-  const { images } = await second!.api<ImageList>('GET', '/v1/images')
-  assert.deepEqual(
-    images.map(({ haveBytes, totalBytes }) => haveBytes === totalBytes),
-    [true],
-  )
-  assert.match((await second!.cli('image', 'why', `${registry.host}/private/app:v1`)).stdout, /2\.0 MiB +(?:other nodes|registry) /)
-
-  // The image is on the second node now, which has never seen a secret.
-  const bob = { user: 'bob', password: 'of-another-repository' }
-  registry.push('other/app', 'v1', [Buffer.from('of Bob')])
-  registry.gates.set('other/app', { scheme: 'bearer', ...bob })
-  const tokenFor = async (repository: string, login: typeof user): Promise<string> => {
-    const answer = await fetch(`http://${registry.host}/token?scope=repository:${repository}:pull`, {
-      headers: { authorization: basic(login) },
-    })
-    return `Bearer ${((await answer.json()) as { token: string }).token}`
-  }
-  const [ofAlice, ofBob] = [await tokenFor('private/app', user), await tokenFor('other/app', bob)]
-  await get(second!, '/v2/other/app/manifests/v1', { authorization: ofBob })
-  for (const target of ['manifests/v1', `manifests/${image.digest}`, `blobs/${digestOf(layers[0]!)}`]) {
-    await get(second!, `/v2/private/app/${target}`, { authorization: ofAlice })
-    for (const headers of [{}, { authorization: 'Bearer wrong' }, { authorization: ofBob }])
-      assert.equal((await askMirror(second!, `/v2/private/app/${target}`, headers)).status, 401, target)
-    if (target !== 'manifests/v1') assert.equal((await askMirror(second!, `/v2/other/app/${target}`, { authorization: ofBob })).status, 404)
-  }
-
-  const secrets = [user.password, basic(user), ofAlice, ofBob].map((secret) => secret.replace(/^\w+ /, ''))
-  for (const agent of agents) {
-    const entries = await readdir(agent.dataDirectory, { recursive: true, withFileTypes: true })
-    const files = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => readFile(path.join(parentPath, name), 'latin1'))
-    const written = [JSON.stringify(agent.log), await agent.metrics(), ...(await Promise.all(files))].join('\n')
-    for (const secret of secrets) assert.ok(!written.includes(secret), `${agent.name} has written ${secret}`)
-  }
 })
