@@ -8,7 +8,8 @@ import { test, type TestContext } from 'node:test'
 import { Cluster, eventsOf, hashOf, KIB, MIB, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 const MEMBERS = ['n1', 'n2', 'n3', 'n4']
-const TAGS: Record<string, string[]> = {
+const FLAGS: Record<string, string[]> = {
+  s: ['--seed'],
   n1: ['--tag', 'role=web', '--tag', 'site=eu'],
   n2: ['--tag', 'role=web', '--tag', 'site=us'],
   n3: ['--tag', 'role=db', '--tag', 'site=eu'],
@@ -22,12 +23,15 @@ interface Site {
 
 test('a sender and four members', async (t) => {
   const cluster = await Cluster.open(t)
-  const [sender, ...members] = await cluster.startAll(['s', ...MEMBERS], (name) => ({ flags: TAGS[name] ?? [] }))
+  const [sender, ...members] = await cluster.startAll(['s', ...MEMBERS], (name) => ({ flags: FLAGS[name] ?? [] }))
   const site = { cluster, sender: sender!, members }
   await t.test('a file reaches four members; again it costs nothing, and a new version only what changed', () => sendVersions(site))
   await t.test('a directory arrives with its modes, links and empty places', () => sendDirectory(site))
   await t.test('a thousand files in a directory arrive as one content', () => sendManyFiles(site))
   await t.test('selectors choose by tag and by name', () => sendBySelectors(site))
+  await t.test('four nodes that get one URL at once make one fetch, and one gets it from them by its id', (part) => getAtOnce(part, site))
+  await t.test('a member that joins before the end is included', (part) => includeLatecomer(part, site))
+  await t.test('exit codes tell a script what happened', () => checkExitCodes(site))
 })
 
 async function sendVersions({ cluster, sender, members }: Site): Promise<void> {
@@ -128,56 +132,51 @@ async function sendBySelectors({ cluster, sender }: Site): Promise<void> {
   }
 }
 
-test('a member that joins before the end is included', async (t) => {
-  const cluster = await Cluster.open(t)
-  const [sender, first] = await cluster.startAll(['s', 'n1'])
+/** The latecomer stays, and may write anywhere in the cluster's directory. */
+async function includeLatecomer(t: TestContext, { cluster, sender, members }: Site): Promise<void> {
   const bytes = sampleBytes('joined', 6 * MIB)
   let sendRest = (): void => undefined
-  const url = await serve(t, (response) => {
+  const url = await serve(t, 'joined.bin', (response) => {
     response.writeHead(200, { 'content-length': bytes.length }).write(bytes.subarray(0, 3 * MIB))
     sendRest = () => response.end(bytes.subarray(3 * MIB))
   })
-  const { id } = await sender!.begin(url, { selector: 'all', dest: 'app.bin' })
-  await until('half of it is at the first member', async () => (await sender!.haveBytes(id, 'n1')) > 2 * MIB)
-  const late = await cluster.start('late', { join: [first!] })
-  await until('the late member has some of it', async () => (await sender!.haveBytes(id, 'late')) > 0)
+  const { id } = await sender.begin(url, { selector: 'all', dest: 'joined.bin' })
+  await until('half of it is at the first member', async () => (await sender.haveBytes(id, 'n1')) > 2 * MIB)
+  const late = await cluster.start('late', { join: [members[0]!], flags: ['--dest-root', cluster.directory] })
+  await until('the late member has some of it', async () => (await sender.haveBytes(id, 'late')) > 0)
   sendRest()
-  const delivery = await sender!.ended(id)
+  const delivery = await sender.ended(id)
   assert.equal(delivery.state, 'done')
-  assert.deepEqual(delivery.members.map(({ name }) => name).toSorted(), ['late', 'n1'])
-  for (const member of [first!, late]) assert.equal(await hashOf(member.received('app.bin')), sha256(bytes))
-})
+  assert.deepEqual(delivery.members.map(({ name }) => name).toSorted(), ['late', ...MEMBERS])
+  for (const { name } of [...members, late]) assert.equal(await hashOf(receiptOf(delivery, name).path!), sha256(bytes))
+}
 
-test('exit codes tell a script what happened', async (t) => {
-  const cluster = await Cluster.open(t)
-  const [sender, member] = await cluster.startAll(['s', 'n1', 'n2'], (name) =>
-    name === 'n2' ? { flags: ['--dest-root', cluster.directory] } : {},
-  )
+async function checkExitCodes({ cluster, sender, members }: Site): Promise<void> {
+  const both = 'name=n1,name=late'
   const file = await cluster.file('app.bin', sampleBytes('codes', 100 * KIB))
-  assert.equal((await sender!.cli('send', file, '--to', 'all', '--dest', 'x')).code, 0)
-  const partial = await sender!.cli('send', file, '--to', 'all', '--dest', path.join(member!.dataDirectory, 'files/y'), '--json')
+  assert.equal((await sender.cli('send', file, '--to', both, '--dest', 'x')).code, 0)
+  const partial = await sender.cli('send', file, '--to', both, '--dest', path.join(members[0]!.dataDirectory, 'files/y'), '--json')
   assert.equal(partial.code, 0, 'below the root of both')
-  const outside = await sender!.cli('send', file, '--to', 'all', '--dest', path.join(cluster.directory, 'y'))
+  const outside = await sender.cli('send', file, '--to', both, '--dest', path.join(cluster.directory, 'y'))
   assert.equal(outside.code, 3)
   assert.match(outside.stdout, /^n1: failed {2}dest-outside-root: /m)
-  assert.match(outside.stdout, /^n2: done/m)
+  assert.match(outside.stdout, /^late: done/m)
   assert.match(outside.stderr, /1 of 2 members do not have it: n1/)
-  assert.equal((await sender!.cli('send', `${file}.none`, '--to', 'all')).code, 1)
-  assert.equal((await sender!.cli('send', file, '--to', 'role')).code, 2)
-  assert.equal((await sender!.cli('send', file)).code, 2)
-  assert.equal((await sender!.cli('get', '00000000')).code, 1)
-  assert.equal((await runCli('members', '--api', `${sender!.address}:1`)).code, 4)
-})
+  assert.equal((await sender.cli('send', `${file}.none`, '--to', 'all')).code, 1)
+  assert.equal((await sender.cli('send', file, '--to', 'role')).code, 2)
+  assert.equal((await sender.cli('send', file)).code, 2)
+  assert.equal((await sender.cli('get', '00000000')).code, 1)
+  assert.equal((await runCli('members', '--api', `${sender.address}:1`)).code, 4)
+}
 
-test('four nodes that get one URL at once make one fetch, and one gets it from them by its id', async (t) => {
-  const cluster = await Cluster.open(t)
+async function getAtOnce(t: TestContext, { cluster, sender, members }: Site): Promise<void> {
   const bytes = sampleBytes('source', 8 * MIB)
   let requests = 0
-  const url = await serve(t, (response) => {
+  const url = await serve(t, 'source.bin', (response) => {
     requests++
     response.writeHead(200, { 'content-length': bytes.length, etag: '"1"' }).end(bytes)
   })
-  const agents = await cluster.startAll([...MEMBERS, 'n5'], (name) => (name === 'n1' ? { flags: ['--seed'] } : {}))
+  const agents = [sender, ...members]
   const four = agents.slice(0, 4)
   const outputs = four.map(({ name }) => path.join(cluster.directory, `${name}.bin`))
   const results = await Promise.all(four.map((agent, i) => agent.cli('get', url, '-o', outputs[i]!)))
@@ -185,22 +184,22 @@ test('four nodes that get one URL at once make one fetch, and one gets it from t
   assert.equal(requests, 1)
   for (const output of outputs) assert.equal(await hashOf(output), sha256(bytes))
 
-  const id = (await agents[0]!.contents())[0]!.id
-  const byId = await agents[4]!.get(id, { output: path.join(cluster.directory, 'n5.bin') })
+  const { id } = (await sender.contents()).find(({ name }) => name === 'source.bin')!
+  const byId = await agents[4]!.get(id, { output: path.join(cluster.directory, 'by-id.bin') })
   assert.equal(byId.state, 'done', JSON.stringify(byId.error))
   assert.equal(byId.result?.from, 'cluster')
   assert.equal(byId.result?.receivedBytes, bytes.length)
-  assert.equal(await hashOf(path.join(cluster.directory, 'n5.bin')), sha256(bytes))
+  assert.equal(await hashOf(path.join(cluster.directory, 'by-id.bin')), sha256(bytes))
   assert.equal(requests, 1)
-})
+}
 
 /** An HTTP server that answers every request in one way; gives a URL of it. */
-async function serve(t: TestContext, answer: (response: http.ServerResponse) => void): Promise<string> {
+async function serve(t: TestContext, name: string, answer: (response: http.ServerResponse) => void): Promise<string> {
   const server = http.createServer((_, response) => answer(response))
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   t.after(() => {
     server.close()
     server.closeAllConnections()
   })
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}/app.bin`
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}/${name}`
 }
