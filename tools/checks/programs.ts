@@ -46,14 +46,24 @@ export const TESTBED_PROGRAMS: Programs = {
 
 const INSTALL_LIMIT_MS = 20 * 60_000
 
+/** A container is thrown away, so dpkg need not wait for the disk there. Without manuals, man-db also has nothing new to index. */
+const IN_CONTAINER = ['--force-unsafe-io', '--path-exclude=/usr/share/man/*', '--path-exclude=/usr/share/doc/*']
+
+/** Whether apt's lists could be fetched. One attempt serves all stages. */
+let hasLists: Promise<boolean> | undefined
+
 /** Installs the programs that are missing, as far as this machine allows. */
 export async function installPrograms(root: string, needs: readonly Programs[]): Promise<void> {
   const all = (kind: keyof Programs): [string, string][] => needs.flatMap((programs) => Object.entries(programs[kind]))
   // Tests should leave no daemon behind. Containers forbid the start of services by policy-rc.d.
-  const wanted = [...all('debian'), ...(existsSync('/usr/sbin/policy-rc.d') ? all('services') : [])]
+  const isContainer = existsSync('/usr/sbin/policy-rc.d')
+  const wanted = [...all('debian'), ...(isContainer ? all('services') : [])]
   const missing = [...new Set(wanted.flatMap(([command, names]) => (isCommand(command) ? [] : names.split(' '))))]
-  if (missing.length > 0 && process.getuid?.() === 0 && isCommand('apt-get') && (await setUp(root, 'apt-get', ['-qq', 'update'])))
-    await setUp(root, 'apt-get', ['-qq', 'install', '-y', '--no-install-recommends', ...missing])
+  if (missing.length > 0 && process.getuid?.() === 0 && isCommand('apt-get')) {
+    hasLists ??= setUp(root, 'apt-get', ['-qq', '-oAcquire::Languages=none', 'update'])
+    const options = isContainer ? IN_CONTAINER.map((flag) => `-oDPkg::Options::=${flag}`) : []
+    if (await hasLists) await setUp(root, 'apt-get', ['-qq', ...options, 'install', '-y', '--no-install-recommends', ...missing])
+  }
   for (const [command, names] of all('conda')) {
     const folder = path.join(root, '.work', command)
     if (existsSync(path.join(folder, 'bin', command)) || isCommand(command) || !isCommand('micromamba')) continue
