@@ -1,10 +1,13 @@
 /**
  * Newer long-term versions of Node, beside the one that runs the checks: taken from the npm registry (which has Node's own binaries as
  * packages) and kept in .work/.
+ *
+ * They repeat only the tests that can show a difference between versions of Node, which `touchesNode` chooses. Code that only computes is
+ * covered by the simulated scenarios, whose traces must be the same on each Node.
  */
-import { existsSync } from 'node:fs'
-import { mkdir } from 'node:fs/promises'
+import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
+import { fetchNode } from '../packaging/runtime.ts'
 import { checkSameTraces } from './built.ts'
 import { runChild } from './child.ts'
 import { addResults, notRun, type Context, type PartResult } from './part.ts'
@@ -17,31 +20,37 @@ const NEWER_NODES = { main: '24.24.0', others: ['22.24.0', '26.15.0'] } as const
 const START_TEST = 'test/smoke/quiet-start.test.ts'
 const DELIVERY_TEST = 'test/smoke/deliver.test.ts'
 
-/**
- * Pure tests that a newer Node does not repeat. These machines and the simulator use nothing of Node, and their traces are compared there.
- * The store's recovery tries damaged files with the same calls as the store's other tests.
- */
-const NOT_REPEATED = [
-  'src/sim/',
-  'src/core/swarm/',
-  'src/core/multicast/',
-  'src/core/delivery/',
-  ...['broadcast', 'serf', 'state', 'swim'].map((name) => `src/core/gossip/${name}/`),
-  'src/agent/transfer/store/recovery.test.ts',
-]
+/** Node's modules for connections and threads. */
+const CHANNELS = /'node:(?:dgram|dns|http|http2|https|net|tls|worker_threads)[/']/
+/** Node's other modules that reach the system, the engine or a built-in library. Those left out, such as `path`, are plain JavaScript. */
+const SYSTEM = /'node:(?:child_process|crypto|fs|inspector|module|os|stream|tty|v8|vm|zlib)[/']/
+/** The modules through which the project reaches addons, WebAssembly and threads. */
+const BRIDGES = /\/(?:blake-hash|c-library|native-calls|web-assembly|worker-thread)(?:\.ts)?'/
 
-const INSTALL_LIMIT_MS = 3 * 60_000
-
-/** Starts an agent on each newer Node. One of them also runs most pure tests, a delivery and some simulated scenarios. */
+/** Starts an agent on each newer Node. One of them also runs the pure tests that touch Node, a delivery and some simulated scenarios. */
 export async function runOnNewerNodes(context: Context): Promise<PartResult> {
   const smoke = (...names: string[]): string[] => findTestFiles(context, 'test/smoke').filter((file) => names.includes(file))
-  const pure = findPureTests(context).filter((file) => !NOT_REPEATED.some((start) => file.startsWith(start)))
+  const pure = findPureTests(context).filter((file) => touchesNode(path.join(context.root, file)))
   const main = withNode(context, NEWER_NODES.main, async (node) => {
     const runs = [runEach(context, smoke(DELIVERY_TEST, START_TEST), node), checkSameTraces(context, node), runPure(context, pure, node)]
     return addResults(await Promise.all(runs))
   })
   const others = NEWER_NODES.others.map((version) => withNode(context, version, (node) => runEach(context, smoke(START_TEST), node)))
   return addResults(await Promise.all([main, ...others]))
+}
+
+/**
+ * Whether the module of the test's name imports one of the modules above, or the test itself imports one of `CHANNELS`. The test's other
+ * imports do not count, since most tests make their inputs with `fs` or `crypto`.
+ */
+function touchesNode(test: string): boolean {
+  const tested = codeOf(test.replace(/\.test\.ts$/, '.ts'))
+  return [CHANNELS, SYSTEM, BRIDGES].some((modules) => modules.test(tested)) || CHANNELS.test(codeOf(test))
+}
+
+/** A source without its imports of types. Empty if there is no such file. */
+function codeOf(file: string): string {
+  return existsSync(file) ? readFileSync(file, 'utf8').replaceAll(/^import type .*/gm, '') : ''
 }
 
 async function withNode(context: Context, version: string, run: (node: string) => Promise<PartResult>): Promise<PartResult> {
@@ -57,15 +66,9 @@ async function newerNode(context: Context, version: string): Promise<{ readonly 
   if (parseInt(process.versions.node, 10) >= parseInt(version, 10)) {
     return { reason: `Node ${version}: this run is on Node ${process.versions.node} itself` }
   }
-  const folder = path.join(context.root, '.work', `node-${version}`)
-  const name = `node-${process.platform}-${process.arch}`
-  const binary = path.join(folder, 'node_modules', name, 'bin/node')
-  if (!existsSync(binary)) {
-    await mkdir(folder, { recursive: true })
-    const args = ['install', '--prefix', folder, '--no-save', '--no-package-lock', '--ignore-scripts', '--no-audit', '--no-fund']
-    const child = await runChild('npm', [...args, `${name}@${version}`], { cwd: folder, limitMs: INSTALL_LIMIT_MS })
-    if (child.status !== 0) return { reason: `npm could not install ${name}@${version}: ${child.output.trim().split('\n').at(-1) ?? ''}` }
-  }
+  const fetched = await fetchNode(context.root, version, `${process.platform}-${process.arch}`).catch((error: Error) => error)
+  if (fetched instanceof Error) return { reason: `npm could not fetch Node ${version}: ${fetched.message.split('\n', 3).join(' ')}` }
+  const { binary } = fetched
   const works = await runChild(binary, ['--version'], { cwd: context.root, limitMs: 10_000 })
   if (works.status !== 0) return { reason: `${binary} does not run here: ${works.output.trim()}` }
   return { binary }

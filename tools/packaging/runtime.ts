@@ -1,7 +1,7 @@
 /** The Node that the executable is made of. It comes from the npm registry, is kept in .work/, and must have the pinned hash. */
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { mkdir, readFile, rename, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { runProgram } from './run-program.ts'
 
@@ -21,20 +21,41 @@ export interface Runtime {
   readonly licence: string
 }
 
+/** Each binary is hashed once, however many executables are made of it. */
+const checkedBinaries = new Set<string>()
+
 /** Finds or fetches Node for Linux on that processor. */
 export async function runtimeFor(root: string, architecture: Architecture): Promise<Runtime> {
-  const name = `node-linux-${architecture}`
-  const prefix = path.join(root, '.work', `runtime-${VERSION}-${architecture}`)
-  const folder = path.join(prefix, 'node_modules', name)
-  const binary = path.join(folder, 'bin/node')
-  // Without --force npm refuses a package for another processor.
-  const flags = ['--prefix', prefix, '--force', '--no-save', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline']
-  if (!existsSync(binary)) await runProgram('npm', ['install', ...flags, `${name}@${VERSION}`])
+  const runtime = await fetchNode(root, VERSION, `linux-${architecture}`)
+  const { binary, licence } = runtime
+  if (checkedBinaries.has(binary)) return runtime
   const hash = createHash('sha256')
     .update(await readFile(binary))
     .digest('hex')
-  if (hash !== HASHES[architecture]) throw new Error(`${binary} has the SHA-256 ${hash}, not ${HASHES[architecture]}. Delete ${prefix}.`)
-  return { binary, licence: path.join(folder, 'LICENSE') }
+  if (hash !== HASHES[architecture])
+    throw new Error(`${binary} has the SHA-256 ${hash}, not ${HASHES[architecture]}. Delete ${path.dirname(licence)}.`)
+  checkedBinaries.add(binary)
+  return runtime
+}
+
+/** Finds or fetches any version of Node, and compares no hash. `system` is a platform and a processor: `linux-x64`. */
+export async function fetchNode(root: string, version: string, system: string): Promise<Runtime> {
+  const folder = path.join(root, '.work', `node-${version}-${system}`)
+  if (!existsSync(folder)) {
+    const draft = `${folder}.draft`
+    await rm(draft, { recursive: true, force: true })
+    await mkdir(draft, { recursive: true })
+    // `npm install` would unpack thousands of headers too.
+    const tarball = (
+      await runProgram('npm', ['pack', '--loglevel=error', '--prefer-offline', '--pack-destination', draft, `node-${system}@${version}`], {
+        cwd: draft,
+      })
+    ).trim()
+    await runProgram('tar', ['-xzf', tarball, 'package/bin/node', 'package/LICENSE'], { cwd: draft })
+    await rename(path.join(draft, 'package'), folder)
+    await rm(draft, { recursive: true })
+  }
+  return { binary: path.join(folder, 'bin/node'), licence: path.join(folder, 'LICENSE') }
 }
 
 /** This machine's processor. Throws where executables cannot be built. */
