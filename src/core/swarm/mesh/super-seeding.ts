@@ -158,8 +158,10 @@ export class SuperSeeding {
   #give(given: Given): void {
     const { firstChunk, count, to, at } = given
     this.released.grow(this.#state.have.length)
+    // A range that was given out before is open only at the subscribers that have requested it, and their requests must not lapse.
+    const isNew = !this.released.hasRange(firstChunk, count)
     this.released.setRange(firstChunk, count)
-    for (const other of this.#state.neighbours.values())
+    for (const other of isNew ? this.#state.neighbours.values() : [])
       if (other !== to && other.subscription !== undefined) other.served.setRange(firstChunk, count)
     this.#young.push(given)
     this.#untold.push(firstChunk, count)
