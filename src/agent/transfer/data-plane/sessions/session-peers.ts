@@ -182,24 +182,35 @@ export class SessionPeers {
       this.meet(link)
       session.flush()
     } catch {
-      // The machine reports unreachable peers to the tracker, which plans around them.
-      session.handle({ type: 'neighbour-down', id })
+      // The machine reports unreachable peers to the tracker, which plans around them. But the peer may have dialled this node meanwhile.
+      if (!this.#links.has(id)) session.handle({ type: 'neighbour-down', id })
     }
   }
 
   #announced(link: Link, message: AnnounceMessage): void {
     const session = this.#session
     if (this.tracker === undefined) {
-      if (!session.peer.isDone) return link.send(session.swarmId, { type: 'close', reason: 'this node does not track the content' })
+      if (!session.peer.isDone) return this.#sendAway(link, 'this node does not track the content')
       this.becomeTracker()
     }
-    // The peer may have given up a silent link that is still open here. It begins anew, and needs its plan again.
+    // The peer has given up a silent link that is still open here. Messages were lost with it, so both ends begin anew.
     const old = this.#tracked.get(link.name)
-    if (old !== undefined && old !== link) this.#forget(old, this.#links.get(link.name) === old)
+    if (old !== undefined && old !== link) {
+      this.#forget(old, false)
+      old.close('the node has come back on another link')
+      return this.#sendAway(link, 'this node knew it by another link')
+    }
     this.#tracked.set(link.name, link)
     this.tracker?.handle({ type: 'announce', from: link.name, message }, session.host.now())
     session.flush()
     session.multicast?.candidatesChanged()
+  }
+
+  /** Both ends forget each other. The peer announces itself again after a pause. */
+  #sendAway(link: Link, reason: string): void {
+    this.#forget(link, this.#links.has(link.name))
+    link.send(this.#session.swarmId, { type: 'close', reason })
+    this.#session.flush()
   }
 
   #closed(link: Link, reason: string): void {

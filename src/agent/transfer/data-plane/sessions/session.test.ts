@@ -117,19 +117,54 @@ test('a holder that cannot sync its content sends its peers to another one', asy
   assert.equal(session.error?.code, 'content-not-found')
 })
 
-test('a peer that comes back on a new link gets its plan there, although its old link is still open', async (t) => {
+/** The end of a link to n2, which notes the types of the messages that it is given, and its own end. */
+function linkToPeer(): Link & { readonly told: string[] } {
+  const told: string[] = []
+  const send = (_id: string, { type }: { type: string }): number => told.push(type)
+  return { name: 'n2', told, send, close: () => told.push('end of the link'), forget: () => undefined } as never
+}
+
+const ANNOUNCE = {
+  type: 'announce',
+  address: 'n2:1',
+  zone: '',
+  haveBytes: 0,
+  isComplete: false,
+  lateStripes: [],
+  slowPeers: [],
+  lostPeers: [],
+} as const
+
+test('a peer that comes back on a new link begins anew there, although its old link is still open', async (t) => {
   const { store } = await openSample(t, temporaryDirectory(t))
-  const session = openSession(t, await put(store, makeEvenSample(randomBytes('tracked', 4096), 1024)), false, { address: 'n1:1', zone: '' })
-  const place = { address: 'n2:1', zone: '', haveBytes: 0, isComplete: false }
-  const plansOnNewLink = (): number => {
-    let plans = 0
-    const link = {
-      name: 'n2',
-      send: (_id: string, { type }: { type: string }) => (plans += Number(type === 'plan')),
-      forget: () => undefined,
-    }
-    session.peers.message(link as unknown as Link, { type: 'announce', ...place, lateStripes: [], slowPeers: [], lostPeers: [] })
-    return plans
-  }
-  assert.deepEqual([plansOnNewLink(), plansOnNewLink()], [1, 1])
+  const stored = await put(store, makeEvenSample(randomBytes('tracked', 4096), 1024))
+  const session = openSession(t, stored, false, { address: 'n1:1', zone: '' })
+  const [old, fresh] = [linkToPeer(), linkToPeer()]
+  for (const link of [old, fresh, fresh]) session.peers.message(link, ANNOUNCE)
+  assert.deepEqual(
+    [old.told, fresh.told],
+    [
+      ['plan', 'end of the link'],
+      ['close', 'plan'],
+    ],
+  )
+})
+
+test('a neighbour that is sent away by a node that is no tracker is forgotten there too', async (t) => {
+  const { store } = await openSample(t, temporaryDirectory(t))
+  const session = openSession(t, await store.create(makeEvenSample(randomBytes('fetched', 4096), 1024).manifest, { name: 'file' }), false)
+  const link = linkToPeer()
+  session.peers.meet(link)
+  session.peers.message(link, ANNOUNCE)
+  assert.deepEqual([link.told.at(-1), session.peer.neighbours.size], ['close', 0])
+})
+
+test('a dial that fails late does not remove a neighbour that has connected by itself meanwhile', async (t) => {
+  const { store } = await openSample(t, temporaryDirectory(t))
+  const stored = await store.create(makeEvenSample(randomBytes('dialled', 4096), 1024).manifest, { name: 'file' })
+  const session = openSession(t, stored, false, { linkTo: () => undefined, dial: () => Promise.reject(new Error('timed out')) })
+  session.peers.carryOut({ type: 'connect', id: 'n2', address: 'n2:1' })
+  session.peers.meet(linkToPeer())
+  await turns()
+  assert.equal(session.peer.neighbours.size, 1)
 })
