@@ -60,6 +60,8 @@ export interface RecordLines extends RecordHead {
 const MAX_DESTINATIONS = 16_384
 /** Bytes of all records together. */
 const MAX_BYTES = 1024 * 1024 * 1024
+/** Records that are kept in memory while the disk refuses them. */
+const MAX_UNWRITTEN = 16
 const LINES_AT_A_TIME = 8192
 const DECIMAL = /^-?\d+$/
 
@@ -80,6 +82,8 @@ export class DeliveredRecords {
   readonly #directory: string
   /** The size of each record file by its name, the most recently written last. */
   #sizes: Promise<Map<string, number>> | undefined
+  /** The records that could not be written, by destination. Their files are outdated. */
+  readonly #unwritten: Map<string, RecordLines> = new Map()
 
   /** The directory is made when it is needed. */
   constructor(directory: string) {
@@ -93,6 +97,7 @@ export class DeliveredRecords {
   }
 
   async readLines(dest: string): Promise<RecordLines | undefined> {
+    if (this.#unwritten.has(dest)) return this.#unwritten.get(dest)
     const text = await fs.promises.readFile(join(this.#directory, nameOf(dest)), 'utf8').catch(() => '')
     const all = text.split('\n')
     try {
@@ -104,8 +109,21 @@ export class DeliveredRecords {
     }
   }
 
-  /** Replaces the record of a destination. With `isDurable` it also survives a power loss. Rejects with errno errors. */
+  /**
+   * Replaces the record of a destination. With `isDurable` it also survives a power loss. Rejects with errno errors; the record is then
+   * kept in memory.
+   */
   async write(dest: string, record: RecordLines, isDurable: boolean): Promise<void> {
+    this.#unwritten.delete(dest)
+    try {
+      await this.#write(dest, record, isDurable)
+    } catch (error) {
+      if (this.#unwritten.size < MAX_UNWRITTEN) this.#unwritten.set(dest, record)
+      throw error
+    }
+  }
+
+  async #write(dest: string, record: RecordLines, isDurable: boolean): Promise<void> {
     this.#sizes ??= this.#list().catch((error: unknown) => {
       this.#sizes = undefined
       throw error

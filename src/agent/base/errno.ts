@@ -52,6 +52,11 @@ export function rethrow(doing: 'read-path' | 'write-dest' | 'data-dir', path: st
   }
 }
 
+/** The argument of a promise's `catch`, for a write that may be left out on a full disk. Other errors are thrown again. */
+export function unlessNoSpace(error: unknown): void {
+  if (fromErrno(error, { doing: 'data-dir', path: '' }).code !== 'no-space') throw error
+}
+
 /** The errno name of an error of Node (`ENOSPC`). Causes and aggregated errors are searched too. */
 export function errnoOf(error: unknown): string | undefined {
   let current = error

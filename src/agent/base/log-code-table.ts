@@ -357,7 +357,7 @@ export const LOG_CODES = {
   },
   'written-files-not-recorded': {
     level: 'warn',
-    meaning: 'The list of delivered files cannot be written. They are treated as local files, so later deliveries do not remove them.',
+    meaning: 'The list of delivered files cannot be written. Once the agent has rested or restarted, later deliveries do not remove them.',
     advice: 'Check that the disk of the data directory has free space and is writable. Then send again.',
     page: 'docs/reference/behaviour.md#entries-of-the-data-directory',
   },

@@ -3,6 +3,7 @@
  * An aside is in the journal from before it is made until it is renamed or removed. So gc, or a start after a crash, can remove leftovers.
  * Nothing else outside of the data directory is ever removed.
  */
+import { unlessNoSpace } from '../../base/errno.ts'
 import type { JournalRecord } from './journal.ts'
 import type { OutputHost } from '../../../outputs/job.ts'
 import { clearAside } from './store-output.ts'
@@ -40,7 +41,8 @@ export class Asides {
         end: async (path) => {
           begun.delete(path)
           this.#live.delete(path)
-          await this.#append({ t: 'aside-done', path })
+          // A full disk must not stop an output that has changed its destination. The next start then looks for the aside in vain.
+          await this.#append({ t: 'aside-done', path }).catch(unlessNoSpace)
         },
       })
     } finally {

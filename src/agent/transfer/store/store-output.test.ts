@@ -3,8 +3,10 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { koffi, readableBy } from '../../../outputs/testing/attributes.ts'
-import { isPolycastError } from '../../base/errors.ts'
+import { fail, isPolycastError } from '../../base/errors.ts'
 import { encodeRecord } from '../../base/files/file-framing.ts'
+import { RecordLog } from '../../base/files/record-log.ts'
+import { Handover } from './placed/handover.ts'
 import {
   makeSample,
   makeTreeSample,
@@ -91,6 +93,25 @@ test('a file arrives whole, with its mode, and a name in between is never seen',
   assert.equal(modeOf(join(out, 'tool')), 0o750)
   assert.deepEqual(fs.readdirSync(out).toSorted(), ['name', 'tool'])
 })
+
+for (const refused of ['aside-done', 'content', 'places']) {
+  test(`an output that has changed its destination succeeds, although a full disk refuses the record '${refused}'`, async (context) => {
+    const { content, dest } = await makeBed(context, treeSample())
+    let refusals = 0
+    const refuse = (): Promise<never> => (refusals++, Promise.reject(fail('no-space', { path: 'data' })))
+    const append = Reflect.get(RecordLog.prototype, 'append')
+    if (refused === 'places') context.mock.method(Handover.prototype, 'end', refuse)
+    context.mock.method(RecordLog.prototype, 'append', function (this: RecordLog, record: { t: string }, isDurable?: boolean) {
+      return record.t === refused ? refuse() : append.call(this, record, isDurable)
+    })
+    await content.output(dest)
+    context.mock.restoreAll()
+    assert.ok(refusals > 0)
+    checkTree(dest)
+    await content.output(`${dest}-again`)
+    checkTree(`${dest}-again`)
+  })
+}
 
 test('a new file inherits the attributes of its directory, even if it is the moved copy of the store', async (context) => {
   if (process.getuid?.() !== 0) return context.skip('only root may do that')

@@ -17,7 +17,7 @@ import { syncDirectory } from '../../../outputs/disk/directory.ts'
 import { remember } from '../../base/remember.ts'
 import type { ContentInfo } from './content-info.ts'
 import { fail, type PolycastError, isPolycastError } from '../../base/errors.ts'
-import { fromErrno, rethrow } from '../../base/errno.ts'
+import { fromErrno, rethrow, unlessNoSpace } from '../../base/errno.ts'
 import { ContentFiles } from './content-files.ts'
 import type { ContentHost } from './content-host.ts'
 import { ContentPages } from './content-pages.ts'
@@ -564,7 +564,8 @@ export class Content implements StoredContent, ContentState {
     this.#takenBytes = diskBytes(this.directory)
     if (this.stamp !== undefined) this.stamp = await readStamp(this.path)
     this.#host.relocated(this)
-    await this.#host.record(this, true)
+    // Without this record the next start finds the bytes as it does after a crash.
+    await this.#host.record(this, true).catch(unlessNoSpace)
   }
 
   /** Writes and syncs the whole state of a partial content. Returns the stamp under which that state can be trusted, if there is one. */
@@ -606,7 +607,11 @@ export class Content implements StoredContent, ContentState {
     this.#isHandingOver = true
     try {
       const written = await this.#host.output(this, dest, options, handover)
-      await handover.end(resolve(dest))
+      // The destination is complete, even if a full disk keeps the store from noting where the bytes lie.
+      await handover.end(resolve(dest)).catch((error: unknown) => {
+        unlessNoSpace(error)
+        return handover.giveUp().catch(unlessNoSpace)
+      })
       // The files do not hold all of it, and the version that has lent it chunks is about to go. Without room it becomes partial then.
       if (!this.loans.isEmpty) await this.location.copyBack().catch(() => undefined)
       this.#host.liesAt(this, this.placedAt ?? resolve(dest))
