@@ -22,6 +22,10 @@ export interface GetOptions extends SourceFlags {
 /** A content id, or the beginning of one; anything else is a URL. */
 const CONTENT_ID = /^[0-9a-f]{8,64}$/i
 
+/** The agent may lose a content while the command reads it: to the garbage collection, an edit of its delivered file, or a restart. */
+const LOSSES: ReadonlySet<string> = new Set(['content-not-found', 'content-incomplete', 'content-damaged', 'api-unreachable'])
+const MAX_FETCHES = 5
+
 /** Runs the command; gives its exit code. */
 export async function get(context: Context, given: string, options: GetOptions): Promise<number> {
   // Resolved once, because the get is ordered again after a restart of the agent, and the name may have moved by then.
@@ -44,13 +48,18 @@ export async function get(context: Context, given: string, options: GetOptions):
     const end = await bring(context, order, signal, { show: (event) => event })
     return end?.event === 'done' ? showResult(context, end) : showFailure(context, end)
   }
-  const target = new writing.PathOutput(context.api, output, options.overwrite)
-  try {
-    const show = (event: GetEvent): GetEvent => (event.event === 'progress' ? event : { ...event, get: { ...event.get, output } })
-    const end = await bring(context, order, signal, { show, follow: (id) => target.follow(id) })
-    return await (end?.event === 'done' ? writeResult(context, end, target, signal) : showFailure(context, end))
-  } finally {
-    await target.close()
+  const show = (event: GetEvent): GetEvent => (event.event === 'progress' ? event : { ...event, get: { ...event.get, output } })
+  for (let fetch = 1; ; fetch++) {
+    const target = new writing.PathOutput(context.api, output, options.overwrite)
+    try {
+      const end = await bring(context, order, signal, { show, follow: (id) => target.follow(id) })
+      const code = await (end?.event === 'done'
+        ? writeResult(context, end, target, signal, fetch < MAX_FETCHES)
+        : showFailure(context, end))
+      if (code !== undefined) return code
+    } finally {
+      await target.close()
+    }
   }
 }
 
@@ -132,8 +141,14 @@ function showResult(context: Context, event: DoneEvent): number {
   return 0
 }
 
-/** Has the content written to a path once the agent has all of it. */
-async function writeResult(context: Context, event: DoneEvent, target: PathOutput, signal: AbortSignal): Promise<number> {
+/** Has the content written to a path once the agent has all of it. Returns no exit code if it is to be fetched again. */
+async function writeResult(
+  context: Context,
+  event: DoneEvent,
+  target: PathOutput,
+  signal: AbortSignal,
+  mayRepeat: boolean,
+): Promise<number | undefined> {
   const path = target.pathOf(event.result.name)
   const get = { ...event.get, output: path }
   try {
@@ -144,6 +159,7 @@ async function writeResult(context: Context, event: DoneEvent, target: PathOutpu
       context.note(`polycast: interrupted; ${path} is as it was, and the content is kept: ${shortId(event.result.contentId)}\n`)
       return INTERRUPTED
     }
+    if (mayRepeat && target.isUntouched && error instanceof Failure && LOSSES.has(error.body.code)) return undefined
     if (!context.isJson || !(error instanceof Failure)) throw error
     context.printJson({ event: 'error', error: error.body, get })
     return error.exitCode

@@ -48,6 +48,8 @@ export async function checkOutput(typed: string): Promise<string> {
 
 /** The output of a get at a path that `checkOutput` has returned. */
 export class PathOutput {
+  /** False once bytes may have gone to a pipe or a device, which cannot take them back. */
+  isUntouched = true
   readonly #api: ApiClient
   readonly #path: string
   readonly #mayReplace: boolean | undefined
@@ -81,6 +83,7 @@ export class PathOutput {
       const source = await ApiSource.open(this.#api, content, signal, (staged) => this.#moveEarly(content, staged, signal))
       const found = await fs.promises.stat(nativePath(path)).catch(() => undefined)
       if (found !== undefined && !found.isDirectory() && (!found.isFile() || descriptorOf(path) !== undefined)) {
+        this.isUntouched = false
         await writeThrough(source, path, found, signal)
         return 'copy'
       }

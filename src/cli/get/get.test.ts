@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import test from 'node:test'
+import { TestApi } from '../../agent/api/http/testing/test-api.ts'
+import { fail } from '../../agent/base/errors.ts'
+import { URL_A } from '../../agent/deliveries/orders/testing/test-bed.ts'
+import { run } from '../testing/test-cli.ts'
+
+test('a content that the agent loses before the command has read it is fetched again', async (t) => {
+  const api = await TestApi.open(t, ['n1', 'seed1'])
+  const bytes = randomBytes(4096)
+  api.bed.cluster.source(URL_A, bytes)
+  const node = api.bed.node('n1')
+  const read = node.read.bind(node)
+  t.mock.method(node, 'read', (...args: Parameters<typeof read>) => {
+    if (api.bed.of('n1').gets().length === 1) throw fail('content-not-found', { id: args[0], where: 'here' })
+    return read(...args)
+  })
+  const output = join(api.bed.directory, 'out.bin')
+  const { code, stderr } = await run(api, 'get', URL_A, '-o', output)
+  assert.equal(code, 0, stderr)
+  assert.deepEqual([await readFile(output), api.bed.of('n1').gets().length], [bytes, 2])
+})
