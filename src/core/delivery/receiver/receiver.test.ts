@@ -139,7 +139,7 @@ for (const isOffered of [true, false]) {
     script.give({ ...CANCEL, from: { name: 'b', address: 'b:1' }, lead: { origin: 'a', term: 2 } })
     script.release()
     script.offer({ attempt: 1 })
-    assert.doesNotMatch(script.steps, /place/)
+    assert.equal(script.reply, 'delivery-moved')
     script.offer({ attempt: 2, lead: { origin: 'a', term: 3 } })
     assert.equal(script.ends.at(-1), 'd done')
   })

@@ -41,8 +41,8 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
   readonly #running: Map<string, { reception: Reception<Terms, Receipt>; cancels: number[] }> = new Map()
   /** The offers that are being checked, by request. */
   readonly #checking: Map<number, Offer<Terms>> = new Map()
-  /** Orders that were cancelled before their offer was here, by id and origin, each with the term of the cancel. */
-  readonly #earlyCancels: Map<string, number> = new Map()
+  /** Orders that were cancelled before their offer was here, by id and origin, each with the latest cancel. */
+  readonly #earlyCancels: Map<string, CoordinatorCall> = new Map()
   /** Orders that were cancelled later. An offer that the cancel has overtaken must not start them again. */
   readonly #cancelled: WeakSet<object> = new WeakSet()
   /** The standing orders whose files are being checked, each with the calls that wait for the result. */
@@ -218,8 +218,7 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
     if (this.#context.isClosing) return this.#refuse(offer, { code: 'shutting-down', params: {} })
     if (!this.#follow(offer)) return false
     const known = this.#inbounds.get(id)
-    if (known === undefined)
-      return termOf(offer) > (this.#earlyCancels.get(keyOf(offer)) ?? 0) || this.#refuse(offer, cancelled('before it was offered'))
+    if (known === undefined) return this.#outlivesEarlyCancel(offer)
     if (known.origin.name !== originOf(offer))
       return this.#refuse(offer, { code: 'bad-request', params: { reason: `the delivery ${id} belongs to another node` } })
     this.#running.get(id)?.reception.confirmed()
@@ -230,6 +229,14 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
     if ((isRetry || (attempt > known.attempt && isReplaceable)) && !this.#cancelled.has(known)) return true
     this.#tellState(offer)
     return false
+  }
+
+  /** Refuses an offer that a cancel has overtaken, unless it is of a later term. An earlier coordinator is told of its successor. */
+  #outlivesEarlyCancel(offer: Offer<Terms>): boolean {
+    const cancel = this.#earlyCancels.get(keyOf(offer))
+    if (cancel === undefined || termOf(offer) > termOf(cancel)) return true
+    if (termOf(offer) === termOf(cancel)) return this.#refuse(offer, cancelled('before it was offered'))
+    return this.#refuse(offer, { code: 'delivery-moved', params: { id: offer.id, driver: cancel.from.name } })
   }
 
   #checked(request: number, result: { terms: Terms } | { failure: Failure }): void {
@@ -268,7 +275,8 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
   #cancel(call: CoordinatorCall, why: Failure): void {
     if (!this.#follow(call)) return
     const { id, request } = call
-    if (!this.#inbounds.has(id)) this.#earlyCancels.set(keyOf(call), Math.max(termOf(call), this.#earlyCancels.get(keyOf(call)) ?? 0))
+    if (!this.#inbounds.has(id) && termOf(call) >= termOf(this.#earlyCancels.get(keyOf(call)) ?? call))
+      this.#earlyCancels.set(keyOf(call), call)
     for (const oldest of this.#earlyCancels.keys()) if (this.#earlyCancels.size > MAX_EARLY_CANCELS) this.#earlyCancels.delete(oldest)
     const record = this.#recordOf(call)
     if (record === undefined) return void this.#context.outputs.push({ type: 'answer', request, result: {} })
