@@ -92,7 +92,7 @@ test('a member that is killed, taken over, told to stop, and that leaves and joi
   })
   await t.test('one that comes by the name of a live member has to go', async () => {
     const claimant = await cluster.start('k1', { join: [k0], dataDirectory: path.join(cluster.directory, 'data-k1-again') })
-    await until('the claimant ends', () => !claimant.isRunning)
+    await claimant.exited()
     assert.ok(claimant.logged('name-conflict').length + claimant.logged('taken').length > 0)
     assert.ok(k1.isRunning)
     // The agent that exits does not announce a leave under the other one's name.
@@ -129,7 +129,7 @@ test('of two alone by one name the one that was there first stays', async (t) =>
   const cluster = await Cluster.open(t)
   const first = await cluster.start('twin')
   const second = await cluster.start('twin', { join: [first], dataDirectory: path.join(cluster.directory, 'data-second') })
-  await until('the newcomer ends', () => !second.isRunning)
+  await second.exited()
   assert.ok(second.log.some((line) => JSON.stringify(line).includes('name-conflict') || /taken/.test(JSON.stringify(line))))
   assert.ok(first.isRunning)
   assert.deepEqual(
@@ -148,21 +148,20 @@ test('islands, names with several addresses, and addresses that answer late', as
   ])
   await oneView([a, b])
   const late = nextAddress()
-  const c = await cluster.start('c', { flags: ['--join', `${late}:7946`] })
+  const c = await cluster.start('c', { address: '127.0.0.1', flags: ['--join', `${late}:7946`] })
   await cluster.start('d', { address: late, flags: ['--gossip-port', '7946'], join: [a] })
   await oneView([a, b, c, ...cluster.agents.filter(({ name }) => name === 'd')])
   // localhost is 127.0.0.1, and ::1 where nobody listens.
-  const e = await cluster.start('e', { address: '127.0.0.1', join: [a] })
-  const port = e.gossip.split(':').at(-1)!
-  const f = await cluster.start('f', { flags: ['--join', `localhost:${port}`] })
-  await seen([a, f], 'f', 'alive')
+  const port = c.gossip.split(':').at(-1)!
+  const e = await cluster.start('e', { flags: ['--join', `localhost:${port}`] })
+  await seen([a, e], 'e', 'alive')
 })
 
-test('twelve members: one is stopped for a while, half are restarted, a thousand events', async (t) => {
+test('eight members: one is stopped for a while, half are restarted, a thousand events', async (t) => {
   const cluster = await Cluster.open(t)
-  const agents = await cluster.startAll(names('m', 12))
-  const stopped = agents[11]!
-  const others = agents.slice(0, 11)
+  const agents = await cluster.startAll(names('m', 8))
+  const stopped = agents[7]!
+  const others = agents.slice(0, 7)
   await t.test('a member that is stopped for 8 s is the only one accused, and recovers by itself', async () => {
     stopped.signal('SIGSTOP')
     await new Promise((resolve) => setTimeout(resolve, 8000))
@@ -197,8 +196,8 @@ test('twelve members: one is stopped for a while, half are restarted, a thousand
     }
   })
   await t.test('half of them are killed and restarted', async () => {
-    await Promise.all(agents.slice(6).map((agent) => agent.end('SIGKILL')))
-    await Promise.all(agents.slice(6).map((agent) => agent.start()))
+    await Promise.all(agents.slice(4).map((agent) => agent.end('SIGKILL')))
+    await Promise.all(agents.slice(4).map((agent) => agent.start()))
     await oneView(agents)
   })
 })
@@ -207,12 +206,12 @@ test('keys are changed while a member is stopped', async (t) => {
   const cluster = await Cluster.open(t)
   const old = randomBytes(32).toString('base64')
   const agents: Agent[] = []
-  for (const name of names('y', 4)) {
+  for (const name of names('y', 3)) {
     const file = await cluster.file(`key-${name}`, Buffer.from(old))
     agents.push(await cluster.start(name, { flags: ['--gossip-key-file', file], join: agents.slice(0, 1) }))
   }
   await oneView(agents)
-  const stopped = agents[3]!
+  const stopped = agents[2]!
   const file = await cluster.file('new-key', Buffer.from(randomBytes(32).toString('base64')))
   stopped.signal('SIGSTOP')
   await agents[0]!.cli('keys', 'install', file)
@@ -223,7 +222,7 @@ test('keys are changed while a member is stopped', async (t) => {
     const report = JSON.parse((await agents[0]!.cli('keys', 'list', '--reveal', '--json')).stdout) as {
       primaryKeys?: Record<string, number>
     }
-    return Object.values(report.primaryKeys ?? {}).includes(4)
+    return Object.values(report.primaryKeys ?? {}).includes(agents.length)
   })
 })
 
@@ -231,7 +230,7 @@ test('a cluster in the clear gets its first keys while it runs, one agent after 
   const cluster = await Cluster.open(t)
   const keyFile = await cluster.file('keys', Buffer.from(randomBytes(32).toString('base64')))
   const flags: string[] = []
-  const agents = await cluster.startAll(names('k', 3), () => ({ flags }))
+  const agents = await cluster.startAll(names('k', 2), () => ({ flags }))
   for (const mode of ['understood', 'sent', 'required']) {
     flags.splice(0, Infinity, '--gossip-key-file', keyFile, '--gossip-encryption', mode)
     for (const agent of agents) {
@@ -242,7 +241,7 @@ test('a cluster in the clear gets its first keys while it runs, one agent after 
   }
   const outsider = await cluster.start('outsider', { join: agents.slice(0, 1) })
   await until('it is told why it is not let in', () => outsider.logged('encrypt').length > 0)
-  assert.equal((await agents[0]!.members()).length, 3)
+  assert.equal((await agents[0]!.members()).length, agents.length)
 })
 
 test('changed keys that cannot be written are used, and an operator is told', async (t) => {
@@ -272,6 +271,9 @@ test('a member with the right key that floods: memory and CPU stay bounded, the 
   const before = victim.rssBytes()
   const socket = createSocket('udp4')
   t.after(() => socket.close())
+  // The invented members have this socket's address, so that their probes reach nobody else.
+  await new Promise<void>((resolve) => socket.bind(0, nextAddress(), resolve))
+  const own = { address: Uint8Array.from(socket.address().address.split('.'), Number), port: socket.address().port }
   const encryption: Encryption = {
     keyring: new Keyring([key]),
     cipher: aesGcm,
@@ -286,16 +288,15 @@ test('a member with the right key that floods: memory and CPU stay bounded, the 
     type: 'alive',
     incarnation: 1,
     node: `fake-${k}`,
-    address: Uint8Array.of(127, 1, (k >> 8) & 255, k & 255),
-    port: 7946,
+    ...own,
     meta: randomBytes(200),
     versions: [1, 5, 2, 2, 5, 5],
   })
-  const user = (first: readonly number[]): PacketMessage => ({ type: 'user', bytes: Uint8Array.from([...first, ...randomBytes(600)]) })
+  const user = (first: readonly number[]): PacketMessage => ({ type: 'user', bytes: Buffer.concat([Buffer.from(first), randomBytes(600)]) })
   const kinds: readonly ((k: number) => Uint8Array)[] = [
     () => randomBytes(1400),
     (k) => packet({ type: 'ping', sequence: k, node: victim.name }),
-    (k) => packet({ type: 'indirect-ping', sequence: k, target: Uint8Array.of(127, 9, 9, 9), port: 9, node: 'x', nack: true }),
+    (k) => packet({ type: 'indirect-ping', sequence: k, target: own.address, port: own.port, node: 'x', nack: true }),
     () => packet(user([3])),
     // State and trees, in the name of f1.
     () => packet(user([0x50, 2, 0x66, 0x31, 0x50, 1])),

@@ -292,6 +292,12 @@ export class Agent {
     await this.#ended
   }
 
+  /** Waits until its process has ended by itself, and all of its log has been read. */
+  async exited(): Promise<void> {
+    await until(`${this.name} ends`, () => !this.isRunning)
+    await this.#ended
+  }
+
   /** Sends its process a signal that does not end it. */
   signal(signal: 'SIGSTOP' | 'SIGCONT' | 'SIGTERM' | 'SIGINT' | 'SIGHUP' | 'SIGUSR1' | 'SIGUSR2' | 'SIGWINCH'): void {
     this.#process?.kill(signal)
