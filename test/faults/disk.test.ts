@@ -46,22 +46,32 @@ test('a full destination is named, nothing is left there, and the delivery works
   assert.equal(await hashOf(path.join(disk, 'app.bin')), sha256(bytes))
 })
 
-test('a full data directory is named, and the agent lives and takes smaller contents', async (t) => {
+test('an agent with a small data directory', async (t) => {
   const cluster = await Cluster.open(t)
   const disk = await smallDisk(t, 6 * MIB)
   if (disk === undefined) return t.skip(NO_DISK)
   const [sender, member] = await cluster.startAll(['s', 'n1'], (name) =>
     name === 'n1' ? { dataDirectory: path.join(disk, 'data'), flags: ['--dest-root', path.join(cluster.directory, 'files')] } : {},
   )
-  const large = await sender!.send(await cluster.file('large', sampleBytes('large', 12 * MIB)), { selector: 'all', dest: 'large' })
-  assert.equal(large.state, 'failed')
-  assert.equal(receiptOf(large, 'n1').error?.code, 'no-space')
-  assert.ok(member!.isRunning)
-  await assertSound(member!)
-  const small = sampleBytes('small', 500 * KIB)
-  const delivery = await sender!.send(await cluster.file('small', small), { selector: 'all', dest: 'small' })
-  assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
-  assert.equal(await hashOf(path.join(cluster.directory, 'files/small')), sha256(small))
+  await t.test('a full data directory is named, and the agent lives and takes smaller contents', async () => {
+    const large = await sender!.send(await cluster.file('large', sampleBytes('large', 12 * MIB)), { selector: 'all', dest: 'large' })
+    assert.equal(large.state, 'failed')
+    assert.equal(receiptOf(large, 'n1').error?.code, 'no-space')
+    assert.ok(member!.isRunning)
+    await assertSound(member!)
+    const small = sampleBytes('small', 500 * KIB)
+    const delivery = await sender!.send(await cluster.file('small', small), { selector: 'all', dest: 'small' })
+    assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
+    assert.equal(await hashOf(path.join(cluster.directory, 'files/small')), sha256(small))
+  })
+
+  await t.test('a directory of many files is sent from where it lies, however full the disk of the sender is', async () => {
+    const bytes = sampleBytes('many', 300 * 40 * KIB)
+    for (let i = 0; i < 300; i++) await cluster.file(`site/${i}`, bytes.subarray(i * 40 * KIB, (i + 1) * 40 * KIB))
+    const delivery = await member!.send(path.join(cluster.directory, 'site'), { selector: 'all', dest: 'site' })
+    assert.equal(delivery.state, 'done', JSON.stringify(delivery.error ?? delivery.members))
+    assert.equal(await hashOf(sender!.received('site/299')), sha256(bytes.subarray(299 * 40 * KIB)))
+  })
 })
 
 test('contents of earlier days make way, and some of the disk stays free', async (t) => {
@@ -115,18 +125,6 @@ test('the next version of a delivery is quick, whatever else the machine has fet
   assert.equal(last.length, 1)
 })
 
-test('a directory of many files is sent from where it lies, however full the disk of the sender is', async (t) => {
-  const cluster = await Cluster.open(t)
-  const disk = await smallDisk(t, 6 * MIB)
-  if (disk === undefined) return t.skip(NO_DISK)
-  const [sender, member] = await cluster.startAll(['s', 'n1'], (name) => (name === 's' ? { dataDirectory: path.join(disk, 'data') } : {}))
-  const bytes = sampleBytes('many', 300 * 40 * KIB)
-  for (let i = 0; i < 300; i++) await cluster.file(`site/${i}`, bytes.subarray(i * 40 * KIB, (i + 1) * 40 * KIB))
-  const delivery = await sender!.send(path.join(cluster.directory, 'site'), { selector: 'all', dest: 'site' })
-  assert.equal(delivery.state, 'done', JSON.stringify(delivery.error ?? delivery.members))
-  assert.equal(await hashOf(member!.received('site/299')), sha256(bytes.subarray(299 * 40 * KIB)))
-})
-
 test('an agent starts on a disk without any room, and what it cannot write is refused and lost nowhere', async (t) => {
   const cluster = await Cluster.open(t)
   const disk = await smallDisk(t, 6 * MIB)
@@ -165,58 +163,6 @@ test('a publisher that was killed starts on a full disk, and keeps its messages'
   assert.equal((await agent.cli('sub', 'T', '--from', '0', '--count', '3')).stdout, 'one\ntwo\nthree\n')
 })
 
-test('destinations that cannot be are refused by name', async (t) => {
-  const cluster = await Cluster.open(t)
-  const [sender, member] = await cluster.startAll(['s', 'n1'])
-  const file = await cluster.file('app.bin', sampleBytes('refused', 300 * KIB))
-  await mkdir(member!.received('folder'), { recursive: true })
-  await writeFile(member!.received('plain'), 'a file')
-  const cases: [dest: string, code: string][] = [
-    ['none/app.bin', 'dest-missing-directory'],
-    ['../app.bin', 'dest-outside-root'],
-    ['/etc/app.bin', 'dest-outside-root'],
-    ['plain/app.bin', 'dest-missing-directory'],
-    ['folder', 'dest-exists-as-directory'],
-  ]
-  for (const [dest, code] of cases) {
-    const delivery = await sender!.send(file, { selector: 'all', dest })
-    assert.equal(receiptOf(delivery, 'n1').error?.code, code, dest)
-    assert.equal(receiptOf(delivery, 'n1').receivedBytes, 0, 'nothing is fetched for a destination that cannot be')
-  }
-  assert.deepEqual((await readdir(member!.received('.'))).toSorted(), ['folder', 'plain'])
-  assert.equal(await readFile(member!.received('plain'), 'utf8'), 'a file')
-})
-
-test('a link in a directory that is delivered to is followed to all allowed directories, and nowhere else', async (t) => {
-  const cluster = await Cluster.open(t)
-  const [apps, data, other] = ['apps', 'data', 'other'].map((name) => path.join(cluster.directory, name)) as [string, string, string]
-  for (const directory of [path.join(apps, 'site'), data, other]) await mkdir(directory, { recursive: true })
-  const [sender] = await cluster.startAll(['s', 'n1'], () => ({ flags: ['--dest-root', apps, '--dest-root', data] }))
-  const site = path.dirname(await cluster.file('site/uploads/.keep', Buffer.from('')))
-  await symlink(data, path.join(apps, 'site/uploads'))
-  const delivery = await sender!.send(path.dirname(site), { selector: 'all', dest: 'site' })
-  assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
-  assert.deepEqual(await readdir(data), ['.keep'])
-  await rm(path.join(apps, 'site/uploads'))
-  await symlink(other, path.join(apps, 'site/uploads'))
-  const refused = await sender!.send(path.dirname(site), { selector: 'all', dest: 'site' })
-  assert.equal(receiptOf(refused, 'n1').error?.code, 'dest-outside-root')
-  assert.deepEqual(await readdir(other), [])
-})
-
-test('a destination on a read-only file system is not writable', async (t) => {
-  const cluster = await Cluster.open(t)
-  const disk = await smallDisk(t, 4 * MIB)
-  if (disk === undefined) return t.skip(NO_DISK)
-  const [sender, member] = await cluster.startAll(['s', 'n1'], () => ({ flags: ['--dest-root', disk] }))
-  assert.equal(spawnSync('mount', ['-o', 'remount,ro', disk]).status, 0)
-  const file = await cluster.file('app.bin', sampleBytes('read-only', 300 * KIB))
-  const delivery = await sender!.send(file, { selector: 'all', dest: 'app.bin' })
-  assert.equal(receiptOf(delivery, 'n1').error?.code, 'dest-not-writable')
-  assert.deepEqual(await readdir(disk), [])
-  await assertSound(member!)
-})
-
 test('a second agent on a data directory refuses to start', async (t) => {
   const cluster = await Cluster.open(t)
   const first = await cluster.start('first')
@@ -230,69 +176,135 @@ test('a second agent on a data directory refuses to start', async (t) => {
   assert.ok(first.isRunning, 'a killed agent leaves no lock behind')
 })
 
-test('Ctrl-C in the middle of a get leaves no file, and the same get goes on from there', async (t) => {
+test('a sender and a member', async (t) => {
   const cluster = await Cluster.open(t)
-  const [sender, other] = await cluster.startAll(['s', 'n1'], () => ({ flags: ['--upload-rate', '2MiB'] }))
-  const bytes = sampleBytes('interrupted', 8 * MIB)
-  assert.equal((await sender!.get(`file://${await cluster.file('app.bin', bytes)}`)).state, 'done')
-  const id = (await sender!.contents())[0]!.id
-  await mkdir(path.join(cluster.directory, 'out'))
-  const output = path.join(cluster.directory, 'out/app.bin')
-  const getting = startCli('get', id, '-o', output, '--api', other!.http)
-  await until('a part has arrived', async () => ((await other!.contents())[0]?.haveBytes ?? 0) > MIB)
-  getting.kill('SIGINT')
-  const interrupted = await getting.result
-  assert.equal(interrupted.code, 130, interrupted.stderr)
-  assert.deepEqual(await readdir(path.join(cluster.directory, 'out')), [])
-  const done = await other!.get(id, { output })
-  assert.equal(done.state, 'done', JSON.stringify(done.error))
-  assert.equal(await hashOf(output), sha256(bytes))
-  assert.ok((await sender!.metric('polycast_swarm_sent_bytes_total')) < 1.5 * bytes.length, 'what had arrived was kept')
-  await assertSound(other!)
-})
-
-test('Ctrl-C in the middle of a send cancels it everywhere, and the same send goes on from there', async (t) => {
-  const cluster = await Cluster.open(t)
-  const [sender, member] = await cluster.startAll(['s', 'n1'], () => ({ flags: ['--upload-rate', '2MiB'] }))
-  const bytes = sampleBytes('cancelled', 8 * MIB)
-  const file = await cluster.file('app.bin', bytes)
-  const sending = startCli('send', file, '--to', 'all', '--dest', 'app.bin', '--id', 'first', '--api', sender!.http)
-  await until('a part has arrived', async () => ((await member!.contents())[0]?.haveBytes ?? 0) > MIB)
-  sending.kill('SIGINT')
-  const interrupted = await sending.result
-  assert.equal(interrupted.code, 130, interrupted.stderr)
-  assert.equal((await sender!.ended('first')).state, 'cancelled')
-  assert.deepEqual(await readdir(member!.received('.')), [])
-  const again = await sender!.send(file, { selector: 'all', dest: 'app.bin' })
-  assert.equal(again.state, 'done', JSON.stringify(again.members))
-  assert.ok(receiptOf(again, 'n1').receivedBytes < bytes.length, 'what had arrived was kept')
-  assert.equal(await hashOf(member!.received('app.bin')), sha256(bytes))
-})
-
-test('Ctrl-C at any point of a send leaves all of the file or nothing', async (t) => {
-  const random = new Random('interrupt')
-  const cluster = await Cluster.open(t)
-  const [sender, member] = await cluster.startAll(['s', 'n1'])
-  const bytes = sampleBytes('any point', 4 * MIB)
-  const file = await cluster.file('app.bin', bytes)
-  for (let round = 0; round < 12; round++) {
-    const sending = startCli('send', file, '--to', 'all', '--dest', `app-${round}.bin`, '--api', sender!.http)
-    await new Promise((resolve) => setTimeout(resolve, random.below(500)))
-    sending.kill('SIGINT')
-    const { code, signal, stderr } = await sending.result
-    assert.ok(code === 130 || code === 0 || signal === 'SIGINT', `${code} ${signal} ${stderr}`)
+  const disk = await smallDisk(t, 4 * MIB)
+  const [apps, data, other] = ['apps', 'data', 'other'].map((name) => path.join(cluster.directory, name)) as [string, string, string]
+  for (const directory of [path.join(apps, 'site'), data, other]) await mkdir(directory, { recursive: true })
+  const roots = [path.join(cluster.directory, 'data-n1/files'), apps, data, ...(disk === undefined ? [] : [disk])]
+  const [sender, member] = await cluster.startAll(['s', 'n1'], (name) => ({
+    flags: name === 'n1' ? roots.flatMap((root) => ['--dest-root', root]) : [],
+  }))
+  const limit = (upload: string): Promise<unknown> => sender!.api('PUT', '/v1/rates', { upload })
+  const sentBytes = (): Promise<number> => sender!.metric('polycast_swarm_sent_bytes_total')
+  const hasPartOf = async (file: string): Promise<boolean> => {
+    const { id } = (await sender!.contents()).find(({ name }) => name === file) ?? {}
+    return (await member!.contents()).some((content) => content.id === id && content.haveBytes > MIB)
   }
-  await until('no delivery runs', async () => {
-    const { deliveries } = await sender!.api<DeliveryList>('GET', '/v1/deliveries')
-    return deliveries.every(({ state }) => state !== 'running')
+  const folderAt = async (dest: string): Promise<string> => {
+    await mkdir(member!.received(dest))
+    return member!.received(dest)
+  }
+
+  await t.test('destinations that cannot be are refused by name', async () => {
+    const file = await cluster.file('refused', sampleBytes('refused', 300 * KIB))
+    await mkdir(member!.received('folder'), { recursive: true })
+    await writeFile(member!.received('plain'), 'a file')
+    const cases: [dest: string, code: string][] = [
+      ['none/app.bin', 'dest-missing-directory'],
+      ['../app.bin', 'dest-outside-root'],
+      [path.join(cluster.directory, 'outside.bin'), 'dest-outside-root'],
+      ['plain/app.bin', 'dest-missing-directory'],
+      ['folder', 'dest-exists-as-directory'],
+    ]
+    for (const [dest, code] of cases) {
+      const delivery = await sender!.send(file, { selector: 'all', dest })
+      assert.equal(receiptOf(delivery, 'n1').error?.code, code, dest)
+      assert.equal(receiptOf(delivery, 'n1').receivedBytes, 0, 'nothing is fetched for a destination that cannot be')
+    }
+    assert.deepEqual((await readdir(member!.received('.'))).toSorted(), ['folder', 'plain'])
+    assert.equal(await readFile(member!.received('plain'), 'utf8'), 'a file')
   })
-  for (const name of await readdir(member!.received('.'))) {
-    assert.match(name, /^app-\d+\.bin$/, 'nothing half-written')
-    assert.equal(await hashOf(member!.received(name)), sha256(bytes))
-  }
-  assert.equal((await sender!.send(file, { selector: 'all', dest: 'last.bin' })).state, 'done')
-  assert.equal(await hashOf(member!.received('last.bin')), sha256(bytes))
-  await assertSound(member!)
+
+  await t.test('a link in a directory that is delivered to is followed to all allowed directories, and nowhere else', async () => {
+    const site = path.dirname(await cluster.file('site/uploads/.keep', Buffer.from('')))
+    await symlink(data, path.join(apps, 'site/uploads'))
+    const delivery = await sender!.send(path.dirname(site), { selector: 'all', dest: path.join(apps, 'site') })
+    assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
+    assert.deepEqual(await readdir(data), ['.keep'])
+    await rm(path.join(apps, 'site/uploads'))
+    await symlink(other, path.join(apps, 'site/uploads'))
+    const refused = await sender!.send(path.dirname(site), { selector: 'all', dest: path.join(apps, 'site') })
+    assert.equal(receiptOf(refused, 'n1').error?.code, 'dest-outside-root')
+    assert.deepEqual(await readdir(other), [])
+  })
+
+  await t.test('a destination on a read-only file system is not writable', async (t) => {
+    if (disk === undefined) return t.skip(NO_DISK)
+    assert.equal(spawnSync('mount', ['-o', 'remount,ro', disk]).status, 0)
+    const file = await cluster.file('read-only', sampleBytes('read-only', 300 * KIB))
+    const delivery = await sender!.send(file, { selector: 'all', dest: path.join(disk, 'app.bin') })
+    assert.equal(receiptOf(delivery, 'n1').error?.code, 'dest-not-writable')
+    assert.deepEqual(await readdir(disk), [])
+    await assertSound(member!)
+  })
+
+  await t.test('Ctrl-C in the middle of a get leaves no file, and the same get goes on from there', async () => {
+    await limit('1MiB')
+    const sentBefore = await sentBytes()
+    const bytes = sampleBytes('interrupted', 8 * MIB)
+    const { state, result } = await sender!.get(`file://${await cluster.file('interrupted', bytes)}`)
+    assert.equal(state, 'done')
+    const id = result!.contentId
+    await mkdir(path.join(cluster.directory, 'out'))
+    const output = path.join(cluster.directory, 'out/app.bin')
+    const getting = startCli('get', id, '-o', output, '--api', member!.http)
+    await until('a part has arrived', () => hasPartOf('interrupted'))
+    getting.kill('SIGINT')
+    const interrupted = await getting.result
+    assert.equal(interrupted.code, 130, interrupted.stderr)
+    assert.deepEqual(await readdir(path.join(cluster.directory, 'out')), [])
+    await limit('0')
+    const done = await member!.get(id, { output })
+    assert.equal(done.state, 'done', JSON.stringify(done.error))
+    assert.equal(await hashOf(output), sha256(bytes))
+    assert.ok((await sentBytes()) - sentBefore < 1.5 * bytes.length, 'what had arrived was kept')
+    await assertSound(member!)
+  })
+
+  await t.test('Ctrl-C in the middle of a send cancels it everywhere, and the same send goes on from there', async () => {
+    await limit('1MiB')
+    const folder = await folderAt('cancelled')
+    const bytes = sampleBytes('cancelled', 8 * MIB)
+    const file = await cluster.file('cancelled', bytes)
+    const sending = startCli('send', file, '--to', 'all', '--dest', 'cancelled/app.bin', '--id', 'first', '--api', sender!.http)
+    await until('a part has arrived', () => hasPartOf('cancelled'))
+    sending.kill('SIGINT')
+    const interrupted = await sending.result
+    assert.equal(interrupted.code, 130, interrupted.stderr)
+    assert.equal((await sender!.ended('first')).state, 'cancelled')
+    assert.deepEqual(await readdir(folder), [])
+    await limit('0')
+    const again = await sender!.send(file, { selector: 'all', dest: 'cancelled/app.bin' })
+    assert.equal(again.state, 'done', JSON.stringify(again.members))
+    assert.ok(receiptOf(again, 'n1').receivedBytes < bytes.length, 'what had arrived was kept')
+    assert.equal(await hashOf(member!.received('cancelled/app.bin')), sha256(bytes))
+  })
+
+  await t.test('Ctrl-C at any point of a send leaves all of the file or nothing', async () => {
+    const random = new Random('interrupt')
+    const folder = await folderAt('any')
+    const bytes = sampleBytes('any point', 4 * MIB)
+    const file = await cluster.file('any-point', bytes)
+    for (let round = 0; round < 12; round++) {
+      const sending = startCli('send', file, '--to', 'all', '--dest', `any/app-${round}.bin`, '--api', sender!.http)
+      await new Promise((resolve) => setTimeout(resolve, random.below(500)))
+      sending.kill('SIGINT')
+      const { code, signal, stderr } = await sending.result
+      assert.ok(code === 130 || code === 0 || signal === 'SIGINT', `${code} ${signal} ${stderr}`)
+    }
+    await until('no delivery runs', async () => {
+      const { deliveries } = await sender!.api<DeliveryList>('GET', '/v1/deliveries')
+      return deliveries.every(({ state }) => state !== 'running')
+    })
+    for (const name of await readdir(folder)) {
+      assert.match(name, /^app-\d+\.bin$/, 'nothing half-written')
+      assert.equal(await hashOf(path.join(folder, name)), sha256(bytes))
+    }
+    assert.equal((await sender!.send(file, { selector: 'all', dest: 'last.bin' })).state, 'done')
+    assert.equal(await hashOf(member!.received('last.bin')), sha256(bytes))
+    await assertSound(member!)
+  })
 })
 
 const SOURCE = sampleBytes('source', 3 * MIB)

@@ -22,43 +22,52 @@ const malices: { malice: Malice; reason: RegExp }[] = [
   { malice: 'lies', reason: /it took back what it had announced when it was asked for it, \d+ times in a row/ },
 ]
 
-for (const { malice, reason } of malices) {
-  test(`a peer that claims to have everything and answers with ${malice}`, async (t) => {
-    const cluster = await Cluster.open(t)
-    const [sender, ...receivers] = await cluster.startAll(['s', 'n1', 'n2', 'n3'], (name) => ({
-      // With four stripes three honest receivers are short of slots, so that the one that claims to have everything gets children.
-      flags: ['--swarm-request-timeout', '500ms', '--swarm-stripes', '4', ...(name === 's' ? ['--upload-rate', '2MiB'] : [])],
-    }))
-    const bytes = sampleBytes(malice, 12 * MIB)
-    const file = await cluster.file('app.bin', bytes)
-    const { id } = await sender!.begin(file, { selector: 'all', dest: 'app.bin' })
-    await until('the content is sealed', async () => (await sender!.contents())[0]?.state === 'complete')
-    const mallory = await HostilePeer.join({
-      name: 'mallory',
-      address: nextAddress(),
-      malice,
-      swarmId: path.basename(path.dirname((await sender!.contents())[0]!.path)),
-      totalBytes: bytes.length,
-      tracker: sender!.swarm,
+test('a sender and three receivers', async (all) => {
+  const cluster = await Cluster.open(all)
+  const [sender, ...receivers] = await cluster.startAll(['s', 'n1', 'n2', 'n3'], (name) => ({
+    // With four stripes three honest receivers are short of slots, so that the one that claims to have everything gets children.
+    flags: ['--swarm-request-timeout', '500ms', '--swarm-stripes', '4', ...(name === 's' ? ['--upload-rate', '2MiB'] : [])],
+  }))
+  const badBytes = async (): Promise<number> =>
+    (await Promise.all(receivers.map((agent) => agent.metric('polycast_swarm_bad_bytes_total')))).reduce((sum, bytes) => sum + bytes)
+  for (const { malice, reason } of malices)
+    await all.test(`a peer that claims to have everything and answers with ${malice}`, async (t) => {
+      const name = `mallory-${malice}`
+      const badBefore = await badBytes()
+      const bytes = sampleBytes(malice, 12 * MIB)
+      const file = await cluster.file(malice, bytes)
+      const { id } = await sender!.begin(file, { selector: 'all', dest: malice })
+      const content = async () => (await sender!.contents()).find((one) => one.name === malice)
+      await until('the content is sealed', async () => (await content())?.state === 'complete')
+      const mallory = await HostilePeer.join({
+        name,
+        address: nextAddress(),
+        malice,
+        swarmId: path.basename(path.dirname((await content())!.path)),
+        totalBytes: bytes.length,
+        tracker: sender!.swarm,
+      })
+      t.after(() => mallory.close())
+      const delivery = await sender!.ended(id)
+      assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
+      assert.ok(mallory.asked > 0, 'it was asked for chunks')
+      for (const receiver of receivers) {
+        assert.equal(receiptOf(delivery, receiver.name).receivedBytes >= bytes.length, true)
+        assert.equal(await hashOf(receiver.received(malice)), sha256(bytes))
+      }
+      const said = cluster.agents.flatMap((agent) => agent.logged(name).map(({ msg }) => msg))
+      assert.ok(
+        said.some((msg) => msg.startsWith(`peer ${name} was dropped: `) && reason.test(msg)),
+        `the log names it: ${JSON.stringify(said)}`,
+      )
+      assert.equal((await badBytes()) > badBefore, malice === 'wrong-bytes')
+      t.diagnostic(`it was asked for ${mallory.asked} chunks; the log says: ${said.join('; ') || 'nothing'}`)
     })
-    t.after(() => mallory.close())
-    const delivery = await sender!.ended(id)
-    assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
-    assert.ok(mallory.asked > 0, 'it was asked for chunks')
-    for (const receiver of receivers) {
-      assert.equal(receiptOf(delivery, receiver.name).receivedBytes >= bytes.length, true)
-      assert.equal(await hashOf(receiver.received('app.bin')), sha256(bytes))
-    }
-    const said = cluster.agents.flatMap((agent) => agent.logged('mallory').map(({ msg }) => msg))
-    assert.ok(
-      said.some((msg) => msg.startsWith('peer mallory was dropped: ') && reason.test(msg)),
-      `the log names it: ${JSON.stringify(said)}`,
-    )
-    const badBytes = await Promise.all(receivers.map((agent) => agent.metric('polycast_swarm_bad_bytes_total')))
-    const hasBad = badBytes.some((count) => count > 0)
-    assert.equal(hasBad, malice === 'wrong-bytes')
-    t.diagnostic(`it was asked for ${mallory.asked} chunks; the log says: ${said.join('; ') || 'nothing'}`)
-  })
+})
+
+/** Resolves at an event of a socket. Unlike `once`, it does not reject after a reset. */
+function reaches(socket: Socket, event: 'close' | 'drain'): Promise<unknown> {
+  return new Promise((resolve) => socket.once(event, resolve))
 }
 
 /** A connection to an agent's swarm port; `reason` is why the agent ended it, undefined where it didn't say. */
@@ -71,7 +80,7 @@ async function attack(agent: Agent, send: (socket: Socket) => void): Promise<{ r
   })
   socket.on('error', () => undefined) // A reset is one way to be thrown out.
   await once(socket, 'connect')
-  const closed = once(socket, 'close')
+  const closed = reaches(socket, 'close')
   send(socket)
   await closed
   return { reason }
@@ -221,11 +230,11 @@ test('a peer that talks and never reads does not fill the memory of an agent', a
   socket.on('error', () => undefined) // Being thrown out is one good end of this.
   await once(socket, 'connect')
   socket.pause()
-  const closed = once(socket, 'close')
+  const closed = reaches(socket, 'close')
   socket.write(hello())
   const pings = Buffer.concat(Array.from({ length: 4096 }, () => frame(FRAME_TYPES.ping, new Uint8Array(8))))
   for (let sent = 0; sent < 32 * MIB && !socket.destroyed; sent += pings.length) {
-    if (!socket.write(pings)) await Promise.race([once(socket, 'drain'), closed, new Promise((resolve) => setTimeout(resolve, 3000))])
+    if (!socket.write(pings)) await Promise.race([reaches(socket, 'drain'), closed, new Promise((resolve) => setTimeout(resolve, 3000))])
   }
   const growth = agent.rssBytes() - before
   socket.destroy()
