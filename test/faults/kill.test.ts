@@ -9,9 +9,12 @@ import type { Bitfield } from '#src/core/lib/bitfield.js'
 import { Random } from '#src/core/lib/random.js'
 import { Cluster, hashOf, KIB, MIB, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
-/** Kills of the one receiver whose bytes are counted, and of any of three receivers that relay to each other: 50 in all. */
-const COUNTED_KILLS = 30
-const RELAY_KILLS = 20
+/**
+ * Kills of the one receiver whose bytes are counted, and of any of three receivers that relay to each other. Each costs the start of an
+ * agent. The many kills of a store at work are in src/agent/transfer/store/kill.test.ts.
+ */
+const COUNTED_KILLS = 12
+const RELAY_KILLS = 8
 
 const RATE = 2 * MIB
 const WINDOW = 128 * KIB
@@ -55,7 +58,7 @@ test(`a receiver killed ${COUNTED_KILLS} times goes on from where it was`, async
   const flags = ['--upload-rate', String(RATE), '--swarm-upload-window', String(WINDOW)]
   const [sender, receiver] = await cluster.startAll(['s', 'n1'], () => ({ flags }))
   // Bytes also flow while the test looks, and on a busy machine that takes long. They must last for all kills.
-  const bytes = sampleBytes('killed', 64 * MIB)
+  const bytes = sampleBytes('killed', 32 * MIB)
   const { id } = await sender!.begin(await cluster.file('app.bin', bytes), { selector: 'all', dest: 'app.bin' })
   const { directory, chunkCount } = await contentAt(sender!)
   const chunker = new Chunker(averageChunkBytes(bytes.length))
@@ -79,7 +82,7 @@ test(`a receiver killed ${COUNTED_KILLS} times goes on from where it was`, async
   await receiver!.end('SIGKILL')
   const missingBytes = bytes.length - (await recordedBytes())
   await receiver!.start()
-  assert.equal((await sender!.cli('rate', '--upload', '0')).code, 0)
+  await sender!.api('PUT', '/v1/rates', { upload: '0' })
   const delivery = await sender!.ended(id)
   assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
   assert.equal(receiptOf(delivery, 'n1').status, 'done')
@@ -96,7 +99,7 @@ test(`three receivers of which any is killed, ${RELAY_KILLS} times, all end with
   const random = new Random('kill relays')
   const cluster = await Cluster.open(t)
   const [sender, ...receivers] = await cluster.startAll(['s', 'n1', 'n2', 'n3'], () => ({ flags: ['--upload-rate', String(RATE)] }))
-  const bytes = sampleBytes('relays', 16 * MIB)
+  const bytes = sampleBytes('relays', 12 * MIB)
   const { id } = await sender!.begin(await cluster.file('app.bin', bytes), { selector: 'all', dest: 'app.bin' })
   for (let kill = 0; kill < RELAY_KILLS; kill++) {
     const victim = random.pick(receivers)
@@ -149,13 +152,16 @@ test('a sender killed when its content is spread: the others finish among themse
 
 test('a sender killed before its content is spread goes on when it is back', async (t) => {
   const cluster = await Cluster.open(t)
-  const [sender, ...receivers] = await cluster.startAll(['s', 'n1', 'n2'], () => ({ flags: ['--upload-rate', '2MiB'] }))
+  const [sender, ...receivers] = await cluster.startAll(['s', 'n1', 'n2'], (name) => ({
+    flags: ['--upload-rate', name === 's' ? '512KiB' : '2MiB'],
+  }))
   const bytes = sampleBytes('not spread', 8 * MIB)
   const { id } = await sender!.begin(await cluster.file('app.bin', bytes), { selector: 'all', dest: 'app.bin' })
   await until('a receiver has a part', async () => (await haveBytes(receivers[0]!)) > MIB)
   await sender!.end('SIGKILL')
   assert.ok((await haveBytes(receivers[0]!)) < bytes.length)
   await sender!.start()
+  await sender!.api('PUT', '/v1/rates', { upload: '0' })
   const delivery = await sender!.ended(id)
   assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
   for (const receiver of receivers) {
