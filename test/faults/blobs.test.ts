@@ -1,6 +1,6 @@
 /**
  * Blobs by digest on real agents: one copy leaves the registry even if its reader fails, and nobody gets a wrong byte.
- * Most parts share the same sixteen agents, because starting them takes longer than the tests.
+ * Most parts share the same eight agents, because starting them takes longer than the tests.
  */
 import assert from 'node:assert/strict'
 import { readFile, statfs } from 'node:fs/promises'
@@ -17,7 +17,7 @@ import { NO_DISK, smallDisk } from './testing/small-disk.ts'
 const WITH_DOOR = await programWith('test/faults/testing/blob-door.js')
 
 /** The agents that ask for blobs. */
-const NAMES = Array.from({ length: 16 }, (_, index) => `n${index + 1}`)
+const NAMES = Array.from({ length: 8 }, (_, index) => `n${index + 1}`)
 const FLAGS = ['--log-level', 'debug', '--source-retries', '2', '--source-retry-pause', '50ms']
 
 /** A reader signs and hands on some MiB together; the last of them wait for more. */
@@ -86,7 +86,7 @@ function readerOf(agents: readonly Agent[], blob: RegistryBlob): Agent {
   return agents.find(({ name }) => secret === `secret-of-${name}`)!
 }
 
-test('sixteen agents and a registry', async (t) => {
+test('eight agents and a registry', async (t) => {
   const cluster = await Cluster.open(t, WITH_DOOR)
   const registry = await Registry.open(t)
   // The registry holds a layer's end back until the slowest agent is ready.

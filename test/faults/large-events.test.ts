@@ -45,7 +45,7 @@ test('an event with a large payload comes to all once, whole, and the report cou
   const agents = await cluster.startAll(['a', 'b', 'c', 'd'], (name) => ({
     flags: ['--event-handler', handler, '--event-payload-limit', name === 'd' ? '1536KiB' : '2MiB'],
   }))
-  const [a, b, , d] = agents as [Agent, Agent, Agent, Agent]
+  const [a, b, c, d] = agents as [Agent, Agent, Agent, Agent]
   const told = new Map<Agent, Told[]>()
   for (const agent of agents) told.set(agent, await follow(agent))
   const last = (agent: Agent): Told | undefined => told.get(agent)?.at(-1)
@@ -104,24 +104,15 @@ test('an event with a large payload comes to all once, whole, and the report cou
     assert.equal(reserved.error.code, 'bad-request')
   })
   for (const [agent, events] of told) assert.equal(events.length, 4, `${agent.name} is told of each once`)
-})
 
-test('a payload whose sender is killed comes from those that have it', async (t) => {
-  const cluster = await Cluster.open(t)
-  const agents = await cluster.startAll(['a', 'b', 'c', 'd'])
-  const [a, b, c, d] = agents as [Agent, Agent, Agent, Agent]
-  const told = new Map<Agent, Told[]>()
-  for (const agent of [b, c, d]) told.set(agent, await follow(agent))
-  const payload = sampleBytes('orphan', MIB)
-  d.signal('SIGSTOP')
-  await a.api('POST', '/v1/events', { name: 'orphan', payload: payload.toString('base64') })
-  for (const agent of [b, c]) await until(`${agent.name} is told`, () => told.get(agent)?.length === 1)
-  await a.end('SIGKILL')
-  d.signal('SIGCONT')
-  await until('d is told', () => told.get(d)?.length === 1)
-  for (const events of told.values()) {
-    const [event] = events
-    assert.ok(event?.event === 'user')
-    assert.equal(sha256(Buffer.from(event.payload, 'base64')), sha256(payload))
-  }
+  await t.test('a payload whose sender is killed comes from those that have it', async () => {
+    const payload = sampleBytes('orphan', MIB)
+    d.signal('SIGSTOP')
+    await a.api('POST', '/v1/events', { name: 'orphan', payload: payload.toString('base64') })
+    await heard([b, c], 'orphan', payload)
+    await a.end('SIGKILL')
+    d.signal('SIGCONT')
+    await heard([d], 'orphan', payload)
+    for (const agent of [b, c, d]) assert.equal(told.get(agent)?.length, 5, `${agent.name} is told of it once`)
+  })
 })

@@ -1,4 +1,4 @@
-/** Tests of many mirrors at once. They are parts of blobs.test.ts, which has the sixteen agents running already. */
+/** Tests of many mirrors at once. They are parts of blobs.test.ts, which has the agents running already. */
 import assert from 'node:assert/strict'
 import {
   digestOf,
