@@ -1,7 +1,7 @@
 /** The flags of `polycast send` for placing files: their effects on members, and the refusals before anything is fetched. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { chmod, lstat, lutimes, mkdir, readdir, readFile, symlink, utimes, writeFile } from 'node:fs/promises'
+import { chmod, lstat, lutimes, mkdir, readdir, readFile, rm, symlink, utimes, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { Cluster, KIB, sampleBytes, type Agent, type CliResult } from '../testing/cluster.ts'
@@ -22,8 +22,22 @@ async function makeBed(t: TestContext): Promise<Bed> {
 const modeOf = async (file: string): Promise<number> => (await lstat(file)).mode & 0o7777
 const isRoot = process.getuid?.() === 0
 
-test('--mode, --owner, --group and --times say whose a file is, who may read it, and how old it is', async (t) => {
-  const { cluster, member, send } = await makeBed(t)
+test('a sender and a member', async (t) => {
+  const bed = await makeBed(t)
+  const part = async (what: string, run: (bed: Bed, t: TestContext) => Promise<void>): Promise<void> => {
+    await t.test(what, (inner) => run(bed, inner))
+    for (const site of [path.join(bed.cluster.directory, 'site'), bed.member.received('site')])
+      await rm(site, { recursive: true, force: true })
+    await rm(bed.member.received('plain'), { force: true })
+  }
+  // This one comes first, because it counts all bytes that the member has received.
+  await part('an impossible order is refused with its reason before a byte is fetched', refuses)
+  await part('--mode, --owner, --group and --times say whose a file is, who may read it, and how old it is', setsRights)
+  await part('the same flags hold for all that is in a directory', setsRightsInDirectory)
+  await part('a directory keeps the files of the machine, --delete removes them, and --replace recreates it', keepsOrRemoves)
+})
+
+async function setsRights({ cluster, member, send }: Bed): Promise<void> {
   const file = await cluster.file('app.conf', Buffer.from('port 80\n'))
   await utimes(file, 1_000_000_000, 1_000_000_000)
   const [plain, dressed] = [member.received('plain'), member.received('dressed')]
@@ -35,10 +49,9 @@ test('--mode, --owner, --group and --times say whose a file is, who may read it,
   assert.equal(await modeOf(dressed), 0o640)
   assert.equal((await lstat(dressed)).mtimeMs, 1_000_000_000_000)
   if (isRoot) assert.deepEqual([(await lstat(dressed)).uid, (await lstat(dressed)).gid], [65534, 4321])
-})
+}
 
-test('the same flags hold for all that is in a directory', async (t) => {
-  const { cluster, member, send } = await makeBed(t)
+async function setsRightsInDirectory({ cluster, member, send }: Bed): Promise<void> {
   const page = await cluster.file('site/css/page.css', Buffer.from('p {}\n'))
   await chmod(page, 0o600)
   await symlink('css/page.css', path.join(cluster.directory, 'site/style'))
@@ -59,10 +72,9 @@ test('the same flags hold for all that is in a directory', async (t) => {
   assert.equal(await modeOf(member.received('private')), 0o700, 'a private directory stays one')
   assert.equal((await send(path.join(cluster.directory, 'site'), '--dest', 'site')).code, 0)
   assert.equal(await modeOf(member.received('site')), 0o750, 'and one that others could enter does not close')
-})
+}
 
-test('a directory keeps the files of the machine, --delete removes them, and --replace recreates it', async (t) => {
-  const { cluster, member, send } = await makeBed(t)
+async function keepsOrRemoves({ cluster, member, send }: Bed): Promise<void> {
   await cluster.file('site/index', Buffer.from('v1\n'))
   const [source, site] = [path.join(cluster.directory, 'site'), member.received('site')]
   const putOwn = async (): Promise<void> => {
@@ -82,10 +94,9 @@ test('a directory keeps the files of the machine, --delete removes them, and --r
   assert.match(replaced.stdout, /1 file removed/)
   assert.deepEqual(await readdir(site), ['index'])
   assert.notEqual((await lstat(site)).ino, ino, 'it is another directory')
-})
+}
 
-test('an impossible order is refused with its reason before a byte is fetched', async (t) => {
-  const { cluster, member, send } = await makeBed(t)
+async function refuses({ cluster, member, send }: Bed, t: TestContext): Promise<void> {
   const file = await cluster.file('app.bin', sampleBytes('refused', 300 * KIB))
   await cluster.file('site/index', Buffer.from('v1\n'))
   const site = path.join(cluster.directory, 'site')
@@ -120,4 +131,4 @@ test('an impossible order is refused with its reason before a byte is fetched', 
   assert.match((await send(site, '--dest', 'plain')).stdout, /there is a file of this machine, and the source is a directory/)
   assert.deepEqual((await readdir(member.received('.'))).toSorted(), ['pipe', 'plain', 'site'])
   assert.equal(await readFile(member.received('plain'), 'utf8'), 'a file')
-})
+}

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Cluster, MIB, sampleBytes, type Agent } from '../testing/cluster.ts'
 
-test('a transfer that would take an hour is over soon after its limit was lifted', async (t) => {
+test('a transfer that would take a quarter of an hour is over soon after its limit was lifted', async (t) => {
   const cluster = await Cluster.open(t)
   const [sender] = (await cluster.startAll(['s', 'n1'], () => ({ flags: ['--upload-rate', '20kB'] }))) as [Agent]
-  const { id } = await sender.begin(await cluster.file('big', sampleBytes('slow', 40 * MIB)), { selector: 'all', dest: 'big' })
+  const { id } = await sender.begin(await cluster.file('big', sampleBytes('slow', 20 * MIB)), { selector: 'all', dest: 'big' })
   const changed = await sender.cli('rate', '--upload', '0', '--json')
   assert.deepEqual(JSON.parse(changed.stdout), { upload: 0, download: 0 })
   assert.equal((await sender.ended(id)).state, 'done')
@@ -28,19 +28,17 @@ test('a delivery with a rate leaves the rest of each uplink to others, and its r
   // At full rate all of it would be there by now.
   assert.ok(slow.sentBytes < 20 * MIB, `${slow.sentBytes} bytes were sent`)
   await sender.cli('delivery', 'cancel', 'slow')
-})
 
-test('a rate that cannot be is refused with what could be', async (t) => {
-  const cluster = await Cluster.open(t)
-  const [sender] = (await cluster.startAll(['s', 'n1'])) as [Agent]
-  const file = await cluster.file('a', Buffer.from('a'))
-  for (const [rate, said] of [
-    ['fast', /--rate fast: write bytes per second, .* or bits as 50mbit/],
-    ['100', /16384 is the least, or 0 for no limit/],
-  ] as const) {
-    const refused = await sender.cli('send', file, '--to', 'all', '--rate', rate)
-    assert.notEqual(refused.code, 0)
-    assert.match(refused.stderr, said)
-  }
-  assert.equal((await sender.cli('send', file, '--to', 'all', '--rate', '0')).code, 0)
+  await t.test('a rate that cannot be is refused with what could be', async () => {
+    const file = await cluster.file('a', Buffer.from('a'))
+    for (const [rate, said] of [
+      ['fast', /--rate fast: write bytes per second, .* or bits as 50mbit/],
+      ['100', /16384 is the least, or 0 for no limit/],
+    ] as const) {
+      const refused = await sender.cli('send', file, '--to', 'all', '--rate', rate)
+      assert.notEqual(refused.code, 0)
+      assert.match(refused.stderr, said)
+    }
+    assert.equal((await sender.cli('send', file, '--to', 'all', '--rate', '0')).code, 0)
+  })
 })

@@ -16,10 +16,10 @@ interface Arriving {
   readonly deliveryId: string
 }
 
-/** A delivery of 24 MiB from a node that sends 2 MB/s, of which the receiver has the beginning. */
+/** A delivery of 24 MiB from a node that sends 1 MB/s, of which the receiver has the beginning. */
 async function arriving(t: TestContext): Promise<Arriving> {
   const cluster = await Cluster.open(t)
-  const sender = await cluster.start('n1', { flags: ['--upload-rate', '2MB'] })
+  const sender = await cluster.start('n1', { flags: ['--upload-rate', '1MB'] })
   const receiver = await cluster.start('n2', { join: [sender] })
   await cluster.joined(sender, receiver)
   // The bytes are text, because a command's output is read as text.
@@ -38,7 +38,7 @@ async function arriving(t: TestContext): Promise<Arriving> {
 }
 
 test('all of it is read as it comes, and its end long before the rest is here', async (t) => {
-  const { receiver, bytes, url, id } = await arriving(t)
+  const { sender, receiver, bytes, url, id } = await arriving(t)
   const command = receiver.startCli('get', id, '-o', '-')
   const whole = fetch(url).then(async (answer) => ({ status: answer.status, body: Buffer.from(await answer.arrayBuffer()) }))
   const end = await fetch(url, { headers: { range: `bytes=-${MIB}` } })
@@ -48,6 +48,7 @@ test('all of it is read as it comes, and its end long before the rest is here', 
   assert.equal((await receiver.contents())[0]?.state, 'partial', 'the end came first')
   await until('the command has written some of it', () => command.printed() !== '')
   assert.equal((await receiver.contents())[0]?.state, 'partial')
+  await sender.api('PUT', '/v1/rates', { upload: '0' })
   const { status, body } = await whole
   assert.equal(status, 200)
   assert.ok(body.equals(bytes))

@@ -6,7 +6,7 @@ import type { DeliveryList } from '#src/agent/api/http/api.js'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
 
 async function transfers(agent: Agent): Promise<DeliveryList['transfers']> {
-  return (JSON.parse((await agent.cli('delivery', 'ls', '--json')).stdout) as DeliveryList).transfers
+  return (await agent.api<DeliveryList>('GET', '/v1/deliveries')).transfers
 }
 
 test('sender and receiver report the rate and the time left; afterwards no transfer is listed', async (t) => {
@@ -31,7 +31,7 @@ test('sender and receiver report the rate and the time left; afterwards no trans
     })
     assert.match((await agent.cli('delivery', 'ls')).stdout, /^Being transferred now:\n/m)
   }
-  const [{ id = '' } = {}] = await transfers(n1)
+  const [{ id = '' } = {}] = (JSON.parse((await n1.cli('delivery', 'ls', '--json')).stdout) as DeliveryList).transfers
   assert.equal((await n1.cli('delivery', 'cancel', id)).code, 0)
   for (const agent of [n1, n2]) await until(`${agent.name} is done`, async () => (await transfers(agent)).length === 0)
 })
