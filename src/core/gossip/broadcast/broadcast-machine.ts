@@ -143,7 +143,6 @@ export class BroadcastMachine {
     let eagerNeighbours = 0
     for (const { isEager } of this.#neighbourhood.values()) if (isEager) eagerNeighbours++
     return {
-      ...counts,
       bytesSent: { ...bytesSent },
       bytesReceived: { ...bytesReceived },
       roundTripMs: this.#state.roundTripMs,
@@ -156,6 +155,7 @@ export class BroadcastMachine {
       origins: this.#seen.originCount,
       missing: this.#dissemination.missingCount,
       dropped: { ...dropped },
+      ...counts,
     }
   }
 

@@ -222,7 +222,7 @@ export class Dissemination {
   #take({ from, ...content }: NewEvent, isLossless: boolean, now: number): void {
     const sender = from === undefined ? undefined : this.#neighbourhood.get(from)
     const knownBy = sender === undefined ? 0 : 1 << sender.slot
-    const event: LoggedEvent = { ...content, key: eventKey(content), from, at: now, knownBy, told: 0, tries: 0, retryAt: Infinity }
+    const event: LoggedEvent = { key: eventKey(content), from, at: now, knownBy, told: 0, tries: 0, retryAt: Infinity, ...content }
     const receivers: string[] = []
     for (const neighbour of this.#neighbourhood.values()) {
       if (neighbour.node === from || !this.#goesTo(event, neighbour)) continue

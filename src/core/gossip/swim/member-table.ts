@@ -308,13 +308,13 @@ export function highestProtocol(member: Member): number {
 /** A copy of a member's entry, in the form that is sent to others. */
 export function recordOf({ node, endpoint, meta, incarnation, state, versions, instance }: Member): MemberRecord {
   const record = { node, address: endpoint.address, port: endpoint.port, meta, incarnation, state, versions }
-  return instance === undefined ? record : { ...record, instance }
+  return instance === undefined ? record : Object.assign(record, { instance })
 }
 
 /** The alive message of a member, as it would send it itself. */
 export function aliveMessage({ node, endpoint, meta, incarnation, versions, instance }: Member): Alive {
   const message = { type: 'alive', incarnation, node, address: endpoint.address, port: endpoint.port, meta, versions } as const
-  return instance === undefined ? message : { ...message, instance }
+  return instance === undefined ? message : Object.assign(message, { instance })
 }
 
 /** The upward distance between two places on the ring. From a place to itself it is a whole round. */

@@ -153,8 +153,10 @@ export class MembershipRules {
       this.#state.refusedMessages++
       return undefined
     }
-    const shared = { meta: metas.share(message.meta), versions: this.#sharedVersions(message.versions) }
-    const member = newMember({ ...message, ...shared, incarnation: 0, state: 'dead' }, now)
+    const { node, address, port, instance } = message
+    const meta = metas.share(message.meta)
+    const versions = this.#sharedVersions(message.versions)
+    const member = newMember({ node, address, port, meta, versions, instance, incarnation: 0, state: 'dead' }, now)
     table.add(member)
     return member
   }

@@ -337,11 +337,13 @@ export class Prober {
   /** A ping to a Polycast member only says which parts the ack should have. It needs no source: the ack goes back to the sender. */
   #pingFor({ why, sequence, member }: Probe): Ping {
     const { options, source, profile } = this.#state
-    const ping = { type: 'ping', sequence, node: member.node } as const
-    if (options.isPeer?.(member.node) !== true) return { ...ping, ...source }
+    const { node } = member
+    if (options.isPeer?.(node) !== true) return { type: 'ping', sequence, node, ...source }
     const isOfRound = why === 'round'
     return {
-      ...ping,
+      type: 'ping',
+      sequence,
+      node,
       isBrief: !isOfRound || options.layer?.wantsPayload() !== true,
       wantsTableHash: isOfRound && profile.agreedExchangeEvery > 1,
     }

@@ -206,13 +206,14 @@ export class PushPullExchanges {
     const { node, incarnation, state } = record
     switch (state) {
       case 'alive':
-        return this.#rules.alive({ ...record, type: 'alive' }, now, isNews)
+        // The spread comes last: V8 adds fields after a leading spread slowly, and such objects slow down all code that reads them.
+        return this.#rules.alive({ type: 'alive', ...record }, now, isNews)
       case 'left':
         return this.#rules.dead({ type: 'dead', incarnation, node, from: node }, 'push-pull', now)
       case 'dead':
       case 'suspect':
         // A suspect is still a member. memberlist skips an unknown one, and never lists it if it fails.
-        if (state === 'suspect' && this.#state.table.get(node) === undefined) this.#rules.alive({ ...record, type: 'alive' }, now, false)
+        if (state === 'suspect' && this.#state.table.get(node) === undefined) this.#rules.alive({ type: 'alive', ...record }, now, false)
         return this.#rules.suspect({ type: 'suspect', incarnation, node, from: this.#state.self.node }, 'push-pull', now)
     }
   }

@@ -104,8 +104,12 @@ export class SwimMachine {
 
   status(): SwimStatus {
     const { table, awareness, broadcasts, self, refusedMessages, refusedRelays, failedSends, skippedProbes } = this.#state
+    const { alive, suspect, dead, left } = table.counts()
     return {
-      ...table.counts(),
+      alive,
+      suspect,
+      dead,
+      left,
       incarnation: self.incarnation,
       healthScore: Math.max(awareness.score, Math.floor(this.slowdown) - 1),
       queuedBroadcasts: broadcasts.length,
@@ -263,8 +267,9 @@ export class SwimMachine {
     if (!this.#isForMe(message)) return void this.#state.refusedMessages++
     const { options, table } = this.#state
     const payload = message.isBrief === true ? undefined : options.layer?.ackPayload()
-    const ack: Ack = { type: 'ack', sequence: message.sequence, payload }
-    const answer = message.wantsTableHash === true ? { ...ack, tableHash: table.hash } : ack
+    const { sequence } = message
+    const answer: Ack =
+      message.wantsTableHash === true ? { type: 'ack', sequence, payload, tableHash: table.hash } : { type: 'ack', sequence, payload }
     this.#state.send(replyEndpoint(message, from), message.sourceNode, [answer])
   }
 
