@@ -292,9 +292,17 @@ function writeStatus(writer: Writer, packet: StatusPacket): void {
 function readStatus(reader: Reader): StatusPacket {
   const timestampUs = reader.u32()
   const bits = reader.u8()
-  const status = {
-    sequence: reader.u32(),
-    firstBlock: reader.u32(),
+  const sequence = reader.u32()
+  const firstBlock = reader.u32()
+  const status: StatusPacket = {
+    type: 'status',
+    timestampUs,
+    isEnd: (bits & 1) !== 0,
+    isOver: (bits & 2) !== 0,
+    isPoll: (bits & 4) !== 0,
+    isStopped: (bits & 8) !== 0,
+    sequence,
+    firstBlock,
     nextBlock: reader.u32(),
     grttUs: boundedVarint(reader, MAX_US),
     backoffUs: boundedVarint(reader, MAX_US),
@@ -302,14 +310,13 @@ function readStatus(reader: Reader): StatusPacket {
     reportMs: boundedVarint(reader, MAX_US),
     groupSize: boundedVarint(reader, MAX_US),
     usualNeed: reader.u8(),
+    repairs: readList(reader, MAX_ANNOUNCED, () => ({
+      block: firstBlock + boundedVarint(reader, MAX_US),
+      symbols: boundedVarint(reader, 255),
+    })),
   }
-  const repairs = readList(reader, MAX_ANNOUNCED, () => ({
-    block: status.firstBlock + boundedVarint(reader, MAX_US),
-    symbols: boundedVarint(reader, 255),
-  }))
   if (bits > 15 || status.firstBlock > status.nextBlock) reader.fail()
-  const flags = { isEnd: (bits & 1) !== 0, isOver: (bits & 2) !== 0, isPoll: (bits & 4) !== 0, isStopped: (bits & 8) !== 0 }
-  return { type: 'status', timestampUs, ...flags, ...status, repairs }
+  return status
 }
 
 function readWelcome(reader: Reader): WelcomePacket {
@@ -409,9 +416,11 @@ function readPosition(reader: Reader): Position {
   }
 }
 
-/** A count of at most `most`, then that many items. */
+/** A count of at most `most`, then that many items. Every receiver reads every welcome, and `Array.from` is much slower than this loop. */
 function readList<Item>(reader: Reader, most: number, read: () => Item): Item[] {
-  return Array.from({ length: boundedVarint(reader, most) }, read)
+  const items: Item[] = []
+  for (let left = boundedVarint(reader, most); left > 0; left--) items.push(read())
+  return items
 }
 
 function boundedVarint(reader: Reader, largest: number): number {

@@ -174,6 +174,7 @@ export class MulticastReceiver {
   }
 
   drain(): ReceiverOutput[] {
+    if (this.#outputs.length === 0) return []
     const outputs = this.#outputs
     this.#outputs = []
     return outputs
