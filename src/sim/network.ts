@@ -285,8 +285,9 @@ export class Network {
   }
 
   #send(host: Host): void {
-    const [pipe] = host.ready.splice(nextToSend(host), 1)
-    if (pipe === undefined) return
+    if (host.ready.length === 0) return
+    const at = nextToSend(host)
+    const pipe = at === 0 ? host.ready.shift()! : host.ready.splice(at, 1)[0]!
     pipe.isReady = false
     const outgoing = pipe.queue.shift()
     // Its connection has ended meanwhile.

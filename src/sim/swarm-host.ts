@@ -70,6 +70,7 @@ export interface HostWorld {
 
 const WRONG_ONE_IN = 8
 const SEGMENT_CHUNKS = 8
+const ZERO_CODE = '0'.charCodeAt(0)
 
 export class SwarmHost implements HostHandler, SwarmLinksOwner {
   readonly index: number
@@ -347,10 +348,15 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   }
 }
 
+/** Each id is made once. A new string would be hashed and compared anew in each lookup. */
+const IDS: string[] = []
+
 export function idOf(index: number): string {
-  return `n${index}`
+  return (IDS[index] ??= `n${index}`)
 }
 
 export function indexOf(id: string): number {
-  return Number(id.slice(1))
+  let index = 0
+  for (let at = 1; at < id.length; at++) index = 10 * index + id.charCodeAt(at) - ZERO_CODE
+  return index
 }

@@ -2,12 +2,13 @@
  * The links of a simulated node. They run the production link machines, with the virtual network's send buffers in place of sockets. This
  * mirrors `links.ts`, `link.ts` and `pump.ts` of the agent's data plane, for one content and without bytes.
  */
-import { encodeFrame, type SwarmMessage } from '../core/swarm/frames.ts'
+import type { SwarmMessage } from '../core/swarm/frames.ts'
 import { DialPatience } from '../core/swarm/links/link-dials.ts'
-import { encodeLinkFrame, type Hello, type LinkMessage } from '../core/swarm/links/link-frames.ts'
+import type { Hello, LinkMessage } from '../core/swarm/links/link-frames.ts'
 import type { LinkMachine, LinkOutlet } from '../core/swarm/links/link-machine.ts'
 import type { WindowLimits } from '../core/swarm/links/link-window.ts'
 import { LinksMachine } from '../core/swarm/links/links-machine.ts'
+import { frameBytes, linkFrameBytes } from './frame-bytes.ts'
 import type { Network } from './network.ts'
 
 /** A frame between two nodes. `bytes` is the size of the chunks in it. */
@@ -53,7 +54,7 @@ class SwarmLink implements LinkOutlet {
 
   say(message: LinkMessage): void {
     if (this.isReplaced) return
-    this.#links.put(this.other, encodeLinkFrame(message).length + PACKET_HEADER_BYTES, { kind: 'link', message })
+    this.#links.put(this.other, linkFrameBytes(message) + PACKET_HEADER_BYTES, { kind: 'link', message })
   }
 
   onHello(): void {
@@ -203,7 +204,7 @@ export class SwarmLinks {
   }
 
   send(to: number, message: Exclude<SwarmMessage, { type: 'data' }>): void {
-    if (this.has(to)) this.put(to, encodeFrame(0, message).length + PACKET_HEADER_BYTES, { kind: 'swarm', message, bytes: 0 })
+    if (this.has(to)) this.put(to, frameBytes(message) + PACKET_HEADER_BYTES, { kind: 'swarm', message, bytes: 0 })
   }
 
   /** The peer machine has data for a neighbour. */
@@ -216,7 +217,7 @@ export class SwarmLinks {
 
   /** Fills all links that were offered data. */
   fillAll(): void {
-    for (const link of this.#due) this.fill(link)
+    if (this.#due.size > 0) for (const link of this.#due) this.fill(link)
   }
 
   fill(link: SwarmLink): void {

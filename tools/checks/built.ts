@@ -20,14 +20,18 @@ const SAMPLE_SCENARIOS = ['swarm/loss', 'swarm/crashes', 'swarm/growing', 'gossi
 /** Another Node runs one large scenario too. */
 const TRACED_SCENARIOS = [...SAMPLE_SCENARIOS, 'gossip/join-500']
 
-const SIMULATOR = ['dist/sim/main.js', 'check']
+/** With a larger young generation, most simulated messages have arrived before the garbage collector would copy them. */
+const SIMULATOR = ['--min-semi-space-size=64', '--max-semi-space-size=64', 'dist/sim/main.js', 'check']
 
 /** Checks that some scenarios give the committed figures, and prints any difference. */
 export async function checkSampleScenarios(context: Context): Promise<PartResult> {
   return await runProgram(context, [...SIMULATOR, ...SAMPLE_SCENARIOS])
 }
 
-/** The same for all scenarios, in the background, with one process for each simulator. */
+/**
+ * The same for all scenarios, in the background, with one process for each simulator. The swarms come first and take one core. The others
+ * together take about as long on a second one.
+ */
 export async function checkAllScenarios(context: Context): Promise<PartResult> {
   const figures = JSON.parse(readFileSync(path.join(context.root, 'src/sim/figures.json'), 'utf8')) as object
   const simulators = new Set(Object.keys(figures).map((name) => name.slice(0, name.indexOf('/'))))
