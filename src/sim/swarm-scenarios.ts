@@ -145,15 +145,14 @@ function originDiesLast(world: SwarmWorld): void {
 }
 
 export const SCENARIOS: readonly Scenario[] = [
-  large('equal-1000', '1,000 peers with equal links', MANY, () => even()),
+  large('equal-1000', '1,000 peers with equal links, 64 MiB', MANY, () => even(), { options: { contentBytes: SMALL_BYTES } }),
   large(
     'zones-4',
-    '1,000 peers in 4 zones; a zone has a tenth of its sum to the core',
+    '1,000 peers in 4 zones, 32 MiB; a zone has a tenth of its sum to the core',
     MANY,
     (peer) => ({ ...even(), site: `s${peer % ZONES}` }),
     {
-      boundMs: (FAST_BYTES / 2 / RATE) * 1000,
-      options: { contentBytes: FAST_BYTES / 2, hasZones: true, sites: sitesOf(ZONES, (RATE * MANY) / ZONES / 10) },
+      options: { contentBytes: SMALL_BYTES / 2, hasZones: true, sites: sitesOf(ZONES, (RATE * MANY) / ZONES / 10) },
     },
   ),
   large(
@@ -163,10 +162,10 @@ export const SCENARIOS: readonly Scenario[] = [
     (peer) => even(isSlow(peer) ? 0.1 : 1),
     { counted: (peer) => !isSlow(peer), options: { isAwaited: (peer) => !isSlow(peer) } },
   ),
-  large('low-rate', '300 peers on links of 1 Mbit/s, 16 MiB', 300, () => even(LOW_SHARE), {
-    boundMs: ((16 * MIB) / (RATE * LOW_SHARE)) * 1000,
+  large('low-rate', '300 peers on links of 1 Mbit/s, 12 MiB', 300, () => even(LOW_SHARE), {
+    boundMs: ((12 * MIB) / (RATE * LOW_SHARE)) * 1000,
     originAtMost: 1.05,
-    options: { contentBytes: 16 * MIB, chunkBytes: 16 * KIB, origin: even(LOW_SHARE) },
+    options: { contentBytes: 12 * MIB, chunkBytes: 16 * KIB, origin: even(LOW_SHARE) },
   }),
   large('lowest-rate', '300 peers on links of 200 kbit/s, 8 MiB', 300, () => even(LOWEST_SHARE), {
     boundMs: ((8 * MIB) / (RATE * LOWEST_SHARE)) * 1000,

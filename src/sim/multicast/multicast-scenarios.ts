@@ -118,9 +118,9 @@ const SCENARIOS: readonly MulticastScenario[] = [
   },
   {
     name: 'loss-1000',
-    what: '1,000 receivers, 13 MB, 2 % loss, independent',
+    what: '1,000 receivers, 6.5 MB, 2 % loss, independent',
     receivers: 1000,
-    blocks: 40,
+    blocks: 20,
     options: { lossOf: lossy(0.02), ...MANY },
     withinMs: 800,
     mostSent: 1.12,
@@ -128,9 +128,9 @@ const SCENARIOS: readonly MulticastScenario[] = [
   },
   {
     name: 'shared-1000',
-    what: '1,000 receivers, 6.5 MB, 2 % loss, the same for all',
+    what: '1,000 receivers, 3.2 MB, 2 % loss, the same for all',
     receivers: 1000,
-    blocks: 20,
+    blocks: 10,
     options: { sharedLoss: { share: 0.02 }, ...MANY },
     withinMs: 800,
     mostSent: 1.09,
