@@ -13,30 +13,71 @@ import { accountedUpTo, knowsListeners, linesOf, messagesIn, missedIn, publish, 
 
 const HUNDRED_LINES = `${'x'.repeat(2000)}\n`.repeat(100)
 
-test('kill -9 of the publisher, and of the agent of a subscriber: each message that was confirmed comes, once', async (t) => {
-  const cluster = await Cluster.open(t)
+test('two agents', async (all) => {
+  const cluster = await Cluster.open(all)
   const [a, b] = (await cluster.startAll(['a', 'b'])) as [Agent, Agent]
-  const running = await listening(t, b, 'T --json --as reader')
-  const confirmed = new Map<number, string>()
-  const publishOne = async (payload: string): Promise<number> => {
-    const { firstSeq } = await publish(a, 'T', payload)
-    assert.ok(!confirmed.has(firstSeq))
-    confirmed.set(firstSeq, payload)
-    return firstSeq
-  }
-  for (const [round, victim] of [a, b, a].entries()) {
-    for (let number = 0; number < 150; number++) await publishOne(`${round} ${number}`.padEnd(4000))
-    const last = publishOne(`${round} in the middle`).catch(() => undefined)
-    await victim.end('SIGKILL')
-    await last
-    if (victim === b) await publishOne('while it is down')
-    await victim.start()
-  }
-  await accountedUpTo(() => linesOf(running.printed()), await publishOne('the end'))
-  const lines = linesOf(running.printed())
-  assert.deepEqual(missedIn(lines), [])
-  const messages = messagesIn(lines)
-  for (const [seq, payload] of confirmed) assert.equal(messages[seq - 1]?.payload, payload)
+
+  await all.test(
+    'a publisher that comes back from a backup, or has removed its topic, uses numbers again: its subscribers are told, and read on',
+    async (t) => {
+      const { lines } = await subscribe(t, b, 'T')
+      const arrives = async (payload: string): Promise<void> => {
+        await publish(a, 'T', payload)
+        await until(`${payload} arrives`, () => messagesIn(lines).at(-1)?.payload === payload)
+      }
+      await arrives('saved')
+      await a.end('SIGTERM')
+      await cp(a.dataDirectory, `${a.dataDirectory}-backup`, { recursive: true })
+      await a.start()
+      await arrives('lost')
+      await a.end('SIGTERM')
+      await rm(a.dataDirectory, { recursive: true })
+      await rename(`${a.dataDirectory}-backup`, a.dataDirectory)
+      await a.start()
+      await arrives('restored')
+      await a.end('SIGTERM')
+      await cp(a.dataDirectory, `${a.dataDirectory}-backup`, { recursive: true })
+      await a.start()
+      await arrives('lost again')
+      await a.end('SIGTERM')
+      // This time the directory itself stays.
+      for (const name of await readdir(a.dataDirectory)) await rm(path.join(a.dataDirectory, name), { recursive: true })
+      await cp(`${a.dataDirectory}-backup`, a.dataDirectory, { recursive: true, preserveTimestamps: true })
+      await a.start()
+      await arrives('put back')
+      await shell(t, a, 'polycast topic rm T')
+      assert.deepEqual(await a.contents(), [])
+      await arrives('anew')
+      const told = lines
+        .slice(1)
+        .map((line) => (line.type === 'message' ? `${line.seq} ${line.payload}` : line.type === 'missed' && line.reason))
+      assert.deepEqual(told, ['1 saved', '2 lost', 'reset', '2 restored', '3 lost again', 'reset', '3 put back', 'reset', '1 anew'])
+    },
+  )
+
+  await all.test('kill -9 of the publisher, and of the agent of a subscriber: each message that was confirmed comes, once', async (t) => {
+    const running = await listening(t, b, 'K --json --as reader')
+    const confirmed = new Map<number, string>()
+    const publishOne = async (payload: string): Promise<number> => {
+      const { firstSeq } = await publish(a, 'K', payload)
+      assert.ok(!confirmed.has(firstSeq))
+      confirmed.set(firstSeq, payload)
+      return firstSeq
+    }
+    for (const [round, victim] of [a, b, a].entries()) {
+      for (let number = 0; number < 150; number++) await publishOne(`${round} ${number}`.padEnd(4000))
+      const last = publishOne(`${round} in the middle`).catch(() => undefined)
+      await victim.end('SIGKILL')
+      await last
+      if (victim === b) await publishOne('while it is down')
+      await victim.start()
+    }
+    await accountedUpTo(() => linesOf(running.printed()), await publishOne('the end'))
+    const lines = linesOf(running.printed())
+    assert.deepEqual(missedIn(lines), [])
+    const messages = messagesIn(lines)
+    for (const [seq, payload] of confirmed) assert.equal(messages[seq - 1]?.payload, payload)
+  })
 })
 
 test('pub --lines, stream send and a recording go on over a stop and a kill -9 of their agent', async (t) => {
@@ -113,61 +154,45 @@ test('retained values outlive their publisher and a restart of all others, and s
   )
 })
 
-test('a report tells of each copy of a retained value that could not be stored, and why', async (t) => {
-  const cluster = await Cluster.open(t)
-  const disk = await smallDisk(t, 8 * MIB)
-  if (disk === undefined) return t.skip(NO_DISK)
+test('three agents, of which one has a small disk', async (all) => {
+  const cluster = await Cluster.open(all)
+  const disk = await smallDisk(all, 8 * MIB)
+  if (disk === undefined) return all.skip(NO_DISK)
   const [a, b] = (await cluster.startAll(['a', 'b'])) as [Agent, Agent]
   const c = await cluster.start('c', { join: [a], dataDirectory: path.join(disk, 'data') })
   await cluster.joined(a, b, c)
-  const pub = (): ReturnType<Agent['cli']> => a.cli('pub', 'doors', 'closed', '--key', 'cellar', '--report')
-  await until('both have a copy', async () => (await publish(a, 'doors?report=true', 'open')).report?.copies?.stored === 2)
-  await assert.rejects(writeFile(path.join(disk, 'filler'), Buffer.alloc(8 * MIB)), { code: 'ENOSPC' })
-  for (let round = 0; round < 2; round++) {
-    const { code, stderr } = await pub()
-    assert.equal(code, 3)
-    assert.match(stderr, /stored 1 of 2 copies of the retained value\n {2}c: .*(space|room|full)/)
-  }
-  assert.match(await refusal(t, a, 'seq 3 | polycast pub doors --lines --report --json', 3), /stored 1 of 2 copies/)
-  await rm(path.join(disk, 'filler'))
-  await until('the copy is stored again', async () => (await pub()).code === 0)
-})
 
-test('a publisher that comes back from a backup, or has removed its topic, uses numbers again: its subscribers are told, and read on', async (t) => {
-  const cluster = await Cluster.open(t)
-  const [a, b] = (await cluster.startAll(['a', 'b'])) as [Agent, Agent]
-  const { lines } = await subscribe(t, b, 'T')
-  const arrives = async (payload: string): Promise<void> => {
-    await publish(a, 'T', payload)
-    await until(`${payload} arrives`, () => messagesIn(lines).at(-1)?.payload === payload)
-  }
-  await arrives('saved')
-  await a.end('SIGTERM')
-  await cp(a.dataDirectory, `${a.dataDirectory}-backup`, { recursive: true })
-  await a.start()
-  await arrives('lost')
-  await a.end('SIGTERM')
-  await rm(a.dataDirectory, { recursive: true })
-  await rename(`${a.dataDirectory}-backup`, a.dataDirectory)
-  await a.start()
-  await arrives('restored')
-  await a.end('SIGTERM')
-  await cp(a.dataDirectory, `${a.dataDirectory}-backup`, { recursive: true })
-  await a.start()
-  await arrives('lost again')
-  await a.end('SIGTERM')
-  // This time the directory itself stays.
-  for (const name of await readdir(a.dataDirectory)) await rm(path.join(a.dataDirectory, name), { recursive: true })
-  await cp(`${a.dataDirectory}-backup`, a.dataDirectory, { recursive: true, preserveTimestamps: true })
-  await a.start()
-  await arrives('put back')
-  await shell(t, a, 'polycast topic rm T')
-  assert.deepEqual(await a.contents(), [])
-  await arrives('anew')
-  const told = lines
-    .slice(1)
-    .map((line) => (line.type === 'message' ? `${line.seq} ${line.payload}` : line.type === 'missed' && line.reason))
-  assert.deepEqual(told, ['1 saved', '2 lost', 'reset', '2 restored', '3 lost again', 'reset', '3 put back', 'reset', '1 anew'])
+  await all.test('a report tells of each copy of a retained value that could not be stored, and why', async (t) => {
+    const pub = (): ReturnType<Agent['cli']> => a.cli('pub', 'doors', 'closed', '--key', 'cellar', '--report')
+    await until('both have a copy', async () => (await publish(a, 'doors?report=true', 'open')).report?.copies?.stored === 2)
+    await assert.rejects(writeFile(path.join(disk, 'filler'), Buffer.alloc(8 * MIB)), { code: 'ENOSPC' })
+    for (let round = 0; round < 2; round++) {
+      const { code, stderr } = await pub()
+      assert.equal(code, 3)
+      assert.match(stderr, /stored 1 of 2 copies of the retained value\n {2}c: .*(space|room|full)/)
+    }
+    assert.match(await refusal(t, a, 'seq 3 | polycast pub doors --lines --report --json', 3), /stored 1 of 2 copies/)
+    await rm(path.join(disk, 'filler'))
+    await until('the copy is stored again', async () => (await pub()).code === 0)
+  })
+
+  await all.test('a full disk: its node reads on, refuses to publish with the cause, and publishes again once there is room', async (t) => {
+    const [atA, atC] = [await subscribe(t, a, 'from-c'), await subscribe(t, c, 'from-a')]
+    await knowsListeners(a, 'from-a', 1)
+    await publish(c, 'from-c', 'before')
+    await assert.rejects(writeFile(path.join(disk, 'filler'), Buffer.alloc(8 * MIB)), { code: 'ENOSPC' })
+    for (let round = 0; round < 2; round++)
+      assert.match(await refusal(t, c, 'head -c 100000 /dev/urandom | polycast pub from-c -', 1), /space|room|full/)
+    for (let round = 0; round < 50; round++) await publish(a, 'from-a?lines=true', HUNDRED_LINES)
+    await accountedUpTo(() => atC.lines, 5000)
+    assert.deepEqual(missedIn(atC.lines), [])
+    await rm(path.join(disk, 'filler'))
+    await until('it publishes again', async () => (await c.cli('pub', 'from-c', 'after')).code === 0)
+    await accountedUpTo(() => atA.lines, 2)
+    await c.end('SIGKILL')
+    await c.start()
+    assert.equal(await shell(t, c, 'polycast sub from-c --from 0 --count 2'), 'before\nafter\n')
+  })
 })
 
 test('old messages go by age and by bytes; the last one stays, and a late subscriber is told what is gone', async (t) => {
@@ -192,30 +217,6 @@ test('old messages go by age and by bytes; the last one stays, and a late subscr
   assert.deepEqual([...new Set(missedIn(lines).map(({ reason }) => reason))], ['gone'])
   assert.ok(messagesIn(lines).length > 9000)
   assert.ok((await b.metric('polycast_live_swarm_bytes_total')) > 0, 'long history comes by swarms')
-})
-
-test('a full disk: its node reads on, refuses to publish with the cause, and publishes again once there is room', async (t) => {
-  const cluster = await Cluster.open(t)
-  const disk = await smallDisk(t, 8 * MIB)
-  if (disk === undefined) return t.skip(NO_DISK)
-  const a = await cluster.start('a')
-  const b = await cluster.start('b', { join: [a], dataDirectory: path.join(disk, 'data') })
-  await cluster.joined(a, b)
-  const [atA, atB] = [await subscribe(t, a, 'from-b'), await subscribe(t, b, 'from-a')]
-  await knowsListeners(a, 'from-a', 1)
-  await publish(b, 'from-b', 'before')
-  await assert.rejects(writeFile(path.join(disk, 'filler'), Buffer.alloc(8 * MIB)), { code: 'ENOSPC' })
-  for (let round = 0; round < 2; round++)
-    assert.match(await refusal(t, b, 'head -c 100000 /dev/urandom | polycast pub from-b -', 1), /space|room|full/)
-  for (let round = 0; round < 50; round++) await publish(a, 'from-a?lines=true', HUNDRED_LINES)
-  await accountedUpTo(() => atB.lines, 5000)
-  assert.deepEqual(missedIn(atB.lines), [])
-  await rm(path.join(disk, 'filler'))
-  await until('it publishes again', async () => (await b.cli('pub', 'from-b', 'after')).code === 0)
-  await accountedUpTo(() => atA.lines, 2)
-  await b.end('SIGKILL')
-  await b.start()
-  assert.equal(await shell(t, b, 'polycast sub from-b --from 0 --count 2'), 'before\nafter\n')
 })
 
 test('a publisher whose clock jumps by a year, forward and back: order, ages and history stay', async (t) => {
