@@ -7,12 +7,12 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { systemClock } from '#src/agent/base/time/clock.js'
 import { FakeCluster } from '#src/agent/transfer/contents/testing/fake-cluster.js'
-import { until } from '#src/agent/base/testing/test-time.js'
 import { parseHandler } from '#src/agent/cluster/gossip/handlers/handler-spec.js'
 import { EventHandlers } from '#src/agent/cluster/gossip/handlers/handlers.js'
 import { FakeGossip } from '#src/agent/cluster/gossip/testing/fake-gossip.js'
 import { MAX_OUTPUT_BYTES, runScript } from '#src/agent/base/script.js'
 import type { ScriptEnd, ScriptRun } from '#src/agent/base/script.js'
+import { until } from '../testing/cluster.ts'
 
 function run(script: string, more: Partial<ScriptRun> = {}): Promise<ScriptEnd & { text: string }> {
   const environment = { PATH: process.env['PATH'] }
@@ -53,9 +53,10 @@ test('a command that reads nothing is no failure, however much it is given', asy
 })
 
 test('a command whose time is over ends with all that it started', async () => {
-  const end = await run('sleep 60 & echo $!; wait', { timeoutMs: 2000 })
+  const end = await run('sleep 600 & echo $!; wait', { timeoutMs: 2000 })
   assert.deepEqual([end.result, end.reason], ['timed-out', 'it timed out'])
-  assert.equal(await isRunning(Number(end.text)), false)
+  // A killed process closes its output a moment before it is dead.
+  await until('its child is dead', async () => !(await isRunning(Number(end.text))))
 })
 
 test('a handler is killed when its agent stops, even if it resists', async (t) => {
@@ -63,7 +64,7 @@ test('a handler is killed when its agent stops, even if it resists', async (t) =
   t.after(() => rm(directory, { recursive: true }))
   const stopping = new AbortController()
   const running = run(`trap "" TERM; echo $$; : > ${directory}/begun; while :; do sleep 0.1; done`, { signal: stopping.signal })
-  await until(() => existsSync(join(directory, 'begun')))
+  await until('it has begun', () => existsSync(join(directory, 'begun')))
   stopping.abort()
   const end = await running
   assert.equal(end.result, 'stopped')
@@ -96,7 +97,7 @@ test('a handler is called with the event, and what it prints answers the query',
   })
   await gossip.event('deploy', Buffer.from('v2'))
   gossip.incomingQueries.call({ id: 5, name: 'load', payload: Buffer.from('now'), from: 'n2', time: 1, deadlineAt: Date.now() + 30_000 })
-  await until(() => results.length === 2 && gossip.responses.length === 1)
+  await until('both handlers have run', () => results.length === 2 && gossip.responses.length === 1)
   await running.close()
   assert.deepEqual([gossip.responses[0]?.id, Buffer.from(gossip.responses[0]?.payload ?? []).toString()], [5, 'web now\n'])
   assert.equal(await readFile(join(directory, 'deployed'), 'utf8'), 'v2\ndeploy\n')

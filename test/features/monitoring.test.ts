@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { Cluster } from '../testing/cluster.ts'
+import { Cluster, until } from '../testing/cluster.ts'
 
 /** Asks as somebody who knows the machine by its name. */
 async function ask(address: string, method: string, path: string): Promise<{ status: number | undefined; body: string }> {
@@ -18,6 +18,7 @@ async function ask(address: string, method: string, path: string): Promise<{ sta
 test('a machine that only looks gets metrics and checks, and can order nothing', async (t) => {
   const cluster = await Cluster.open(t)
   const agent = await cluster.start('n1', { flags: ['--metrics-bind', '127.0.0.1:0'] })
+  await until('the address is logged', () => agent.logged('listening for monitoring').length > 0)
   const address = String(agent.logged('listening for monitoring')[0]?.['address'])
   const metrics = await ask(address, 'GET', '/metrics')
   assert.equal(metrics.status, 200)
