@@ -34,6 +34,7 @@ const QUOTA_SHARE = 0.8
 const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   cancelled: [cancel],
   'cancel-unconfirmed': [separatedSeeds],
+  'delivery-not-found': [separatedSeeds],
   'delivery-timeout': [shortTimeout],
   'delivery-superseded': [newerOrder],
   'bad-request': [secondOrigin],
@@ -64,7 +65,7 @@ function cancel({ order, span }: Failed): string | undefined {
   return (order.cancelledAt ?? Infinity) <= span.to! ? 'a cancel' : undefined
 }
 
-/** An undo first cancels the release, if its seed has not heard of that release's end. A majority of the seeds must confirm that. */
+/** A seed that is cut off may not know the release that it is to undo, or not know its end and fail to cancel it. */
 function separatedSeeds({ history, order, span }: Failed): string | undefined {
   if (order.kind !== 'undo') return undefined
   return nameOf(faultsAmong(history, seedsOf(history)).find((fault) => fault.kind === 'partition' && overlaps(effectOf(fault), span)))

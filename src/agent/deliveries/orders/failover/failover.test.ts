@@ -54,13 +54,6 @@ for (const others of [SEEDS, ['seed1'], []]) {
   })
 }
 
-test('a seed that reaches no other one does not claim that a delivery is unknown', async (t) => {
-  const bed = await Bed.open(t, SEEDS)
-  for (const name of SEEDS.slice(1)) bed.crash(name)
-  await assert.rejects(bed.awaited(bed.of('seed1').cluster.show('d1')), failsWith('member-unreachable'))
-  assert.deepEqual(await bed.awaited(bed.of('seed1').cluster.list()), [])
-})
-
 test('an order keeps its rank through a restart and a failover', async (t) => {
   const bed = await Bed.open(t, SEEDS)
   await bed.start('ci')

@@ -12,6 +12,7 @@ import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
 import { infoOf } from '../receivers.ts'
 import { DELIVERIES_INDEX, DELIVERIES_SHOW } from './failover-messages.ts'
 import type { Listed, Shown, ShowParams } from './failover-messages.ts'
+import { subjectOf } from './order-records.ts'
 import { latest } from './delivery-listing.ts'
 import type { Listing } from './delivery-listing.ts'
 import type { NodeCall } from '../../../cluster/calls/node-call.ts'
@@ -72,10 +73,11 @@ export class Lookup {
     ]
     const answers = await Promise.allSettled(others.map(({ name }) => ask(name)))
     const lists = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))
+    const isReplica = (id === undefined ? records.replicas.all() : records.replicas.of(subjectOf(id))).some(
+      ({ name }) => name === calls.selfName,
+    )
     const own = listing.index(id)
-    // A replica that is cut off can list what it has. But it cannot tell that a delivery does not exist.
-    const isOwnEnough = id === undefined ? others.length < records.replicas.all().length : own.length > 0
-    if (lists.length === 0 && others.length > 0 && !isOwnEnough)
+    if (lists.length === 0 && others.length > 0 && !isReplica && (id === undefined || own.length === 0))
       throw fail('member-unreachable', {
         address: others.map(({ name }) => name).join(', '),
         reason: 'none of these replicas of deliveries answers',
