@@ -145,7 +145,7 @@ function originDiesLast(world: SwarmWorld): void {
 }
 
 export const SCENARIOS: readonly Scenario[] = [
-  large('equal-1000', '1,000 peers with equal links, 64 MiB', MANY, () => even(), { options: { contentBytes: SMALL_BYTES } }),
+  large('equal-1000', '1,000 peers with equal links', MANY, () => even()),
   large(
     'zones-4',
     '1,000 peers in 4 zones, 32 MiB; a zone has a tenth of its sum to the core',
