@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { request, type IncomingMessage } from 'node:http'
+import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { test, type TestContext } from 'node:test'
+import { after, test, type TestContext } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
+import { transformSync } from 'rolldown/utils'
 import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { SendOrder } from '#src/agent/deliveries/orders/sending/orders.js'
 import { PROTOCOL } from '#src/agent/cluster/membership/protocol.js'
@@ -14,6 +16,7 @@ import type { ErrorBody } from '#src/agent/base/errors.js'
 import type { DeliveryList } from '#src/agent/api/http/api.js'
 import { MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import type { WhyReport } from '#src/agent/operations/why/why-report.js'
+import { MIN_LANE_CONTENT_BYTES } from '#src/agent/transfer/data-plane/lanes/content-lanes.js'
 import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 import { FtpServer } from '#src/agent/transfer/sources/ftp/testing/ftp-server.js'
@@ -29,22 +32,39 @@ function skipWithout(commit: string): string | false {
   return !isHere && `NOT RUN: git does not have the commit ${commit} here (a shallow clone, or an archive)`
 }
 
-/** Builds a released version in a new folder, with today's dependencies; gives its program. */
-function buildRelease(commit: string, folder: string): string {
+const builds = mkdtempSync(path.join(tmpdir(), 'polycast-test-'))
+symlinkSync(path.join(ROOT, 'node_modules'), path.join(builds, 'node_modules'))
+after(() => rmSync(builds, { recursive: true }))
+
+/** The program of a released version, with today's dependencies. Its first user builds it. */
+function programOf(commit: string): string {
+  const folder = path.join(builds, commit)
+  if (!existsSync(folder)) build(commit, folder)
+  return path.join(folder, 'dist/cli/main.js')
+}
+
+/** The sources have only erasable syntax. Removing their types takes a tenth of the compiler's CPU. */
+function build(commit: string, folder: string): void {
   mkdirSync(folder)
   const archive = `${folder}.tar`
-  execFileSync('git', ['archive', '--output', archive, commit], { cwd: ROOT })
+  execFileSync('git', ['archive', '--output', archive, commit, 'src', 'package.json'], { cwd: ROOT })
   execFileSync('tar', ['-xf', archive, '-C', folder])
-  symlinkSync(path.join(ROOT, 'node_modules'), path.join(folder, '../node_modules'))
   // Through a link, the main thread of 0.2 does not get the hash's classes.
   cpSync(path.join(ROOT, 'node_modules/@napi-rs'), path.join(folder, 'node_modules/@napi-rs'), { recursive: true })
-  execFileSync(process.execPath, ['../node_modules/typescript/bin/tsc', '-b', 'src/cli', '--noCheck'], { cwd: folder })
-  return path.join(folder, 'dist/cli/main.js')
+  for (const name of readdirSync(path.join(folder, 'src'), { recursive: true, encoding: 'utf8' })) {
+    if (!/(?<!\.(?:test|as|d))\.ts$/.test(name)) continue
+    const typescript = { rewriteImportExtensions: true, onlyRemoveTypeImports: true }
+    const { code, errors } = transformSync(name, readFileSync(path.join(folder, 'src', name), 'utf8'), { typescript, tsconfig: false })
+    assert.deepEqual(errors, [], name)
+    const file = path.join(folder, 'dist', name.replace(/ts$/, 'js'))
+    mkdirSync(path.dirname(file), { recursive: true })
+    writeFileSync(file, code)
+  }
 }
 
 test('old and new agents deliver to each other, and share events, state and departures', { skip: skipWithout(VERSION_0_1) }, async (t) => {
   const cluster = await Cluster.open(t)
-  const main = buildRelease(VERSION_0_1, path.join(cluster.directory, 'release'))
+  const main = programOf(VERSION_0_1)
   const agents = await cluster.startAll(['old1', 'new1', 'old2', 'new2'], (name) => (name.startsWith('old') ? { main } : {}))
   const [old1, new1, old2, new2] = agents
   // The second new agent may have heard of the first one from an old agent.
@@ -88,7 +108,7 @@ test('old and new agents deliver to each other, and share events, state and depa
       [new2!, old2!],
       [old2!, new2!],
     ] as const) {
-      const bytes = sampleBytes(`large from ${sender.name}`, 160_000_000)
+      const bytes = sampleBytes(`large from ${sender.name}`, MIN_LANE_CONTENT_BYTES + MIB)
       const dest = `large-${sender.name}.bin`
       const delivery = await sender.send(await cluster.file(dest, bytes), { selector: `name=${receiver.name}`, dest })
       assert.equal(delivery.state, 'done', JSON.stringify(delivery))
@@ -115,7 +135,7 @@ test('old and new agents deliver to each other, and share events, state and depa
 
 test('images, streams and topics go in both directions with agents of version 0.2', { skip: skipWithout(VERSION_0_2) }, async (t) => {
   const cluster = await Cluster.open(t)
-  const main = buildRelease(VERSION_0_2, path.join(cluster.directory, 'release'))
+  const main = programOf(VERSION_0_2)
   const registry = await MockRegistry.start(t)
   const agents = await cluster.startAll(['old', 'new'], (name) => (name === 'old' ? { main, flags: ['--tag', 'role=seed'] } : {}))
   const login = { user: 'alice', password: 'correct-horse-battery' }
@@ -157,7 +177,7 @@ test('images, streams and topics go in both directions with agents of version 0.
 
 test('releases of version 0.2 are undone beside its agents, and after the upgrade', { skip: skipWithout(VERSION_0_2) }, async (t) => {
   const cluster = await Cluster.open(t)
-  const main = buildRelease(VERSION_0_2, path.join(cluster.directory, 'release'))
+  const main = programOf(VERSION_0_2)
   const flagsOf = (name: string): string[] => (name === 'seed' ? ['--seed'] : ['--tag', 'role=web'])
   const old = await cluster.startAll(['seed', 'web1', 'web2'], (name) => ({ main, flags: flagsOf(name) }))
   for (const version of ['v1', 'v2', 'v3']) {
@@ -180,7 +200,7 @@ test('releases of version 0.2 are undone beside its agents, and after the upgrad
 
 test('rules of a prefix hold beside agents of version 0.2', { skip: skipWithout(VERSION_0_2) || skipWithoutMinio }, async (t) => {
   const cluster = await Cluster.open(t)
-  const main = buildRelease(VERSION_0_2, path.join(cluster.directory, 'release'))
+  const main = programOf(VERSION_0_2)
   const [minio, agents] = await Promise.all([
     Minio.open(t),
     cluster.startAll(['old', 'sender', 'member'], (name) => (name === 'old' ? { main, flags: ['--tag', 'role=seed'] } : {})),
