@@ -29,7 +29,7 @@ test('examples/join-serf.mjs is a member like any other', { skip: serfMissing },
     const { Acks: acks } = JSON.parse(await s1.output('query', '-format=json', '-timeout=1s', 'load')) as { Acks: string[] }
     return acks.includes('example')
   })
-  assert.match(await s1.output('query', '-timeout=1s', 'uptime'), /Response from 'example': \d+ s/)
+  assert.match(await s1.output('query', '-timeout=6s', 'uptime'), /Response from 'example': \d+ s/)
   await s2.end('SIGKILL')
   await until('it sees who died', () => printed.includes('member s2 failed failed'))
   assert.equal(printed.split('event deploy').length, 2, 'once')

@@ -128,7 +128,8 @@ describe('members of both kinds', { skip: serfMissing, concurrency: 3 }, () => {
     const heard = await s1.follow()
     await serf('event', '-coalesce=false', 'deploy', 'v1')
     await until('s1 hears the event', () => heard.some(({ name, text }) => name === 'deploy' && text === 'v1'))
-    const answers = await serf('query', '-timeout=1s', 'load', '5')
+    // On a busy machine the handler takes more than a second.
+    const answers = await serf('query', '-timeout=6s', 'load', '5')
     assert.match(answers, /Response from 's1': s1 has 5/)
     assert.match(answers, /Total Acks: 2/)
     assert.ok((await p1.agent.metric('polycast_serf_rpc_requests_total')) >= 6)

@@ -192,7 +192,7 @@ function usersOf(heard: readonly Heard[]): string[] {
 
 async function sendEvent(agent: SerfAgent | PolycastAgent, name: string, payload: string): Promise<void> {
   if ('agent' in agent) assert.deepEqual(await agent.agent.api('POST', '/v1/events', { name, text: payload }), { isSent: true })
-  else await agent.output('event', '-coalesce=false', name, payload)
+  else await agent.sendEvent(name, payload)
 }
 
 /** Asks from one agent of each kind; `wanted` are the ones that are to answer. */

@@ -39,7 +39,7 @@ test('a cluster of both kinds: no false alarm, no event lost or doubled', { skip
       const name = `e${sent.length}`
       const sender = steady[sent.length % steady.length]!
       if ('agent' in sender) await sender.agent.api('POST', '/v1/events', { name, text: sender.name })
-      else await sender.output('event', '-coalesce=false', name, sender.name)
+      else await sender.sendEvent(name, sender.name)
       sent.push(`${name} ${sender.name}`)
       await pause(EVENT_EVERY_MS)
     }

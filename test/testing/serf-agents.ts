@@ -162,7 +162,7 @@ export class SerfAgent implements AnyAgent {
     }
     await until(`serf agent ${this.name} answers`, async () => {
       assert.ok(this.isRunning, `serf agent ${this.name} ended:\n${this.log.slice(-20).join('\n')}`)
-      return (await this.run('info')).code === 0
+      return this.#options.launcher === undefined ? (await this.#listed()) !== undefined : (await this.run('info')).code === 0
     })
   }
 
@@ -195,7 +195,31 @@ export class SerfAgent implements AnyAgent {
   }
 
   async statuses(): Promise<Record<string, string>> {
-    return Object.fromEntries((await this.members()).map(({ name, status }) => [name, status]))
+    if (this.#options.launcher !== undefined) return Object.fromEntries((await this.members()).map(({ name, status }) => [name, status]))
+    return (await this.#listed()) ?? assert.fail(`serf agent ${this.name} does not answer`)
+  }
+
+  /** The statuses by RPC, since tests poll them and a command costs a process. Undefined while the agent does not listen. */
+  async #listed(): Promise<Record<string, string> | undefined> {
+    const client = await RpcClient.open(RPC_PORT, false, this.#rpcHost)
+    try {
+      client.send('handshake', { Version: 1 })
+      if ((await client.next()) === 'closed') return undefined
+      const { Members: members } = (await client.fetch('members')).reply as { Members: { Name: string; Status: string }[] }
+      return Object.fromEntries(members.map((member) => [member.Name, member.Status]))
+    } finally {
+      client.close()
+    }
+  }
+
+  /** Sends a user event that is not coalesced, by RPC. */
+  async sendEvent(name: string, text: string): Promise<void> {
+    const client = await RpcClient.open(RPC_PORT, true, this.#rpcHost)
+    try {
+      assert.equal(await client.ask('event', { Name: name, Payload: Buffer.from(text), Coalesce: false }), '')
+    } finally {
+      client.close()
+    }
   }
 
   async members(): Promise<{ name: string; addr: string; status: string; tags: Record<string, string> }[]> {
