@@ -52,7 +52,7 @@ export class MirroredHost {
     programs: readonly string[],
     { user, isTold = false, registry = REGISTRY, flags = [] }: HostOptions = {},
   ): Promise<MirroredHost | undefined> {
-    const host = await EngineHost.open(t, ...programs)
+    const host = await EngineHost.open(t, 'curl', ...programs)
     if (host === undefined) return undefined
     const auth = user === undefined ? '' : 'auth: {htpasswd: {realm: test, path: /root/htpasswd}}\n'
     const files = { ...CONFIGURATION, '/root/htpasswd': user ?? '' }
@@ -95,7 +95,7 @@ export class MirroredHost {
 
   /** Asks an address of the machine; gives the status and the text. */
   async ask(url: string): Promise<{ status: number; text: string }> {
-    const script = 'const a = await fetch(process.argv[1]); console.log(JSON.stringify({ status: a.status, text: await a.text() }))'
-    return JSON.parse(await this.run(process.execPath, '--input-type=module', '-e', script, url)) as { status: number; text: string }
+    const said = await this.run('curl', '-sS', '--write-out', '%{http_code}', url)
+    return { status: Number(said.slice(-3)), text: said.slice(0, -3) }
   }
 }
