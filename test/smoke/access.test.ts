@@ -1,10 +1,11 @@
 /** The rights to give orders in a secured cluster, and the places of its secrets. */
 import assert from 'node:assert/strict'
-import { chmod, readdir, readFile } from 'node:fs/promises'
+import { chmod, readFile } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'node:test'
 import type { TestContext } from 'node:test'
 import { Cluster, KIB, receiptOf, sampleBytes, type Agent } from '../testing/cluster.ts'
+import { textsBelow } from '../testing/file-texts.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 
 /** A seed and two other nodes, with certificates of one authority. */
@@ -76,9 +77,6 @@ async function assertNoSecrets(cluster: Cluster, agents: readonly Agent[], furth
     for (const route of ['/v1/agent', '/v1/deliveries', '/v1/members', '/v1/contents', '/v1/state/s1'])
       look(JSON.stringify(await agent.api('GET', route)), `${route} of ${agent.name}`)
   }
-  for (const entry of await readdir(cluster.directory, { recursive: true, withFileTypes: true })) {
-    const file = path.join(entry.parentPath, entry.name)
-    if (!entry.isFile() || /\/(?:trust\/node\.key|api-token|ci-token)$/.test(file)) continue
-    look(await readFile(file, 'latin1'), file)
-  }
+  for (const [file, text] of await textsBelow(cluster.directory))
+    if (!/\/(?:trust\/node\.key|api-token|ci-token)$/.test(file)) look(text, file)
 }

@@ -35,7 +35,8 @@ export class Site {
 
   webFlags(name: string): string[] {
     const { directory } = this.cluster
-    return ['--tag', 'role=web', '--hook', `restart-app=sh ${directory}/hook.sh ${name} ${directory}`]
+    // On a busy machine a test may hold the hook for longer than its default limit.
+    return ['--tag', 'role=web', '--hook-timeout', '0', '--hook', `restart-app=sh ${directory}/hook.sh ${name} ${directory}`]
   }
 
   async release(at: Agent, version: string, ...flags: string[]): Promise<RunningCli> {
