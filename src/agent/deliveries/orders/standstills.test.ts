@@ -61,6 +61,18 @@ test('a delivery names the disk of a destination, and the order that writes ther
   await bed.awaited(second.ended)
 })
 
+test('a dry run without a destination names the disk by the name of its content', async (t) => {
+  const bed = await Bed.open(t, ['s', 'n1'])
+  const [opened, open] = gate()
+  const node = bed.node('n1')
+  const read = node.read.bind(node)
+  node.read = (...args) => opened.then(() => read(...args))
+  const delivery = await bed.of('s').send({ source: await bed.file('f', randomBytes(KIB)), selector: 'all', dryRun: true })
+  await noticed(bed, delivery, 'No progress. n1: waiting for the disk of f.')
+  open()
+  await bed.awaited(delivery.ended)
+})
+
 test('a rolling delivery names the hook, and the members that wait for their turn', async (t) => {
   const releases = await ReleaseBed.open(t, ['s'], 2)
   const release = await releases.holds('web1')

@@ -1,0 +1,58 @@
+/** Orders of directories that a member refuses before it writes, in a delivery and in a dry run. */
+import assert from 'node:assert/strict'
+import { mkdir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import test, { type TestContext } from 'node:test'
+import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
+import { makeTreeSample } from '../../../transfer/store/testing/store-fixture.ts'
+import type { SendOrder } from '../sending/orders.ts'
+import { Bed, receiptOf } from '../testing/test-bed.ts'
+
+const TREE = makeTreeSample([{ kind: 'file', path: 'config', mode: 0o644, bytes: 0 }], { config: Buffer.from('v1') })
+
+/** `n1` sends its directory own/build, which has the file `config`. The fake reads only files, so it is given the directory as one. */
+async function withDirectory(t: TestContext) {
+  const bed = await Bed.open(t, ['n1', 'n2'])
+  const source = join(bed.directory, 'n1/files/own/build')
+  await mkdir(source, { recursive: true })
+  const path = await bed.file('packed', Buffer.from(TREE.bytes))
+  const node = bed.node('n1')
+  const [publish, content] = [node.publish.bind(node), node.content.bind(node)]
+  node.publish = (_, options) => publish({ path }, options)
+  node.content = (id) => content(id).then((info) => info && { ...info, mediaType: TREE_MEDIA_TYPE })
+  /** The code and the message of the member's error, or else its status. */
+  const outcomeAt = async (member: string, order: Partial<SendOrder>): Promise<string> => {
+    const { status, error } = receiptOf(await bed.send('n1', { source, selector: `name=${member}`, here: true, ...order }), member)
+    return error === undefined ? status : `${error.code}: ${error.message}`
+  }
+  return { bed, outcomeAt }
+}
+
+test('the sender refuses to remove its own source, or the files that were excluded from it', async (t) => {
+  const { bed, outcomeAt } = await withDirectory(t)
+  const exclude = ['.env']
+  for (const dryRun of [false, true]) {
+    for (const placing of [{ delete: true }, { replace: true }])
+      assert.match(await outcomeAt('n1', { dest: 'own', placing, dryRun }), /^dest-not-writable.*would remove its own source/)
+    const replaced = await outcomeAt('n1', { dest: 'own/build', placing: { replace: true }, exclude, dryRun })
+    assert.match(replaced, /^dest-not-writable.*would remove the excluded files/)
+  }
+  assert.equal(bed.node('n1').outputs, 0)
+  assert.equal(await outcomeAt('n1', { dest: 'own', dryRun: true }), 'done')
+  assert.equal(await outcomeAt('n1', { dest: 'own/build', placing: { delete: true }, exclude, dryRun: true }), 'done')
+})
+
+test('a dry run refuses the root as the destination of a directory with the error of the delivery', async (t) => {
+  const { outcomeAt } = await withDirectory(t)
+  for (const dryRun of [false, true]) assert.match(await outcomeAt('n2', { dest: '.', dryRun }), /^dest-is-root/)
+})
+
+test('a dry run refuses a shared file that neither the release nor the member has', async (t) => {
+  const { bed, outcomeAt } = await withDirectory(t)
+  const order = { dest: 'shop', release: true, shared: ['config', 'uploads/', '.env'], dryRun: true }
+  assert.match(await outcomeAt('n2', order), /^shared-path-missing.*shop\/shared\/\.env/)
+  const shared = join(bed.directory, 'n2/files/shop/shared')
+  await mkdir(shared, { recursive: true })
+  await writeFile(join(shared, '.env'), '')
+  assert.equal(await outcomeAt('n2', order), 'done')
+})
