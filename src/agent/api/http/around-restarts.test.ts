@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
-import type { ErrorBody } from '../../base/errors.ts'
+import { fail, type ErrorBody } from '../../base/errors.ts'
 import { gate, until } from '../../base/testing/test-time.ts'
 import type { DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
 import { KIB, URL_A } from '../../deliveries/orders/testing/test-bed.ts'
@@ -21,6 +21,20 @@ test('an order waits for the members that a restarted agent has not decided on',
   decide()
   const { members } = (await answer).json() as DeliveryInfo
   assert.deepEqual(members.map(({ name }) => name).toSorted(), ['n2', 'n3'])
+})
+
+test('an undo and the orders for images wait for those members too', async (t) => {
+  const api = await TestApi.open(t, ['n1'])
+  api.decided = (selector) => Promise.reject(fail('overloaded', { reason: `it waits for ${selector}` }))
+  const orders = {
+    '/v1/deliveries/d1/undo': {},
+    '/v1/image-pulls': { image: 'not a name' },
+    '/v1/image-changes': { image: 'not a name', action: 'pin' },
+  }
+  for (const [path, order] of Object.entries(orders)) {
+    const { error } = (await api.ask('POST', path, { body: { ...order, selector: 'role=web' } })).json() as { error: ErrorBody }
+    assert.match(error.message, /it waits for role=web/, path)
+  }
 })
 
 for (const [route, order] of Object.entries({ deliveries: { selector: 'all' }, gets: {} })) {

@@ -220,3 +220,11 @@ test("a peer is told that a content is gone if the session ends between the peer
   await assert.rejects(fetch(receiver, ticket), { code: 'content-not-found' })
   await removed
 })
+
+test('a session hears of a new link, so that it can dial a tracker that is back', async (t) => {
+  const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver')])
+  const own = await publish(receiver, await fileOf(receiver, 'own', randomBytes(1000)))
+  const heard = t.mock.method(receiver.node.sessions.get(own.swarmId)!.peers.contact, 'heard')
+  await fetch(origin, own)
+  assert.ok(heard.mock.calls.some((call) => call.arguments[0] === origin.address))
+})
