@@ -33,6 +33,8 @@ export interface Image {
 const TYPE = 'application/vnd.oci.image'
 /** The same files give the same bytes, whoever packs them and when. */
 const TAR_FLAGS = ['--sort=name', '--mtime=@0', '--owner=0', '--group=0', '--numeric-owner', '--format=gnu']
+/** Each chunk of output costs a round trip to another thread, and the default is 16 KiB. */
+const GZIP_CHUNK_BYTES = 4 * 1024 * 1024
 
 /** Builds the image of an executable on `base`, a folder from `imageBase`. */
 export async function buildImage(executable: Executable, base: string, { scratch, isQuick }: Output): Promise<Image> {
@@ -49,7 +51,7 @@ export async function buildImage(executable: Executable, base: string, { scratch
     await runProgram('tar', [...TAR_FLAGS, '-C', tree, '-cf', path.join(folder, 'layer.tar'), '.'])
     const tar = await readFile(path.join(folder, 'layer.tar'))
     unpackedDigests.push(digestOf(tar))
-    layers.push(addBlob(blobs, 'layer.v1.tar+gzip', await promisify(gzip)(tar, { level: isQuick ? 0 : 9 })))
+    layers.push(addBlob(blobs, 'layer.v1.tar+gzip', await promisify(gzip)(tar, { level: isQuick ? 0 : 9, chunkSize: GZIP_CHUNK_BYTES })))
   }
   await rm(folder, { recursive: true })
   const labels = { title: 'Polycast', version, description, licenses: license }

@@ -4,8 +4,7 @@
  * The package has no scripts. npm rebuilds a git dependency that has `build` or `prepare`, and in a global installation that leaves a dead
  * link instead of the command (npm/cli#8440).
  */
-import { existsSync, statSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { chmodSync, copyFileSync, existsSync, mkdirSync, statSync } from 'node:fs'
 import path from 'node:path'
 import ignore from 'ignore'
 import { filesBelow, putFile, readJson } from './file-tree.ts'
@@ -43,9 +42,12 @@ export async function shippedFiles(root: string): Promise<string[]> {
 /** Copies the package from a built clone into `folder`. */
 export async function stagePackage(root: string, folder: string): Promise<void> {
   const manifest = await readJson<Manifest>(path.join(root, 'package.json'))
+  // For thousands of small files, synchronous calls take a small part of the CPU.
   for (const file of await shippedFiles(root)) {
-    const mode = file === path.normalize(manifest.bin.polycast) ? 0o755 : 0o644
-    await putFile(path.join(folder, file), await readFile(path.join(root, file)), mode)
+    const copy = path.join(folder, file)
+    mkdirSync(path.dirname(copy), { recursive: true })
+    copyFileSync(path.join(root, file), copy)
+    chmodSync(copy, file === path.normalize(manifest.bin.polycast) ? 0o755 : 0o644)
   }
   // The folder has only the files to ship. With `files`, npm would match each against all rules, also in an installation from a tag.
   const shipped = { ...manifest, files: undefined, scripts: undefined, devDependencies: undefined }
