@@ -1,6 +1,6 @@
 /** Installing with npm: globally from the tarball and from a release tag, and into a project from the repository's URL. */
 import assert from 'node:assert/strict'
-import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { copyFileSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, test, type TestContext } from 'node:test'
@@ -13,6 +13,8 @@ import { copyWith, NEXT_VERSION, ROOT, VERSION } from './testing/versions.ts'
 
 const NPM_VERSIONS = ['10.9.11', '11.19.1']
 const QUIETLY = ['--no-audit', '--no-fund', '--prefer-offline']
+/** Dependencies for development that no build needs. */
+const TOOLS_OF_CHECKS = /^(?:assemblyscript|hls\.js|knip|kubernetes-models|mpegts\.js|oxfmt|oxlint.*|playwright-core)$/
 
 const scratch = mkdtempSync(path.join(tmpdir(), 'polycast-npm-'))
 after(() => rmSync(scratch, { recursive: true, force: true }))
@@ -20,25 +22,23 @@ after(() => rmSync(scratch, { recursive: true, force: true }))
 for (const name of Object.keys(process.env)) if (/^npm_(?!config_(?:registry|cache|userconfig)$)/.test(name)) delete process.env[name]
 for (const who of ['AUTHOR', 'COMMITTER']) Object.assign(process.env, { [`GIT_${who}_NAME`]: 'T', [`GIT_${who}_EMAIL`]: 't@example.org' })
 process.env['GIT_CONFIG_GLOBAL'] = '/dev/null'
+// The repositories are local and short-lived, so compression would only cost time.
+Object.assign(process.env, { GIT_CONFIG_COUNT: '1', GIT_CONFIG_KEY_0: 'core.compression', GIT_CONFIG_VALUE_0: '0' })
 
-/** A repository with the sources of this clone as they are now, and a release tag for each version. */
-const repository = path.join(scratch, 'repository')
-await runProgram('git', ['init', '--quiet', repository])
-const git = (...args: string[]): Promise<string> => runProgram('git', ['-C', repository, ...args])
-await git(`--work-tree=${ROOT}`, 'add', '--all')
-await git('commit', '--quiet', '-m', 'sources')
-const staged = path.join(scratch, VERSION)
+const manifest = await readJson<{ dependencies: object; devDependencies: object }>(path.join(ROOT, 'package.json'))
+const staged = path.join(scratch, 'staged')
 await stagePackage(ROOT, staged)
-// An installation's time goes to its thousands of files. So the next version has only the bundled command, and the addons that it loads.
-const manifest = await readJson<{ dependencies: object }>(path.join(ROOT, 'package.json'))
-const dependencies = Object.fromEntries(Object.entries(manifest.dependencies).filter(([name]) => name.startsWith('@napi-rs/')))
-const isOfCommand = (file: string): boolean => !/^dist\/(?!bundle|dashboard)/.test(path.relative(staged, file))
-const versions = [staged, await copyWith(staged, path.join(scratch, NEXT_VERSION), { version: NEXT_VERSION, dependencies }, isOfCommand)]
-const tarballs = await Promise.all(versions.map((folder) => packTarball(folder, scratch)))
+const wholeTarball = await packTarball(staged, mkdtempSync(path.join(scratch, 'whole-')))
+
+// An installation's time goes to its thousands of files. So most get a small package: the bundled command, and the addons that it loads.
+const dependencies = only(manifest.dependencies, (name) => name.startsWith('@napi-rs/'))
+const isOfCommand = (file: string): boolean => !/^(?:dist\/(?!bundle|dashboard)|docs\/(?!reference\/polycast\.1))/.test(file)
+const small = (version: string): Promise<string> => copyWith(staged, path.join(scratch, version), { version, dependencies }, isOfCommand)
+const [smallFirst, smallNext] = [await small(VERSION), await small(NEXT_VERSION)]
+const tarballs = [wholeTarball, await packTarball(smallNext, scratch)]
+const releases = await commitAll(mkdtempSync(path.join(scratch, 'releases-')))
 const tags: string[] = []
-for (const folder of versions) tags.push(`git+file://${repository}#${await tagRelease(folder, repository, scratch)}`)
-// Each installation clones the repository, and git would compress all loose objects each time.
-await git('repack', '-adq', '--window=0')
+for (const folder of [smallFirst, smallNext]) tags.push(`git+file://${releases}#${await tagRelease(folder, releases, scratch)}`)
 
 /** A repository with the scripts of this clone and no dependencies. npm would fetch them all before it runs a script. */
 const onlyScripts = path.join(scratch, 'only-scripts')
@@ -47,7 +47,37 @@ await putFile(
   path.join(onlyScripts, 'package.json'),
   JSON.stringify({ ...manifest, dependencies: {}, devDependencies: {}, optionalDependencies: {} }),
 )
-for (const args of [['init'], ['add', '--all'], ['commit', '-m', 'scripts']]) await runProgram('git', args, { cwd: onlyScripts })
+await commitAll(onlyScripts)
+
+function only(packages: object, isKept: (name: string) => boolean): object {
+  return Object.fromEntries(Object.entries(packages).filter(([name]) => isKept(name)))
+}
+
+/** Makes a repository of a folder, with one commit. Returns the folder. */
+async function commitAll(folder: string): Promise<string> {
+  for (const args of [['init'], ['add', '--all'], ['commit', '--allow-empty', '-m', 'sources']])
+    await runProgram('git', args, { cwd: folder })
+  return folder
+}
+
+/**
+ * A repository with the sources of this clone as they are now. It leaves out work that the set-up of all checks has done on the same files:
+ * installing the tools of other checks, checking types, and compiling most tests. The tests of the CLI stay, for npm to leave them out.
+ */
+async function repositoryOfSources(): Promise<string> {
+  const folder = path.join(scratch, 'sources')
+  const listed = await runProgram('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], { cwd: ROOT })
+  for (const file of listed.split('\0').filter((name) => name !== '' && !/^(?:test|bench)\/|^src\/(?!cli\/).*\.test\.ts$/.test(name)))
+    if (existsSync(path.join(ROOT, file))) {
+      mkdirSync(path.dirname(path.join(folder, file)), { recursive: true })
+      copyFileSync(path.join(ROOT, file), path.join(folder, file))
+    }
+  const devDependencies = only(manifest.devDependencies, (name) => !TOOLS_OF_CHECKS.test(name))
+  await putFile(path.join(folder, 'package.json'), JSON.stringify({ ...manifest, devDependencies }))
+  const { compilerOptions } = await readJson<{ compilerOptions: object }>(path.join(ROOT, 'tsconfig.base.json'))
+  await putFile(path.join(folder, 'tsconfig.base.json'), JSON.stringify({ compilerOptions: { ...compilerOptions, noCheck: true } }))
+  return await commitAll(folder)
+}
 
 type Npm = (cwd: string, ...args: string[]) => Promise<string>
 
@@ -127,7 +157,7 @@ test('a project installs the URL of the repository, and has the command and the 
   const npm = await npmOf(NPM_VERSIONS.at(-1)!)
   const project = path.join(scratch, 'project')
   await putFile(path.join(project, 'package.json'), '{}')
-  await npm(project, 'install', `git+file://${repository}`)
+  await npm(project, 'install', `git+file://${await repositoryOfSources()}`)
   assert.deepEqual(await filesBelow(path.join(project, 'node_modules/polycast/dist')), await filesBelow(path.join(staged, 'dist')))
   await runProgram(process.execPath, ['--input-type=module', '-e', "import 'polycast/content'; import 'polycast/topics'"], { cwd: project })
   await useAndUpgrade(
@@ -138,7 +168,12 @@ test('a project installs the URL of the repository, and has the command and the 
   )
 })
 
-test('a release tag moves no branch, and is never replaced', async () => {
+test('a release tag has all files of the package, moves no branch, and is never replaced', async () => {
+  const repository = await commitAll(mkdtempSync(path.join(scratch, 'tagged-')))
+  const git = (...args: string[]): Promise<string> => runProgram('git', args, { cwd: repository })
+  const indexFolder = mkdtempSync(path.join(scratch, 'index-'))
+  const tag = await tagRelease(staged, repository, indexFolder)
+  assert.deepEqual((await git('ls-tree', '-r', '--name-only', tag)).trimEnd().split('\n').toSorted(), await filesBelow(staged))
   assert.equal(await git('log', '--format=%s'), 'sources\n')
-  await assert.rejects(tagRelease(staged, repository, scratch), /already exists/)
+  await assert.rejects(tagRelease(staged, repository, indexFolder), /already exists/)
 })
