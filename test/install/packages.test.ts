@@ -3,11 +3,13 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { after, test, type TestContext } from 'node:test'
+import type { MemberList } from '#src/agent/api/http/api.js'
+import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import { buildExecutable } from '../../tools/packaging/executable.ts'
 import { filesBelow, putFile, readJson } from '../../tools/packaging/file-tree.ts'
 import { runProgram } from '../../tools/packaging/run-program.ts'
 import { imageBase } from '../../tools/packaging/image-base.ts'
-import { Cluster, sha256, until, type Agent } from '../testing/cluster.ts'
+import { Cluster, runCli, sha256, until, type Agent } from '../testing/cluster.ts'
 import { EngineHost } from '../testing/engine-host.ts'
 import { needs } from '../testing/shell.ts'
 import { BuiltPackages } from './testing/built-packages.ts'
@@ -18,7 +20,7 @@ import { Sender, succeed } from './testing/sender.ts'
 import { copyWith, NEXT_VERSION, ROOT, VERSION } from './testing/versions.ts'
 
 const ON_LINUX = { skip: process.platform !== 'linux' && 'NOT RUN: executables are built on Linux' }
-const ON_DEBIAN = needs('mmdebstrap', 'dpkg-deb', 'ip', 'unshare', 'nsenter')
+const ON_DEBIAN = needs('mmdebstrap', 'dpkg-deb', 'ip', 'unshare', 'nsenter', 'curl')
 
 const built = new BuiltPackages()
 after(() => built.remove())
@@ -75,16 +77,7 @@ test('the executable loads every module and dependency, in workers too, and read
 async function firstMachine(t: TestContext, machine: EmptyDebian, folder: string): Promise<{ agent: Agent; sender: Sender; join: string }> {
   const cluster = await Cluster.open(t)
   const dataDirectory = path.join(cluster.directory, 'data')
-  await runProgram(process.execPath, [
-    path.join(ROOT, 'dist/cli/main.js'),
-    'init',
-    '--data',
-    dataDirectory,
-    '--name',
-    's',
-    '--address',
-    ADDRESSES.neighbour,
-  ])
+  await succeed(runCli('init', '--data', dataDirectory, '--name', 's', '--address', ADDRESSES.neighbour))
   const agent = await cluster.start('s', {
     dataDirectory,
     launcher: machine.launcher,
@@ -266,17 +259,30 @@ async function releasesAsInTheManual(t: TestContext, machine: EmptyDebian, sende
   assert.equal(await example.served(), 'v1')
 }
 
-/** A machine with podman and both versions of the image. */
-async function hostWithImages(t: TestContext): Promise<EngineHost | undefined> {
-  const host = await EngineHost.open(t, 'podman', 'runc', 'curl', 'mmdebstrap')
-  if (host === undefined) return undefined
-  for (const version of [VERSION, NEXT_VERSION]) await succeed(host.run('podman', 'load', '-i', await built.image(version)))
-  return host
-}
+test('the chart names its image by a tag, a digest or both', WITH_HELM, async () => {
+  const digest = `sha256:${'a'.repeat(64)}`
+  for (const [tag, ending] of [
+    ['1.2.3', ':1.2.3'],
+    [digest, `@${digest}`],
+    [`@${digest}`, `@${digest}`],
+    [`1.2.3@${digest}`, `:1.2.3@${digest}`],
+  ]) {
+    const images = JSON.stringify(await render(`image.tag="${tag}"`)).matchAll(/"image":"polycast([^"]*)"/g)
+    assert.deepEqual(new Set([...images].map((match) => match[1])), new Set([ending]))
+  }
+})
 
-test('the image, read-only and for a user other than root', async (t) => {
-  const host = await hostWithImages(t)
+test('a machine with podman and both versions of the image', async (t) => {
+  const host = await EngineHost.open(t, 'podman', 'runc', 'curl', 'mmdebstrap')
   if (host === undefined) return
+  for (const version of [VERSION, NEXT_VERSION]) await succeed(host.run('podman', 'load', '-i', await built.image(version)))
+  await t.test('the pods of the chart form a cluster, set up the engine and set it back, and replace lost members', WITH_HELM, () =>
+    runPods(host),
+  )
+  await t.test('the image, read-only and for a user other than root', (step) => runAndRemoveImage(step, host))
+})
+
+async function runAndRemoveImage(t: TestContext, host: EngineHost): Promise<void> {
   const cluster = await Cluster.open(t)
   const source = await cluster.start('s', { launcher: ['nsenter', `--net=${host.at('/proc/1/ns/net')}`] })
   const flags = [
@@ -315,29 +321,16 @@ test('the image, read-only and for a user other than root', async (t) => {
   await host.stop('m')
   await succeed(host.run('podman', 'rmi', '--all'))
   await sender.assertKept('first')
-})
+}
 
-test('the chart names its image by a tag, a digest or both', WITH_HELM, async () => {
-  const digest = `sha256:${'a'.repeat(64)}`
-  for (const [tag, ending] of [
-    ['1.2.3', ':1.2.3'],
-    [digest, `@${digest}`],
-    [`@${digest}`, `@${digest}`],
-    [`1.2.3@${digest}`, `:1.2.3@${digest}`],
-  ]) {
-    const images = JSON.stringify(await render(`image.tag="${tag}"`)).matchAll(/"image":"polycast([^"]*)"/g)
-    assert.deepEqual(new Set([...images].map((match) => match[1])), new Set([ending]))
-  }
-})
-
-test('the pods of the chart form a cluster, set up the engine and set it back, and replace lost members', WITH_HELM, async (t) => {
-  const host = await hostWithImages(t)
-  if (host === undefined) return
+async function runPods(host: EngineHost): Promise<void> {
   const pods = await Pods.open(host)
   const inSeed = (...args: string[]): Promise<string> =>
     succeed(host.run('podman', '--runtime=runc', 'exec', 'polycast-seeds-0', 'polycast', ...args))
+  const askSeed = <T>(route: string): Promise<T> => pods.ask('polycast-seeds-0', 7848, route)
+  const members = async () => (await askSeed<MemberList>('/v1/members')).members
   const areAlive = (count: number) =>
-    until(`${count} pods are alive`, async () => (await inSeed('members')).split(' alive ').length > count)
+    until(`${count} pods are alive`, async () => (await members()).filter(({ status }) => status === 'alive').length >= count)
   const engine = host.at(`${NODE_ROOT}/etc/docker/daemon.json`)
   await putFile(engine, '{}\n')
   await putFile(host.at(`${NODE_ROOT}/etc/ssl/certs/ca-certificates.crt`), '# of the node\n')
@@ -356,7 +349,9 @@ test('the pods of the chart form a cluster, set up the engine and set it back, a
 
   await inSeed('rate', '--upload', '16KiB')
   const id = (await inSeed('send', '/usr/lib/polycast/koffi.node', '--to', 'name=node', '--detach')).trim()
-  await until('the first bytes arrive', async () => /"haveBytes": ?[1-9]/.test(await inSeed('deliveries', 'show', id, '--json')))
+  await until('the first bytes arrive', async () =>
+    (await askSeed<DeliveryInfo>(`/v1/deliveries/${id}`)).members.some(({ haveBytes }) => haveBytes > 0),
+  )
   const stopped = host.stop('node')
   await until('the old pod waits', () => host.said('node').includes('waiting for transfers'))
   await inSeed('rate', '--upload', '0')
@@ -365,7 +360,7 @@ test('the pods of the chart form a cluster, set up the engine and set it back, a
   const key = installed.filter(({ kind }) => kind === 'Secret')
   const upgraded = await render(...settings, `image.tag="${NEXT_VERSION}"`, 'engines="undo"', 'gossipKeySecret="polycast-gossip"')
   await pods.start('node', [...upgraded, ...key])
-  await until('the new version is a member', async () => (await inSeed('members', '--detailed')).includes(` ${NEXT_VERSION} `))
+  await until('the new version is a member', async () => (await members()).some(({ version }) => version === NEXT_VERSION))
   assert.equal(readFileSync(engine, 'utf8'), '{}\n')
   await Promise.all(['node', 'polycast-seeds-0'].map((pod) => host.stop(pod)))
 
@@ -379,6 +374,11 @@ test('the pods of the chart form a cluster, set up the engine and set it back, a
   const [, said] = await Promise.all(['polycast-seeds-1', 'node'].map((pod) => pods.start(pod, complete)))
   assert.match(said!, /setup has failed/)
   await areAlive(3)
+  // The second seed gets its copies some time after it has joined. Its API would also list the tokens that only the first one has.
+  await until('the second seed has both tokens on its disk', () => {
+    const records = readFileSync(host.at('/root/claims/polycast-seeds-1/records'), 'latin1').split('"subject":')
+    return ['nodes', 'seeds'].every((group) => records.some((one) => one.startsWith('"token/') && one.includes(`\\"${group}\\"`)))
+  })
 
   await Promise.all(['polycast-seeds-0', 'node'].map((pod) => pods.lose(pod)))
   pods.serving = 1
@@ -387,7 +387,7 @@ test('the pods of the chart form a cluster, set up the engine and set it back, a
   await inSeed('send', '/etc/passwd', '--to', 'all')
   await Promise.all(['node', 'polycast-seeds-0', 'polycast-seeds-1'].map((pod) => host.stop(pod)))
   assert.deepEqual(readdirSync(host.at(`${NODE_ROOT}/srv/app`)).toSorted(), ['busybox', 'koffi.node', 'passwd'])
-})
+}
 
 const OTHER =
   process.arch === 'x64'

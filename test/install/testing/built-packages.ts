@@ -1,12 +1,14 @@
 /** The packages for this machine's processor in two versions. Each is built when a test first asks for it, without compression. */
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { buildDeb } from '../../../tools/packaging/deb.ts'
-import { buildExecutable, installDependencies, type Dependencies, type Executable } from '../../../tools/packaging/executable.ts'
+import { buildExecutable, type Dependencies, type Executable } from '../../../tools/packaging/executable.ts'
+import { readJson } from '../../../tools/packaging/file-tree.ts'
 import { imageBase } from '../../../tools/packaging/image-base.ts'
 import { buildImage, writeArchive } from '../../../tools/packaging/image.ts'
 import { stagePackage } from '../../../tools/packaging/npm-package.ts'
+import { runProgram } from '../../../tools/packaging/run-program.ts'
 import { ownArchitecture } from '../../../tools/packaging/runtime.ts'
 import { copyWith, ROOT, VERSION } from './versions.ts'
 
@@ -25,8 +27,16 @@ export class BuiltPackages {
     return this.#once('staged', (folder) => stagePackage(ROOT, folder).then(() => folder))
   }
 
+  /** They are copied from this clone, which has the versions of the lock file. The test for the other processor has npm install them. */
   dependencies(): Promise<Dependencies> {
-    return this.#once('dependencies', (folder) => installDependencies(ROOT, folder, ownArchitecture()))
+    return this.#once('dependencies', async (folder) => {
+      const { packages } = await readJson<{ packages: Record<string, { dev?: boolean }> }>(path.join(ROOT, 'package-lock.json'))
+      const isAtTop = (name: string): boolean => name.lastIndexOf('node_modules/') === 0 && existsSync(path.join(ROOT, name))
+      const shipped = Object.keys(packages).filter((name) => isAtTop(name) && packages[name]!.dev !== true)
+      mkdirSync(folder)
+      await runProgram('cp', ['-R', '--parents', ...shipped, folder], { cwd: ROOT })
+      return { folder, architecture: ownArchitecture() }
+    })
   }
 
   /** It is called `polycast-VERSION`. */

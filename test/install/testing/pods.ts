@@ -8,6 +8,7 @@ import { putFile } from '../../../tools/packaging/file-tree.ts'
 import { runProgram } from '../../../tools/packaging/run-program.ts'
 import type { EngineHost } from '../../testing/engine-host.ts'
 import { pathOf } from '../../testing/shell.ts'
+import { askDistantApi } from './distant-api.ts'
 import { succeed } from './sender.ts'
 import { ROOT } from './versions.ts'
 
@@ -141,6 +142,12 @@ export class Pods {
   /** Asks the pod's readiness probe once. */
   async isReady(pod: string): Promise<boolean> {
     return (await this.#host.run(...this.#probes.get(pod)!)).code === 0
+  }
+
+  /** Reads from the API of a seed, which listens on `port`. */
+  ask<T>(seed: string, port: number, route: string): Promise<T> {
+    const launcher = ['nsenter', `--net=${this.#host.at(`/run/netns/${seed}`)}`]
+    return askDistantApi({ launcher, http: `127.0.0.1:${port}`, dataDirectory: this.#host.at(`/root/claims/${seed}`) }, 'GET', route)
   }
 
   /** Stops the pod, and deletes its data directory. */

@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
+import type { MemberList } from '#src/agent/api/http/api.js'
 import { putFile } from '../../../tools/packaging/file-tree.ts'
 import { until, type Agent, type CliResult } from '../../testing/cluster.ts'
+import { askDistantApi } from './distant-api.ts'
 import type { EmptyDebian } from './empty-debian.ts'
 import { ROOT } from './versions.ts'
 
@@ -31,7 +33,10 @@ export class ReleaseExample {
       if (language === 'sh') await this.#machine.must(text)
       else await putFile(this.#machine.at(file ?? assert.fail(`this block names no file:\n${text}`)), text)
     }
-    await until('the restarted agent is a member', async () => /^m +alive .*role=web/m.test((await this.#sender.cli('members')).stdout))
+    await until('the restarted agent is a member', async () => {
+      const { members } = await askDistantApi<MemberList>(this.#sender, 'GET', '/v1/members')
+      return members.some(({ name, status, tags }) => name === 'm' && status === 'alive' && tags['role'] === 'web')
+    })
   }
 
   /** Releases a web server that answers with its version. It cannot start unless `mode` lets it be executed. */
