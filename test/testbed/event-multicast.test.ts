@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
-import { keyFlags, metricsOf, startOn } from './testing/host-agents.ts'
+import { keyFlags, startOn } from './testing/host-agents.ts'
+import { metricsOf } from './testing/host-api.ts'
 import { Lan } from './testing/lan.ts'
 
 /** h0 to h5. Multicast does not reach the last one. */
@@ -26,8 +27,8 @@ const METRICS: Readonly<Record<keyof Counts, string>> = {
   payloadsSent: 'polycast_event_payloads_sent_total',
 }
 
-async function countsOf(lan: Lan, agent: Agent, k: number): Promise<Counts> {
-  const metrics = await metricsOf(lan, k, agent)
+async function countsOf(agent: Agent): Promise<Counts> {
+  const metrics = await metricsOf(agent)
   const value = (name: keyof Counts): number => metrics.get(METRICS[name]) ?? NaN
   return {
     reached: value('reached'),
@@ -62,7 +63,7 @@ test('events ride multicast where it reaches, and the tree brings them to who is
   // At the same time: the order in which they come shapes the tree, whose copies are counted here.
   const others = await Promise.all([1, 2, 3, 4, 5].map((host) => startOn(cluster, lan, host, { flags, join: [first] })))
   const agents = [first, ...others]
-  const counts = (): Promise<Counts[]> => Promise.all(agents.map((agent, k) => countsOf(lan, agent, k)))
+  const counts = (): Promise<Counts[]> => Promise.all(agents.map(countsOf))
 
   const monitors = agents.map((agent) => agent.startCli('monitor', '--filter', 'user', '--json'))
   t.after(async () => {
@@ -74,8 +75,8 @@ test('events ride multicast where it reaches, and the tree brings them to who is
     // All but itself and the deaf one; that one reaches all others.
     const most = k === DEAF ? HOSTS - 1 : HOSTS - 2
     let reached = 0
-    await until(`h${k} knows whom it reaches`, async () => (reached = (await countsOf(lan, agent, k)).reached) === most).catch(
-      (error: unknown) => assert.fail(`${String(error)}: ${reached} of ${most}`),
+    await until(`h${k} knows whom it reaches`, async () => (reached = (await countsOf(agent)).reached) === most).catch((error: unknown) =>
+      assert.fail(`${String(error)}: ${reached} of ${most}`),
     )
   }
 

@@ -8,7 +8,8 @@ import { Cluster, until, type Agent } from '../testing/cluster.ts'
 import { listening, needs, outputOf, refusal, shell, startShell } from '../testing/shell.ts'
 import { knowsListeners } from '../testing/topic-lines.ts'
 import { makeVideo, sendForEver } from '../testing/video.ts'
-import { agentsOn, metricsOf } from './testing/host-agents.ts'
+import { agentsOn } from './testing/host-agents.ts'
+import { metricsOf } from './testing/host-api.ts'
 import { Lan } from './testing/lan.ts'
 import { reaches } from './testing/multicast-agents.ts'
 
@@ -20,7 +21,7 @@ test('four hosts that multicast reaches', async (all) => {
   all.after(() => lan.down())
   const cluster = await Cluster.open(all)
   const [source, ...others] = (await agentsOn(cluster, lan, [0, 1, 2, 3])) as [Agent, Agent, Agent, Agent]
-  await reaches(lan, source, others.length)
+  await reaches(source, others.length)
 
   await all.test(
     'behind a firewall that lets only gossip through, subscribers, players and the operator are told why they wait',
@@ -59,7 +60,7 @@ test('four hosts that multicast reaches', async (all) => {
     'a stream goes by a session; a player and another source take it from the group that stream play sends to',
     needs('ffmpeg'),
     async (t) => {
-      const byMulticast = async (): Promise<number> => (await metricsOf(lan, 1, others[0])).get('polycast_multicast_received_bytes_total')!
+      const byMulticast = async (): Promise<number> => (await metricsOf(others[0])).get('polycast_multicast_received_bytes_total')!
       const before = await byMulticast()
       const group = '239.77.0.1:5000'
       const decode = (input: string): string =>
@@ -114,8 +115,7 @@ test('seventeen hosts without multicast', async (all) => {
   all.after(() => lan.down())
   const cluster = await Cluster.open(all)
   const [source, ...others] = (await agentsOn(cluster, lan, hosts, { flags: ['--no-multicast', '--no-discovery'] })) as [Agent, ...Agent[]]
-  const metric = (name: string): Promise<number[]> =>
-    Promise.all(others.map(async (agent, at) => (await metricsOf(lan, at + 1, agent)).get(name)!))
+  const metric = (name: string): Promise<number[]> => Promise.all(others.map(async (agent) => (await metricsOf(agent)).get(name)!))
 
   await all.test('rare messages to many go by the broadcast trees, and one that hears none of them gets them all the same', async (t) => {
     const subscribers = await Promise.all(others.map((agent) => listening(t, agent, 'rare --count 3')))
@@ -151,7 +151,7 @@ test('seventeen hosts without multicast', async (all) => {
         await outputOf(viewer)
         assert.ok(readFileSync(file(at)).equals(sent), `h${at + 1}`)
       }
-      const copies = (await metricsOf(lan, 0, source)).get('polycast_link_sent_bytes_total')! / sent.length
+      const copies = (await metricsOf(source)).get('polycast_link_sent_bytes_total')! / sent.length
       t.diagnostic(`the source has sent ${copies} copies`)
       assert.ok(copies < 2, `${copies} copies`)
     },

@@ -4,19 +4,30 @@
  */
 import assert from 'node:assert/strict'
 import path from 'node:path'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { isSessionGroup } from '#src/agent/cluster/multicast/session/groups.js'
 import { Cluster, MIB, until, type Agent } from '../testing/cluster.ts'
 import { agentsOn, keyFlags, startOn } from './testing/host-agents.ts'
+import { limitUpload, membersOf, partialBytes } from './testing/host-api.ts'
 import { HostProgram } from './testing/host-program.ts'
 import type { HostileAnswer, HostileOrder, Malice } from './testing/hostile-host.ts'
 import { Lan } from './testing/lan.ts'
-import { ALWAYS_MULTICAST, reachable, sessionAt } from './testing/multicast-agents.ts'
-import { Sending } from './testing/sending.ts'
+import {
+  ALWAYS_MULTICAST,
+  assertMostlyByMulticast,
+  beginCrawling,
+  beginTogether,
+  deliversByMulticast,
+  reaches,
+  sessionAt,
+} from './testing/multicast-agents.ts'
 
 const SMALL_BUFFERS = path.join(import.meta.dirname, 'testing/small-buffers.js')
-const SIZE = 32 * MIB
+const SIZE = 8 * MIB
+/** At this rate, `SIZE` outlasts an attack or a fault. */
+const STEADY_RATE = '2MiB'
 const DOWN_MS = 1500
 const HELD_UP_MS = 20
 const MALICES: readonly Malice[] = ['garbage', 'replay', 'mutated', 'header']
@@ -47,128 +58,136 @@ function ownPorts(lan: Lan, host: number): number[] {
   return own.map(({ port }) => port)
 }
 
-test('garbage, replays and a storm of requests from a host without the key', async (t) => {
-  const lan = Lan.up({ prefix: 'mchost', hosts: 4, rate: '200mbit' })
+/** The cluster that is attacked has h0 to h4, and the second one has h5 to h7. */
+const SECOND_HOSTS = [5, 6, 7]
+const HOSTILE_HOST = 8
+
+interface Bed {
+  readonly lan: Lan
+  readonly cluster: Cluster
+  readonly flags: readonly string[]
+  readonly sender: Agent
+  readonly receivers: readonly [Agent, Agent, Agent, Agent]
+}
+
+test('multicast among hostile hosts, other clusters and changing interfaces', async (t) => {
+  const lan = Lan.up({ prefix: 'mchost', hosts: HOSTILE_HOST + 1, rate: '200mbit' })
   t.after(() => lan.down())
   const cluster = await Cluster.open(t)
-  const [sender, ...receivers] = await agentsOn(cluster, lan, [0, 1, 2], { flags: [...ALWAYS_MULTICAST, ...(await keyFlags(cluster))] })
-  await reachable(cluster, sender!, receivers)
-  const mallory = new Mallory(lan, 3)
-  const before = lan.counters()
+  const flags = [...ALWAYS_MULTICAST, ...(await keyFlags(cluster)), '--gossip-label', 'one']
+  const [sender, ...receivers] = (await agentsOn(cluster, lan, [0, 1, 2, 3, 4], { flags })) as [Agent, Agent, Agent, Agent, Agent]
+  await reaches(sender, receivers.length)
+  const bed: Bed = { lan, cluster, flags, sender, receivers }
+  lan.spoof(HOSTILE_HOST, lan.address(0))
+
+  await t.test('garbage, replays and a storm of requests from a host without the key', (c) => attacked(c, bed))
+  await t.test('a second cluster on the LAN, with receive buffers of the stock 208 KiB', (c) => besideSecondCluster(c, bed))
+  await t.test('an interface goes down and comes up in mid-transfer', () => interfaceDown(bed))
+  await t.test('a host loses its address for a while in mid-transfer, another one comes back at a new one', () => readdressed(bed))
+})
+
+async function attacked(t: TestContext, { lan, cluster, sender, receivers }: Bed): Promise<void> {
+  const mallory = new Mallory(lan, HOSTILE_HOST)
   const quiet = new Set(ownPorts(lan, 0))
-  const begun = await Sending.begin(cluster, sender!, 'app.bin', SIZE)
+  const begun = await beginCrawling(cluster, sender, receivers, 'attacked.bin', SIZE)
   const { address, port } = await sessionAt(lan, 1)
   // The new ports are those at which the session takes the receivers' answers.
   const control = ownPorts(lan, 0).filter((one) => !quiet.has(one))
   assert.ok(control.length > 0, 'the sender listens to what receivers answer')
   await mallory.listen(address, port)
   await until('packets of the session were taken up', async () => (await mallory.send('replay', address, port, 0, 1)) > 50)
+  // Copies are counted from here, because the swarm repeats chunks while the session starts.
+  const lackingBytes = SIZE - Math.min(...(await Promise.all(receivers.map(partialBytes))))
+  const before = lan.counters()
+  await limitUpload(sender, STEADY_RATE)
   // First it poses as the sender to the group, then as a receiver to the sender, with recorded and altered datagrams.
-  lan.spoof(3, lan.address(0))
-  let made = 0
-  for (const how of MALICES) made = await mallory.send(how, address, port, 1500, 8)
-  assert.ok(made > 0, 'it has taken up packets of the session')
+  for (const how of MALICES) await mallory.send(how, address, port, 1500, 8)
   for (const how of MALICES) for (const to of control) await mallory.send(how, lan.address(0), to, 1500, 8)
-  const byMulticast = await begun.delivered(receivers)
-  for (const bytes of byMulticast) assert.ok(bytes > 0.8 * SIZE, `${byMulticast.join(', ')} of ${SIZE} bytes came by multicast`)
-  const sent = lan.counters()['h0']!.tx - before['h0']!.tx
-  assert.ok(sent < 1.4 * SIZE, `the sender sent ${sent} bytes for ${SIZE}`)
-  t.diagnostic(`made of ${made} packets; the sender sent ${(sent / SIZE).toFixed(2)} F; by multicast ${byMulticast.join(', ')}`)
-})
+  await limitUpload(sender, '0')
+  await assertMostlyByMulticast(begun, receivers)
+  const copies = (lan.counters()['h0']!.tx - before['h0']!.tx) / lackingBytes
+  t.diagnostic(`${copies.toFixed(2)} copies`)
+  assert.ok(copies < 1.4, `${copies} copies`)
+}
 
-test('two clusters on one LAN, at the same time, and the packets of one in the group of the other', async (t) => {
-  const lan = Lan.up({ prefix: 'mctwo', hosts: 7, rate: '200mbit' })
-  t.after(() => lan.down())
-  const [one, two] = [await Cluster.open(t), await Cluster.open(t)]
-  const first = await agentsOn(one, lan, [0, 1, 2], { flags: [...ALWAYS_MULTICAST, ...(await keyFlags(one)), '--gossip-label', 'one'] })
-  const second = await agentsOn(two, lan, [3, 4, 5], { flags: [...ALWAYS_MULTICAST, ...(await keyFlags(two)), '--gossip-label', 'two'] })
-  await reachable(one, first[0]!, first.slice(1))
-  await reachable(two, second[0]!, second.slice(1))
-  const sendings = [await Sending.begin(one, first[0]!, 'one.bin', SIZE), await Sending.begin(two, second[0]!, 'two.bin', SIZE)] as const
-  const [groupOfOne, groupOfTwo] = [await sessionAt(lan, 1), await sessionAt(lan, 4)]
-  // One group's packets in the other's, and seemingly from its sender: as if both had taken the same address.
-  const mallory = new Mallory(lan, 6)
-  await mallory.listen(groupOfOne.address, groupOfOne.port)
-  lan.spoof(6, lan.address(3))
-  await until(
-    'packets of the first were taken up',
-    async () => (await mallory.send('replay', groupOfTwo.address, groupOfTwo.port, 1, 1)) > 50,
-  )
-  await mallory.send('replay', groupOfTwo.address, groupOfTwo.port, 4000, 8)
-  for (const bytes of await sendings[0].delivered(first.slice(1))) assert.ok(bytes > 0.8 * SIZE)
-  for (const bytes of await sendings[1].delivered(second.slice(1))) assert.ok(bytes > 0.8 * SIZE)
-  for (const agents of [first, second]) {
-    for (const agent of agents) assert.equal((await agent.members()).length, agents.length, `${agent.name} knows its own cluster alone`)
-  }
-})
+async function besideSecondCluster(t: TestContext, { lan, cluster, sender, receivers }: Bed): Promise<void> {
+  const other = await Cluster.open(t)
+  const flags = [...ALWAYS_MULTICAST, ...(await keyFlags(other)), '--gossip-label', 'two']
+  const environment = [`NODE_OPTIONS=--import=${pathToFileURL(SMALL_BUFFERS).href}`]
+  for (const host of SECOND_HOSTS) lan.rate(host, '1gbit')
+  const [h5, h6, h7] = (await agentsOn(other, lan, SECOND_HOSTS, { flags, environment })) as [Agent, Agent, Agent]
+  await reaches(h5, 2)
 
-test('an interface goes down and comes up in mid-transfer', async (t) => {
-  const lan = Lan.up({ prefix: 'mcdown', hosts: 4, rate: '100mbit' })
-  t.after(() => lan.down())
-  const cluster = await Cluster.open(t)
-  const [sender, ...receivers] = await agentsOn(cluster, lan, [0, 1, 2, 3], { flags: ALWAYS_MULTICAST })
-  await reachable(cluster, sender!, receivers)
-  const begun = await Sending.begin(cluster, sender!, 'app.bin', SIZE)
-  await sessionAt(lan, 1)
+  await t.test('both send at the same time, and the packets of one come in the group of the other', async () => {
+    const [first, second] = await Promise.all([
+      beginCrawling(cluster, sender, receivers, 'one.bin', SIZE),
+      beginCrawling(other, h5, [h6, h7], 'two.bin', SIZE),
+    ])
+    const [attackedGroup, recordedGroup] = [await sessionAt(lan, 1), await sessionAt(lan, 6)]
+    // One group's packets in the other's, and seemingly from its sender: as if both had taken the same address.
+    const mallory = new Mallory(lan, HOSTILE_HOST)
+    const replay = (count: number): Promise<number> => mallory.send('replay', attackedGroup.address, attackedGroup.port, count, 8)
+    await mallory.listen(recordedGroup.address, recordedGroup.port)
+    await until('packets of the second were taken up', async () => (await replay(0)) > 50)
+    for (const one of [sender, h5]) await limitUpload(one, STEADY_RATE)
+    await replay(4000)
+    for (const one of [sender, h5]) await limitUpload(one, '0')
+    await assertMostlyByMulticast(first, receivers)
+    await assertMostlyByMulticast(second, [h6, h7])
+    for (const { agents } of [cluster, other]) {
+      for (const agent of agents) assert.equal((await membersOf(agent)).length, agents.length, `${agent.name} knows its own cluster alone`)
+    }
+  })
+
+  await t.test('its buffers overflow, and the delivery ends by multicast', async (c) => {
+    const begun = await beginTogether(other, h5, [h6, h7], 'overflow.bin', 4 * SIZE)
+    const { port } = await sessionAt(lan, 6)
+    let drops = 0
+    // The receiver gets no CPU for a moment now and then. The moment grows until the buffer overflows, whatever the sender's rate.
+    for (let heldUpMs = HELD_UP_MS; !begun.isOver; heldUpMs = drops > 0 ? HELD_UP_MS : 2 * heldUpMs) {
+      h6.signal('SIGSTOP')
+      await sleep(heldUpMs)
+      const sockets = lan.udpSockets(6).filter((socket) => socket.port === port && isSessionGroup(socket.address))
+      drops = Math.max(drops, ...sockets.map((socket) => socket.drops))
+      h6.signal('SIGCONT')
+      await sleep(4 * HELD_UP_MS)
+    }
+    c.diagnostic(`${drops} packets dropped at h6; by multicast: ${(await begun.delivered([h6, h7])).join(', ')} of ${4 * SIZE}`)
+    assert.ok(drops > 0, 'its buffer overflowed')
+    await assertMostlyByMulticast(begun, [h7])
+  })
+}
+
+async function interfaceDown({ lan, cluster, sender, receivers }: Bed): Promise<void> {
+  const begun = await beginCrawling(cluster, sender, receivers, 'down.bin', SIZE)
   lan.link(1, 'down')
-  await new Promise((resolve) => setTimeout(resolve, DOWN_MS))
+  await limitUpload(sender, STEADY_RATE)
+  await sleep(DOWN_MS)
   lan.link(1, 'up')
-  const byMulticast = await begun.delivered(receivers)
-  for (const bytes of byMulticast.slice(1)) assert.ok(bytes > 0.8 * SIZE, 'the others have not noticed')
-  t.diagnostic(`by multicast: ${byMulticast.join(', ')} of ${SIZE}`)
-  await reachable(cluster, sender!, receivers)
-})
+  await limitUpload(sender, '0')
+  await begun.receipts(receivers)
+  await assertMostlyByMulticast(begun, receivers.slice(1))
+  await deliversByMulticast(cluster, sender, receivers, 'up')
+}
 
-test('a host loses its address for a while in mid-transfer, another one comes back at a new one', async (t) => {
-  const lan = Lan.up({ prefix: 'mcaddr', hosts: 5, rate: '100mbit' })
-  t.after(() => lan.down())
-  const cluster = await Cluster.open(t)
-  const [sender, ...receivers] = await agentsOn(cluster, lan, [0, 1, 2, 3, 4], { flags: ALWAYS_MULTICAST })
-  const [h1, h2, h3, h4] = receivers as [Agent, Agent, Agent, Agent]
-  await reachable(cluster, sender!, receivers)
-  const begun = await Sending.begin(cluster, sender!, 'app.bin', 2 * SIZE)
-  await sessionAt(lan, 1)
+async function readdressed({ lan, cluster, flags, sender, receivers }: Bed): Promise<void> {
+  const [h1, h2, h3, h4] = receivers
+  const begun = await beginCrawling(cluster, sender, receivers, 'readdressed.bin', SIZE)
   const address = lan.address(1)
   lan.readdress(1, '10.77.9.1')
   await h2.end('SIGKILL')
   lan.readdress(2, '10.77.9.2')
-  const again = await startOn(cluster, lan, 2, { join: [sender!] })
-  await new Promise((resolve) => setTimeout(resolve, DOWN_MS))
+  const again = await startOn(cluster, lan, 2, { flags, join: [sender] })
+  await limitUpload(sender, STEADY_RATE)
+  await sleep(DOWN_MS)
   lan.readdress(1, address)
-  const byMulticast = await begun.delivered([h1, again, h3, h4])
-  for (const bytes of byMulticast.slice(2)) assert.ok(bytes > 1.6 * SIZE, 'the others have not noticed')
-  t.diagnostic(`by multicast: ${byMulticast.join(', ')} of ${2 * SIZE}`)
+  await limitUpload(sender, '0')
+  await begun.receipts([h1, again])
+  await assertMostlyByMulticast(begun, [h3, h4])
   assert.equal(again.logged('name-conflict').length, 0)
   // An address that fell silent without refusals keeps its name for as long as a stalled host would.
   await until('the sender knows it at its new address', async () =>
-    (await sender!.members()).some(({ name, address, status }) => name === again.name && status === 'alive' && address === lan.address(2)),
+    (await membersOf(sender)).some(({ name, address, status }) => name === again.name && status === 'alive' && address === lan.address(2)),
   )
-  await reachable(cluster, sender!, [h1, again, h3, h4])
-})
-
-test('receive buffers of the stock 208 KiB overflow, and the delivery ends by multicast', async (t) => {
-  const lan = Lan.up({ prefix: 'mcsmall', hosts: 4, rate: '1gbit', portBufferMs: 8 })
-  t.after(() => lan.down())
-  const cluster = await Cluster.open(t)
-  const small = `NODE_OPTIONS=--import=${pathToFileURL(SMALL_BUFFERS).href}`
-  const [sender, ...receivers] = await agentsOn(cluster, lan, [0, 1, 2, 3], { flags: ALWAYS_MULTICAST, environment: [small] })
-  await reachable(cluster, sender!, receivers)
-  const begun = await Sending.begin(cluster, sender!, 'app.bin', 2 * SIZE)
-  const { port } = await sessionAt(lan, 1)
-  let drops = 0
-  let isOver = false
-  void begun.result.finally(() => (isOver = true))
-  // The receiver gets no CPU for a moment now and then. The moment grows until the buffer overflows, whatever the sender's rate.
-  for (let heldUpMs = HELD_UP_MS; !isOver; heldUpMs = drops > 0 ? HELD_UP_MS : 2 * heldUpMs) {
-    receivers[0]!.signal('SIGSTOP')
-    await new Promise((resolve) => setTimeout(resolve, heldUpMs))
-    const sockets = lan.udpSockets(1).filter((socket) => socket.port === port && isSessionGroup(socket.address))
-    drops = Math.max(drops, ...sockets.map((socket) => socket.drops))
-    receivers[0]!.signal('SIGCONT')
-    await new Promise((resolve) => setTimeout(resolve, 4 * HELD_UP_MS))
-  }
-  const byMulticast = await begun.delivered(receivers)
-  assert.ok(drops > 0, 'its buffer overflowed')
-  for (const bytes of byMulticast.slice(1)) assert.ok(bytes > 1.6 * SIZE, 'the others got it by multicast')
-  t.diagnostic(`${drops} packets dropped at h1; by multicast: ${byMulticast.join(', ')} of ${2 * SIZE}`)
-})
+  await deliversByMulticast(cluster, sender, [h1, again, h3, h4], 'back')
+}

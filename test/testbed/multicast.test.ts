@@ -8,8 +8,9 @@ import { isSessionGroup } from '#src/agent/cluster/multicast/session/groups.js'
 import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import { Cluster, eventsOf, hashOf, MIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 import { agentsOn } from './testing/host-agents.ts'
+import { limitUpload, partialBytes } from './testing/host-api.ts'
 import { Lan } from './testing/lan.ts'
-import { ALWAYS_MULTICAST, reaches } from './testing/multicast-agents.ts'
+import { ALWAYS_MULTICAST, beginCrawling, CRAWL, reaches } from './testing/multicast-agents.ts'
 import { Sending } from './testing/sending.ts'
 
 const RECEIVERS = 4
@@ -27,20 +28,27 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
   const cluster = await Cluster.open(t)
   const agents = await agentsOn(cluster, lan, [0, 1, 2, 3, 4], { flags: ALWAYS_MULTICAST })
   const [origin, ...receivers] = agents as [Agent, ...Agent[]]
-  const [, h2, h3] = receivers as [Agent, Agent, Agent, Agent]
-  await reaches(lan, origin, RECEIVERS)
+  const [h1, h2, , h4] = receivers as [Agent, Agent, Agent, Agent]
+  await reaches(origin, RECEIVERS)
 
   const sentByOrigin = (): number => lan.counters()['h0']!.tx
 
-  /** Sends a file to all; gives the receipts, and how many copies left the sender. */
+  /**
+   * Sends a file to all; gives the receipts, and how many copies left the sender. With `hearers`, the sender crawls until they are in the
+   * session and `meanwhile` has ended.
+   */
   const send = async (
     name: string,
     bytes: Buffer,
+    hearers: readonly Agent[] = [],
     meanwhile: () => Promise<void> = () => Promise.resolve(),
   ): Promise<{ receipts: Map<string, Receipt>; copies: number }> => {
     const before = sentByOrigin()
-    const sending = await Sending.begin(cluster, origin, name, bytes)
+    const sending = await (hearers.length > 0
+      ? beginCrawling(cluster, origin, hearers, name, bytes)
+      : Sending.begin(cluster, origin, name, bytes))
     await meanwhile()
+    await limitUpload(origin, '0')
     await sending.result
     const copies = (sentByOrigin() - before) / bytes.length
     const receipts = await sending.receipts(receivers)
@@ -51,9 +59,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
   }
   /** Waits until something of a delivery is at an agent. */
   const begun = (agent: Agent, leastBytes: number): Promise<void> =>
-    until(`${leastBytes} bytes are at ${agent.name}`, async () =>
-      (await agent.contents()).some(({ state, haveBytes }) => state === 'partial' && haveBytes > leastBytes),
-    )
+    until(`${leastBytes} bytes are at ${agent.name}`, async () => (await partialBytes(agent)) > leastBytes)
 
   await t.test('a file to four hosts leaves the sender once', async () => {
     const bytes = sampleBytes('four', 16 * MIB)
@@ -86,37 +92,22 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     assert.ok(sent < 4 * MIB, `${sent} bytes were sent again`)
   })
 
-  await t.test('one percent in fifty and one in ten lost: all is right, and repair takes little', async () => {
-    for (const [percent, most] of [
-      [2, 1.35],
-      [10, 1.8],
-    ] as const) {
-      lan.testbed('loss', 'all', String(percent))
-      // Long enough that a retransmitted invitation costs only a small part. A receiver that joins late is sent the blocks that it missed.
-      const { copies } = await send(`loss-${percent}.bin`, sampleBytes(`loss ${percent}`, 32 * MIB))
-      assert.ok(copies < most, `${copies} copies at ${percent} %`)
-    }
-    lan.testbed('loss', 'all', '0')
-    await reaches(lan, origin, RECEIVERS)
-  })
-
   await t.test('a host whose port passes no multicast gets it from its neighbours, not from the sender', async () => {
     lan.multicastFlood(3, false)
-    await reaches(lan, origin, RECEIVERS - 1)
-    const bytes = sampleBytes('blocked', 16 * MIB)
-    const { receipts, copies } = await send('blocked.bin', bytes)
+    await reaches(origin, RECEIVERS - 1)
+    // While the session is slow, the sender offers chunks that still wait in its queue, and h3 takes a few MiB. The size dwarfs those.
+    const bytes = sampleBytes('blocked', 32 * MIB)
+    const { receipts, copies } = await send('blocked.bin', bytes, [h1, h2, h4])
     for (const [name, receipt] of receipts) {
       if (name === 'h3') assert.equal(receipt.multicastBytes, 0)
       else assertMostly(receipt, bytes)
     }
     assert.ok(copies < 1.4, `${copies} copies`)
-    lan.multicastFlood(3, true)
-    await reaches(lan, origin, RECEIVERS)
   })
 
   await t.test('a rate holds for the uplink of each host, by multicast and by the swarm together', async () => {
     lan.multicastFlood(3, false)
-    await reaches(lan, origin, RECEIVERS - 1)
+    await reaches(origin, RECEIVERS - 1)
     const file = await cluster.file('rated.bin', sampleBytes('rated', 12 * MIB))
     const before = lan.counters()
     const begunAt = performance.now()
@@ -129,36 +120,32 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     // The rate is that of the chunks: headers and gossip come on top.
     for (const rate of rates) assert.ok(rate < 1.15 * 16, `${rate} Mbit/s`)
     lan.multicastFlood(3, true)
-    await reaches(lan, origin, RECEIVERS)
+    await reaches(origin, RECEIVERS)
   })
 
   await t.test('a port that passes no more in the middle: its host goes on by the swarm, the others by multicast', async () => {
-    const bytes = sampleBytes('middle', 32 * MIB)
-    const { receipts } = await send('middle.bin', bytes, async () => {
-      await begun(h3, 2 * MIB)
-      lan.multicastFlood(3, false)
-    })
+    const bytes = sampleBytes('middle', 8 * MIB)
+    const { receipts } = await send('middle.bin', bytes, receivers, () => Promise.resolve(lan.multicastFlood(3, false)))
     for (const [name, receipt] of receipts) {
       const { multicastBytes = 0 } = receipt
       if (name === 'h3') assert.ok(multicastBytes > 0 && multicastBytes < bytes.length, `${multicastBytes} bytes`)
       else assertMostly(receipt, bytes)
     }
     lan.multicastFlood(3, true)
-    await reaches(lan, origin, RECEIVERS)
+    await reaches(origin, RECEIVERS)
   })
 
   await t.test('two senders at once', async () => {
-    const [, , , h4] = receivers
-    await reaches(lan, h4!, RECEIVERS)
-    const senders = [origin, h4!]
-    const limit = (rate: string) => Promise.all(senders.map((sender) => sender.cli('rate', '--upload', rate)))
+    await reaches(h4, RECEIVERS)
+    const senders = [origin, h4]
+    const limit = (rate: string) => Promise.all(senders.map((sender) => limitUpload(sender, rate)))
     const groupsAt = (host: number): number =>
       new Set(lan.udpSockets(host).flatMap(({ address }) => (isSessionGroup(address) ? address : []))).size
     // A receiver that joins late gets the earlier chunks by the swarm. So the senders crawl until all are in both sessions.
-    await limit('512KiB')
-    const bytes = sampleBytes('other sender', 12 * MIB)
-    const sending = await Sending.begin(cluster, h4!, 'other.bin', bytes)
-    const { receipts } = await send('both.bin', sampleBytes('both', 12 * MIB), async () => {
+    await limit(CRAWL)
+    const bytes = sampleBytes('other sender', 8 * MIB)
+    const sending = await Sending.begin(cluster, h4, 'other.bin', bytes)
+    const { receipts } = await send('both.bin', sampleBytes('both', 8 * MIB), [], async () => {
       await until('all have joined', () => agents.every((agent, host) => groupsAt(host) >= (senders.includes(agent) ? 1 : 2)))
       await limit('0')
     })
@@ -167,46 +154,70 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
   })
 
   await t.test('a content that several nodes get at the same time', async () => {
-    const bytes = sampleBytes('got', 16 * MIB)
+    const bytes = sampleBytes('got', 8 * MIB)
     const source = await cluster.file('got.bin', bytes)
     const { stdout } = await origin.cli('get', `file://${source}`, '--json')
     const { contentId } = (JSON.parse(stdout.trim().split('\n').at(-1)!) as { result: { contentId: string } }).result
     const before = sentByOrigin()
     const sessions = origin.logged('a multicast session: receivers were invited').length
     const outputs = receivers.map((receiver) => path.join(receiver.dataDirectory, 'got.bin'))
-    const gets = await Promise.all(receivers.map((receiver, i) => receiver.cli('get', contentId, '--output', outputs[i]!, '--json')))
-    for (const [i, { code, stderr }] of gets.entries()) {
+    // The commands start at different times. The origin crawls, so that the first has not finished when the others begin.
+    await limitUpload(origin, CRAWL)
+    const gets = Promise.all(receivers.map((receiver, i) => receiver.cli('get', contentId, '--output', outputs[i]!, '--json')))
+    await until('a session begins', () => origin.logged('a multicast session: receivers were invited').length > sessions)
+    await limitUpload(origin, '0')
+    for (const [i, { code, stderr }] of (await gets).entries()) {
       assert.equal(code, 0, stderr)
       assert.equal(await hashOf(outputs[i]!), sha256(bytes))
     }
     const copies = (sentByOrigin() - before) / bytes.length
     t.diagnostic(`${copies.toFixed(2)} copies`)
-    assert.ok(origin.logged('a multicast session: receivers were invited').length > sessions)
   })
 
   await t.test('a receiver that is killed and starts again keeps what it had', async () => {
-    const bytes = sampleBytes('killed', 32 * MIB)
+    const bytes = sampleBytes('killed', 12 * MIB)
     let had = 0
-    const { receipts } = await send('killed.bin', bytes, async () => {
-      await begun(h2, 8 * MIB)
+    const { receipts } = await send('killed.bin', bytes, receivers, async () => {
+      await limitUpload(origin, '3MiB')
+      await begun(h2, 5 * MIB)
+      // The last part comes slowly, so that the delivery cannot end first, and the earlier chunks are on the disk.
+      await limitUpload(origin, CRAWL)
+      await begun(h2, 6 * MIB)
       await h2.end('SIGKILL')
       await h2.start()
-      had = (await h2.contents()).filter(({ state }) => state === 'partial').reduce((sum, { haveBytes }) => sum + haveBytes, 0)
+      had = await partialBytes(h2)
     })
     t.diagnostic(`it had ${had} bytes`)
     assert.ok(receipts.get('h2')!.receivedBytes < bytes.length - 4 * MIB, `${receipts.get('h2')!.receivedBytes} bytes received again`)
-    await reaches(lan, origin, RECEIVERS)
+    await reaches(origin, RECEIVERS)
+  })
+
+  // This comes late, because the first loss turns segmentation offload off, and TCP costs more CPU from then on.
+  await t.test('one percent in fifty and one in ten lost: all is right, and repair takes little', async () => {
+    for (const [percent, most] of [
+      [2, 1.35],
+      [10, 1.8],
+    ] as const) {
+      lan.testbed('loss', 'all', String(percent))
+      const { copies } = await send(`loss-${percent}.bin`, sampleBytes(`loss ${percent}`, 12 * MIB), receivers)
+      assert.ok(copies < most, `${copies} copies at ${percent} %`)
+    }
+    lan.testbed('loss', 'all', '0')
+    await reaches(origin, RECEIVERS)
   })
 
   await t.test('a sender that is killed: what its receivers have together, each of them gets', async () => {
     lan.multicastFlood(3, false)
-    await reaches(lan, origin, RECEIVERS - 1)
-    const bytes = sampleBytes('orphans', 24 * MIB)
+    await reaches(origin, RECEIVERS - 1)
+    const bytes = sampleBytes('orphans', 8 * MIB)
+    // So h3 still lacks most when the others have all.
+    lan.rate(3, '8mbit')
     const sending = await Sending.begin(cluster, origin, 'orphans.bin', bytes)
     await until('those that are reached have it', async () => (await hashOf(h2.received('orphans.bin')).catch(() => '')) === sha256(bytes))
     await origin.end('SIGKILL')
     sending.kill('SIGKILL')
     await sending.result
+    lan.rate(3, '100mbit')
     for (const receiver of receivers) {
       await until(`${receiver.name} has it`, async () => (await hashOf(receiver.received('orphans.bin')).catch(() => '')) === sha256(bytes))
     }

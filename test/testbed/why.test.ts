@@ -17,6 +17,7 @@ import type { FullReport } from '#src/agent/operations/doctor/report.js'
 import type { WhyReport } from '#src/agent/operations/why/why-report.js'
 import { Cluster, MIB, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 import { startOn } from './testing/host-agents.ts'
+import { allAlive, ask } from './testing/host-api.ts'
 import { Lan, whyNotRouted } from './testing/lan.ts'
 import { OwnDisk, Throttle, whyNoThrottle } from './testing/throttles.ts'
 
@@ -25,10 +26,14 @@ const MACHINE_HOSTS = [0, 1, 2, 3]
 const NETWORK_HOSTS = [4, 5, 6, 7, 8]
 const ROUTED_HOSTS = [7, 8]
 const SLOW_DISK_HOST = 2
-/** With the profile wan, a member with a starved CPU or a full link is not declared dead. */
-const FLAGS = ['--no-discovery', '--mirror', '127.0.0.1:0', '--keep-free', '0', '--gossip-profile', 'wan']
+/**
+ * A member with a starved CPU or a full link is neither declared dead nor given up as unreachable. Under the CPU quota, the default
+ * timeout of a call leaves it only 0.2 s of CPU for the answer.
+ */
+const PATIENT_FLAGS = ['--gossip-profile', 'wan', '--call-timeout', '2m']
+const FLAGS = ['--no-discovery', '--mirror', '127.0.0.1:0', '--keep-free', '0', ...PATIENT_FLAGS]
 const MBIT = 1e6 / 8
-/** Each look at a delivery starts a process, so there are few. */
+/** The looks at a delivery are few, so that they take no CPU from the cases. */
 const LOOK_PAUSE_MS = 1000
 
 interface Bed {
@@ -194,7 +199,7 @@ async function openBed(t: TestContext): Promise<Bed> {
     async start(hosts) {
       const first = await startOne(hosts[0]!, [])
       const agents = [first, ...(await Promise.all(hosts.slice(1).map((host) => startOne(host, [first]))))]
-      await cluster.joined(...agents)
+      await allAlive(agents)
       return agents
     },
     throttle: (controller, agent) => throttles[throttles.push(new Throttle(controller, agent.pid!)) - 1]!,
@@ -212,7 +217,7 @@ function sender({ cluster }: Bed, agent: Agent): (name: string, mebibytes: numbe
 function untilHas(agent: Agent, name: string, member: string, bytes: number): Promise<void> {
   return until(`${member} has ${bytes} bytes of ${name}`, async () => {
     await sleep(LOOK_PAUSE_MS)
-    const { members } = JSON.parse(await run(agent, 'deliveries', 'show', `${name}-id`, '--json')) as DeliveryInfo
+    const { members } = await ask<DeliveryInfo>(agent, 'GET', `/v1/deliveries/${name}-id`)
     return members.some((one) => one.name === member && one.haveBytes >= bytes)
   })
 }

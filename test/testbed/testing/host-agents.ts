@@ -1,6 +1,7 @@
 /** Agents on the hosts of a LAN, each called after its host. */
 import { randomBytes } from 'node:crypto'
 import type { Agent, AgentStart, Cluster } from '../../testing/cluster.ts'
+import { allAlive } from './host-api.ts'
 import type { Lan } from './lan.ts'
 
 /** The API is on the host's loopback, where the commands of the same host reach it. */
@@ -28,9 +29,9 @@ export async function agentsOn(
   hosts: readonly number[],
   options: Pick<HostAgentStart, 'flags' | 'environment'> = {},
 ): Promise<Agent[]> {
-  const agents: Agent[] = []
-  for (const host of hosts) agents.push(await startOn(cluster, lan, host, { ...options, join: agents.slice(0, 1) }))
-  await cluster.joined(...agents)
+  const first = await startOn(cluster, lan, hosts[0]!, options)
+  const agents = [first, ...(await Promise.all(hosts.slice(1).map((host) => startOn(cluster, lan, host, { ...options, join: [first] }))))]
+  await allAlive(agents)
   return agents
 }
 
@@ -38,14 +39,4 @@ export async function agentsOn(
 export async function keyFlags(cluster: Cluster): Promise<readonly string[]> {
   const key = Buffer.from(randomBytes(32).toString('base64'))
   return ['--gossip-key-file', await cluster.file(`key-${randomBytes(4).toString('hex')}`, key)]
-}
-
-/**
- * All metrics without labels. The API is on the host's loopback. A shell asks it, because a Node process per request would double the time.
- */
-export async function metricsOf(lan: Lan, host: number, agent: Agent): Promise<ReadonlyMap<string, number>> {
-  const [address, port] = agent.http.split(':')
-  const ask = `exec 3<>/dev/tcp/${address}/${port}; printf 'GET /metrics HTTP/1.0\\r\\nHost: ${agent.http}\\r\\n\\r\\n' >&3; cat <&3`
-  const lines = (await lan.runOnHost(host, 'bash', '-c', ask)).split('\n')
-  return new Map(lines.map((line) => line.split(' ')).map(([name = '', value]) => [name, Number(value)]))
 }

@@ -19,11 +19,12 @@ export class Sending {
   readonly result: Promise<CliResult>
   /** Ends only the command, which would otherwise wait for an agent that has gone. */
   readonly kill: RunningCli['kill']
+  isOver = false
 
   private constructor(dest: string, bytes: Buffer, { result, kill }: RunningCli) {
     this.dest = dest
     this.bytes = bytes
-    this.result = result
+    this.result = result.finally(() => (this.isOver = true))
     this.kill = kill
   }
 
