@@ -10,6 +10,8 @@ interface Answer {
   readonly code: number | null
   readonly codes: readonly string[]
   readonly text: string
+  /** The node that asked was held up itself, as on a busy machine. That is a problem too, and decides the exit code. */
+  readonly wasHeldUp: boolean
 }
 
 async function doctor(agent: Agent, target: string): Promise<Answer> {
@@ -17,7 +19,8 @@ async function doctor(agent: Agent, target: string): Promise<Answer> {
   assert.equal(stderr, '')
   const { examined } = JSON.parse(stdout) as DoctorReport
   const findings = examined.filter(({ status }) => status !== 'self').flatMap((one) => one.findings)
-  return { code, codes: findings.map((finding) => finding.code), text: JSON.stringify(findings) }
+  const wasHeldUp = examined.some((one) => one.findings.some((finding) => finding.code === 'node-held-up'))
+  return { code, codes: findings.map((finding) => finding.code), text: JSON.stringify(findings), wasHeldUp }
 }
 
 test('the doctor names each fault of the network', async (t) => {
@@ -36,7 +39,7 @@ test('the doctor names each fault of the network', async (t) => {
       const named = last.codes.filter((code) => code !== 'member-held-up' || codes.includes(code))
       return JSON.stringify(named) === JSON.stringify(codes)
     }).catch((error: unknown) => assert.fail(`${String(error)}: ${last?.text ?? ''}`))
-    assert.equal(last!.code, last!.codes.length === 0 ? 0 : 3)
+    assert.equal(last!.code, last!.codes.length === 0 && !last!.wasHeldUp ? 0 : 3)
     return last!
   }
 

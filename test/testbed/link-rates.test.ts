@@ -23,7 +23,9 @@ test('the doctor names the machine that deliveries wait for', async (t) => {
     const { code, stdout } = await h0.cli('doctor', ...target, '--json')
     const { examined, links } = JSON.parse(stdout) as FullReport
     const slow = examined.filter(({ findings }) => findings.some((finding) => finding.code === 'link-slow'))
-    assert.deepEqual([code, ...slow.map(({ name }) => name)], [0, 'h2'], stdout)
+    // A slow link is only a warning. A process that a busy machine has held up is a problem.
+    const wasHeldUp = examined.some(({ findings }) => findings.some((finding) => finding.code.endsWith('-held-up')))
+    assert.deepEqual([code, ...slow.map(({ name }) => name)], [wasHeldUp ? 3 : 0, 'h2'], stdout)
     const [slowest] = links
     assert.ok(slowest !== undefined && [slowest.from, slowest.to].includes('h2') && slowest.bytesPerSec < 8 * MBIT, stdout)
   }
