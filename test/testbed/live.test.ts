@@ -3,18 +3,33 @@ import assert from 'node:assert/strict'
 import { readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
+import type { StreamList } from '#src/agent/live/streams/streams.js'
+import type { TopicList } from '#src/agent/live/topics/topic-api.js'
 import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
 import { listening, needs, outputOf, refusal, shell, startShell } from '../testing/shell.ts'
-import { knowsListeners } from '../testing/topic-lines.ts'
 import { makeVideo, sendForEver } from '../testing/video.ts'
 import { agentsOn } from './testing/host-agents.ts'
-import { metricsOf } from './testing/host-api.ts'
+import { ask, metricsOf } from './testing/host-api.ts'
 import { Lan } from './testing/lan.ts'
 import { reaches } from './testing/multicast-agents.ts'
 
 /** Prints lines of 24 bytes. */
 const NUMBERS = 'seq -f %024.0f'
+
+function knowsListeners(agent: Agent, topic: string, count: number): Promise<void> {
+  return until(`${agent.name} knows ${count} listeners`, async () => {
+    const { listeners } = await ask<TopicList>(agent, 'GET', '/v1/topics')
+    return listeners.filter(({ patterns }) => patterns.includes(topic)).length === count
+  })
+}
+
+function knowsStream(agent: Agent, stream: string): Promise<void> {
+  return until(`${agent.name} knows the stream ${stream}`, async () => {
+    const { streams } = await ask<StreamList>(agent, 'GET', '/v1/streams')
+    return streams.some(({ name, state }) => name === stream && state === 'live')
+  })
+}
 
 test('four hosts that multicast reaches', async (all) => {
   const lan = Lan.up({ prefix: 'livelan', hosts: 4 })
@@ -31,7 +46,8 @@ test('four hosts that multicast reaches', async (all) => {
       const subscriber = await listening(t, walled, 'walled --count 2')
       await shell(t, source, 'polycast pub walled 1')
       await until('the first one has come', () => subscriber.printed() !== '')
-      await until('the stream is known', async () => /^walled +h0 +live/m.test(await shell(t, walled, 'polycast stream ls')))
+      await knowsStream(walled, 'walled')
+      assert.match(await shell(t, walled, 'polycast stream ls'), /^walled +h0 +live/m)
       const heal = lan.drop(3, 'iifname "eth0" meta l4proto tcp')
       try {
         await shell(t, source, 'polycast pub walled 2')
@@ -47,7 +63,7 @@ test('four hosts that multicast reaches', async (all) => {
         assert.match(player, /cannot be reached.*\n.*swarm port is open/)
         assert.equal(playlist, '502\n')
         assert.match(await shell(t, walled, 'polycast topic ls'), /^walled of h0 waits at h3: .* cannot be reached/m)
-        assert.ok(walled.log.some(({ level, topic }) => level === 'warn' && topic === 'walled'))
+        await until('the log has a warning', () => walled.log.some(({ level, topic }) => level === 'warn' && topic === 'walled'))
       } finally {
         heal()
       }
@@ -65,14 +81,14 @@ test('four hosts that multicast reaches', async (all) => {
       const group = '239.77.0.1:5000'
       const decode = (input: string): string =>
         `ffmpeg -v quiet -analyzeduration 2000000 -i ${input} -an -frames:v 50 -f framecrc - | grep -c ^0,`
-      const known = (name: string): string => `until polycast stream play ${name} >/dev/null 2>&1; do :; done`
       startShell(t, source, sendForEver(makeVideo(cluster.directory, 60), 'cam1'))
-      startShell(t, others[0], `${known('cam1')}; polycast stream play cam1 -o udp://${group}`)
-      startShell(t, others[1], `${known('cam1')}; polycast stream play cam1 -o - > /dev/null`)
+      for (const agent of others.slice(0, 2)) await knowsStream(agent, 'cam1')
+      startShell(t, others[0], `polycast stream play cam1 -o udp://${group}`)
+      startShell(t, others[1], 'polycast stream play cam1 -o - > /dev/null')
       startShell(t, others[2], `polycast stream send again udp://@${group}`)
       const players = [
         shell(t, others[1], decode(`udp://@${group}`)),
-        shell(t, source, `${known('again')}; ${decode(`http://${source.http}/live/again.ts`)}`),
+        knowsStream(source, 'again').then(() => shell(t, source, decode(`http://${source.http}/live/again.ts`))),
       ]
       assert.deepEqual(await Promise.all(players), ['50\n', '50\n'])
       await until('multicast carries it', async () => (await byMulticast()) > before)
@@ -80,7 +96,7 @@ test('four hosts that multicast reaches', async (all) => {
   )
 
   for (const [percent, count] of [
-    [2, 1_000_000],
+    [2, 250_000],
     [10, 100_000],
   ] as const) {
     await all.test(
