@@ -175,6 +175,16 @@ test('a stalled member fails with the reason why there is no other ticket', () =
   }
 })
 
+test('members that have failed for lack of a provider are tried again when the first one is done', () => {
+  const harness = new Harness(['stalled', 'full', 'back']).begin()
+  harness.report(failed('stalled', 'transfer-stalled', 7))
+  harness.report(failed('full', 'no-space'))
+  harness.report(done('back'))
+  assert.deepEqual(harness.calls, [{ member: 'stalled', method: 'offer', retryOf: 7 }])
+  harness.report(failed('stalled', 'transfer-stalled', 8))
+  assert.notEqual(harness.order.ended, undefined)
+})
+
 test('a cancel goes to the disk first, and is announced only after the standbys and the members have answered', () => {
   const harness = new Harness(['a'])
   harness.give({ type: 'start' })

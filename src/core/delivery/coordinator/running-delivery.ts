@@ -122,10 +122,7 @@ export class RunningDelivery<Request> {
       else this.#settleAbsent(this.roster.get(name)!)
     }
     this.#offers.retry()
-    for (const recipient of this.#retries.takeDue()) {
-      recipient.retryOf = recipient.receipt!.at
-      this.offer(recipient)
-    }
+    for (const recipient of this.#retries.takeDue()) this.#retry(recipient)
     if (this.policy.retryAt <= now) this.policy.commit()
   }
 
@@ -269,6 +266,12 @@ export class RunningDelivery<Request> {
     this.#offers.offer(recipient)
   }
 
+  /** Has a member that has failed begin again. */
+  #retry(recipient: Recipient): void {
+    recipient.retryOf = recipient.receipt!.at
+    this.offer(recipient)
+  }
+
   #reopen(recipient: Recipient): void {
     this.roster.reopen(recipient)
     this.#context.record({ t: 'order-again', member: recipient.name })
@@ -364,7 +367,9 @@ export class RunningDelivery<Request> {
     if (this.policy.isThrough) this.#retries.settled(recipient)
     if (receipt.status !== 'done') return
     if (this.policy.isStanding) this.#context.emit({ type: 'served' })
-    // This member can provide the content for the others.
+    // This member can provide the content for the others, also for those that have failed because nobody had it.
     this.rescue()
+    if (this.roster.counts.done > 1 || this.policy.isThrough || this.#context.options.order.rollout !== undefined) return
+    for (const other of this.roster.all()) if (other.receipt !== undefined && isHelpedByTicket(other.receipt)) this.#retry(other)
   }
 }

@@ -238,12 +238,12 @@ export class SupplyLine {
 
   /**
    * Reads the source again. A path that changed is read once its new version is finished. A URL is retried once after a refusal, because
-   * the shared reading may have used another order's expired URL.
+   * the shared reading may have used another order's expired URL. And a reader that no member could reach has cancelled its reading.
    */
   async #sourceFailed(error: PolycastError): Promise<void> {
     const { order, signal } = this.#delivery
     let failed = error
-    while (++this.#readings <= (failed.code === 'path-changed' ? MAX_READINGS : isRefusal(failed) ? 2 : 0)) {
+    while (++this.#readings <= (failed.code === 'path-changed' || failed.code === 'cancelled' ? MAX_READINGS : isRefusal(failed) ? 2 : 0)) {
       this.#parts.log.info({ delivery: order.id, reason: failed.message }, 'reading the source of a delivery again')
       try {
         await this.renew()
