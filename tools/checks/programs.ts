@@ -46,9 +46,6 @@ export const TESTBED_PROGRAMS: Programs = {
 
 const INSTALL_LIMIT_MS = 20 * 60_000
 
-/** A container is thrown away, so dpkg need not wait for the disk there. Without manuals, man-db also has nothing new to index. */
-const IN_CONTAINER = ['--force-unsafe-io', '--path-exclude=/usr/share/man/*', '--path-exclude=/usr/share/doc/*']
-
 /** Whether apt's lists could be fetched. One attempt serves all stages. */
 let hasLists: Promise<boolean> | undefined
 
@@ -61,7 +58,8 @@ export async function installPrograms(root: string, needs: readonly Programs[]):
   const missing = [...new Set(wanted.flatMap(([command, names]) => (isCommand(command) ? [] : names.split(' '))))]
   if (missing.length > 0 && process.getuid?.() === 0 && isCommand('apt-get')) {
     hasLists ??= setUp(root, 'apt-get', ['-qq', '-oAcquire::Languages=none', 'update'])
-    const options = isContainer ? IN_CONTAINER.map((flag) => `-oDPkg::Options::=${flag}`) : []
+    // A container is thrown away, so dpkg need not wait for the disk there.
+    const options = isContainer ? ['-oDPkg::Options::=--force-unsafe-io'] : []
     if (await hasLists) await setUp(root, 'apt-get', ['-qq', ...options, 'install', '-y', '--no-install-recommends', ...missing])
   }
   for (const [command, names] of all('conda')) {
