@@ -5,6 +5,7 @@ import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
 import { Cluster, receiptOf, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 import { startOn } from './testing/host-agents.ts'
+import { allAlive, limitUpload, membersOf, partialBytes } from './testing/host-api.ts'
 import { Lan } from './testing/lan.ts'
 
 const EVERYWHERE = '0.0.0.0'
@@ -19,7 +20,7 @@ function readdress(lan: Lan, host: number, from: string | undefined, to: string 
 }
 
 async function addressOf(agent: Agent, name: string): Promise<string | undefined> {
-  return (await agent.members()).find((member) => member.name === name && member.status === 'alive')?.address
+  return (await membersOf(agent)).find((member) => member.name === name && member.status === 'alive')?.address
 }
 
 /** All addresses of members that the agents have been told since they started. */
@@ -50,9 +51,10 @@ test('addresses that come late, change, and are given to others', async (t) => {
   const h1 = await startOn(cluster, lan, 1, { address: EVERYWHERE, flags: [...flags, '--join', lan.address(0)] })
   await t.test('an agent that starts before its machine has an address waits for one, and answers its own API', async () => {
     assert.deepEqual(
-      (await h1.members()).map(({ name }) => name),
+      (await membersOf(h1)).map(({ name }) => name),
       ['h1'],
     )
+    await until('h1 says that it waits', () => h1.logged('waits for one').length > 0)
     assert.equal(h1.logged('waits for one').length, 1)
     readdress(lan, 1, undefined, lan.address(1))
     await until('h0 knows where h1 is', async () => (await addressOf(h0, 'h1')) === lan.address(1))
@@ -62,12 +64,12 @@ test('addresses that come late, change, and are given to others', async (t) => {
   })
 
   const h2 = await startOn(cluster, lan, 2, { address: EVERYWHERE, flags: [...flags, '--join', lan.address(0)] })
-  await cluster.joined(h0, h1, h2)
+  await allAlive([h0, h1, h2])
   await t.test('an agent whose machine gets another address goes on with it, and was never gone for the others', async () => {
     readdress(lan, 1, lan.address(1), '10.77.1.101')
     for (const other of [h0, h2])
       await until(`${other.name} knows where h1 is`, async () => (await addressOf(other, 'h1')) === '10.77.1.101')
-    await cluster.joined(h0, h1, h2)
+    await allAlive([h0, h1, h2])
     assert.equal(await send('h1', 'moved'), 'done')
     assert.deepEqual(await readFile(h1.received('moved')), bytes)
     for (const other of [h0, h2])
@@ -81,17 +83,20 @@ test('addresses that come late, change, and are given to others', async (t) => {
     readdress(lan, 3, lan.address(3), undefined)
     const h3 = await startOn(cluster, lan, 3, { address: EVERYWHERE, flags: [...flags, '--join', lan.address(0)] })
     readdress(lan, 3, undefined, lan.address(1))
-    await cluster.joined(h0, h1, h2, h3)
+    await allAlive([h0, h1, h2, h3])
     await until('h0 knows where h3 is', async () => (await addressOf(h0, 'h3')) === lan.address(1))
     assert.equal(await send('h1', 'again'), 'done')
     assert.ok(existsSync(h1.received('again')) && !existsSync(h3.received('again')))
   })
 
   await t.test('the one whose order runs moves, and what it sends arrives', async () => {
-    const large = await cluster.file('large', sampleBytes('large', 30_000_000))
+    const large = await cluster.file('large', sampleBytes('large', 8_000_000))
+    // The delivery cannot end before the move.
+    await limitUpload(h0, '512KiB')
     const running = h0.startCli('send', large, '--to', 'name=h1,name=h2', '--dest', 'large', '--timeout', '60s')
-    await until('some of it is on its way', async () => ((await h2.contents()).find(({ name }) => name === 'large')?.haveBytes ?? 0) > 0)
+    await until('some of it is on its way', async () => (await partialBytes(h2)) > 0)
     readdress(lan, 0, lan.address(0), '10.77.0.101')
+    await limitUpload(h0, '0')
     const { code, stderr } = await running.result
     assert.equal(code, 0, stderr)
   })

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
 import { agentsOn } from './testing/host-agents.ts'
+import { allAlive, membersOf } from './testing/host-api.ts'
 import { Lan } from './testing/lan.ts'
 
 const PARTITION_MS = 20_000
@@ -12,7 +13,7 @@ const BLOCK_MS = 8_000
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
 async function aliveAt(agent: Agent): Promise<string[]> {
-  return (await agent.members()).filter(({ status }) => status === 'alive').map(({ name }) => name)
+  return (await membersOf(agent)).filter(({ status }) => status === 'alive').map(({ name }) => name)
 }
 
 /** The members that each agent has declared failed since the mark. */
@@ -61,6 +62,6 @@ test('gossip through blocked UDP, loss and a partition', async (t) => {
       )
     }
     lan.testbed('heal')
-    await cluster.joined(...agents)
+    await allAlive(agents)
   })
 })

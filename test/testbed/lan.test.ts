@@ -236,7 +236,8 @@ test('links and hosts emulate MTU, loss, rate, changing interfaces, addresses an
     assert.equal((await laboratory.heard({ to: group, count: 2000 }, both))['h1']!.count, 2000)
   })
   await t.test('a slow port keeps what its buffer holds, and loses the rest of a burst', async () => {
-    lan.rate(1, '20mbit')
+    // The port takes 3 s for 500 packets, so they are a burst even from a sender that is held up.
+    lan.rate(1, '2mbit')
     const { h1, h2 } = await laboratory.heard({ to: group, count: 1000, bytes: 1472 }, both)
     assert.ok(h1!.count > 50 && h1!.count < 600, `${h1!.count} of 1000 came through the slow port`)
     assert.equal(h2!.count, 1000)

@@ -1,9 +1,11 @@
 /** The reach of multicast on real kernels behind a real switch: without faults, and with each fault that can be made here. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { MulticastReport, DoctorReport } from '#src/agent/cluster/gossip/examination/doctor-report.js'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
 import { keyFlags, startOn } from './testing/host-agents.ts'
+import { allAlive, ask, membersOf } from './testing/host-api.ts'
 import { Lan, type Querier } from './testing/lan.ts'
 
 /**
@@ -12,12 +14,14 @@ import { Lan, type Querier } from './testing/lan.ts'
  */
 const FORGETFUL: Querier = { igmp: 2, mld: 1, startupQueries: 0, membershipSec: 2, intervalSec: 3600, responseSec: 0.1 }
 
+/** A report makes all agents work, and the findings take seconds to appear. */
+const LOOK_PAUSE_MS = 500
+
 /** The multicast report of a host's doctor. */
 async function multicastOf(agent: Agent): Promise<MulticastReport> {
-  const { stdout, stderr, code, signal } = await agent.cli('doctor', '--json')
-  assert.ok(stdout !== '', `${agent.name}: exit ${code}, ${signal}, ${stderr}`)
-  const { multicast } = JSON.parse(stdout) as DoctorReport
-  assert.ok(multicast !== undefined, stdout)
+  await sleep(LOOK_PAUSE_MS)
+  const { multicast } = await ask<DoctorReport>(agent, 'POST', '/v1/doctor', {})
+  assert.ok(multicast !== undefined, `${agent.name} has no report`)
   return multicast
 }
 
@@ -51,7 +55,7 @@ test('each node reports the nodes that it hears by multicast, and why it misses 
     startOn(cluster, lan, host, { address, flags, join })
   const h0 = await start(0)
   const [h1, h2] = await Promise.all([start(1, [h0]), start(2, [h0])])
-  await cluster.joined(h0, h1, h2)
+  await allAlive([h0, h1, h2])
 
   /** Waits until a host's doctor reports the expected IPv4 paths, as `by<of bytes`, and codes of findings. */
   const says = async (
@@ -104,7 +108,7 @@ test('each node reports the nodes that it hears by multicast, and why it misses 
     await h2.end('SIGKILL')
     // It comes back on another port: until it is known that it had gone, there would be two of its name.
     const isDead = async (agent: Agent): Promise<boolean> =>
-      (await agent.members()).some(({ name, status }) => name === 'h2' && status === 'dead')
+      (await membersOf(agent)).some(({ name, status }) => name === 'h2' && status === 'dead')
     for (const agent of [h0, h1]) await until(`${agent.name} knows that h2 is gone`, () => isDead(agent))
     const endFilter = lan.drop(2, 'ip daddr 224.0.0.0/4 udp dport 7949')
     const [again, h3] = await Promise.all([start(2, [h0]), start(3, [h0], '192.168.7.1')])
