@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { cpSync, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { Cluster, hashOf, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
+import { Cluster, hashOf, receiptOf, sampleBytes, sha256, type Agent } from '../testing/cluster.ts'
 
 test('an agent starts on a copy of the directory of a running one, and both are members', async (t) => {
   const cluster = await Cluster.open(t)
@@ -30,7 +30,7 @@ test('an agent whose directory another one has taken ends, and says why', async 
   const holder = JSON.parse(readFileSync(lock, 'utf8')) as Record<string, unknown>
   writeFileSync(`${lock}.theirs`, JSON.stringify({ ...holder, bootId: 'of another machine', nonce: '0123456789abcdef' }))
   renameSync(`${lock}.theirs`, lock)
-  await until('it ends', () => !agent.isRunning)
+  await agent.exited()
   assert.ok(agent.logged('Another agent has taken over the data directory').length > 0)
 })
 

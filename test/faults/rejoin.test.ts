@@ -27,7 +27,7 @@ test('a machine that is switched off goes back to its cluster at the next start;
   await cluster.joined(n1, n2)
 
   assert.equal((await n2.cli('leave')).code, 0)
-  await until('the agent ends', () => !n2.isRunning)
+  await n2.exited()
   const rejoined = n2.logged('went back to the members').length
   await n2.start()
   assert.deepEqual(
@@ -59,7 +59,7 @@ test('a machine that is sent to another cluster forgets the first one, and the t
   await n1.end('SIGTERM')
   const moved = await cluster.start('n1', { dataDirectory, join: [b] })
   await cluster.joined(b, moved)
-  assert.ok(moved.logged('another cluster than before').length > 0)
+  await until('the move is logged', () => moved.logged('another cluster than before').length > 0)
   assert.deepEqual(
     (await b.members()).map(({ name }) => name),
     ['b', 'n1'],

@@ -137,8 +137,7 @@ test('the service manager is told when the agent is ready, reloads, lives and st
   assert.equal((await agent.cli('event', 'any')).code, 0)
   await until('a handler ran', () => told().length > 0 && existsSync(seen) && readFileSync(seen, 'utf8').endsWith('done\n'))
   assert.doesNotMatch(readFileSync(seen, 'utf8'), /NOTIFY_SOCKET|WATCHDOG/)
-  await agent.end('SIGTERM')
-  assert.ok(told().includes('STOPPING=1'))
+  await Promise.all([agent.end('SIGTERM'), until('it says that it stops', () => told().includes('STOPPING=1'))])
 })
 
 test('after SIGTERM sender and receiver wait for their transfer, and one that takes too long goes on at the next start', async (t) => {

@@ -88,10 +88,10 @@ test('three machines by init, join and agent; no secret of one gets into logs or
 
 test('a machine that is revoked in the middle of a delivery is out, and the others get theirs', async (t) => {
   const cluster = await Cluster.open(t)
-  const secured = await SecuredAgents.begin(cluster, ['--upload-rate', '4MB'])
+  const secured = await SecuredAgents.begin(cluster, ['--upload-rate', '200kB'])
   const [n1, n2] = (await Promise.all(['n1', 'n2'].map((name) => secured.add(name)))) as [Agent, Agent]
   await cluster.joined(secured.seed, n1, n2)
-  const bytes = sampleBytes('revoked', 16 * MIB)
+  const bytes = sampleBytes('revoked', 8 * MIB)
   const { id } = await secured.seed.begin(await cluster.file('app', bytes), { selector: 'name=n1,name=n2', dest: 'app' })
   await until('n2 has some of it', async () => (await secured.seed.haveBytes(id, 'n2')) > 0)
   const revoked = await secured.seed.cli('revoke', 'n2')
@@ -99,6 +99,7 @@ test('a machine that is revoked in the middle of a delivery is out, and the othe
   const keys = (name: string): string[] => JSON.parse(secured.trustFile(name, 'gossip-keys')) as string[]
   assert.deepEqual(keys('n1'), keys('s'))
   assert.notDeepEqual(keys('n2'), keys('s'))
+  await secured.seed.api('PUT', '/v1/rates', { upload: '0' })
   const receipt = async (name: string): Promise<string | undefined> =>
     (await secured.seed.delivery(id)).members.find((member) => member.name === name)?.receipt?.status
   await until('n1 has all of it', async () => (await receipt('n1')) === 'done')

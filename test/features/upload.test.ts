@@ -8,7 +8,7 @@ import { connect, createServer, type AddressInfo, type Server } from 'node:net'
 import path from 'node:path'
 import test, { type TestContext } from 'node:test'
 import type { UploadedEvent } from '#src/cli/send/upload/path-upload.js'
-import { Cluster, KIB, MIB, runCli, sampleBytes, type Agent, type CliResult } from '../testing/cluster.ts'
+import { Cluster, KIB, MIB, nextAddress, runCli, sampleBytes, type Agent, type CliResult } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 
 async function listening(t: TestContext, server: Server): Promise<string> {
@@ -79,7 +79,7 @@ test('a machine without an agent sends its own files', async (t) => {
       if (all > 4 * MIB) restarted ??= s1.end('SIGKILL').then(() => s1.start())
       return own > 700 * KIB
     })
-    const result = await sendAt(`127.0.0.1:1,${api}`, source, '--dest', 'app/', '--upload', '--json')
+    const result = await sendAt(`${nextAddress()}:1,${api}`, source, '--dest', 'app/', '--upload', '--json')
     await restarted
     assert.ok(restarted !== undefined && uploadOf(result).uploadedBytes < 6 * MIB)
     assert.deepEqual(await readFile(web1.received('app/tool')), bytes)

@@ -5,7 +5,18 @@ import path from 'node:path'
 import { test } from 'node:test'
 import type { TestContext } from 'node:test'
 import type { DeliveryEvent } from '#src/agent/deliveries/orders/delivery-info.js'
-import { Cluster, freePort, MIB, runCli, sampleBytes, until, type Agent, type AgentStart, type RunningCli } from '../testing/cluster.ts'
+import {
+  Cluster,
+  freePort,
+  MIB,
+  nextAddress,
+  runCli,
+  sampleBytes,
+  until,
+  type Agent,
+  type AgentStart,
+  type RunningCli,
+} from '../testing/cluster.ts'
 
 function write(file: string, text: string | Buffer): void {
   fs.mkdirSync(path.dirname(file), { recursive: true })
@@ -188,7 +199,7 @@ test('send --watch', { concurrency: true }, async (t) => {
       [[file, '--watch', '--to', '=='], 2, /selector/],
       [[file, '--watch', '--delete'], 2, /is for directories/],
       [[at('nothing'), '--watch'], 1, /There is no file or directory/],
-      [[file, '--watch', '--api', `127.0.0.1:${await freePort()}`], 4, /No agent answers/],
+      [[file, '--watch', '--api', `${nextAddress()}:${await freePort()}`], 4, /No agent answers/],
     ]
     for (const [args, code, message] of cases) {
       const result = await runCli('send', '--to', 'all', '--api', sender.http, ...args)
