@@ -143,6 +143,16 @@ test('following a standing order ends only when each present member has a receip
   await passUntil(bed.clock, () => events.includes('done'))
 })
 
+test('following a standing order ends when the member that it waits for has gone', async (t) => {
+  const { bed, delivery, release } = await withWritingLatecomer(t)
+  const events: string[] = []
+  delivery.follow(({ event }) => events.push(event))
+  bed.kill('web2')
+  release()
+  await bed.shown('ci', delivery.id, has('web1'))
+  assert.equal(events.filter((event) => event === 'done').length, 1)
+})
+
 test('a failed member is tried again in growing pauses', async (t) => {
   const site = await ReleaseBed.open(t, ['ci'], 1)
   const { bed } = site
