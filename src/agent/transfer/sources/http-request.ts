@@ -4,6 +4,7 @@
  */
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { onAbort } from '../../base/waiting.ts'
+import { errnoOf } from '../../base/errno.ts'
 import { fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import { AddressRefusedError } from './address-filter.ts'
 import { cancelledBy } from './cancel.ts'
@@ -197,11 +198,13 @@ export async function getOnce(
   const proxy = connections.readerOf(url)
   const where = wayThrough(proxy)
   let isLate = false
+  let isReused = false
   let timer: NodeJS.Timeout | undefined
   try {
     return await new Promise<HttpAnswer>((resolve, reject) => {
       const request = connections.send(method, url, proxy, own, abort.signal, body)
       request.on('socket', () => {
+        isReused = request.reusedSocket
         timer = setTimeout(() => {
           isLate = true
           abort.abort()
@@ -213,6 +216,8 @@ export async function getOnce(
   } catch (error) {
     if (signal.aborted) throw cancelledBy(signal)
     if (isLate) throw new TransientError(`${where}it did not answer for ${headTimeoutMs / 1000} s`)
+    // A server may close an idle connection just as it is used again (RFC 9112, 9.3.1). That says nothing about the source.
+    if (isReused && method !== 'POST' && ['ECONNRESET', 'EPIPE'].includes(errnoOf(error) ?? '')) return getOnce(client, method, url, own)
     if (error instanceof AddressRefusedError) throw fail('source-refused', { url: showUrl(url), address: error.address }, error)
     // A failure from before the request was sent has been explained already, and has no code.
     const told = toldFailure(error, (error as NodeJS.ErrnoException).code === undefined ? '' : where)

@@ -8,6 +8,7 @@ import { gate, pass, until } from '../../base/testing/test-time.ts'
 import { createSource, type HttpSourceOptions } from './http-source.ts'
 import { readUpTo } from './read-up-to.ts'
 import { SharedConnections } from './shared-connections.ts'
+import { inTurn, serve, UnrulyServer } from './testing/unruly-server.ts'
 
 test('fetches share connections, also through redirects, unless their settings differ; unused connections are closed', async (t) => {
   const sockets = { opened: 0, closed: 0 }
@@ -52,4 +53,21 @@ test('fetches that hang delay the others only briefly', async () => {
   release()
   await Promise.all(fetches)
   shared.close()
+})
+
+test('a request on a kept connection that the server has just closed is sent again, and counts as no failure', async (t) => {
+  const server = await UnrulyServer.start()
+  const shared = new SharedConnections(new ManualClock())
+  t.after(() => (shared.close(), server.close()))
+  const served = serve({ bytes: Buffer.from('file') })
+  server.on(
+    '/file',
+    inTurn(served, ({ socket }) => void socket.destroy(), served),
+  )
+  const read = (): Promise<string> =>
+    shared.use({ retries: 0 }, async (options) => {
+      const opened = await createSource(server.url('/file').href, options).open({ signal: new AbortController().signal })
+      return Buffer.from(await readUpTo(opened.chunks)).toString()
+    })
+  assert.deepEqual([await read(), await read(), server.requests.length], ['file', 'file', 3])
 })
