@@ -3,10 +3,11 @@ import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import { TestApi } from '../../agent/api/http/testing/test-api.ts'
-import { fail } from '../../agent/base/errors.ts'
-import { URL_A } from '../../agent/deliveries/orders/testing/test-bed.ts'
-import { run } from '../testing/test-cli.ts'
+
+const { TestApi } = await import('../../agent/api/http/testing/test-api.ts')
+const { fail } = await import('../../agent/base/errors.ts')
+const { URL_A } = await import('../../agent/deliveries/orders/testing/test-bed.ts')
+const { run } = await import('../testing/test-cli.ts')
 
 test('a content that the agent loses before the command has read it is fetched again', async (t) => {
   const api = await TestApi.open(t, ['n1', 'seed1'])
