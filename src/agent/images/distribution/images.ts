@@ -136,6 +136,7 @@ export class Images {
     this.coordination.close()
     this.reception.close()
     this.relaying.close()
+    this.shared.close()
     this.#registry.close()
     this.#connections.close()
     await this.#book.close()

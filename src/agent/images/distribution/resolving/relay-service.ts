@@ -44,7 +44,7 @@ export class RelayService {
     this.#closed.abort()
   }
 
-  /** Answers `images.relay`. Errors: bad-request, source-refused. */
+  /** Answers `images.relay`. Errors: bad-request, source-refused, shutting-down. */
   async relay(params: RelayParams): Promise<RelayResult> {
     const { method, path } = params
     const limits = path.startsWith('blobs/')
@@ -58,6 +58,7 @@ export class RelayService {
       const passed = PASSED_HEADERS.flatMap((name) => (typeof headers[name] === 'string' ? [[name, headers[name]] as const] : []))
       return { status, headers: Object.fromEntries(passed), base64: body.toString('base64') }
     } catch (error) {
+      if (this.#closed.signal.aborted) throw fail('shutting-down', {})
       if (!isPolycastError(error, 'registry-failed')) throw error
       const reason = `at the seed ${this.#parts.calls.selfName}, ${String(error.params['reason'])}`
       return { status: 0, headers: {}, base64: '', reason, isOwnFault: isTlsOrProxyFault(error) }

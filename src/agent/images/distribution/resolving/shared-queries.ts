@@ -54,6 +54,7 @@ export class SharedQueries {
   readonly #cache: QueryCache
   readonly #coordinators: Coordinators
   readonly #coordinator: QueryCoordinator<RegistryResponse>
+  #isClosed = false
 
   constructor({ calls, clock }: Pick<Node, 'calls' | 'clock'>, cache: QueryCache) {
     this.#calls = calls
@@ -90,10 +91,15 @@ export class SharedQueries {
       void this.#tell(turn.name, lease)
       throw error
     })
-    const isTold = answer.isOwnFault !== true && isShared(answer)
+    const isTold = answer.isOwnFault !== true && !this.#isClosed && isShared(answer)
     const told = this.#tell(turn.name, isTold ? { ...lease, answer } : lease)
     // If the registry failed, the coordinator may add its last known answer.
     return answer.status === 200 || !isTold ? answer : ((await told) ?? answer)
+  }
+
+  /** Shares no more answers. An agent that stops closes its connections, and the others must not take that for an outage. */
+  close(): void {
+    this.#isClosed = true
   }
 
   /** The newest last answer to a query that its first coordinators know. They are told of a silent registry under no lease. */
