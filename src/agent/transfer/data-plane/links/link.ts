@@ -342,6 +342,8 @@ export class Link implements LinkOutlet {
   /** Says something about a content; names the channel first where that is new. */
   send(swarmId: string, message: Exclude<SwarmMessage, { type: 'data' }>): void {
     if (!this.isClosed) this.#writeCounted(encodeFrame(this.#channel(swarmId), message))
+    // The other end forgets the channel, so a later message must open another one.
+    if (message.type === 'close') this.forget(swarmId)
   }
 
   /** Sends chunks; the payload is released once the kernel has it. */

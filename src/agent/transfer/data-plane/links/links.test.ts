@@ -50,6 +50,15 @@ test('two nodes identify each other by name, and exchange messages about a conte
   assert.equal(await b.links.dial(a.address), b.last, 'the way back is the same connection')
 })
 
+test('a message about a content after its `close` does not cost the link', async (t) => {
+  const [a, b] = [await LinksNode.open(t, 'a'), await LinksNode.open(t, 'b')]
+  const link = await a.links.dial(b.address)
+  link.send(SWARM, { type: 'close', reason: 'enough' })
+  link.send(SWARM, { type: 'have', ranges: [0, 5] })
+  await until('b has read both', () => b.closed.length > 0 || b.messages.some(({ type }) => type === 'have'))
+  assert.deepEqual(b.closed, [])
+})
+
 test('no more than the window is under way; acknowledgements make room, and it is told once', async (t) => {
   const [a, b] = [await LinksNode.open(t, 'a'), await LinksNode.open(t, 'b')]
   const link = await a.links.dial(b.address)

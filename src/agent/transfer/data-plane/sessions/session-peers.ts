@@ -130,7 +130,6 @@ export class SessionPeers {
     if (this.contact.link !== undefined) links.add(this.contact.link)
     for (const link of links) {
       link.send(swarmId, { type: 'close', reason: reason.slice(0, 1000) })
-      link.forget(swarmId)
     }
   }
 
@@ -193,12 +192,12 @@ export class SessionPeers {
       if (!session.peer.isDone) return this.#sendAway(link, 'this node does not track the content')
       this.becomeTracker()
     }
-    // The peer has given up a silent link that is still open here. Messages were lost with it, so both ends begin anew.
+    // The peer has given up a silent link that is still open here, so its last messages were taken for those of the old neighbour.
+    // Closing both links makes both ends begin anew, in all swarms.
     const old = this.#tracked.get(link.name)
     if (old !== undefined && old !== link) {
-      this.#forget(old, false)
-      old.close('the node has come back on another link')
-      return this.#sendAway(link, 'this node knew it by another link')
+      for (const one of [old, link]) one.close('the node has come back on another link')
+      return this.linkClosed(old)
     }
     this.#tracked.set(link.name, link)
     this.tracker?.handle({ type: 'announce', from: link.name, message }, session.host.now())

@@ -135,18 +135,15 @@ const ANNOUNCE = {
   lostPeers: [],
 } as const
 
-test('a peer that comes back on a new link begins anew there, although its old link is still open', async (t) => {
+test('a peer that comes back on a new link begins anew, although its old link is still open', async (t) => {
   const { store } = await openSample(t, temporaryDirectory(t))
   const stored = await put(store, makeEvenSample(randomBytes('tracked', 4096), 1024))
   const session = openSession(t, stored, false, { address: 'n1:1', zone: '' })
-  const [old, fresh] = [linkToPeer(), linkToPeer()]
-  for (const link of [old, fresh, fresh]) session.peers.message(link, ANNOUNCE)
+  const links = [linkToPeer(), linkToPeer(), linkToPeer()]
+  for (const link of links) session.peers.message(link, ANNOUNCE)
   assert.deepEqual(
-    [old.told, fresh.told],
-    [
-      ['plan', 'end of the link'],
-      ['close', 'plan'],
-    ],
+    links.map(({ told }) => told),
+    [['plan', 'end of the link'], ['end of the link'], ['plan']],
   )
 })
 

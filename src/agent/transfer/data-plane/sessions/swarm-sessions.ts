@@ -245,7 +245,6 @@ export class SwarmSessions {
   /** Tells a peer why this node does not serve a content to it. The default reason is that the content is not here. */
   turnAway(link: Link, swarmId: string, error: unknown = this.notHere(swarmId)): void {
     link.send(swarmId, { type: 'close', reason: JSON.stringify(serialiseError(error)) })
-    link.forget(swarmId)
   }
 
   notHere(swarmId: string): Error {
