@@ -25,6 +25,7 @@ const CONTENT_ID = /^[0-9a-f]{8,64}$/i
 /** The agent may lose a content while the command reads it: to the garbage collection, an edit of its delivered file, or a restart. */
 const LOSSES: ReadonlySet<string> = new Set(['content-not-found', 'content-incomplete', 'content-damaged', 'api-unreachable'])
 const MAX_FETCHES = 5
+const KEPT = { hope: 'Received data is kept.', advice: 'Received data is kept: the same command resumes from there' }
 
 /** Runs the command; gives its exit code. */
 export async function get(context: Context, given: string, options: GetOptions): Promise<number> {
@@ -49,10 +50,11 @@ export async function get(context: Context, given: string, options: GetOptions):
     return end?.event === 'done' ? showResult(context, end) : showFailure(context, end)
   }
   const show = (event: GetEvent): GetEvent => (event.event === 'progress' ? event : { ...event, get: { ...event.get, output } })
+  const absence = new Absence(context, KEPT)
   for (let fetch = 1; ; fetch++) {
     const target = new writing.PathOutput(context.api, output, options.overwrite)
     try {
-      const end = await bring(context, order, signal, { show, follow: (id) => target.follow(id) })
+      const end = await bring(context, order, signal, { show, follow: (id) => target.follow(id), absence })
       const code = await (end?.event === 'done'
         ? writeResult(context, end, target, signal, fetch < MAX_FETCHES)
         : showFailure(context, end))
@@ -91,16 +93,22 @@ interface Watcher {
   readonly show?: (event: GetEvent) => GetEvent
   /** Is told the id of the arriving content, at each progress. */
   readonly follow?: (id: string) => void
+  /** Given if the get may be repeated, so that it waits for an agent that has answered before. */
+  readonly absence?: Absence
 }
 
 /** Has the agent bring the content, and shows the progress. Returns the last event, or undefined after an interruption. */
-async function bring(context: Context, order: GetOrder, signal: AbortSignal, { show, follow }: Watcher): Promise<GetEvent | undefined> {
+async function bring(
+  context: Context,
+  order: GetOrder,
+  signal: AbortSignal,
+  { show, follow, absence }: Watcher,
+): Promise<GetEvent | undefined> {
   const startedAt = performance.now()
-  const words = { hope: 'Received data is kept.', advice: 'Received data is kept: the same command resumes from there' }
   let lastNotice: string | undefined
   // Closing the connection cancels a get. The agent keeps the chunks that arrived.
   const give = (): AsyncIterable<GetEvent> => context.api.lines('POST', '/v1/gets', { body: order, signal })
-  for await (const event of eventsToTheEnd<GetEvent>({ give }, new Absence(context, words), signal)) {
+  for await (const event of eventsToTheEnd<GetEvent>({ give }, absence ?? new Absence(context, KEPT), signal)) {
     if (event.event === 'done' || event.event === 'error') {
       context.live.clear()
       const warnings = event.event === 'done' && (!context.isJson || show === undefined) ? event.result.warnings : undefined
