@@ -7,7 +7,7 @@ import test from 'node:test'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import { idOf } from '../../transfer/contents/testing/fake-content.ts'
 import { Bed, failsWith, KIB, URL_A } from './testing/test-bed.ts'
-import { passUntil, until } from '../../base/testing/test-time.ts'
+import { passUntil, turns, until } from '../../base/testing/test-time.ts'
 
 const DOWN = fail('source-failed', { url: URL_A, reason: 'connection refused (ECONNREFUSED) (6 tries)' })
 
@@ -178,6 +178,23 @@ test('signed URLs of one object are read once; one whose signature is refused do
   assert.equal(sources[1]!.fetches + sources[2]!.fetches, 1)
   const written = await Promise.all(['seed1', 'seed2', 'seed3'].map((name) => readFile(join(bed.directory, name, 'catalog'), 'utf8')))
   for (const text of [...bed.logged, ...written]) assert.doesNotMatch(text, /s3cr3t/)
+})
+
+test('a reading that its reader cancels is begun again for the gets and deliveries that wait for it', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'n1', 'n2'])
+  const bytes = randomBytes(8 * KIB)
+  let cancel = (): void => undefined
+  const unwanted = fail('cancelled', { reason: 'nobody waits for the content any more' })
+  const source = bed.cluster.source(URL_A, bytes, new Promise((_, reject) => (cancel = () => reject(unwanted))))
+  const got = bed.of('n1').get({ source: URL_A })
+  await until(() => got.info().haveBytes > 0)
+  await bed.of('n2').send({ source: URL_A, selector: 'name=n1', dest: 'f', id: 'd' })
+  await until(() => bed.cluster.calls.includes('n2>n1 delivery.offer'))
+  await turns()
+  delete source.gate
+  cancel()
+  assert.equal((await bed.awaited(got.done)).contentId, idOf(bytes))
+  assert.equal((await bed.shown('n2', 'd', ({ state }) => state !== 'running')).state, 'done')
 })
 
 test('a signature that ends while its URL is read for all does not end the orders with others', async (t) => {

@@ -167,7 +167,7 @@ export interface OfferParams {
   orderTime?: number
   /** The order stays in force. */
   isStanding?: true
-  /** The time of the member's failed receipt, if a standing order tries again. */
+  /** The time of the member's failed receipt, if the order tries it again. */
   retryOf?: number
   /** The time left for the delivery; absent for no limit. */
   remainingMs?: number

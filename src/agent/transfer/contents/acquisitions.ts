@@ -43,7 +43,7 @@ export interface AcquireOptions {
 
 /** Providers that may fail before the acquisition does. */
 const MAX_ATTEMPTS = 8
-/** Readings of a URL that the source may break off with a refusal before the acquisition fails. */
+/** Readings of a URL that may end with a refusal or a cancel before the acquisition fails. */
 const MAX_BROKEN = 3
 /** A publication of this node reports no progress, so the store is polled at this interval. */
 const OWN_PROGRESS_MS = 250
@@ -116,7 +116,8 @@ export class Acquisitions {
         letGo()
         if (signal.aborted) throw cancelled(error)
         // The reading used another order's URL, whose signature expired on the way. This order's signature may still be valid.
-        if (source.kind === 'url' && isRefusal(error) && ++refused < MAX_BROKEN) continue
+        // Or its reader has cancelled it, because it heard of no node that wanted it.
+        if (source.kind === 'url' && (isRefusal(error) || isPolycastError(error, 'cancelled')) && ++refused < MAX_BROKEN) continue
         if (!(error instanceof ProviderFailed)) throw asPolycastError(error)
         const reason = asPolycastError(error.cause)
         if (++failed === MAX_ATTEMPTS) throw reason

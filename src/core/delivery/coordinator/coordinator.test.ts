@@ -176,7 +176,10 @@ test('a stalled member fails with the reason why there is no other ticket', () =
 })
 
 test('members that have failed for lack of a provider are tried again when the first one is done', () => {
-  const harness = new Harness(['stalled', 'full', 'back']).begin()
+  const harness = new Harness(['stalled', 'full', 'gone', 'back']).begin()
+  harness.report(failed('gone', 'transfer-stalled'))
+  harness.dead.add('gone')
+  harness.give({ type: 'member', name: 'gone' })
   harness.report(failed('stalled', 'transfer-stalled', 7))
   harness.report(failed('full', 'no-space'))
   harness.report(done('back'))

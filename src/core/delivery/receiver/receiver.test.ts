@@ -250,12 +250,14 @@ for (const held of ['before', 'place'] as const) {
 test('an older rollout in batches is refused even after the newer one has ended here, unless a standing order tries again', () => {
   const script = new Script()
   script.order(2, BATCHED)
-  script.order(1, BATCHED, { retryOf: 0 })
+  script.order(1, { ...BATCHED, isStanding: true }, { retryOf: 0 })
   assert.equal(script.reply, 'delivery-superseded')
   script.give({ ...CANCEL, id: 'd2' })
-  script.order(1, BATCHED)
+  script.order(1, { ...BATCHED, isStanding: true })
   assert.equal(script.reply, 'delivery-superseded')
   script.order(1, BATCHED, { retryOf: 0 })
+  assert.equal(script.reply, 'delivery-superseded')
+  script.order(1, { ...BATCHED, isStanding: true }, { retryOf: 0 })
   assert.deepEqual(script.reply, { state: 'running' })
 })
 

@@ -360,7 +360,7 @@ function inboundOf<Terms extends OrderTerms, Receipt extends OrderOutcome>(
     ...(order === undefined ? {} : { order: { series: order.series, number: order.number }, givenAt: known?.givenAt ?? now - order.ageMs }),
     receivedAt: known?.receivedAt ?? now,
     ...(remainingMs === undefined ? {} : { deadline: now + remainingMs + DEADLINE_GRACE_MS }),
-    ...(retryOf === undefined ? {} : { isRetry: true }),
+    ...(retryOf !== undefined && terms.isStanding === true && { isRetry: true }),
     ...((known?.isRepair === true || isLoss(known?.receipt ?? {})) && { isRepair: true }),
     isAcknowledged: false,
   }

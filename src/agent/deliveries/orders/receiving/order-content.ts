@@ -1,6 +1,6 @@
 /** The content of one received order. It fetches the content into the store, counts its bytes, and writes it out for the kinds of order. */
 import { coordinatorOf } from '../../../../core/delivery/receiver/receiver-ledger.ts'
-import { asPolycastError, fail } from '../../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
 import { isLimited } from '../../../security/access/token-limits.ts'
@@ -90,7 +90,13 @@ export class OrderContent {
     this.#writesBeforeFetch = this.parts.writes.count
     this.#hold = this.parts.transfers.join(this.record.ticket, (progress) => this.report(progress), options)
     this.isFetching = true
-    const result = await orCancelled(this.#hold.done, this.signal).finally(() => (this.isFetching = false))
+    const done = this.#hold.done.catch((error: unknown) => {
+      // The source's reader has cancelled its reading, and nobody has cancelled this order. Another ticket may help.
+      throw isPolycastError(error, 'cancelled')
+        ? fail('content-not-found', { id: this.record.ticket.swarmId, where: 'at its reader any more' })
+        : error
+    })
+    const result = await orCancelled(done, this.signal).finally(() => (this.isFetching = false))
     const { totalBytes, receivedBytes, multicastBytes, reusedBytes } = result
     this.progress = { ...this.progress, totalBytes, receivedBytes, multicastBytes, reusedBytes }
     return result

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { fail } from '../../../base/errors.ts'
 import { SupplyLine } from './supply-line.ts'
 import type { Supply } from './supply.ts'
 
@@ -88,26 +87,4 @@ test('a new ticket and its attempt change together, and are offered once they ar
   await renewal
   assert.equal(isWritten, true)
   assert.equal(renewals, 1, 'all receivers get the ticket of another swarm, and not only those that have stalled')
-})
-
-test('a source whose reader has cancelled its reading is opened again', async () => {
-  const supplyOf = (swarmId: string, sealed: Promise<never>): Supply => ({
-    ticket: { swarmId, trackers: [], name: 'f' },
-    isTracker: false,
-    sealed,
-  })
-  const parts = {
-    rates: { begin: () => () => undefined },
-    clock: { now: () => 0, schedule: (_ms: number, wake: () => void) => (queueMicrotask(wake), () => undefined) },
-    log: { info: () => undefined },
-    supplies: { renew: () => Promise.resolve(supplyOf('bb', new Promise(() => undefined))) },
-    ledger: { record: () => Promise.resolve() },
-  } as unknown as ConstructorParameters<typeof SupplyLine>[0]
-  const offered = await new Promise((resolve, failed) => {
-    const renewed = (): void => resolve((line.current as Supply).ticket.swarmId)
-    const delivery = { order: { id: 'd', attempt: 0 }, signal: new AbortController().signal, renewed, failed }
-    const line = new SupplyLine(parts, delivery as unknown as ConstructorParameters<typeof SupplyLine>[1])
-    line.use(supplyOf('aa', Promise.reject(fail('cancelled', { reason: 'nobody waits for the content any more' }))))
-  })
-  assert.equal(offered, 'bb')
 })

@@ -238,7 +238,8 @@ export class SupplyLine {
 
   /**
    * Reads the source again. A path that changed is read once its new version is finished. A URL is retried once after a refusal, because
-   * the shared reading may have used another order's expired URL. And a reader that no member could reach has cancelled its reading.
+   * the shared reading may have used another order's expired URL. A cancelled reading is repeated too: a reader stops when a
+   * partition hides all receivers.
    */
   async #sourceFailed(error: PolycastError): Promise<void> {
     const { order, signal } = this.#delivery

@@ -133,7 +133,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     await content.relocate(all, at, () => freeingLater(content.path, shorten))
   }
 
-  /** Ends a failed output. Its files are gone, so the chunks that were truncated from the store's copy are missing now. */
+  /** Ends an output whose placements are not saved. The chunks that were truncated from the store's copy count as missing. */
   async giveUp(): Promise<void> {
     if (!this.#isCut) return
     const content = this.#content
