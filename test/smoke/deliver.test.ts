@@ -173,6 +173,8 @@ async function getAtOnce(t: TestContext, { cluster, sender, members }: Site): Pr
   const bytes = sampleBytes('source', 8 * MIB)
   let requests = 0
   const url = await serve(t, 'source.bin', (response) => {
+    // A command that starts after the end of the fetch asks whether the file has changed.
+    if (response.req.headers['if-none-match'] === '"1"') return void response.writeHead(304, { etag: '"1"' }).end()
     requests++
     response.writeHead(200, { 'content-length': bytes.length, etag: '"1"' }).end(bytes)
   })

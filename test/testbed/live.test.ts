@@ -7,10 +7,11 @@ import type { StreamList } from '#src/agent/live/streams/streams.js'
 import type { TopicList } from '#src/agent/live/topics/topic-api.js'
 import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
+import { askDistantApi } from '../testing/distant-api.ts'
 import { listening, needs, outputOf, refusal, shell, startShell } from '../testing/shell.ts'
 import { makeVideo, sendForEver } from '../testing/video.ts'
 import { agentsOn } from './testing/host-agents.ts'
-import { ask, metricsOf } from './testing/host-api.ts'
+import { metricsOf } from './testing/host-api.ts'
 import { Lan } from './testing/lan.ts'
 import { reaches } from './testing/multicast-agents.ts'
 
@@ -19,14 +20,14 @@ const NUMBERS = 'seq -f %024.0f'
 
 function knowsListeners(agent: Agent, topic: string, count: number): Promise<void> {
   return until(`${agent.name} knows ${count} listeners`, async () => {
-    const { listeners } = await ask<TopicList>(agent, 'GET', '/v1/topics')
+    const { listeners } = await askDistantApi<TopicList>(agent, 'GET', '/v1/topics')
     return listeners.filter(({ patterns }) => patterns.includes(topic)).length === count
   })
 }
 
 function knowsStream(agent: Agent, stream: string): Promise<void> {
   return until(`${agent.name} knows the stream ${stream}`, async () => {
-    const { streams } = await ask<StreamList>(agent, 'GET', '/v1/streams')
+    const { streams } = await askDistantApi<StreamList>(agent, 'GET', '/v1/streams')
     return streams.some(({ name, state }) => name === stream && state === 'live')
   })
 }

@@ -4,8 +4,9 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { MulticastReport, DoctorReport } from '#src/agent/cluster/gossip/examination/doctor-report.js'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
+import { askDistantApi } from '../testing/distant-api.ts'
 import { keyFlags, startOn } from './testing/host-agents.ts'
-import { allAlive, ask, membersOf } from './testing/host-api.ts'
+import { allAlive, membersOf } from './testing/host-api.ts'
 import { Lan, type Querier } from './testing/lan.ts'
 
 /**
@@ -20,7 +21,7 @@ const LOOK_PAUSE_MS = 500
 /** The multicast report of a host's doctor. */
 async function multicastOf(agent: Agent): Promise<MulticastReport> {
   await sleep(LOOK_PAUSE_MS)
-  const { multicast } = await ask<DoctorReport>(agent, 'POST', '/v1/doctor', {})
+  const { multicast } = await askDistantApi<DoctorReport>(agent, 'POST', '/v1/doctor', {})
   assert.ok(multicast !== undefined, `${agent.name} has no report`)
   return multicast
 }

@@ -16,8 +16,9 @@ import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js
 import type { FullReport } from '#src/agent/operations/doctor/report.js'
 import type { WhyReport } from '#src/agent/operations/why/why-report.js'
 import { Cluster, MIB, sampleBytes, until, type Agent } from '../testing/cluster.ts'
+import { askDistantApi } from '../testing/distant-api.ts'
 import { startOn } from './testing/host-agents.ts'
-import { allAlive, ask } from './testing/host-api.ts'
+import { allAlive } from './testing/host-api.ts'
 import { Lan, whyNotRouted } from './testing/lan.ts'
 import { OwnDisk, Throttle, whyNoThrottle } from './testing/throttles.ts'
 
@@ -217,7 +218,7 @@ function sender({ cluster }: Bed, agent: Agent): (name: string, mebibytes: numbe
 function untilHas(agent: Agent, name: string, member: string, bytes: number): Promise<void> {
   return until(`${member} has ${bytes} bytes of ${name}`, async () => {
     await sleep(LOOK_PAUSE_MS)
-    const { members } = await ask<DeliveryInfo>(agent, 'GET', `/v1/deliveries/${name}-id`)
+    const { members } = await askDistantApi<DeliveryInfo>(agent, 'GET', `/v1/deliveries/${name}-id`)
     return members.some((one) => one.name === member && one.haveBytes >= bytes)
   })
 }

@@ -39,8 +39,8 @@ export const INSTALL_PROGRAMS: Programs = {
 }
 
 export const TESTBED_PROGRAMS: Programs = {
-  debian: { ...NAMESPACES, tc: 'iproute2', nft: 'nftables', ping: 'iputils-ping' },
-  services: { ...AVAHI, serf: 'serf', ffmpeg: 'ffmpeg', curl: 'curl' },
+  debian: { ...NAMESPACES, tc: 'iproute2', nft: 'nftables', ping: 'iputils-ping', curl: 'curl' },
+  services: { ...AVAHI, serf: 'serf', ffmpeg: 'ffmpeg' },
   conda: {},
 }
 

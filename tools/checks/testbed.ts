@@ -5,7 +5,7 @@ import { addResults, type Context, type PartResult } from './part.ts'
 import { isCommand } from './programs.ts'
 import { findTestFiles, runEach } from './test-files.ts'
 
-const COMMANDS = ['ip', 'tc', 'nft', 'nsenter', 'ping']
+const COMMANDS = ['ip', 'tc', 'nft', 'nsenter', 'ping', 'curl']
 
 /**
  * The files of one group run beside each other. All other files run alone, because an agent that lacks the CPU loses datagrams and answers

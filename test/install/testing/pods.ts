@@ -8,7 +8,7 @@ import { putFile } from '../../../tools/packaging/file-tree.ts'
 import { runProgram } from '../../../tools/packaging/run-program.ts'
 import type { EngineHost } from '../../testing/engine-host.ts'
 import { pathOf } from '../../testing/shell.ts'
-import { askDistantApi } from './distant-api.ts'
+import { askDistantApi } from '../../testing/distant-api.ts'
 import { succeed } from './sender.ts'
 import { ROOT } from './versions.ts'
 

@@ -5,7 +5,7 @@ import path from 'node:path'
 import type { MemberList } from '#src/agent/api/http/api.js'
 import { putFile } from '../../../tools/packaging/file-tree.ts'
 import { until, type Agent, type CliResult } from '../../testing/cluster.ts'
-import { askDistantApi } from './distant-api.ts'
+import { askDistantApi } from '../../testing/distant-api.ts'
 import type { EmptyDebian } from './empty-debian.ts'
 import { ROOT } from './versions.ts'
 

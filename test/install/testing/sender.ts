@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { MemberList } from '#src/agent/api/http/api.js'
 import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import { hashOf, MIB, sampleBytes, sha256, until, type Agent, type CliResult, type Cluster } from '../../testing/cluster.ts'
-import { askDistantApi } from './distant-api.ts'
+import { askDistantApi } from '../../testing/distant-api.ts'
 
 /** The standard output of a command that must succeed. */
 export async function succeed(command: Promise<CliResult>): Promise<string> {
