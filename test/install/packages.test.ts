@@ -410,8 +410,8 @@ test('the executable for the other processor takes a delivery in an emulator', n
   const source = await cluster.start('s')
   const member = await cluster.start('m', {
     main: path.join(cluster.directory, `polycast-${VERSION}-linux-${architecture}`),
-    // The first two arguments are this Node and its option.
-    launcher: ['sh', '-c', `shift 2; exec ${qemu} -L "$0" "$@"`, libraries],
+    // The first argument is this Node.
+    launcher: ['sh', '-c', `shift; exec ${qemu} -L "$0" "$@"`, libraries],
     join: [source],
   })
   const sender = new Sender(cluster, source, 'm', member.received(''))
