@@ -3,8 +3,8 @@
  *
  * Each member ends with a receipt. That is its own, or one written here if it refused the offer or stayed away. A member that is down or
  * unknown is waited for until the timeout. Without a timeout, the wait ends when it leaves or its grace period is over. A member that comes
- * to life before the end gets a new offer, and one whose transfer stalled gets another ticket. Members that have failed for lack of a provider
- * begin again when the first member is done. A standing order tries all failed members again.
+ * to life before the end gets a new offer, and one whose transfer stalled gets another ticket. Members that have failed for lack
+ * of a provider begin again when the first member is done. A standing order tries all failed members again.
  */
 import { isAbsent, isHelpedByTicket, isLoss } from '../receipt.ts'
 import type { Failure, MemberReceipt } from '../receipt.ts'
