@@ -73,8 +73,9 @@ async function partition(world: World, random: Random, name: 'partition' | 'one-
   await suffer(world, { kind: 'partition', cuts }, name, async () => {
     sandbox!.partition(present())
     await last(world, random)
-    sandbox!.partition(present().filter((cut) => !cuts.includes(cut)))
   })
+  // Only now does the history have its end. Another partition may end in the same instant, and must not restore these cuts.
+  sandbox!.partition(present())
 }
 
 async function fillDisk(world: World, random: Random): Promise<void> {
