@@ -53,14 +53,11 @@ let hasLists: Promise<boolean> | undefined
 export async function installPrograms(root: string, needs: readonly Programs[]): Promise<void> {
   const all = (kind: keyof Programs): [string, string][] => needs.flatMap((programs) => Object.entries(programs[kind]))
   // Tests should leave no daemon behind. Containers forbid the start of services by policy-rc.d.
-  const isContainer = existsSync('/usr/sbin/policy-rc.d')
-  const wanted = [...all('debian'), ...(isContainer ? all('services') : [])]
+  const wanted = [...all('debian'), ...(existsSync('/usr/sbin/policy-rc.d') ? all('services') : [])]
   const missing = [...new Set(wanted.flatMap(([command, names]) => (isCommand(command) ? [] : names.split(' '))))]
   if (missing.length > 0 && process.getuid?.() === 0 && isCommand('apt-get')) {
     hasLists ??= setUp(root, 'apt-get', ['-qq', '-oAcquire::Languages=none', 'update'])
-    // A container is thrown away, so dpkg need not wait for the disk there.
-    const options = isContainer ? ['-oDPkg::Options::=--force-unsafe-io'] : []
-    if (await hasLists) await setUp(root, 'apt-get', ['-qq', ...options, 'install', '-y', '--no-install-recommends', ...missing])
+    if (await hasLists) await setUp(root, 'apt-get', ['-qq', 'install', '-y', '--no-install-recommends', ...missing])
   }
   for (const [command, names] of all('conda')) {
     const folder = path.join(root, '.work', command)
