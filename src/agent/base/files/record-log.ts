@@ -228,7 +228,7 @@ export class RecordLog {
       this.#unwritten &&= NO_BYTES
     } catch (error) {
       this.#unwritten &&= bytes
-      // A rewrite takes the place of more than is worth keeping.
+      // Too many unwritten records would fill the memory, so the log is rewritten from its owner's state instead.
       if ((this.#unwritten?.length ?? 0) > PIECE_BYTES) this.#doubt = { cause: error }
       await this.#orDoubt(this.#file.truncate(this.#bytes))
       throw error

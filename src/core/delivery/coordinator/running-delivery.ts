@@ -266,7 +266,7 @@ export class RunningDelivery<Request> {
     this.#offers.offer(recipient)
   }
 
-  /** Has a member that has failed begin again. */
+  /** Offers the order again to a member that has failed. */
   #retry(recipient: Recipient): void {
     recipient.retryOf = recipient.receipt!.at
     this.offer(recipient)
