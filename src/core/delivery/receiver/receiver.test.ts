@@ -152,6 +152,15 @@ for (const code of ['content-incomplete', 'content-damaged']) {
     script.give({ type: 'step-failed', run: script.of('begin')[0]!.run, step: 'place', failure: { code, params: {} } })
     assert.equal(script.steps, 'prepare fetch verify place fetch verify place')
   })
+
+  test(`a content that turns out as ${code} while the agent stops is fetched again after its next start`, () => {
+    const script = new Script('place')
+    script.offer()
+    script.give({ type: 'close' })
+    script.give({ type: 'step-failed', run: script.of('begin')[0]!.run, step: 'place', failure: { code, params: {} } })
+    assert.deepEqual(script.ends, [])
+    assert.deepEqual(new Script(undefined, script).ends, ['d done'])
+  })
 }
 
 test('neither a cancel nor a later attempt interrupts a hook or repeats it', () => {

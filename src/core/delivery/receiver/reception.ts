@@ -191,12 +191,12 @@ export class Reception<Terms extends OrderTerms, Receipt> {
     if (this.#phase.name !== step) return
     assert(step !== 'finish', 'the step finish does not fail')
     const { isClosing, writeOrder } = this.#context
+    // Chunks lay in files of this machine, and those have changed since. An agent that stops fetches them after its next start.
+    const isLost = (failure.code === 'content-incomplete' || failure.code === 'content-damaged') && this.#fetches < MAX_FETCHES
     // Hooks are ended first when the agent stops, so their failure may come before `close`.
-    const isInterrupted = failure.code === 'shutting-down' && (isClosing || this.record.steps !== undefined)
+    const isInterrupted = failure.code === 'shutting-down' ? isClosing || this.record.steps !== undefined : isLost && isClosing
     if (isInterrupted && this.isSwitching) return this.drop()
-    // Chunks lay in files of this machine, and those have changed since.
-    const isLost = failure.code === 'content-incomplete' || failure.code === 'content-damaged'
-    if (!isLost || this.#fetches === MAX_FETCHES || isClosing) return this.#finish(failure)
+    if (!isLost) return this.#finish(failure)
     writeOrder.leave(this.run)
     this.#fetch()
   }
