@@ -122,7 +122,7 @@ export function machineShare(before, after) {
 
 /**
  * Starts an agent on a host: h0, or a receiver that joins it. `flags` are given without their dashes. `ready` rejects with the agent's last
- * output. `onOriginLog` gets each line that h0 logs.
+ * output. `onOriginLog` gets each line that h0 logs. `program` can name another build of the command.
  * `originNice` is the priority of h0. Where hundreds of agents share the CPU, a high priority emulates an origin with a machine of its own.
  * Agents that share one host need a `launch` in place of `onHost`, and each its own `httpBind`.
  */
@@ -133,6 +133,7 @@ export function startAgent({
   directory,
   flags = [],
   node = process.execPath,
+  program = cli,
   originNice = '0',
   env = process.env,
   onOriginLog,
@@ -147,7 +148,7 @@ export function startAgent({
     ...(k === 0 ? [] : ['--join', seed, '--tag', 'role=receiver']),
     ...flags.flatMap((flag) => `--${flag}`.split(' ')),
   ]
-  const child = launch(k, [...first, node, cli, ...argv], {
+  const child = launch(k, [...first, node, program, ...argv], {
     stdio: ['ignore', 'pipe', isShown && onLog === undefined ? 'inherit' : 'pipe'],
     env,
   })

@@ -21,7 +21,7 @@ export function missingPrograms({ needs }) {
 
 /**
  * One run of a tool. `run` has `n`, the names of the `receivers`, `addresses` by host, a `directory`, the `source` file, `bitsPerSec`,
- * `mtu`, `limitMs`, and the `hashCommand` with which a receiver hashes its copy.
+ * `mtu`, `limitMs`, and the `hashCommand` with which a receiver hashes its copy. BitTorrent takes pieces of 2^`piecePower` bytes, if given.
  */
 export class Peer {
   children = []
@@ -79,7 +79,7 @@ export class Peer {
     const there = this.run.receivers.filter((host) => !late.includes(host))
     if (late.length === 0) await before(KILL_AFTER_MS, sender?.ended)
     return {
-      times: new Map(there.map((host) => [host, (statSync(this.done(host)).mtimeMs - begunAtMs) / 1000])),
+      times: new Map(there.map((host) => [host, (statSync(this.done(host)).ctimeMs - begunAtMs) / 1000])),
       errors: late.map(() => (senderEndedAtMs === undefined ? 'timeout' : 'given up by the sender')),
     }
   }

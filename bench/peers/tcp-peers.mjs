@@ -101,8 +101,8 @@ export class Libtorrent extends Peer {
   }
 }
 
-function makeTorrent({ directory, source }, tracker) {
+function makeTorrent({ directory, source, piecePower = PIECE_POWER }, tracker) {
   const torrent = join(directory, 'payload.torrent')
-  execFileSync('mktorrent', ['-l', PIECE_POWER, ...(tracker === undefined ? [] : ['-a', tracker]), '-o', torrent, source])
+  execFileSync('mktorrent', ['-l', piecePower, ...(tracker === undefined ? [] : ['-a', tracker]), '-o', torrent, source])
   return torrent
 }

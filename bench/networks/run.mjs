@@ -1,0 +1,204 @@
+/**
+ * Measures one delivery on each uneven network, by each contender in turns. Prints a table in Markdown, and a line for each run on standard
+ * error. README.md beside this file has the options.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import {
+  bed,
+  counters,
+  machineCpu,
+  machineShare,
+  makeFile,
+  median,
+  onBed,
+  parseBytes,
+  round,
+  STARTED_TOGETHER,
+  table,
+  wrongCopies,
+} from '../bed.mjs'
+import { missingPrograms } from '../peers/peer.mjs'
+import { CONTENDERS, polycastIn } from './contenders.mjs'
+import { boundOf, networkOf, SHAPES } from './shapes.mjs'
+import { makeSites, setLinks } from './shaping.mjs'
+
+const USAGE = `usage: npm run bench -- networks [--shapes A,B] [--contenders A,B] [--checkout NAME=DIR]
+         [--receivers N] [--runs R] [--size F] [--json FILE]
+  shapes: ${Object.keys(SHAPES).join(', ')}
+  contenders: ${Object.keys(CONTENDERS).join(', ')}`
+/** With fewer, a site or a group of receivers would be empty. */
+const MIN_RECEIVERS = 2
+/** A run is given up after this time, plus twice the bound for each receiver. Downloads from the origin take up to one bound for each. */
+const SPARE_MS = 60_000
+/** Pieces of 64 KiB for libtorrent. A piece of its usual size would take a second on a thin uplink. */
+const PIECE_POWER = '16'
+const INTERRUPTED = 130
+
+const { shapes, contenders, n, rounds, size, json } = readOptions()
+const parent = mkdtempSync('/dev/shm/polycast-networks-')
+// `down` ends all processes on the hosts. It also removes a testbed that was only half made.
+process.on('exit', () => {
+  bed('down')
+  rmSync(parent, { recursive: true, force: true })
+})
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(INTERRUPTED))
+
+const works = shapes.map((shape) => ({ shape, network: networkOf(SHAPES[shape], n), bytes: size ?? SHAPES[shape].megabytes * 1e6 }))
+const runs = []
+save()
+for (let turn = 1; turn <= rounds; turn++) {
+  for (const work of works) {
+    for (const [contender, Tool] of contenders) {
+      const run = { shape: work.shape, contender, run: turn, n, f: work.bytes, ...(await attempt(work, Tool)) }
+      runs.push(run)
+      save()
+      const outcome = run.errors.length > 0 ? `FAILED: ${run.errors.join('; ')}` : `${Math.max(...Object.values(run.seconds))} s`
+      process.stderr.write(`run ${turn} of ${rounds}, ${work.shape}, ${contender}: ${outcome}\n`)
+    }
+  }
+}
+process.stdout.write(summary())
+process.exitCode = runs.some(({ errors }) => errors.length > 0) ? 1 : 0
+
+function readOptions() {
+  try {
+    const { values } = parseArgs({
+      options: {
+        shapes: { type: 'string', default: Object.keys(SHAPES).join(',') },
+        contenders: { type: 'string', default: Object.keys(CONTENDERS).join(',') },
+        checkout: { type: 'string', multiple: true, default: [] },
+        receivers: { type: 'string', default: '8' },
+        runs: { type: 'string', default: '1' },
+        size: { type: 'string' },
+        json: { type: 'string' },
+      },
+    })
+    const options = {
+      shapes: namesIn(SHAPES, values.shapes),
+      contenders: contendersOf(values),
+      n: atLeast(MIN_RECEIVERS, Number(values.receivers), '--receivers'),
+      rounds: atLeast(1, Number(values.runs), '--runs'),
+      size: values.size === undefined ? undefined : atLeast(1, parseBytes(values.size), '--size'),
+      json: values.json,
+    }
+    if (process.getuid() !== 0) throw new Error('the testbed needs root')
+    return options
+  } catch (error) {
+    process.stderr.write(`NOT MEASURED: ${error.message}\n${USAGE}\n`)
+    return process.exit(2)
+  }
+}
+
+function namesIn(known, list) {
+  const names = [...new Set(list.split(','))]
+  const unknown = names.find((name) => !Object.hasOwn(known, name))
+  if (unknown !== undefined) throw new Error(`"${unknown}" is not known`)
+  return names
+}
+
+function contendersOf(values) {
+  const chosen = new Map(namesIn(CONTENDERS, values.contenders).map((name) => [name, CONTENDERS[name]]))
+  for (const checkout of values.checkout) {
+    const [, name, directory] = /^([^=]+)=(.+)$/.exec(checkout) ?? []
+    if (name === undefined || chosen.has(name)) throw new Error(`--checkout ${checkout}: give NAME=DIR, with a name of its own`)
+    chosen.set(name, polycastIn(directory))
+  }
+  const missing = [...chosen.values()].flatMap((Tool) => missingPrograms(Tool))
+  if (missing.length > 0) throw new Error(`not installed or not built: ${missing.join(', ')}`)
+  return chosen
+}
+
+function atLeast(least, value, flag) {
+  if (!Number.isInteger(value) || value < least) throw new Error(`${flag} must be a whole number of at least ${least}`)
+  return value
+}
+
+/** One run on a new testbed. A failure becomes the run's error, so that the other runs still take place. */
+async function attempt(work, Tool) {
+  const up = [String(n), '--rate', 'none', ...(n > STARTED_TOGETHER ? ['--no-arp'] : [])]
+  try {
+    return await onBed(up, parent, (place) => measure(work, Tool, place))
+  } catch (error) {
+    // Ctrl-C has ended a command of the testbed, before this process could handle the signal.
+    if (error.signal === 'SIGINT') process.exit(INTERRUPTED)
+    return { errors: [error.message.trim()] }
+  }
+}
+
+async function measure({ network, bytes }, Tool, { directory, processes }) {
+  const { receivers, links, change, sites, groups } = network
+  setLinks(links)
+  const addresses = makeSites(sites)
+  const source = makeFile(join(directory, 'payload.bin'), bytes)
+  const limitMs = Math.ceil(SPARE_MS + 2 * n * boundOf(network, receivers, bytes) * 1000)
+  const peer = new Tool({
+    ...{ n, receivers, addresses, directory, processes, source, limitMs, piecePower: PIECE_POWER },
+    // A plain download hashes nothing. Its copy is compared after the time has ended.
+    hashCommand: 'true',
+  })
+  let timer
+  try {
+    await peer.prepare()
+    const before = { sent: counters().h0.tx, machine: machineCpu() }
+    const delivery = peer.deliver()
+    if (change !== undefined) timer = setTimeout(() => setLinks(change.links, links), change.afterSec * 1000)
+    const { times, errors } = await delivery
+    const after = { sent: counters().h0.tx, machine: machineCpu() }
+    await peer.end()
+    const copies = [...times.keys()].map((host) => peer.copy(host))
+    if ((await wrongCopies(source, copies)).length > 0) errors.push('wrong bytes')
+    return {
+      groups: Object.fromEntries(groups.map(({ name, hosts }) => [name, figuresOf(hosts, times, boundOf(network, hosts, bytes))])),
+      seconds: Object.fromEntries([...times].map(([host, seconds]) => [host, round(seconds)])),
+      origin_x: round((after.sent - before.sent) / bytes, 3),
+      machine: machineShare(before.machine, after.machine),
+      errors: [...new Set(errors)],
+    }
+  } finally {
+    clearTimeout(timer)
+    await peer.end()
+  }
+}
+
+function figuresOf(hosts, times, bound) {
+  const makespan = Math.max(...hosts.map((host) => times.get(host) ?? Infinity))
+  return { makespan: round(makespan), bound: round(bound), ratio: round(makespan / bound, 3) }
+}
+
+/** The file is written after every run, so an interruption keeps the finished ones. */
+function save() {
+  if (json !== undefined) writeFileSync(json, `${JSON.stringify(runs, undefined, 2)}\n`)
+}
+
+function summary() {
+  const names = [...contenders.keys()]
+  const head = [
+    'network',
+    'MB',
+    'counted',
+    'bound, s',
+    ...names.map((name) => `${name}, × bound`),
+    ...names.map((name) => `${name}, copies`),
+  ]
+  const rows = works.flatMap(({ shape, network, bytes }) =>
+    network.groups.map(({ name, hosts }) => {
+      const cells = (figure) => names.map((contender) => cellOf(shape, contender, figure))
+      return [
+        ...[shape, bytes / 1e6, `${name} ${hosts.length}`, boundOf(network, hosts, bytes).toFixed(1)],
+        ...cells((run) => run.groups[name].ratio),
+        ...cells((run) => run.origin_x),
+      ]
+    }),
+  )
+  return table(head, rows)
+}
+
+/** The median of a figure over the runs that succeeded, and the number of the others. */
+function cellOf(shape, contender, figure) {
+  const all = runs.filter((run) => run.shape === shape && run.contender === contender)
+  const good = all.filter(({ errors }) => errors.length === 0).map((run) => ({ value: figure(run) }))
+  const text = median(good, 'value')?.toFixed(2) ?? '–'
+  return good.length === all.length ? text : `${text} (${all.length - good.length} failed)`
+}
