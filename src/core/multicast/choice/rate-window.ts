@@ -1,5 +1,5 @@
 /**
- * Turns an origin's recent samples into rates: of the median receiver, of the origin, and of its sessions.
+ * Turns an origin's recent samples into rates: of the receivers, of the origin, and of its sessions.
  *
  * Every error is in the swarm's favour. Bytes arrive in runs, so one run is added to each of the swarm's measurements. The origin is
  * credited only with bytes that were both sent and acknowledged within a measurement.
@@ -35,14 +35,22 @@ export interface WaySample {
 
 /** Bytes per second. */
 export interface SwarmRates {
+  /** The median receiver, and the rate that a quarter of the panel reaches. That is Infinity once as many receivers have finished. */
   readonly receiver: number
+  readonly quickReceiver: number
   readonly origin: number
+  /** All receivers together, at least and at most; undefined while their gains are too few runs to tell. */
+  readonly all?: { readonly least: number; readonly most: number }
 }
 
 /** The oldest samples are dropped beyond this number. At the driver's fastest pace they span more than any measurement. */
 const MAX_SAMPLES = 256
 /** Fewer bytes may pass a shaped link in one burst, and prove no rate. */
 const MIN_PROVEN_BYTES = 192 * 1024
+/** The share of the receivers that count as the quick ones. */
+const QUICK_SHARE = 0.25
+/** The receivers' mean gain tells their sum from this many runs on. */
+const MIN_SUMMED_RUNS = 2
 
 interface Timed {
   readonly sample: WaySample
@@ -54,6 +62,7 @@ export class RateWindow {
   provenBytesPerSec = 0
   #samples: Timed[] = []
   #firstAcknowledgedBytes: number | undefined
+  #mostReceivers = 0
   /** No measurement begins before this time, ms. */
   #from = -Infinity
 
@@ -63,6 +72,7 @@ export class RateWindow {
       if (bytes >= MIN_PROVEN_BYTES && now > earlier.at)
         this.provenBytesPerSec = Math.max(this.provenBytesPerSec, (1000 * bytes) / (now - earlier.at))
     }
+    this.#mostReceivers = Math.max(this.#mostReceivers, sample.receivers)
     this.#firstAcknowledgedBytes ??= sample.acknowledgedBytes
     if (this.#samples.push({ sample, at: now }) > MAX_SAMPLES) this.#samples.shift()
   }
@@ -76,6 +86,7 @@ export class RateWindow {
   clear(): void {
     this.#samples = []
     this.#firstAcknowledgedBytes = undefined
+    this.#mostReceivers = 0
   }
 
   /** The rates over the last `ms` or a little more; undefined if the swarm has not run for that long. */
@@ -86,10 +97,18 @@ export class RateWindow {
     const begunBytes = first.acknowledgedBytes - this.#firstAcknowledgedBytes!
     if (begunBytes <= 0) return undefined
     const origin = (last.acknowledgedBytes - first.acknowledgedBytes + last.runBytes) / seconds
-    // The trees fill first: a run takes the time of two on each level. Until then only the origin's rate bounds the receivers'.
-    if (begunBytes < 2 * Math.log2(last.receivers) * last.runBytes) return { receiver: origin, origin }
+    // A run takes the time of two for each doubling of its holders. Until then only the origin's rate bounds the receivers'.
+    if (begunBytes < 2 * Math.log2(last.receivers) * last.runBytes) return { receiver: origin, quickReceiver: origin, origin }
     const gains = [...last.panel].flatMap(([name, bytes]) => (first.panel.has(name) ? [Math.max(0, bytes - first.panel.get(name)!)] : []))
-    return gains.length === 0 ? undefined : { receiver: (lowerMedian(gains) + last.runBytes) / seconds, origin }
+    if (gains.length === 0) return undefined
+    const { receivers, runBytes } = last
+    const haveQuickFinished = receivers < (1 - QUICK_SHARE) * this.#mostReceivers
+    const quickGain = haveQuickFinished ? Infinity : gains.toSorted((a, b) => b - a)[Math.floor(QUICK_SHARE * gains.length)]!
+    const rates = { receiver: (lowerMedian(gains) + runBytes) / seconds, quickReceiver: (quickGain + runBytes) / seconds, origin }
+    const meanGain = gains.reduce((sum, gain) => sum + gain, 0) / gains.length
+    if (meanGain < MIN_SUMMED_RUNS * runBytes) return rates
+    const allWith = (bytes: number): number => (receivers * (meanGain + bytes)) / seconds
+    return { ...rates, all: { least: allWith(-runBytes / 2), most: allWith(runBytes / 2) } }
   }
 
   /** The sessions' rate over the last `ms` or a little more; undefined if they have not run for that long. */

@@ -8,7 +8,6 @@ import { FINDING_MS, WayChoice, type Finding } from './way-choice.ts'
 const MB = 1e6
 const RUN_BYTES = 128 * 1024
 const STEP_MS = 50
-const RECEIVERS = 15
 
 /** The rates at one moment. */
 interface Network {
@@ -20,6 +19,7 @@ interface Network {
 
 interface Delivery {
   readonly megabytes?: number
+  readonly receivers?: number
   readonly finding?: Finding | undefined
   readonly startAt?: number
   /** How often the receivers' progress becomes known, ms. */
@@ -32,22 +32,24 @@ const THIN: Network = { origin: 6, receiver: (k) => (k < 2 ? 3.3 : 0.6), session
 
 /** Runs a delivery to its end. Gives each choice as `way reason`, with the times at which they were made. */
 function deliver(at: Network | ((ms: number) => Network), delivery: Delivery = {}) {
-  const { megabytes = 64, finding, startAt = 0, reportMs = STEP_MS } = delivery
+  const { megabytes = 64, receivers = 15, finding, startAt = 0, reportMs = STEP_MS } = delivery
   const totalBytes = megabytes * MB
   const rule = new WayChoice()
   rule.recall(finding)
-  const have = new Array<number>(RECEIVERS).fill(0)
+  const have = new Array<number>(receivers).fill(0)
+  const middle = (receivers - 1) >> 1
   const [choices, times]: [string[], number[]] = [[], []]
   let [sentBytes, sessionBytes, ms] = [0, 0, 0]
   let panel = new Map<string, number>()
-  for (; have[7]! < totalBytes - MB; ms += STEP_MS) {
+  for (; have[middle]! < totalBytes - MB; ms += STEP_MS) {
     const network = typeof at === 'function' ? at(ms) : at
     const readableBytes = Math.min(totalBytes, ((network.source ?? Infinity) * MB * (ms + STEP_MS)) / 1000)
     const step = (rate: number): number => (rate * MB * STEP_MS) / 1000
     const { choice } = rule
-    if (ms % reportMs === 0) panel = new Map(have.map((bytes, k) => [`n${k}`, bytes - (bytes % RUN_BYTES)]))
+    if (ms % reportMs === 0)
+      panel = new Map(have.flatMap((bytes, k) => (bytes < totalBytes ? [[`n${k}`, bytes - (bytes % RUN_BYTES)] as const] : [])))
     const sample: WaySample = {
-      ...{ receivers: RECEIVERS, panel, haveBytes: panel.get('n7')!, totalBytes, readableBytes, runBytes: RUN_BYTES },
+      ...{ receivers: panel.size, panel, haveBytes: panel.get(`n${middle}`)!, totalBytes, readableBytes, runBytes: RUN_BYTES },
       ...{ sentBytes, acknowledgedBytes: sentBytes, sessionBytes, isSessionWaiting: false, limitBytesPerSec: Infinity },
       ...{ areReportsFresh: reportMs === STEP_MS, areReceiversBusy: false, isOriginBusy: false },
     }
@@ -58,7 +60,7 @@ function deliver(at: Network | ((ms: number) => Network), delivery: Delivery = {
     }
     const isSession = rule.choice.way === 'multicast' && network.session > 0
     if (isSession) sessionBytes += step(network.session)
-    else sentBytes = Math.min(readableBytes, sentBytes + step(network.origin))
+    else sentBytes = Math.min(readableBytes < totalBytes ? readableBytes : Infinity, sentBytes + step(network.origin))
     for (const k of have.keys()) have[k] = Math.min(readableBytes, have[k]! + step(isSession ? network.session : network.receiver(k)))
   }
   return { choices, times, ms, finding: rule.finding }
@@ -72,10 +74,39 @@ test('a switched network stays with the swarm, also if the origin has the slowes
   assert.deepEqual(deliver({ ...SWITCHED, origin: 12 }).choices, [])
 })
 
-test('thin uplinks change to multicast within the first second, and stay there', () => {
+test('thin uplinks change to multicast within two seconds, and stay there', () => {
   const { choices, times } = deliver(THIN)
   assert.deepEqual(choices, WON)
-  assert.ok(times[0]! <= 600, `after ${times[0]} ms`)
+  assert.ok(times[0]! <= 2000, `after ${times[0]} ms`)
+})
+
+test('thin uplinks change to multicast although the origin repeats, also with few receivers', () => {
+  for (const receivers of [3, 4, 8, 15]) {
+    const mesh: Network = { origin: 2.5, receiver: () => 0.25 + 2.5 / receivers, session: 2.4 }
+    assert.deepEqual(deliver(mesh, { receivers, megabytes: 16 }).choices, WON, `${receivers} receivers`)
+  }
+})
+
+test('an origin that fills every downlink itself stays with the swarm, and does not doubt a trial that has failed', () => {
+  const strong: Network = { origin: 18, receiver: () => 2.5, session: 2.4 }
+  assert.deepEqual(deliver(strong, { receivers: 8, megabytes: 32 }).choices, [])
+  assert.deepEqual(deliver(strong, { receivers: 8, megabytes: 500 }).choices, ['multicast long-transfer', 'swarm compared'])
+})
+
+test('a fast origin whose room nobody uses stays with the swarm', () => {
+  const network = (ms: number): Network => ({ origin: ms < 500 ? 12 : 2.5, receiver: () => 2.5, session: 2.4 })
+  assert.deepEqual(deliver(network, { megabytes: 32 }).choices, [])
+})
+
+test('slow receivers beside quick ones are left to the swarm, even if they are the most', () => {
+  const generations: Network = { origin: 5, receiver: (k) => (k < 9 ? 1.25 : 5), session: 1.2 }
+  assert.deepEqual(deliver(generations, { megabytes: 16 }).choices, [])
+})
+
+test('a swarm that speeds up after its first second is judged by its later rate', () => {
+  assert.deepEqual(deliver((ms) => (ms < 1300 ? THIN : SWITCHED)).choices, [])
+  const { finding } = deliver((ms) => (ms < 1300 ? THIN : { ...THIN, receiver: () => 1.2 }))
+  assert.ok(finding!.swarmBytesPerSec >= 1.2 * MB)
 })
 
 test('a swarm that stands still for a moment near its end is left alone', () => {
@@ -96,7 +127,7 @@ test('a few thin or slow receivers are left to the swarm', () => {
 test("a shared medium shows in the origin's rate, which falls when the relays begin", () => {
   const { choices, times } = deliver((ms) => ({ origin: ms < 50 ? 6 : 0.4, receiver: () => 0.4, session: 5.8 }), { megabytes: 6 })
   assert.deepEqual(choices, ['multicast swarm-behind'])
-  assert.ok(times[0]! <= 600, `after ${times[0]} ms`)
+  assert.ok(times[0]! <= 2000, `after ${times[0]} ms`)
 })
 
 test('a long transfer is worth a trial without any sign', () => {
@@ -111,7 +142,7 @@ test('a trial that gains nothing ends, and is repeated neither for this content 
 })
 
 test('a session that stalls in its first seconds stays', () => {
-  assert.deepEqual(deliver((ms) => (ms > 700 && ms < 3200 ? { ...THIN, session: 0.001 } : THIN)).choices, WON)
+  assert.deepEqual(deliver((ms) => (ms > 2200 && ms < 4700 ? { ...THIN, session: 0.001 } : THIN)).choices, WON)
 })
 
 test('a failed trial is repeated for a long transfer whose swarm is far behind', () => {
@@ -133,7 +164,7 @@ test('a finding sends the next content to multicast at once, if that is large en
   const next = deliver(THIN, { finding })
   assert.deepEqual([next.choices[0], next.times[0]], ['multicast remembered', 0])
   assert.deepEqual(deliver(SWITCHED, { finding, megabytes: 2 }).choices, [])
-  assert.deepEqual(deliver(SWITCHED, { finding, startAt: FINDING_MS + 1000 }).choices, [])
+  assert.deepEqual(deliver(SWITCHED, { finding, startAt: finding!.at + FINDING_MS + 1 }).choices, [])
 })
 
 test('contents that follow a finding do not prolong it', () => {
@@ -161,7 +192,7 @@ test('a session that waits for the source is not judged', () => {
 })
 
 test('busy processors are no evidence, and do not hide thin uplinks', () => {
-  const cold = (ms: number): Network => (ms < 1500 ? THIN : SWITCHED)
+  const cold = (ms: number): Network => (ms < 3000 ? THIN : SWITCHED)
   assert.deepEqual(deliver(cold, { sample: { areReceiversBusy: true } }).choices, [])
   assert.deepEqual(deliver(THIN, { sample: { areReceiversBusy: true } }).choices, WON)
   const starved = (ms: number): Network => ({ origin: ms < 50 ? 20 : 1, receiver: () => 1, session: 1 })

@@ -2,8 +2,9 @@
  * Chooses the way of one content, swarm or multicast, from the rates that its origin measures. docs/specs/11-multicast-transfer.md §1.
  *
  * On a switched network the swarm fills every link, and multicast gains nothing. So a content begins by the swarm. Multicast is tried when
- * the receivers get far less than the origin has been seen to send, as with thin uplinks or a shared medium. It is also tried when the
- * swarm will take so long that a trial costs little. The session stays only if it is clearly faster than the swarm was.
+ * the receivers get far less than the origin has been seen to send, as with thin uplinks or a shared medium, unless their own downlinks
+ * explain that. It is also tried when the swarm will take so long that a trial costs little. The session stays only if it is clearly faster
+ * than the swarm was.
  *
  * Each comparison gives a finding, which the caller passes to the choices of later contents. They then begin on the better way. A trial
  * that has failed is repeated only for a long transfer whose swarm is far behind, because the cause may have gone.
@@ -54,8 +55,18 @@ export const FINDING_MS = 600_000
 const KEEP_GAIN = 1.2
 /** A trial has to promise this factor. The gap to `KEEP_GAIN` keeps noise from switching back and forth. */
 const TRIAL_GAIN = 1.5
-/** The swarm is behind if the origin can send this many times its rate. Two fast children of a faster origin explain a factor of 2. */
+/** The swarm is behind if the origin can send this many times its rate. An origin is often somewhat faster than its receivers. */
 const BEHIND_FACTOR = 3
+/** A lower factor is enough if the origin itself sends this share of all bytes, because the receivers then pass on little. */
+const REPEATING_FACTOR = 2
+const REPEATING_SHARE = 0.6
+/** An origin that sends this share of all bytes feeds everybody. Above the upper share its bytes go to others, and tell nothing. */
+const MIN_FEEDING_SHARE = 0.85
+const MAX_FEEDING_SHARE = 2
+/** An origin has room if it has been seen to send this many times its present rate. */
+const ROOM_FACTOR = 2
+/** A swarm shows its rate only after this time, ms. Until then trees may turn into a mesh, and the origin has not begun to repeat. */
+const SETTLE_MS = 1500
 /** One thread drives a session, so no more than about this is expected of it. */
 const MAX_SESSION_BYTES_PER_SEC = 125e6
 /** The time that a change of the way has to save, ms. A remembered finding needs no trial, and only has to pay for the joins. */
@@ -133,7 +144,8 @@ export class WayChoice {
     if (!this.#hasChanged && this.#followFinding(sample, now)) return
     this.#window.add(sample, now)
     if (sample.acknowledgedBytes > 0) this.#flowsSince = Math.min(this.#flowsSince, now)
-    if (isSourceBound) return this.#window.restart(now)
+    const settledMs = now - this.#flowsSince - SETTLE_MS
+    if (isSourceBound || settledMs <= 0) return this.#window.restart(now)
     if (now < this.#trialAt) return
     const provenBytesPerSec = this.#window.provenBytesPerSec
     if (provenBytesPerSec === 0) return
@@ -149,19 +161,19 @@ export class WayChoice {
     const minMs = Math.min(MAX_WINDOW_MS, (1000 * MIN_WINDOW_BYTES) / provenBytesPerSec)
     const ratesOver = (ms: number): SwarmRates | undefined => this.#window.swarmRates(Math.max(minMs, ms))
     // The longer a swarm has run well, the longer it is watched. It may stand still for a second or two while a late run is fetched.
-    const quickMs = Math.min(SLOW_WINDOW_MS, Math.max(QUICK_WINDOW_MS, (now - this.#flowsSince) / 2))
+    const quickMs = Math.min(SLOW_WINDOW_MS, Math.max(QUICK_WINDOW_MS, settledMs / 2))
     const quick = ratesOver(sample.areReportsFresh && !sample.areReceiversBusy ? quickMs : SLOW_WINDOW_MS)
     if (quick !== undefined && TRIAL_GAIN * quick.receiver <= ceiling) {
       // Where CPU is short, the origin sends less than it once did on any network.
       const origin = isBusy ? quick.origin : provenBytesPerSec
-      const isBehind = BEHIND_FACTOR * quick.receiver <= origin
-      if (isBehind && savedMs(left, quick.receiver, Math.min(origin, ceiling)) >= MIN_SAVED_MS) return begin('swarm-behind', quick.receiver)
+      if (isBehind(quick, origin) && savedMs(left, quick.receiver, Math.min(origin, ceiling)) >= MIN_SAVED_MS)
+        return begin('swarm-behind', quick.receiver)
     }
     const slow = ratesOver(SLOW_WINDOW_MS)
     if (slow === undefined) return
     const saves = (rate: number, ms: number): boolean => TRIAL_GAIN * slow.receiver <= rate && savedMs(left, slow.receiver, rate) >= ms
     // A session that lost although the origin can send much more may have met a passing fault.
-    const isFindingInDoubt = BEHIND_FACTOR * slow.receiver <= provenBytesPerSec && !isBusy
+    const isFindingInDoubt = isBehind(slow, provenBytesPerSec) && !isBusy
     if (saves(ceiling, isBusy ? BUSY_LONG_MS : LONG_MS) || (isFindingInDoubt && saves(Math.min(possible, provenBytesPerSec), LONG_MS)))
       begin('long-transfer', slow.receiver)
   }
@@ -217,6 +229,20 @@ export class WayChoice {
     this.#hasChanged = true
     this.resume(now)
   }
+}
+
+/**
+ * Whether the receivers get far less than the origin can send, for a reason that multicast would remove. A mesh shares the uplinks among
+ * all who can take more. So receivers that are slow beside quick ones are held by their own downlinks.
+ */
+function isBehind({ quickReceiver, origin, all }: SwarmRates, possibleBytesPerSec: number): boolean {
+  const isFarBehind = BEHIND_FACTOR * quickReceiver <= possibleBytesPerSec
+  if (all === undefined) return isFarBehind
+  const isFeedingAll = origin >= MIN_FEEDING_SHARE * all.least && origin <= MAX_FEEDING_SHARE * all.most
+  // An origin uses its room if anybody can take more. On one shared medium it cannot, but then all together get only about its rate.
+  const isSpare = ROOM_FACTOR * origin <= possibleBytesPerSec && all.most >= ROOM_FACTOR * possibleBytesPerSec
+  if (isFeedingAll || isSpare) return false
+  return isFarBehind || (origin >= REPEATING_SHARE * all.most && REPEATING_FACTOR * quickReceiver <= origin)
 }
 
 /** The bytes that the median receiver lacks. Of a content without a known end, only the readable ones count. */

@@ -407,7 +407,7 @@ test('a swarm that falls behind gets a session, and so does the next content to 
   const findings = new Findings()
   const bed = new Bed(64 * MIB, { isChoosing: true, findings })
   bed.arrive('a', 'b', 'c')
-  swarmFor(bed, 1000, 0.5)
+  swarmFor(bed, 2500, 0.5)
   assert.deepEqual(bed.announced, ['a', 'b', 'c'])
   bed.open()
   assert.deepEqual(bed.invited(), ['a', 'b', 'c'])
@@ -434,7 +434,7 @@ test('a session that is no faster than the swarm is stopped, and tried again onl
   const afterFailedTrial = async (bytes: number): Promise<Bed> => {
     const bed = new Bed(bytes, { isChoosing: true })
     bed.arrive('a', 'b', 'c')
-    swarmFor(bed, 1000, 0.5)
+    swarmFor(bed, 2500, 0.5)
     bed.open()
     await sessionFor(bed, 4000, 40_000)
     assert.ok(bed.sender.isStopped)
