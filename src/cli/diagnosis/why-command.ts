@@ -16,7 +16,7 @@ export async function why(context: Context, subject: string | undefined, options
   context.report(report, () => whyText(report))
 }
 
-function whyText({ summary, cause, sentence, evidence, advice, notes }: WhyReport): string {
-  const lines = [summary, `${sentence} [${cause}]`, ...evidence.map((line) => `    ${line}`), `What to change: ${advice}`, ...notes]
-  return formatLines(lines)
+function whyText({ summary, cause, sentence, evidence, bound, advice, notes }: WhyReport): string {
+  const verdict = [`${sentence} [${cause}]`, ...evidence.map((line) => `    ${line}`), ...(bound ? [bound.sentence] : [])]
+  return formatLines([summary, ...verdict, `What to change: ${advice}`, ...notes])
 }

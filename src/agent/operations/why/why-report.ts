@@ -19,6 +19,9 @@ export const CAUSES = [
   'unknown',
 ] as const
 
+/** The terms of the least time: the origin's uplink, the sum of all uplinks, a member's downlink, and a link that members share. */
+export const NETWORK_LIMIT_KINDS = ['origin-uplink', 'uplinks', 'downlink', 'shared-link'] as const
+
 export const SUBJECT_KINDS = ['delivery', 'member', 'image'] as const
 
 export interface WhyQuestion {
@@ -46,6 +49,29 @@ export interface Verdict {
 /** The measurements of a verdict. */
 export type Facts = Pick<Verdict, 'evidence' | 'figures'>
 
+export interface NetworkLimit {
+  readonly kind: (typeof NETWORK_LIMIT_KINDS)[number]
+  /** The member that has the link. A `downlink` without one stands for those of all members. */
+  readonly member?: string
+  /** With the kind `shared-link`: the members behind that link, as far as they were asked. */
+  readonly members?: readonly string[]
+  /** The rate while it was full. */
+  readonly bytesPerSec: number
+}
+
+/** The limit of the network that bound a delivery, and how near the delivery came to it. */
+export interface Bound {
+  /** One limit, or two if the evidence cannot tell which of them was reached. */
+  readonly limits: readonly NetworkLimit[]
+  /** The least time that the limit allows. */
+  readonly leastMs: number
+  /** The time of the delivery, or of the member that was asked about. */
+  readonly tookMs: number
+  /** `tookMs / leastMs`. */
+  readonly ratio: number
+  readonly sentence: string
+}
+
 export interface Subject {
   readonly kind: (typeof SUBJECT_KINDS)[number]
   readonly name: string
@@ -64,6 +90,8 @@ export interface WhyReport extends Verdict {
   readonly isRunning: boolean
   /** One sentence on size, members and time. */
   readonly summary: string
+  /** Missing unless a link was shown to be full, and to account for the time. */
+  readonly bound?: Bound
   readonly gaps: readonly Gap[]
   /** Sentences on failures, on the choice between swarm and multicast, and on the limits of the evidence. */
   readonly notes: readonly string[]

@@ -1,8 +1,23 @@
 /** The route of `polycast why`. */
 import { z } from 'zod'
-import { CAUSES, SUBJECT_KINDS, type WhyReport } from '../../../operations/why/why-report.ts'
+import { CAUSES, NETWORK_LIMIT_KINDS, SUBJECT_KINDS, type WhyReport } from '../../../operations/why/why-report.ts'
 import { json, route, type Route, ok } from '../route.ts'
 import { answer } from '../schemas/named-objects.ts'
+
+const networkLimit = z.object({
+  kind: z.enum(NETWORK_LIMIT_KINDS),
+  member: z.exactOptional(z.string().describe('the member that has the link; a `downlink` without one stands for those of all members')),
+  members: z.exactOptional(z.array(z.string()).describe('with the kind `shared-link`: the members behind that link')),
+  bytesPerSec: z.number().describe('the rate while it was full'),
+})
+
+const bound = z.object({
+  limits: z.array(networkLimit).describe('one limit, or two if the evidence cannot tell which of them was reached'),
+  leastMs: z.number().describe('the least time that the limit allows'),
+  tookMs: z.number().describe('the time of the delivery, or of the member that was asked about'),
+  ratio: z.number().describe('`tookMs` divided by `leastMs`'),
+  sentence: z.string(),
+})
 
 const whyReport: z.ZodType<WhyReport> = answer(
   'WhyReport',
@@ -23,6 +38,7 @@ const whyReport: z.ZodType<WhyReport> = answer(
     evidence: z.array(z.string()),
     figures: z.record(z.string(), z.number()).describe('the numbers of the evidence; their names depend on the cause'),
     advice: z.string(),
+    bound: z.exactOptional(bound.describe('the limit of the network that bound the delivery; missing unless a link was shown to be full')),
     gaps: z
       .array(z.object({ member: z.string(), reason: z.enum(['outdated', 'silent', 'no-record']) }))
       .describe('members that gave no measurements'),

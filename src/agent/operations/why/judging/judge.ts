@@ -7,7 +7,8 @@
  */
 import { formatBytes, formatDuration, someNames } from '../../../../core/lib/quantities.ts'
 import { choiceText } from '../../../../core/multicast/choice/choice-words.ts'
-import type { Gap, Verdict, WhyReport } from '../why-report.ts'
+import type { Bound, Gap, Verdict, WhyReport } from '../why-report.ts'
+import { boundOf, verdictWith } from './bound.ts'
 import { cpuMs, crowdedCpu, starvedCpu } from './cpu-causes.ts'
 import type { Evidence, Witness } from './evidence.ts'
 import { disk, rateLimit, source } from './machine-causes.ts'
@@ -39,15 +40,21 @@ const GAP_WORDS: Readonly<Record<Gap['reason'], string>> = {
 export function judge(evidence: Evidence): WhyReport {
   const { subject, delivery, witnesses, gaps } = evidence
   const scene = sceneOf(evidence)
-  const verdict = scene === undefined ? nobody(evidence) : verdictOf(scene)
+  const verdict = scene === undefined ? nobody(evidence) : boundVerdictOf(scene)
   const figures = Object.fromEntries(Object.entries(verdict.figures).map(([key, value]) => [key, Math.round(100 * value) / 100]))
   const isRunning = delivery === undefined ? witnesses.some(({ isWhole }) => !isWhole) : delivery.endedAt === undefined
   return { subject, isRunning, summary: summaryOf(evidence, scene), ...verdict, figures, gaps, notes: notesOf(evidence, scene?.origin) }
 }
 
-function verdictOf(scene: Scene): Verdict {
+function boundVerdictOf(scene: Scene): Verdict & { bound?: Bound } {
   const outside = outsideTransfer(scene) ?? tooShort(scene)
   if (outside !== undefined) return outside
+  const verdict = verdictOf(scene)
+  const bound = boundOf(scene, verdict)
+  return bound === undefined ? verdict : { ...verdictWith(bound, verdict, scene), bound }
+}
+
+function verdictOf(scene: Scene): Verdict {
   const isFull = isFullyWitnessed(scene)
   const limits = isFull ? [...MACHINE_LIMITS, ...NETWORK_LIMITS] : MACHINE_LIMITS
   const verdict =

@@ -23,7 +23,7 @@ export function otherSuspects(side: Side, scene: Scene, facts: Facts): Verdict |
     cause: 'unknown',
     sentence: `The ways to ${names} were slow at the same time. It may be a link that they share, or ${instead}: the evidence cannot tell.`,
     ...facts,
-    advice: `Send a file from one of ${names} to another. If that is fast, they share a slow link; give them a tag zone of their own.`,
+    advice: `Send a file from one of ${names} to another. If that is fast, they share a slow link, and need a subnet or a tag zone of their own.`,
   }
 }
 

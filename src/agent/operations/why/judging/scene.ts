@@ -22,7 +22,7 @@ export interface Scene extends Evidence {
   readonly origin: Witness | undefined
   /** The origin, and the peers that gave the receiver much. */
   readonly suppliers: readonly Witness[]
-  /** The receiver, and then the members that took about as long. One of them may have held up all members below it in the trees. */
+  /** The receiver, and then the members that took about as long. One of them may have been the receiver's only way to some chunks. */
   readonly laggards: readonly Witness[]
 }
 
@@ -53,7 +53,7 @@ function sceneAt(name: string, evidence: Evidence): Scene {
 
 /**
  * The same scene without the receiver's pauses; undefined if there were none, or if too little time remains to matter.
- * A run that misses its tree is asked for some seconds later, and that wait would hide the limit of a short transfer.
+ * A run that does not come is asked for some seconds later, and that wait would hide the limit of a short transfer.
  */
 export function withoutPauses(scene: Scene): Scene | undefined {
   const pausedMs = scene.receiver?.pausedMs ?? 0

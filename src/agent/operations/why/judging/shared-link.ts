@@ -13,9 +13,9 @@ import { isSimultaneous, type Scene } from './scene.ts'
 import { perSecond, timeShare } from './shares.ts'
 
 /** A shorter queue is no sign of a full link on a busy machine, ms. */
-const MIN_QUEUE_MS = 20
-/** A connection that is busy for more of the time is not called unhindered, however short its queue. */
-const MAX_CLEAR_SHARE = 1 / 3
+export const MIN_SHARED_QUEUE_MS = 20
+/** A connection that is busy for more of the time is not called unhindered, however short its queue. A mesh keeps all in use. */
+const MAX_CLEAR_SHARE = 1 / 2
 
 /** The slow connections from other sites into one. */
 export interface Crossing {
@@ -40,7 +40,7 @@ export function sharedLink(scene: Scene): Verdict | undefined {
   const link = hasZones ? `link from the zone ${from} to the zone ${to}` : `link that ${someNames(far)} share`
   const evidence = [
     `${formatBytes(bytes)} from ${someNames(near)} to ${someNames(far)} were under way for ${timeShare(busyMs, scene.ms)}`,
-    queueMs >= MIN_QUEUE_MS && clear.length > 0
+    queueMs >= MIN_SHARED_QUEUE_MS && clear.length > 0
       ? `they waited in queues for ${formatDuration(queueMs)}, and packets within each group for ${formatDuration(packetsOf(clear).queueMs)}`
       : 'the members of each group were much faster with each other',
   ]
@@ -58,7 +58,9 @@ export function sharedLink(scene: Scene): Verdict | undefined {
     sentence: `The ${link} limited it: it carried ${rate}.`,
     evidence,
     figures,
-    advice: hasZones ? faster : `${faster} Give each group its own tag zone, so that a content crosses that link only once.`,
+    advice: hasZones
+      ? faster
+      : `${faster} If the groups are in one subnet, give each its own tag zone, so that a content crosses that link only once.`,
   }
 }
 
@@ -68,7 +70,7 @@ export function crossingOf(scene: Scene): Crossing | undefined {
   const links = linksOf(witnesses).filter(({ sentBytes }) => sentBytes >= MIN_LINK_BYTES)
   const { queueMs } = packetsOf(links.filter((link) => isHeld(link, ms)))
   const isUnqueued = (link: MeasuredLink): boolean =>
-    queueMs >= MIN_QUEUE_MS &&
+    queueMs >= MIN_SHARED_QUEUE_MS &&
     link.tcp !== undefined &&
     SLOW_FACTOR * packetsOf([link]).queueMs <= queueMs &&
     link.busyMs < MAX_CLEAR_SHARE * ms &&
@@ -88,7 +90,9 @@ export function crossingOf(scene: Scene): Crossing | undefined {
   const [far] = sites.toSorted((a, b) => together(into(b)).busyMs - together(into(a)).busyMs)
   if (far === undefined || together(into(far)).busyMs < ms / 2) return undefined
   // A short connection shows the hindrance too if its packets stood in the same queue.
-  const hindered = into(far).filter((link) => held.includes(link) || 2 * packetsOf([link]).queueMs >= Math.max(queueMs, MIN_QUEUE_MS))
+  const hindered = into(far).filter(
+    (link) => held.includes(link) || 2 * packetsOf([link]).queueMs >= Math.max(queueMs, MIN_SHARED_QUEUE_MS),
+  )
   const suspectAt = (end: 'from' | 'to'): string | undefined => {
     const [name, ...others] = new Set(hindered.map((link) => link[end]))
     const isCleared =
@@ -119,7 +123,7 @@ function sitesOf(links: readonly Pick<MeasuredLink, 'from' | 'to'>[]): (name: st
 }
 
 /** The connections belong to one transfer, so they count as simultaneous. */
-function together(links: readonly MeasuredLink[]): { bytes: number; busyMs: number; bytesPerSec: number } {
+export function together(links: readonly MeasuredLink[]): { bytes: number; busyMs: number; bytesPerSec: number } {
   const bytes = links.reduce((sum, link) => sum + link.sentBytes, 0)
   const busyMs = Math.max(0, ...links.map((link) => link.busyMs))
   return { bytes, busyMs, bytesPerSec: perSecond(bytes, busyMs) }
