@@ -34,17 +34,7 @@ const SIZES = [0, 1, 65_536, 3_000_001]
 
 /** The same bytes at each run; others for another seed. */
 export function testBytes(length: number, seed = 'a'): Uint8Array {
-  const bytes = new Uint8Array(length)
-  for (let at = 0, block = 0; at < length; at += 32, block++) {
-    bytes.set(
-      createHash('sha256')
-        .update(`${seed} ${block}`)
-        .digest()
-        .subarray(0, Math.min(32, length - at)),
-      at,
-    )
-  }
-  return bytes
+  return new Uint8Array(createHash('shake128', { outputLength: length }).update(seed).digest())
 }
 
 async function collect(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> {
