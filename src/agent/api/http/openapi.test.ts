@@ -31,6 +31,9 @@ const OPERATIONS = Object.entries(DOCUMENT.paths).flatMap(([path, methods]) =>
   Object.entries(methods).map(([method, operation]) => ({ path, method: method.toUpperCase(), ...operation })),
 )
 
+/** The results of `fromDocument`. Reading a schema costs more than most calls. */
+const schemas = new Map<string, z.ZodType>()
+
 /** Checks an answer against the document: status, content type, and the body against the schema in the document itself. */
 function checkAnswer(operation: Operation, answer: Answer, what: string): void {
   const response = operation.responses[answer.status]
@@ -48,10 +51,13 @@ function checkAnswer(operation: Operation, answer: Answer, what: string): void {
 
 /** The schema that the document names, read back from the document. */
 function fromDocument($ref: string): z.ZodType {
+  if (schemas.has($ref)) return schemas.get($ref)!
   const moved = JSON.parse(
     JSON.stringify({ $ref, $defs: DOCUMENT.components.schemas }).replaceAll('#/components/schemas/', '#/$defs/'),
   ) as Parameters<typeof z.fromJSONSchema>[0]
-  return z.fromJSONSchema(moved)
+  const schema = z.fromJSONSchema(moved)
+  schemas.set($ref, schema)
+  return schema
 }
 
 test('an answer that is not as the document says would be noticed', () => {
