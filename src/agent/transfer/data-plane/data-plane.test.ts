@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import { connect, type AddressInfo } from 'node:net'
 import { temporaryDirectory } from '../store/testing/store-fixture.ts'
 import { testDataPlane } from './testing/plane-conformance.ts'
-import { realPlane } from './testing/real-plane.ts'
+import { planeOfModules } from './testing/real-plane.ts'
 
 testDataPlane('the real data plane', async (t) => {
   const sources = new Map<string, { bytes: Buffer | undefined; end: Promise<void> | undefined }>()
@@ -25,7 +25,7 @@ testDataPlane('the real data plane', async (t) => {
   t.after(() => holder.destroy())
   await once(holder, 'connect')
   const nobody = `127.0.0.1:${holder.localPort}`
-  const [a, b] = await Promise.all([realPlane(t, 'a'), realPlane(t, 'b')])
+  const [a, b] = await Promise.all([planeOfModules(t, 'a'), planeOfModules(t, 'b')])
   return {
     a,
     b,

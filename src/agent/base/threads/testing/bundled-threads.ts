@@ -1,7 +1,6 @@
 /** Starts threads from the bundle, as an agent does. A thread that loads its modules one by one takes several times the CPU to start. */
 import { syncBuiltinESMExports } from 'node:module'
 import { basename, join } from 'node:path'
-import type { TestContext } from 'node:test'
 import threads, { type WorkerOptions } from 'node:worker_threads'
 
 const LAUNCHER = join(import.meta.dirname, '../../../../bundle/polycast.cjs')
@@ -15,9 +14,9 @@ class BundledWorker extends PlainWorker {
 }
 
 /** Until the test ends, all new threads come from the bundle. It has those of the program, and none of a `testing` folder. */
-export function useBundledThreads(t: Pick<TestContext, 'after'>): void {
+export function useBundledThreads(t: { after: (clean: () => Promise<void>) => void }): void {
   use(BundledWorker)
-  t.after(() => use(PlainWorker))
+  t.after(async () => use(PlainWorker))
 }
 
 function use(Worker: typeof PlainWorker): void {

@@ -3,16 +3,22 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { useBundledThreads } from '../../../base/threads/testing/bundled-threads.ts'
 import type { TrustMaterial } from '../../../security/certificates/material.ts'
 import { startDataPlane } from '../data-plane-client.ts'
 import type { AgentDataPlane } from '../data-plane-client.ts'
 import { loopbackSettings } from './plane-settings.ts'
 
-export async function realPlane(
-  t: { after: (clean: () => Promise<void>) => void },
-  name: string,
-  trust?: TrustMaterial,
-): Promise<AgentDataPlane> {
+type Ending = Parameters<typeof useBundledThreads>[0]
+
+/** Its threads come from the bundle, as an agent's do. So do all other new threads of the test. */
+export function realPlane(t: Ending, name: string, trust?: TrustMaterial): Promise<AgentDataPlane> {
+  useBundledThreads(t)
+  return planeOfModules(t, name, trust)
+}
+
+/** Its threads load their modules one by one, which takes about a second of CPU. */
+export async function planeOfModules(t: Ending, name: string, trust?: TrustMaterial): Promise<AgentDataPlane> {
   const directory = await mkdtemp(join(tmpdir(), 'polycast-plane-'))
   const dataPlane = await startDataPlane({
     worker: loopbackSettings(directory, name, trust),
