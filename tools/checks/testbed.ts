@@ -15,7 +15,7 @@ const GROUPS = [
   // These wait for a state, and count neither bytes nor packets.
   ['addresses', 'discovery', 'doctor', 'partition', 'reach', 'secured', 'serf'],
   // These leave the cores mostly idle.
-  ['lan', 'up'],
+  ['gossip', 'lan', 'up'],
 ]
 
 /** The verdicts of these files rest on measured times, so the background is stopped for them. */
