@@ -28,9 +28,15 @@ const ESTIMATES: Readonly<Record<string, number>> = {
   'test/interop/released-agents': 90,
   'test/interop/mirror-engines': 80,
   'test/interop/s3': 80,
+  'test/smoke/deliver': 70,
   'test/smoke/topics': 60,
+  'test/smoke/images': 55,
   'test/smoke/releases': 50,
   'test/testbed/reach': 50,
+  'test/testbed/partition': 45,
+  'test/smoke/ownership': 40,
+  'test/smoke/last-order': 20,
+  'test/smoke/access': 15,
 }
 /** For any other file. A room of many files then begins before a room of few. */
 const UNKNOWN_MS = 1000
