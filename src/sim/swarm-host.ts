@@ -131,6 +131,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
       runChunks: this.content.runChunks,
       runBytes: this.content.runChunks * this.world.options.chunkBytes,
       contentBytes: this.world.options.contentBytes,
+      canMesh: true,
       receivers: this.world.options.peers.length,
       random: this.#random.fork('tracker'),
     })
@@ -193,7 +194,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   // ---- callbacks of the links and the network ----
 
   nextData(to: number, now: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined {
-    const range = this.peer.nextUpload(idOf(to), now, this.peer.isMesh ? this.links.meshLimit(now) : Infinity)
+    const range = this.peer.nextUpload(idOf(to), now, this.peer.isMesh ? this.links.meshLoad(now) : undefined)
     this.#carryOutAll(now)
     if (range === undefined) return undefined
     const { firstChunk, count } = range
@@ -268,10 +269,10 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
       for (const output of outputs) this.#carryOut(output, now)
     }
     if (this.tracker === undefined) return
-    for (const { to, message: plan } of this.tracker.drain()) {
+    for (const { to, message: plan, rank } of this.tracker.drain()) {
       const message = this.world.options.isPulling?.(indexOf(to) - 1) === true ? { ...plan, parents: plan.parents.map(() => -1) } : plan
       this.links.send(indexOf(to), message)
-      this.peer.handle({ type: 'planned', to, plan: message }, now)
+      this.peer.handle({ type: 'planned', to, plan: message, rank }, now)
     }
   }
 

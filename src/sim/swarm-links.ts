@@ -8,6 +8,7 @@ import type { Hello, LinkMessage } from '../core/swarm/links/link-frames.ts'
 import type { LinkMachine, LinkOutlet } from '../core/swarm/links/link-machine.ts'
 import type { WindowLimits } from '../core/swarm/links/link-window.ts'
 import { LinksMachine } from '../core/swarm/links/links-machine.ts'
+import type { UplinkLoad } from '../core/swarm/uplink.ts'
 import { frameBytes, linkFrameBytes } from './frame-bytes.ts'
 import type { Network } from './network.ts'
 
@@ -92,8 +93,8 @@ export class SwarmLinks {
     this.#network = network
   }
 
-  meshLimit(now: number): number {
-    return this.#machine.uplink.meshLimit(now)
+  meshLoad(now: number): UplinkLoad {
+    return this.#machine.uplink.meshLoad(now)
   }
 
   tripMs(other: number): number {

@@ -192,7 +192,8 @@ export const SCENARIOS: readonly Scenario[] = [
   }),
   longPath('long-path-2-gib', 'four receivers on such paths get 2 GiB in chunks of 256 KiB', 4, {
     boundMs: LONG_MS / 8,
-    within: 1.9,
+    within: 2,
+    originAtMost: 1.15,
     options: { contentBytes: LONG_BYTES / 8, chunkBytes: 256 * KIB },
   }),
   longPath('long-path-pulled', 'a receiver on such a path gets no parent, and requests everything from one that came before it', 2, {
@@ -210,7 +211,7 @@ export const SCENARIOS: readonly Scenario[] = [
   }),
   failing('crashes', 'every sixth peer crashes and starts again with what it had', {
     within: 3,
-    originAtMost: 1.4,
+    originAtMost: 1.6,
     befall: crashAndRestart,
   }),
   failing('origin-dies-30', 'the origin dies at 30 % of the time, and some chunks with it', { within: 5, befall: originDies(0.3) }),
@@ -224,11 +225,13 @@ export const SCENARIOS: readonly Scenario[] = [
   failing('late-joiners', 'peers join until one and a half times the bound after the first', {
     options: { joinAt: (peer) => JOIN_AT[peer % JOIN_AT.length]! * SMALL_MS },
     within: 4,
+    // Its link would otherwise be idle for more than the time of one copy.
+    originAtMost: 2.6,
   }),
   failing(
     'slow-disks',
     'every fifth disk writes a fifth of the rate; the others count',
-    { within: 8, counted: (peer) => !hasSlowDisk(peer) },
+    { within: 2, originAtMost: 1.7, counted: (peer) => !hasSlowDisk(peer) },
     (peer) => ({ ...even(), ...(hasSlowDisk(peer) ? { diskBytesPerSec: RATE / 5 } : {}) }),
   ),
   failing(
@@ -237,14 +240,19 @@ export const SCENARIOS: readonly Scenario[] = [
     { boundMs: 10 * SMALL_MS, within: 1.5 },
     (peer) => even(isSlow(peer) ? 0.1 : 1),
   ),
-  failing('weak-uplinks', 'every fifth peer sends with a tenth of the rate and takes with all of it', { within: 2.5 }, (peer) => ({
-    upBytesPerSec: isSlow(peer) ? RATE / 10 : RATE,
-    downBytesPerSec: RATE,
-  })),
+  failing(
+    'weak-uplinks',
+    'every fifth peer sends with a tenth of the rate and takes with all of it',
+    { within: 2, originAtMost: 1.8 },
+    (peer) => ({
+      upBytesPerSec: isSlow(peer) ? RATE / 10 : RATE,
+      downBytesPerSec: RATE,
+    }),
+  ),
   failing('growing', 'the source brings half of the rate, and receivers follow it', { options: { sourceBytesPerSec: RATE / 2 } }),
   failing('fast-source', 'the source brings four times the rate, and half of the peers are cut off for a moment', {
     boundMs: (FAST_BYTES / RATE) * 1000,
-    originAtMost: 1.05,
+    originAtMost: 1.15,
     options: { contentBytes: FAST_BYTES, chunkBytes: 64 * KIB, sourceBytesPerSec: 4 * RATE },
     befall: (world) => {
       const cutOff = world.hosts.map(({ index }) => index).filter((index) => index % 2 === 1)

@@ -143,7 +143,7 @@ test('a small content reaches peers that join one after the other without a paus
 
 test('a mesh follows a source whose segments end inside runs, and the origin sends it about once', () => {
   const swarm = world({ contentBytes: 4 * MIB, chunkBytes: 8 * 1024, segmentChunks: 3, sourceBytesPerSec: RATE / 2 })
-  // The source takes 670 ms. A run that no single peer has would be repeated by the origin 600 ms later.
+  // The source takes 670 ms. A run that no single peer has would be repeated by the origin a second later.
   swarm.run(1000)
   assert.ok(swarm.hosts[0]!.tracker!.isMesh)
   assert.deepEqual(swarm.checks.violations, [])

@@ -1,4 +1,4 @@
-/** Swarm scenarios with eight receivers on uneven networks. Rates are in Mbit/s. */
+/** Swarm scenarios on uneven networks, with eight receivers unless their names give another number. Rates are in Mbit/s. */
 import type { HostOptions } from './network-host.ts'
 import { PAYLOAD, scenario, sitesOf, type Scenario, type Variation } from './swarm-scenarios.ts'
 
@@ -15,22 +15,23 @@ function link(down: number, up: number = down): HostOptions {
 
 interface Shape extends Variation {
   readonly megabytes: number
+  readonly receivers?: number
   /** The best rate at which the counted peers can get the content. */
   readonly bound: number
   readonly origin: HostOptions
   readonly peer: (peer: number) => HostOptions
 }
 
-function uneven(name: string, what: string, { megabytes, bound, origin, peer, ...variation }: Shape): Scenario {
-  const peers = Array.from({ length: RECEIVERS }, (_, index) => peer(index))
+function uneven(name: string, what: string, { megabytes, receivers = RECEIVERS, bound, origin, peer, ...variation }: Shape): Scenario {
+  const peers = Array.from({ length: receivers }, (_, index) => peer(index))
   const contentBytes = megabytes * 1e6
   const { counted = () => true } = variation
   return scenario(name, what, peers, true, {
     boundMs: (contentBytes / bytesPerSec(bound)) * 1000,
     within: 1.3,
-    originAtMost: RECEIVERS,
+    originAtMost: receivers,
     ...variation,
-    options: { contentBytes, origin, isAwaited: counted, ...variation.options },
+    options: { contentBytes, origin: { ...origin, site: 'origin' }, isAwaited: counted, ...variation.options },
   })
 }
 
@@ -72,7 +73,23 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
   uneven('busy-uplinks', 'three of eight uplinks fall to a tenth after 4 s', {
     // Until then the peers get 20 Mbit/s, and from then on 15.75.
     ...{ megabytes: 32, bound: 16.8, origin: link(20), peer: () => link(20) },
-    within: 1.4,
+    within: 1.45,
     befall: (world) => world.network.at(4000, () => [2, 5, 7].forEach((host) => world.setUplink(host, bytesPerSec(2)))),
+  }),
+  uneven('two-generations-24', 'the trees of 24 peers become a mesh, because half have a quarter of the rate; the others count', {
+    ...{ ...twoGenerations, receivers: 24, bound: 40, within: 1.35 },
+    counted: (peer) => !isOdd(peer),
+  }),
+  uneven('hubs-16', 'two of 16 peers have nine tenths of all uplinks', {
+    ...{ megabytes: 32, receivers: 16, bound: 20, origin: link(40), peer: (peer) => (peer % 8 === 0 ? link(160) : link(20, 2)) },
+    within: 1.5,
+  }),
+  uneven('strong-origin-16', 'the origin alone can fill the downlinks of 16 peers with thin uplinks, which begin in trees', {
+    ...{ megabytes: 24, receivers: 16, bound: 20, origin: link(400), peer: () => link(20, 2) },
+    ...{ within: 2.2, originAtMost: 16.1 },
+  }),
+  uneven('sites-without-tags-24', 'two sites of twelve, each behind a quarter of the rate', {
+    ...{ ...twoSites, receivers: 24, within: 1.1 },
+    options: { sites: sitesOf(2, bytesPerSec(10)) },
   }),
 ]

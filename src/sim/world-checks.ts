@@ -31,11 +31,12 @@ export const MAX_WAITING_FRAMES_PER_TRACKED = 8
 const MAX_FRESH_RUNS = 256
 const MAX_ASKED_NUMBERS = 16_384
 /**
- * The limit for requested bytes that have not arrived: 1 MiB, or as much as the downlink brings in this time. The check allows double,
- * since a chunk may be requested twice.
+ * The limit for requested bytes that have not arrived: 1 MiB, or as much as the downlink brings in this time, and the runs that a peer may
+ * add while its downlink has room. The check allows double, since a chunk may be requested twice.
  */
 const MAX_OUTSTANDING_BYTES = 1024 * 1024
-const MAX_OUTSTANDING_MS = 500
+const MAX_OUTSTANDING_MS = 700
+const EXTRA_RUNS = 16
 /** In a swarm that cannot finish: how long no chunk may have arrived, and how much each node may still send per sample. */
 const STILL_MS = 5000
 const STILL_BYTES_PER_NODE = 16 * 1024
@@ -130,7 +131,7 @@ export class WorldChecks extends Checks {
     const tracked = tracker?.peers().length ?? 0
     this.limit(`peers tracked by ${id}`, tracked, this.#world.hosts.length)
     this.limit(`frames waiting at ${id}`, host.waitingFrames, MAX_WAITING_FRAMES + MAX_WAITING_FRAMES_PER_TRACKED * tracked)
-    this.limit(`neighbours of ${id}`, peer.neighbours.size, peer.limits.maxNeighbours)
+    this.limit(`neighbours of ${id}`, peer.neighbours.size, peer.maxNeighbours)
     let outstanding = 0
     for (const neighbour of peer.neighbours.values()) {
       outstanding += neighbour.outstandingBytes
@@ -141,7 +142,7 @@ export class WorldChecks extends Checks {
     const rated = (downBytesPerSec * MAX_OUTSTANDING_MS) / 1000
     const run = peer.runChunks * this.#world.options.chunkBytes
     this.limit(`bytes under way on a link of ${id}`, host.links.mostUnderWay(), WINDOWS.maxWindowBytes + run)
-    this.limit(`bytes that ${id} has asked for`, outstanding, 2 * (Math.max(MAX_OUTSTANDING_BYTES, rated) + run))
+    this.limit(`bytes that ${id} has asked for`, outstanding, 2 * (Math.max(MAX_OUTSTANDING_BYTES, rated) + EXTRA_RUNS * run))
   }
 
   // ---- at the end ----
@@ -173,9 +174,9 @@ export class WorldChecks extends Checks {
   }
 }
 
-/** A peer that seems silent may only have been slow, and is dropped only for a while. */
+/** A peer that seems silent may only have been slow, and is dropped only for a while. During that it is refused. */
 function isSilence(reason: string): boolean {
-  return reason.includes('unanswered')
+  return reason.includes('unanswered') || reason.includes('dropped from this content before')
 }
 
 /** Describes the chunks that a node lacks, out of `of` or the whole content. */

@@ -30,6 +30,9 @@ const ANNOUNCE_PAUSE_MS = 50
 /** While multicast brings everything, neighbours are told this many times less often, since they get the same chunks anyway. */
 const HELD_TIMES = 8
 const MAX_REPORTED = 32
+/** In a mesh this many neighbours hear of each run at once, but not more often than every `MESH_PAUSE_MS`. */
+const TOLD_PER_RUN = 2
+const MESH_PAUSE_MS = 10
 
 export class Announcements {
   readonly #state: PeerState
@@ -38,6 +41,9 @@ export class Announcements {
   /** The position of the log's first element: how many numbers were logged before it. */
   #base = 0
   #lastAskedAt = -Infinity
+  /** In a mesh: the number of neighbours to tell next, and when some were last told. */
+  #dueNeighbours = 0
+  #toldAt = -Infinity
   readonly #startedAt: number
   #announcedAt: number = -Infinity
   #lastKey = ''
@@ -60,18 +66,21 @@ export class Announcements {
   // ---- to neighbours ----
 
   gained(firstChunk: number, count: number, now: number): void {
-    if (this.#shown === undefined) this.show([firstChunk, count], now)
+    const { timers, limits, pace, isMesh } = this.#state
+    if (this.#shown !== undefined) return
+    this.#log.push(firstChunk, count)
+    if (isMesh) {
+      this.#dueNeighbours += (TOLD_PER_RUN * count) / this.#state.runChunks
+      timers.setSooner('fastHave', Math.max(now, this.#toldAt + MESH_PAUSE_MS))
+    } else if (now - this.#lastAskedAt < ASKING_MS) timers.setSooner('fastHave', now + limits.fastHaveIntervalMs * pace.slowness)
   }
 
-  /** Announces chunks with the next batch. */
-  show(ranges: readonly number[], now: number): void {
-    const { timers, limits, have, pace, isMesh } = this.#state
-    this.#shown?.grow(have.length)
-    for (let at = 0; at < ranges.length; at += 2) {
-      this.#shown?.setRange(ranges[at]!, ranges[at + 1]!)
-      this.#log.push(ranges[at]!, ranges[at + 1]!)
-    }
-    if (isMesh || now - this.#lastAskedAt < ASKING_MS) timers.setSooner('fastHave', now + limits.fastHaveIntervalMs * pace.slowness)
+  /** Announces chunks to all neighbours, after `withdraw`. */
+  show(ranges: readonly number[]): void {
+    this.#shown?.grow(this.#state.have.length)
+    for (let at = 0; at < ranges.length; at += 2) this.#shown?.setRange(ranges[at]!, ranges[at + 1]!)
+    this.#log = this.#log.concat(ranges)
+    this.#tellThose(() => true)
   }
 
   /** Takes back all announcements. From now on only `show` makes new ones. */
@@ -86,6 +95,7 @@ export class Announcements {
   /** A neighbour made a request. It gets fast announcements from now on. */
   wasAsked(neighbour: Neighbour, now: number): void {
     neighbour.askedAt = now
+    if (neighbour.asked.length === 0) neighbour.waitingSince = now
     this.#lastAskedAt = now
   }
 
@@ -115,14 +125,22 @@ export class Announcements {
     this.#log = []
   }
 
-  /** Sends the batch to the neighbours that made a request recently. In a mesh it goes to all peers that lack some of it. */
+  /**
+   * Sends the batch to the neighbours that made a request recently. In a mesh it goes to a few for each new run, however many neighbours
+   * there are: to those that lack a new run and have waited longest.
+   */
   tellAsking(now: number): void {
-    const { isMesh } = this.#state
-    const lacks = ({ announced, logPosition }: Neighbour): boolean => {
-      for (let at = Math.max(0, logPosition - this.#base); at < this.#log.length; at += 2) if (!announced.has(this.#log[at]!)) return true
-      return false
-    }
-    this.#tellThose((one) => (isMesh ? !one.isOrigin && lacks(one) : now - one.askedAt < ASKING_MS))
+    if (!this.#state.isMesh) return this.#tellThose((one) => now - one.askedAt < ASKING_MS)
+    const newest = this.#log.at(-2) ?? 0
+    const end = this.#base + this.#log.length
+    const waiting = [...this.#state.neighbours.values()].filter(
+      (one) => !one.isOrigin && one.logPosition < end && !one.announced.has(newest),
+    )
+    const count = Math.floor(this.#dueNeighbours)
+    this.#state.random.shuffle(waiting).sort((a, b) => a.logPosition - b.logPosition)
+    for (const neighbour of waiting.slice(0, count)) this.tell(neighbour)
+    this.#dueNeighbours -= count
+    this.#toldAt = now
   }
 
   #tellThose(isDue: (neighbour: Neighbour) => boolean): void {
@@ -176,14 +194,14 @@ export class Announcements {
     this.announceSoon(now)
   }
 
-  announce(haveBytes: number, lateStripes: readonly number[], now: number): void {
-    const { options, limits, timers, isDone, pace } = this.#state
+  announce(haveBytes: number, sentBytes: number, lateStripes: readonly number[], now: number): void {
+    const { options, limits, timers, isDone, isMesh, pace } = this.#state
     const isEarly = now - this.#startedAt < limits.earlyMs
     const pauseMs = Math.min((isEarly ? limits.earlyAnnounceIntervalMs : limits.announceIntervalMs) * pace.slowness, MAX_ANNOUNCE_PAUSE_MS)
     if (!options.isOrigin) timers.set('announce', now + pauseMs)
     const slowPeers = this.#slowPeers(now)
     const lostPeers = this.#lostPeers
-    const key = `${haveBytes} ${isDone} ${lateStripes.join()} ${slowPeers.join()}`
+    const key = `${haveBytes} ${isDone} ${lateStripes.join()} ${slowPeers.join()} ${sentBytes}`
     if (key === this.#lastKey && lostPeers.length === 0) return
     this.#lostPeers = []
     this.#lastKey = key
@@ -199,15 +217,20 @@ export class Announcements {
         lateStripes: lateStripes.slice(0, MAX_STRIPES),
         slowPeers: slowPeers.slice(0, MAX_REPORTED),
         lostPeers,
+        ...(isMesh && { sentBytes }),
       },
     })
   }
 
   /**
    * The peers to report as slow: children with a much longer backlog than the others, and this peer itself if it cannot keep up. An equal
-   * backlog at all children means either a burst or an overload of this peer. Watching a whole period tells the two apart.
+   * backlog at all children means either a burst or an overload of this peer. Watching a whole period tells the two apart. In a mesh
+   * a peer reports only itself, while requests wait for it.
    */
   #slowPeers(now: number): string[] {
+    const { isMesh, neighbours, options } = this.#state
+    const isWaiting = ({ asked, waitingSince }: Neighbour): boolean => asked.length > 0 && now - waitingSince > SLOW_CHILD_MS
+    if (isMesh) return [...neighbours.values()].some(isWaiting) ? [options.id] : []
     let least = Infinity
     let waiting = 0
     let pushed = 0

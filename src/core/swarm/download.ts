@@ -29,6 +29,12 @@ export interface DownloadHost extends RequestsHost {
 const MAX_LATE_RUNS = 8
 /** How long the tracker has to name another parent before the runs of a lost one are asked for, ms. */
 const PLAN_GRACE_MS = 300
+/** A request may be repeated at another neighbour after `SLOW_MS` if something waits for it, and else after `STUCK_MS`. */
+const SLOW_MS = 150
+const STUCK_MS = 1000
+/** Below this share of its peak rate, a peer expects idle neighbours to answer within `IDLE_ANSWER_MS`. */
+const STARVED_SHARE = 0.3
+const IDLE_ANSWER_MS = 150
 /** The least time between two picks, ms. */
 const PICK_PAUSE_MS = 5
 
@@ -56,7 +62,7 @@ export class Downloads {
     this.#requests = new Requests(state, host, this.#withheld)
     this.#lateness = new Lateness(state, now)
     this.#choice = new RunChoice(state)
-    this.#suppliers = new Suppliers(state, now)
+    this.#suppliers = new Suppliers(state)
     this.#arrivedAt = now
   }
 
@@ -106,7 +112,7 @@ export class Downloads {
   arrived(neighbour: Neighbour, firstChunk: number, bytes: number, now: number): void {
     const state = this.#state
     const run = Math.floor(firstChunk / state.runChunks)
-    this.#suppliers.arrived(bytes)
+    this.#suppliers.rate.add(bytes, now)
     this.#arrivedAt = now
     neighbour.received(now)
     if (!state.hasRun(run)) return
@@ -118,6 +124,13 @@ export class Downloads {
       this.#suppliers.answered(neighbour, now - askedAt, state.runBytes(run), now)
       this.#choice.answered(neighbour, now - askedAt)
       this.pulledRuns++
+    }
+    // Another neighbour that was asked for the run would have taken longer still.
+    for (const other of askedAt === undefined ? [] : state.neighbours.values()) {
+      const waitedMs = now - (other.outstanding.get(run) ?? now)
+      if (other === neighbour || waitedMs <= other.latencyMs) continue
+      other.latencyMs = waitedMs
+      this.#choice.answered(other, waitedMs)
     }
     if (this.#requests.arrived(neighbour, run, now) && !state.isDone) this.#goOn(now)
   }
@@ -175,7 +188,7 @@ export class Downloads {
 
   /** Picks soon, after a change that may concern any neighbour. */
   pickSoon(now: number): void {
-    this.#suppliers.searchAnew()
+    for (const neighbour of this.#state.neighbours.values()) neighbour.isDry = false
     this.#goOn(now)
   }
 
@@ -184,7 +197,7 @@ export class Downloads {
   }
 
   tick(now: number): void {
-    this.#suppliers.tick(now)
+    this.#suppliers.tick()
     const { pace, limits, content } = this.#state
     // In a growing content, rare runs may be due to the source. The links then count as slow only if runs take long to arrive.
     const isPacedByLinks = content.isComplete && this.#state.options.isLive !== true
@@ -192,7 +205,7 @@ export class Downloads {
     if (this.#state.heldFrom === 0) return
     this.#requests.checkTimeouts(now)
     this.#lateness.look((run) => this.#isCovered(run, now), now)
-    this.pick(now)
+    this.pick(now, true)
     if (this.#needsOrigin(now)) this.#host.reachOrigin(now)
   }
 
@@ -203,34 +216,36 @@ export class Downloads {
 
   // ---- picking ----
 
-  /** Sends the requests that are due now. */
-  pick(now: number): void {
+  /** Sends the requests that are due now. With `isTick` it also looks for those that are stuck. */
+  pick(now: number, isTick = false): void {
     const state = this.#state
     this.#pickedAt = now
     if (state.isDone || state.heldFrom === 0 || state.options.isOrigin || state.neighbours.size === 0) return
     const orders: Map<Neighbour, number[]> = new Map()
     const ask = (run: number, neighbour: Neighbour | undefined): void => {
-      if (neighbour === undefined || !this.#suppliers.hasRoom(neighbour)) return
+      // A run that is requested again has its place in the window already.
+      if (neighbour === undefined || (!this.#requests.has(run) && !this.#suppliers.hasRoom(now))) return
       this.#requests.add(neighbour, run, now)
       appendTo(orders, neighbour, run)
     }
     for (const run of this.#wantedRuns()) ask(run, this.#bestHolder(run, now))
-    for (const neighbour of this.#hasUncovered() && state.clearedTo > 0 ? this.#suppliers.inOrder(now) : []) {
+    if (state.isMesh && isTick) for (const run of this.#requests.slow(STUCK_MS, now)) ask(run, this.#secondHolder(run, false, now))
+    while (this.#hasUncovered() && state.clearedTo > 0 && this.#suppliers.hasRoom(now)) {
+      const neighbour = this.#suppliers.best(({ isDry }) => !isDry, now)
+      if (neighbour === undefined) break
       const isOpen = (run: number): boolean =>
         !this.#requests.has(run) &&
         !neighbour.outstanding.has(run) &&
         !this.#isCovered(run, now) &&
         (!neighbour.isOrigin || this.#mayAskOrigin(run, now))
-      while (!neighbour.isDry && this.#suppliers.mayAsk(neighbour, now)) {
-        const run = this.#choice.choose(neighbour, isOpen, now)
-        if (run === undefined) neighbour.isDry = true
-        else ask(run, neighbour)
-      }
+      const run = this.#choice.choose(neighbour, isOpen, now)
+      if (run === undefined) neighbour.isDry = true
+      else ask(run, neighbour)
     }
     const late = this.#lateness.runs.filter((run) => !this.#requests.has(run) && !state.hasRun(run))
     const lateRuns = this.#lateness.isTail() ? Infinity : Math.max(0, MAX_LATE_RUNS - this.#requests.size)
     for (const run of late.slice(0, lateRuns)) ask(run, this.#bestHolder(run, now))
-    if (orders.size === 0) for (const run of this.#repeatedRuns(now)) ask(run, this.#secondHolder(run, now))
+    if (orders.size === 0) for (const run of this.#awaitedRuns(now)) ask(run, this.#secondHolder(run, true, now))
     for (const [neighbour, runs] of orders) this.#send(neighbour, runs)
   }
 
@@ -284,31 +299,32 @@ export class Downloads {
     return (isMesh && neighbours.size === 0) || due.some((run) => availability.holders(run) === 0 && this.#mayAskOrigin(run, now))
   }
 
-  /** The neighbour that would bring the run soonest, among those that announced it and have room. The origin comes last. */
+  /** The neighbour that would bring the run soonest, among those that announced it and have room. In trees the origin comes last. */
   #bestHolder(run: number, now: number): Neighbour | undefined {
-    let best: Neighbour | undefined
-    let origin: Neighbour | undefined
-    for (const neighbour of this.#state.neighbours.values()) {
-      if (!neighbour.hasRoom(now) || neighbour.outstanding.has(run) || !this.#state.hasAnnounced(neighbour, run)) continue
-      if (neighbour.isOrigin) origin = neighbour
-      else if (neighbour.answerMs(now) < (best?.answerMs(now) ?? Infinity)) best = neighbour
-    }
-    return best ?? (origin !== undefined && this.#mayAskOrigin(run, now) ? origin : undefined)
+    const holds = (one: Neighbour): boolean => !one.outstanding.has(run) && this.#state.hasAnnounced(one, run)
+    const best = this.#suppliers.best((one) => (this.#state.isMesh || !one.isOrigin) && holds(one), now)
+    return best ?? this.#suppliers.best((one) => holds(one) && this.#mayAskOrigin(run, now), now)
   }
 
-  /** The requests that may be repeated at a second neighbour: all of them at the end, and else those that a reader waits for. */
-  #repeatedRuns(now: number): number[] {
+  /** The slow requests that something waits for: all of them at the end, and else the one that a reader needs next. */
+  #awaitedRuns(now: number): number[] {
     const { content, have, runChunks } = this.#state
     const isEnd = content.isComplete && Math.ceil((content.knownChunks - have.count) / runChunks) <= this.#requests.size + 4
     const next = this.#wanted.length === 0 ? -1 : Math.floor(have.nextClear(this.#wanted[0]!) / runChunks)
-    return [...this.#requests.slow(now)].filter((run) => isEnd || run === next)
+    return !isEnd && next < 0 ? [] : this.#requests.slow(SLOW_MS, now).filter((run) => isEnd || run === next)
   }
 
-  /** A neighbour that usually answers in much less time than the request has waited. */
-  #secondHolder(run: number, now: number): Neighbour | undefined {
-    const second = this.#bestHolder(run, now)
-    if (second === undefined || (second.isOrigin && !this.#state.isMesh)) return undefined
-    return 2 * second.answerMs(now) < now - this.#requests.askedAt(run) ? second : undefined
+  /**
+   * A neighbour that usually answers in much less time than the request has waited. While little arrives here, any idle one is worth a try,
+   * because its last answers may have waited for a queue that is gone.
+   */
+  #secondHolder(run: number, isAwaited: boolean, now: number): Neighbour | undefined {
+    const mostMs = (now - this.#requests.askedAt(run)) / (isAwaited ? 2 : 4)
+    const isStarved = isAwaited && this.#suppliers.rate.at(now) < STARVED_SHARE * this.#suppliers.rate.peak
+    const expectedMs = (one: Neighbour): number =>
+      isStarved && one.outstanding.size === 0 ? one.delayMs + IDLE_ANSWER_MS : Math.max(one.latencyMs, one.answerMs(now))
+    const isQuick = (one: Neighbour): boolean => expectedMs(one) < mostMs && (this.#state.isMesh || !one.isOrigin)
+    return this.#suppliers.best((one) => isQuick(one) && !one.outstanding.has(run) && this.#state.hasAnnounced(one, run), now)
   }
 
   // ---- asking ----

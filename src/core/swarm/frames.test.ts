@@ -58,7 +58,7 @@ const plan: fc.Arbitrary<Control> = fc
     runChunks,
     fc.array(fc.integer({ min: -1, max: 5 }), { minLength: 1, maxLength: MAX_STRIPES }),
     fc.array(record({ id, address: id, isOrigin: fc.boolean() }), { minLength: 6, maxLength: 10 }),
-    fc.option(record({ remote: fc.array(fc.nat(9), { maxLength: 10 }), isGateway: fc.boolean(), isZoned: fc.boolean() })),
+    fc.option(record({ remote: fc.array(fc.nat(9)), gateways: fc.array(fc.nat(9)), isGateway: fc.boolean(), isZoned: fc.boolean() })),
   )
   .map(([run, parents, peers, mesh]) => ({ type: 'plan', runChunks: run, stripes: parents.length, parents, peers, ...(mesh && { mesh }) }))
 
@@ -83,16 +83,23 @@ const CONTROL: { readonly [Type in Control['type']]: fc.Arbitrary<Control> } = {
     index: big,
     bytes: fc.uint8Array({ maxLength: 300 }),
   }).map((part) => ({ type: 'manifest', part })),
-  announce: record({
-    type: fc.constant('announce'),
-    address: id,
-    zone: id,
-    haveBytes: big,
-    isComplete: fc.boolean(),
-    lateStripes: fc.array(fc.integer({ min: 0, max: 255 }), { maxLength: MAX_STRIPES }),
-    slowPeers: fc.array(id, { maxLength: 5 }),
-    lostPeers: fc.array(id, { maxLength: 5 }),
-  }),
+  announce: fc.record(
+    {
+      type: fc.constant('announce'),
+      sentBytes: big,
+      address: id,
+      zone: id,
+      haveBytes: big,
+      isComplete: fc.boolean(),
+      lateStripes: fc.array(fc.integer({ min: 0, max: 255 }), { maxLength: MAX_STRIPES }),
+      slowPeers: fc.array(id, { maxLength: 5 }),
+      lostPeers: fc.array(id, { maxLength: 5 }),
+    },
+    {
+      requiredKeys: ['type', 'address', 'zone', 'haveBytes', 'isComplete', 'lateStripes', 'slowPeers', 'lostPeers'],
+      noNullPrototype: true,
+    },
+  ),
   plan,
   invite: fc.uint8Array({ maxLength: MAX_INVITATION_BYTES }).map((invitation) => ({ type: 'invite', invitation })),
   peers: fc.array(record({ id, address: id }), { maxLength: 8 }).map((peers) => ({ type: 'peers', peers })),
@@ -256,7 +263,8 @@ for (const message of RECORDED) {
       else assert.ok(isWireError(decodeBody(frameType, cut.body)), `cut off at ${length}`)
     }
     const longer = { frameType, body: concatBytes([body, Uint8Array.of(0)]) }
-    if (OPEN_ENDED.has(type)) check(longer)
+    // One more byte is a field of its own in an announcement.
+    if (OPEN_ENDED.has(type) || type === 'announce') check(longer)
     else assert.ok(isWireError(decodeBody(frameType, longer.body)))
   })
 

@@ -101,7 +101,9 @@ export interface PlanMessage {
 export interface MeshTerms {
   /** The indices into `peers` of those at other sites. */
   readonly remote: readonly number[]
-  /** The peer fetches runs from other sites, and shares that work with the other peers of its site in this plan. */
+  /** The indices of the gateways of the peer's own site. */
+  readonly gateways: readonly number[]
+  /** The peer fetches runs from other sites, and shares that work with those gateways. */
   readonly isGateway: boolean
   /** The sites are tagged zones, between which traffic costs money. */
   readonly isZoned: boolean
@@ -119,6 +121,8 @@ export interface AnnounceMessage {
   readonly slowPeers: readonly string[]
   /** Peers that can't be reached or were dropped. */
   readonly lostPeers: readonly string[]
+  /** The bytes that the peer has sent in a mesh. Older agents must not be sent it. */
+  readonly sentBytes?: number
 }
 
 /** A message about one content. */
@@ -162,9 +166,10 @@ export type SwarmMessage =
 
 const PART_KINDS: readonly ManifestPartKind[] = ['header', 'segment', 'seal', 'root', 'page']
 
-/** A plan as an older agent reads it. It requests the runs that have no parent or are withheld, and so takes part in a mesh too. */
-export function withoutMesh({ type, runChunks, stripes, parents, peers }: PlanMessage): PlanMessage {
-  return { type, runChunks, stripes, parents, peers }
+/** A message as an older agent reads it. It requests the runs that have no parent or are withheld, and so takes part in a mesh too. */
+export function withoutMesh(message: PlanMessage | AnnounceMessage): PlanMessage | AnnounceMessage {
+  const { mesh: _mesh, sentBytes: _sentBytes, ...older } = { mesh: undefined, sentBytes: undefined, ...message }
+  return older
 }
 
 /** The type byte of a message's frame. */
@@ -263,6 +268,7 @@ function encodeBody(message: Exclude<SwarmMessage, { type: 'data' }>): Uint8Arra
       writeList(out, message.lateStripes, (stripe) => out.u8(stripe))
       writeList(out, message.slowPeers, (id) => out.text(id))
       writeList(out, message.lostPeers, (id) => out.text(id))
+      if (message.sentBytes !== undefined) out.varint(message.sentBytes)
       break
     case 'plan':
       out.varint(message.runChunks)
@@ -275,6 +281,7 @@ function encodeBody(message: Exclude<SwarmMessage, { type: 'data' }>): Uint8Arra
       })
       if (message.mesh === undefined) break
       writeList(out, message.mesh.remote, (index) => out.u8(index))
+      writeList(out, message.mesh.gateways, (index) => out.u8(index))
       out.u8(message.mesh.isGateway ? 1 : 0)
       out.u8(message.mesh.isZoned ? 1 : 0)
       break
@@ -352,7 +359,8 @@ function readBody(frameType: number, input: Reader): SwarmMessage | WireError {
       const lateStripes = readList(input, MAX_STRIPES, () => input.u8())
       const slowPeers = readList(input, MAX_PEERS, () => input.text(MAX_ID_BYTES))
       const lostPeers = readList(input, MAX_PEERS, () => input.text(MAX_ID_BYTES))
-      return { type: 'announce', address, zone, haveBytes, isComplete, lateStripes, slowPeers, lostPeers }
+      const sent = input.remaining === 0 ? {} : { sentBytes: input.varint() }
+      return { type: 'announce', address, zone, haveBytes, isComplete, lateStripes, slowPeers, lostPeers, ...sent }
     }
     case FRAME_TYPES.plan:
       return readPlan(input)
@@ -391,7 +399,8 @@ function readPlan(input: Reader): PlanMessage | WireError {
   if (parents.some((parent) => parent >= peers.length)) return wireError('disconnect', 'a plan that names a parent it does not list')
   const plan = { type: 'plan', runChunks, stripes, parents, peers } as const
   if (input.remaining === 0) return plan
-  return { ...plan, mesh: { remote: readList(input, MAX_PEERS, () => input.u8()), isGateway: readFlag(input), isZoned: readFlag(input) } }
+  const indices = (): number[] => readList(input, MAX_PEERS, () => input.u8())
+  return { ...plan, mesh: { remote: indices(), gateways: indices(), isGateway: readFlag(input), isZoned: readFlag(input) } }
 }
 
 function isGeometry(runChunks: number, stripes: number): boolean {

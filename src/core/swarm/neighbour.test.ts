@@ -80,28 +80,6 @@ test('no range is longer than a run, nor past the end of one', () => {
   for (const { firstChunk, count } of sent) assert.equal(Math.floor(firstChunk / 8), Math.floor((firstChunk + count - 1) / 8))
 })
 
-test('its window grows with quick answers while it is used, and shrinks with late ones to a single run', () => {
-  const neighbour = new Neighbour('p', undefined, 1)
-  const start = neighbour.windowBytes
-  const answer = (count: number, latencyMs: number, sharedMs: number): void => {
-    for (let i = 0; i < count; i++) {
-      neighbour.outstandingBytes = Math.min(neighbour.windowBytes, 12 * 1024 * 1024)
-      neighbour.answered(latencyMs, 65536, 0, sharedMs)
-    }
-  }
-  neighbour.answered(1, 65536, 0, 0)
-  assert.equal(neighbour.windowBytes, start, 'it was not used')
-  answer(1000, 10, 0)
-  assert.equal(neighbour.windowBytes, 16 * 1024 * 1024)
-  answer(1000, 500, 490)
-  assert.equal(neighbour.windowBytes, 16 * 1024 * 1024, 'all neighbours are as late, so the queue is at this end')
-  answer(1000, 500, 0)
-  assert.equal(neighbour.windowBytes, 0)
-  assert.ok(neighbour.hasRoom(0))
-  neighbour.outstanding.set(1, 0)
-  assert.ok(!neighbour.hasRoom(0))
-})
-
 test('pauses after unanswered requests double, up to sixteenfold, and end with an answer', () => {
   const neighbour = new Neighbour('p', undefined, 1)
   const pauses: number[] = []
@@ -111,7 +89,7 @@ test('pauses after unanswered requests double, up to sixteenfold, and end with a
   }
   assert.deepEqual(pauses, [100, 200, 400, 800, 1600, 1600])
   neighbour.received(50)
-  neighbour.answered(50, 1, 0, 0)
+  neighbour.answered(50)
   assert.deepEqual([neighbour.strikes, neighbour.snubbedUntil], [0, 0])
 })
 
@@ -129,12 +107,12 @@ test('a request that has waited long counts as the time of an answer', () => {
   assert.deepEqual([neighbour.answerMs(1010), neighbour.answerMs(1900)], [neighbour.latencyMs, 900])
 })
 
-test('on a long path its window grows to twice the bytes that the path holds, and not with a queue', () => {
-  const [runBytes, delayMs, rate] = [1024 * 1024, 200, 1_250_000]
+test('a slow neighbour that is not asked comes to seem as quick as it once was, so it is tried again', () => {
   const neighbour = new Neighbour('p', undefined, 1)
-  for (let answer = 0; answer < 10_000; answer++) {
-    neighbour.outstandingBytes = Math.max(runBytes, neighbour.windowBytes)
-    neighbour.answered(Math.max(delayMs, neighbour.outstandingBytes / rate), runBytes, answer, 0)
-  }
-  assert.ok(Math.abs(neighbour.windowBytes - 2 * rate * delayMs) <= runBytes, `${neighbour.windowBytes} bytes`)
+  for (const latencyMs of [40, 2000]) neighbour.answered(latencyMs)
+  neighbour.received(0)
+  assert.deepEqual(
+    [0, 2000, 10_000].map((now) => neighbour.answerMs(now)),
+    [2000, 1000, 40],
+  )
 })

@@ -4,7 +4,6 @@
  * The record only keeps data and small sums. The parts of the peer machine make the decisions.
  */
 import { Bitfield } from '../lib/bitfield.ts'
-import { PathSize } from './path-size.ts'
 import type { Ranges } from './ranges.ts'
 
 /** A subscription as the neighbour stated it, in its own geometry. */
@@ -16,21 +15,11 @@ export interface Subscription {
 
 /** Limit for the chunk indices that a neighbour may name while the content's end is unknown. */
 export const MAX_CHUNKS: number = 4 * 1024 * 1024
-/** The first window for the repairs of trees, and in a mesh for a neighbour whose round trip is above `LONG_PATH_MS`. */
+/** The first window of requests, for the repairs of trees, the origin of a mesh, and round trips above `LONG_PATH_MS`. */
 const START_WINDOW_BYTES = 256 * 1024
-const LONG_PATH_MS = 300
-/** An answer is late if it takes `LATE_MS` longer than this many times the path's delay. */
-const PATH_TIMES = 1.5
-const LATE_MS = 15
-/** A wait that all neighbours share does not count, up to a limit. Its part beyond `STEADY_MS` varies, so twice that is allowed. */
-const STEADY_MS = 150
-const MAX_SHARED_MS = 2000
-/** Quick answers let the window of requests grow to this. Only a path that holds more bytes gets a larger one. */
-const MAX_WINDOW_BYTES = 16 * 1024 * 1024
-/** The window on a long path, in bandwidth-delay products. With two it doubles in each round trip until the path is full. */
-const PRODUCTS = 2
-/** A path that needs a smaller window is not long, but slow: its quickest answer is mostly the time that a run takes to pass. */
-const MIN_PATH_BYTES = 2 * 1024 * 1024
+const LONG_PATH_MS = 250
+/** While a neighbour is not asked, the time of its answers is taken to fall by this share of the time that passes. So it is tried again. */
+const FADING = 0.5
 /** Limit for the fresh ranges queued for one neighbour. Beyond it, some are left to the scan. */
 const MAX_FRESH = 256
 
@@ -38,10 +27,12 @@ export class Neighbour {
   readonly id: string
   /** `host:port` of its swarm port, where known. */
   readonly address: string | undefined
-  /** It is the content's origin, and is asked only for runs that no other neighbour has. */
+  /** It is the content's origin. */
   isOrigin = false
   /** The plan says that it is at another site. */
   isRemote = false
+  /** It does not know meshes. */
+  isOlder = false
   /** It had no run to request at the last search, and has announced nothing since. */
   isDry = false
   /** Chunks it has announced. */
@@ -73,6 +64,8 @@ export class Neighbour {
   freshInTurn = 0
   /** Chunk ranges it asked for, `[first, count, …]`. */
   asked: number[] = []
+  /** Since when some have been waiting, ms. */
+  waitingSince = 0
   /** The driver was told that there is something to send. */
   isOffered = false
 
@@ -90,11 +83,13 @@ export class Neighbour {
   readonly outstanding: Map<number, number> = new Map()
   outstandingBytes = 0
   windowBytes: number = START_WINDOW_BYTES
-  readonly #path: PathSize = new PathSize()
   /** The round trip that the driver has measured, ms. */
   tripMs: number = Infinity
-  /** Smoothed time from request to arrival, ms. */
+  /** A longer round trip is taken for a queue, ms. */
+  maxDelayMs: number = Infinity
+  /** The time from request to arrival, smoothed and at its quickest, ms. */
   latencyMs = 100
+  #quickestMs = Infinity
   /** Its consecutive request timeouts without any data. */
   strikes = 0
   /** The run requested as a probe, usually after a strike; -1 for none. */
@@ -122,9 +117,15 @@ export class Neighbour {
     this.served = new Bitfield(chunks)
   }
 
-  /** The delay of the path to it without queues, ms. */
+  /** The round trip to it without queues, ms. If both have dialled at once, the driver has measured only half of it. */
   get delayMs(): number {
-    return Math.min(this.tripMs, this.#path.delayMs)
+    const leastMs = Math.min(2 * this.tripMs, this.#quickestMs)
+    return Math.min(leastMs < Infinity ? leastMs : this.latencyMs, this.maxDelayMs)
+  }
+
+  /** Whether it wants anything pushed. */
+  get isChild(): boolean {
+    return (this.subscription?.mask ?? 0) !== 0
   }
 
   grow(chunks: number): void {
@@ -208,12 +209,19 @@ export class Neighbour {
 
   /** In a mesh all ask the same few holders at once, so the window begins with a single run, unless the path is long. */
   beginMesh(): void {
-    this.windowBytes = this.tripMs > LONG_PATH_MS && this.tripMs < Infinity ? START_WINDOW_BYTES : 0
+    this.windowBytes = this.isOrigin || (this.tripMs > LONG_PATH_MS && this.tripMs < Infinity) ? START_WINDOW_BYTES : 0
   }
 
   /** How long a request takes, going by the last ones and by the oldest that is open, ms. */
   answerMs(now: number): number {
-    return Math.max(this.latencyMs, now - (this.outstanding.values().next().value ?? now))
+    const oldestAt = this.outstanding.values().next().value
+    if (oldestAt !== undefined) return Math.max(this.latencyMs, now - oldestAt)
+    return Math.max(Math.min(this.#quickestMs, this.latencyMs), this.latencyMs - FADING * (now - this.receivedAt))
+  }
+
+  /** How long one more request would take, ms. */
+  nextMs(now: number): number {
+    return this.answerMs(now) + this.outstanding.size * Math.max(1, Math.min(this.#quickestMs, this.latencyMs) - this.delayMs)
   }
 
   /** Whether one more run may be requested from it. */
@@ -227,27 +235,12 @@ export class Neighbour {
     this.strikes = 0
   }
 
-  /**
-   * An answer to a request came after `latencyMs`: the window grows while answers are quick and shrinks when they wait. On a long path even
-   * the quickest answer takes long, so there the window follows the bytes that the path holds. `sharedMs` is the wait that all
-   * neighbours' answers have.
-   */
-  answered(latencyMs: number, bytes: number, now: number, sharedMs: number): void {
-    this.latencyMs += (latencyMs - this.latencyMs) / 4
+  /** An answer to a request came after `latencyMs`. */
+  answered(latencyMs: number): void {
+    this.latencyMs += (latencyMs - this.latencyMs) / Math.min(8, 1 + this.outstanding.size)
+    this.#quickestMs = Math.min(this.#quickestMs, latencyMs)
     this.takenBack = 0
     this.snubbedUntil = 0
-    // The requests behind this one stand in for those that were ahead of it.
-    this.#path.measured(latencyMs, bytes, Math.max(0, this.outstandingBytes - bytes), now)
-    const pathBytes = PRODUCTS * this.#path.bytes
-    const mostBytes = Math.max(MAX_WINDOW_BYTES, pathBytes)
-    const isShortOfPath = pathBytes >= MIN_PATH_BYTES && this.windowBytes < pathBytes
-    if (this.windowBytes > mostBytes) this.windowBytes = Math.max(mostBytes, this.windowBytes - bytes / 2)
-    else if (
-      latencyMs > PATH_TIMES * this.delayMs + Math.min(sharedMs + Math.max(0, sharedMs - STEADY_MS), MAX_SHARED_MS) + LATE_MS &&
-      !isShortOfPath
-    )
-      this.windowBytes = Math.max(0, this.windowBytes - bytes / 2)
-    else if (2 * this.outstandingBytes >= this.windowBytes) this.windowBytes = Math.min(mostBytes, this.windowBytes + bytes)
   }
 
   /** It left requests unanswered and sent nothing. It gets a small window, and a pause that doubles with each strike. */

@@ -8,14 +8,15 @@ import { Contacts } from './contacts.ts'
 import { MAX_NAMED_PEERS, type NamedPeer, type PlanMessage } from './frames.ts'
 import { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
+import { MAX_FED } from './planning/mesh-plan.ts'
 
 export class Neighbourhood {
   readonly #state: PeerState
   readonly #contacts: Contacts
   readonly #announcements: Announcements
   readonly #left: (neighbour: Neighbour, now: number) => void
-  /** The peers that the plan places at other sites. */
-  #remote: ReadonlySet<string | undefined> = new Set()
+  /** In a mesh, the peers that the plan places at this site. */
+  #local: ReadonlySet<string> | undefined
 
   /** @param left called when a neighbour has been removed */
   constructor(state: PeerState, announcements: Announcements, left: (neighbour: Neighbour, now: number) => void) {
@@ -25,24 +26,29 @@ export class Neighbourhood {
     this.#left = left
   }
 
+  /** The most neighbours. The origin of a mesh also has room for the peers that it feeds. */
+  get limit(): number {
+    return this.#state.limits.maxNeighbours + (this.#state.isFeeding ? MAX_FED : 0)
+  }
+
   // ---- arriving and leaving ----
 
   /** Handles a new connection. Returns the neighbour, or undefined if it is refused. */
   up(id: string, address: string | undefined, tripMs: number, now: number): Neighbour | undefined {
-    const { neighbours, limits, content } = this.#state
+    const { neighbours, content } = this.#state
     this.#contacts.connected(id)
     if (this.#contacts.isBanned(id, now)) {
       this.#state.emit({ type: 'misbehaved', id, reason: 'it was dropped from this content before' })
       return undefined
     }
     if (neighbours.has(id)) this.down(id, now)
-    if (neighbours.size >= limits.maxNeighbours && !this.#makeRoom(now)) {
-      this.#state.send(id, { type: 'close', reason: `${limits.maxNeighbours} neighbours are the limit, and all are in use` })
+    if (neighbours.size >= this.limit && !this.#makeRoom(now)) {
+      this.#state.send(id, { type: 'close', reason: `${this.limit} neighbours are the limit, and all are in use` })
       return undefined
     }
     const neighbour = new Neighbour(id, address ?? this.#contacts.addressOf(id), content.knownChunks)
     neighbour.isOrigin = this.#contacts.isOrigin(id)
-    neighbour.isRemote = this.#remote.has(id)
+    neighbour.isRemote = this.#local?.has(id) === false
     neighbour.tripMs = tripMs
     if (this.#state.isMesh) neighbour.beginMesh()
     neighbour.activeAt = now
@@ -88,9 +94,16 @@ export class Neighbourhood {
   /** Connects to those that the plan names. */
   follow(plan: PlanMessage, now: number): void {
     const state = this.#state
+    const before = [...state.neighbours.values()].filter(({ id }) => this.#contacts.isPlanned(id))
     this.#contacts.plan(plan.peers)
-    this.#remote = new Set(plan.mesh?.remote.map((index) => plan.peers[index]?.id))
-    for (const neighbour of state.neighbours.values()) neighbour.isRemote = this.#remote.has(neighbour.id)
+    const { mesh } = plan
+    const isFirstMesh = mesh !== undefined && this.#local === undefined
+    this.#local = mesh && new Set(plan.peers.filter((_, index) => !mesh.remote.includes(index)).map(({ id }) => id))
+    for (const neighbour of state.neighbours.values()) {
+      neighbour.isRemote = this.#local?.has(neighbour.id) === false
+      if (isFirstMesh) neighbour.beginMesh()
+    }
+    if (isFirstMesh) for (const neighbour of before) if (!this.#contacts.isPlanned(neighbour.id)) this.#dismiss(neighbour, now)
     for (const peer of plan.peers) {
       if (peer.id === state.options.id || this.#contacts.isBanned(peer.id, now)) continue
       const neighbour = state.neighbours.get(peer.id)
@@ -137,7 +150,7 @@ export class Neighbourhood {
   dismissIdle(now: number): void {
     const { neighbours, limits } = this.#state
     for (const neighbour of neighbours.values()) {
-      if (neighbours.size * 2 <= limits.maxNeighbours) return
+      if (neighbours.size * 2 <= this.limit) return
       if (now - neighbour.activeAt >= limits.idleNeighbourMs && this.#isIdle(neighbour)) this.#dismiss(neighbour, now)
     }
   }
@@ -159,7 +172,7 @@ export class Neighbourhood {
   }
 
   #dismiss(neighbour: Neighbour, now: number): void {
-    this.#state.send(neighbour.id, { type: 'close', reason: 'nothing was exchanged for a while, and others want the place' })
+    this.#state.send(neighbour.id, { type: 'close', reason: 'nothing is exchanged, and others want the place' })
     this.#remove(neighbour, now)
   }
 }

@@ -134,7 +134,8 @@ class Player {
     const ranges = parseRanges(event.split(' ').slice(1))
     if (subject === 'wait') return
     if (subject === 'plan') return this.#handle({ type: 'message', from: 'o', message: this.#plan(event.split(' ').slice(1)) })
-    if (subject === 'planned') return this.#handle({ type: 'planned', to: verb, plan: this.#plan(rest) })
+    const rank = rest.includes('rank') ? Number(rest.splice(rest.indexOf('rank'))[1]) : 0
+    if (subject === 'planned') return this.#handle({ type: 'planned', to: verb, plan: this.#plan(rest), rank })
     if (subject === 'tracker') return this.#handle({ type: 'tracker', isUp: verb === 'up' })
     if (subject === 'stored' || subject === 'lost') return this.#handle({ type: subject, firstChunk: ranges[0]!, count: ranges[1]! })
     if (subject === 'handed-out') return this.#handle({ type: subject, firstChunk: ranges[0]!, count: ranges[1]! })
@@ -148,7 +149,7 @@ class Player {
     if (subject === 'reused') return this.#handle({ type: 'reused', upTo: Number(verb) })
     if (subject === 'read') return this.#read(Number(verb), rest.includes('sealed'))
     if (subject === 'room') return this.#room(verb, Number(rest[0] ?? Infinity))
-    if (verb === 'up') return this.#handle({ type: 'neighbour-up', id: subject, address: `${subject}:1` })
+    if (verb === 'up') return this.#handle({ type: 'neighbour-up', id: subject, address: `${subject}:1`, isOlder: rest.includes('older') })
     assert.equal(verb, 'down', `an event that there is: ${event}`)
     this.#handle({ type: 'neighbour-down', id: subject })
   }
@@ -221,7 +222,9 @@ class Player {
     const names = [...new Set([...words, ...also])].filter((name) => name !== '-')
     const ids = names.map((name) => name.replace(/[*~]/g, ''))
     const peers = ids.map((id, index) => ({ id, address: `${id}:1`, isOrigin: names[index]!.includes('*') }))
-    const mesh = { remote: [...names.keys()].filter((index) => names[index]!.includes('~')), isGateway: kind === 'gateway', isZoned: false }
+    const remote = [...names.keys()].filter((index) => names[index]!.includes('~'))
+    const gateways = [...names.keys()].filter((index) => !/[*~]/.test(names[index]!))
+    const mesh = { remote, gateways, isGateway: kind === 'gateway', isZoned: false }
     return {
       type: 'plan',
       runChunks,

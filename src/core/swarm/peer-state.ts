@@ -34,6 +34,11 @@ export class PeerState {
   /** Per stripe the planned parent's id; empty before there is a plan. */
   parents: (string | undefined)[] = []
   isMesh = false
+  /** This node gives a mesh its new runs. */
+  isFeeding = false
+  /** In a mesh: how long the last upload had to wait in this node's uplink, and when that was, ms. */
+  uplinkWaitMs = 0
+  uploadedAt = 0
   isTrackerUp = true
   /** Parents may send chunks below this. */
   clearedTo = 0

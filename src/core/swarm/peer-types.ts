@@ -7,9 +7,9 @@ import type { Ranges } from './ranges.ts'
 export type PeerInput =
   /**
    * A neighbour is connected, and both sides have opened a channel for the content. `address` is its swarm address, if known, which may be
-   * passed on to other peers. `tripMs` is the round trip of the empty connection, if known.
+   * passed on to other peers. `tripMs` is the round trip of the empty connection, if known. With `isOlder` it does not know meshes.
    */
-  | { readonly type: 'neighbour-up'; readonly id: string; readonly address?: string; readonly tripMs?: number }
+  | { readonly type: 'neighbour-up'; readonly id: string; readonly address?: string; readonly tripMs?: number; readonly isOlder?: boolean }
   /** The connection ended or could not be made. */
   | { readonly type: 'neighbour-down'; readonly id: string }
   | { readonly type: 'message'; readonly from: string; readonly message: SwarmMessage }
@@ -43,7 +43,7 @@ export type PeerInput =
   /** At the origin: another route carries these chunks to peers that relay them, so they need not be handed out to the trees. */
   | { readonly type: 'handed-out'; readonly firstChunk: number; readonly count: number }
   /** The tracker on this node has sent a plan to the peer `to`. Stripes for which it names another parent are no longer pushed there. */
-  | { readonly type: 'planned'; readonly to: string; readonly plan: PlanMessage }
+  | { readonly type: 'planned'; readonly to: string; readonly plan: PlanMessage; readonly rank?: number | undefined }
   /** Whether the tracker is reachable; at first it counts as up. Without it, neighbours tell each other about peers. */
   | { readonly type: 'tracker'; readonly isUp: boolean }
 

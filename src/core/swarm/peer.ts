@@ -15,7 +15,7 @@
  * This file takes the inputs and dispatches them to the parts. `tracker.ts` decides the parents. The driver owns sockets and storage, and
  * supplies hashing through `ContentView`. docs/specs/02-swarm.md has the states, the timers and their reasons.
  */
-import type { Bitfield } from '../lib/bitfield.ts'
+import { Bitfield } from '../lib/bitfield.ts'
 import { Announcements } from './announcements.ts'
 import { Availability } from './availability.ts'
 import { Downloads } from './download.ts'
@@ -28,12 +28,15 @@ import { Neighbourhood } from './neighbourhood.ts'
 import { PeerState } from './peer-state.ts'
 import type { PeerInput, PeerLimits, PeerOptions, PeerOutput, PeerStatus } from './peer-types.ts'
 import { SuperSeeding } from './mesh/super-seeding.ts'
+import type { UplinkLoad } from './uplink.ts'
 import { noteAsked, noteServed, pushFresh, takeNext, type ChunkRange } from './upload.ts'
 
 /** On slow links the tick interval grows by at most this factor. */
 const MAX_TICK_TIMES = 10
 /** While another route brings all chunks of a known manifest, no request is open, and the tick interval grows by this factor. */
 const HELD_TICK_TIMES = 5
+/** A mesh sends runs in parts, of which this many fill the uplink. A whole run would block a thin one. */
+const UPLINK_PARTS = 4
 /** A complete receiver rests after this long without an input. Its timers then run only once in `REST_MS`. */
 const QUIET_MS = 1000
 const REST_MS = 5000
@@ -53,6 +56,8 @@ export class SwarmPeer {
   #reuseAskedTo = 0
   #haveBytes = 0
   #receivedBytes = 0
+  /** The bytes sent in a mesh. */
+  #sentBytes = 0
   #duplicateBytes = 0
   #badBytes = 0
   #lastProgressAt: number
@@ -92,6 +97,11 @@ export class SwarmPeer {
     return this.#state.have
   }
 
+  /** The most neighbours that it takes. */
+  get maxNeighbours(): number {
+    return this.#neighbourhood.limit
+  }
+
   /** For diagnosis and checks. */
   get neighbours(): ReadonlyMap<string, Neighbour> {
     return this.#state.neighbours
@@ -108,7 +118,7 @@ export class SwarmPeer {
   }
 
   get isMesh(): boolean {
-    return this.#state.isMesh || this.#seeding !== undefined
+    return this.#state.isMesh
   }
 
   get isDone(): boolean {
@@ -148,7 +158,7 @@ export class SwarmPeer {
       case 'received':
         return this.#received(input, now)
       case 'neighbour-up':
-        return this.#neighbourUp(input.id, input.address, input.tripMs ?? Infinity, now)
+        return this.#neighbourUp(input, now)
       case 'neighbour-down':
         return this.#neighbourhood.down(input.id, now)
       case 'stored':
@@ -172,7 +182,7 @@ export class SwarmPeer {
       case 'handed-out':
         return (this.#seeding ?? this.#handOut)?.elsewhere(input.firstChunk, input.count, now)
       case 'planned':
-        return this.#planned(input.to, input.plan, now)
+        return this.#planned(input, now)
       case 'tracker':
         return this.#trackerChanged(input.isUp, now)
     }
@@ -195,7 +205,7 @@ export class SwarmPeer {
           this.#announcements.tellAsking(now)
           break
         case 'announce':
-          this.#announcements.announce(this.#haveBytes, this.isDone ? [] : this.#downloads.lateStripes(), now)
+          this.#announcements.announce(this.#haveBytes, this.#sentBytes, this.isDone ? [] : this.#downloads.lateStripes(), now)
           break
         case 'pick':
           this.#downloads.pick(now)
@@ -210,28 +220,41 @@ export class SwarmPeer {
 
   /**
    * The next range to send to a neighbour whose link has room. If there is none, `uploadable` will be emitted when that changes.
-   * `uplinkBytes` is the limit for the data under way on all links. A mesh sends runs in parts of half that, to keep a thin uplink free.
+   * A mesh does better on uneven links if the driver tells it the load of the `uplink`.
    */
-  nextUpload(id: string, now: number, uplinkBytes: number = Infinity): ChunkRange | undefined {
+  nextUpload(id: string, now: number, uplink?: UplinkLoad): ChunkRange | undefined {
     const { have, content, neighbours, runChunks } = this.#state
     const neighbour = neighbours.get(id)
     if (neighbour === undefined) return undefined
-    const partChunks = have.count > 0 ? Math.max(1, Math.floor((uplinkBytes / 2) * (have.count / this.#haveBytes))) : Infinity
+    const partChunks =
+      have.count > 0
+        ? Math.max(1, Math.floor(((uplink?.limitBytes ?? Infinity) / UPLINK_PARTS) * (have.count / this.#haveBytes)))
+        : Infinity
     const mostAsked = this.#handOut?.maySendAsked(neighbour, now) === false ? 0 : partChunks
     const range =
       this.#seeding === undefined
         ? takeNext(neighbour, have, content.knownChunks, runChunks, this.#handOut?.holdFrom(now), mostAsked)
         : this.#seeding.next(neighbour, now)
     if (range === undefined) neighbour.isOffered = false
+    else if (this.#state.isMesh && this.#seeding === undefined) this.#sentInMesh(neighbour, range, uplink?.waitMs ?? 0, now)
     else this.#handOut?.sent(range, now)
     return range
   }
 
+  #sentInMesh(to: Neighbour, { firstChunk, count }: ChunkRange, waitMs: number, now: number): void {
+    this.#state.uplinkWaitMs = waitMs
+    this.#state.uploadedAt = now
+    this.#sentBytes += this.#state.content.rangeBytes(firstChunk, count)
+    // The neighbour chooses its next request when these chunks arrive.
+    this.#announcements.tell(to)
+  }
+
   // ---- neighbours ----
 
-  #neighbourUp(id: string, address: string | undefined, tripMs: number, now: number): void {
+  #neighbourUp({ id, address, tripMs = Infinity, isOlder = false }: Extract<PeerInput, { type: 'neighbour-up' }>, now: number): void {
     const neighbour = this.#neighbourhood.up(id, address, tripMs, now)
     if (neighbour === undefined) return
+    neighbour.isOlder = isOlder
     this.#state.pace.met(now)
     this.#subscribe(neighbour, now)
   }
@@ -257,10 +280,12 @@ export class SwarmPeer {
   }
 
   /** The tracker on this node has sent a plan. */
-  #planned(to: string, plan: PlanMessage, now: number): void {
+  #planned({ to, plan, rank = 0 }: Extract<PeerInput, { type: 'planned' }>, now: number): void {
     if (plan.mesh !== undefined) {
+      this.#seeding ??= new SuperSeeding(this.#state, this.#announcements, this.#handOut?.released ?? new Bitfield(0), now)
       this.#handOut = undefined
-      this.#seeding ??= new SuperSeeding(this.#state, this.#announcements, now)
+      this.#state.isMesh = this.#state.isFeeding = true
+      this.#seeding.ranks.set(to, rank)
     }
     // The plan waits behind a window of data. Until the peer answers it, the origin would send the same runs to it and to its successor.
     let mask = 0
@@ -381,6 +406,8 @@ export class SwarmPeer {
       this.#handOut?.elsewhere(first, count)
       if (neighbour.isOrigin) neighbour.announced.setRange(first, count)
       else availability.announce(neighbour.announced, first, count, chunks, now)
+      if (neighbour.isOrigin && this.isMesh)
+        for (let at = first; at < first + count; at += this.runChunks) availability.markSeen(Math.floor(at / this.runChunks), now)
     }
     neighbour.isDry = false
     this.#seeding?.announced(neighbour, ranges, now)
@@ -414,8 +441,8 @@ export class SwarmPeer {
     this.#children = this.#children.filter((child) => child !== neighbour)
     if (mask !== 0) {
       this.#children.push(neighbour)
-      const origin = this.#seeding ?? this.#handOut
-      if (origin !== undefined) withhold(this.#state, origin.released, neighbour)
+      if (this.#handOut !== undefined) withhold(this.#state, this.#handOut.released, neighbour)
+      this.#seeding?.withhold(neighbour, this.#seeding.released.ranges().flat())
     }
     neighbour.manifestFrom = manifestFrom
     if (manifestFrom >= 0) this.#manifest.sendTo(neighbour)
@@ -641,7 +668,7 @@ export class SwarmPeer {
     this.#seeding?.tick(now)
     // Chunks that the origin held back may be due now.
     if ((this.#seeding ?? this.#handOut) !== undefined) {
-      for (const one of this.#state.neighbours.values()) if (this.#children.includes(one) || one.asked.length > 0) this.#state.offer(one)
+      for (const one of this.#state.neighbours.values()) if (one.isChild || one.asked.length > 0) this.#state.offer(one)
     }
     if (!this.isDone) this.#manifest.tick(now)
     this.#downloads.tick(now)

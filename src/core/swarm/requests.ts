@@ -15,15 +15,14 @@ import type { WithheldRuns } from './withheld-runs.ts'
 
 interface Asked {
   readonly from: string
+  /** When it was last requested from any neighbour, ms. */
   readonly at: number
-  /** The run was also requested from a second neighbour. */
-  isDouble: boolean
 }
 
 /** A peer that sends more slowly than this is useless, bytes per ms. */
 const USEFUL_RATE = 32
-/** A request may be repeated at another neighbour after this long, ms. */
-const SLOW_MS = 150
+/** In a mesh many wait for their turn at a thin uplink, and their requests move elsewhere meanwhile. So timeouts are longer there. */
+const MESH_TIMES = 2
 /** The first pause for a neighbour that withdrew a requested run, ms. */
 const TAKEN_BACK_PAUSE_MS = 100
 
@@ -77,7 +76,7 @@ export class Requests {
   /** Records a request. The caller sends the message. */
   add(neighbour: Neighbour, run: number, now: number): void {
     const before = this.#asked.get(run)
-    this.#asked.set(run, before === undefined ? { from: neighbour.id, at: now, isDouble: false } : { ...before, isDouble: true })
+    this.#asked.set(run, { from: before?.from ?? neighbour.id, at: now })
     neighbour.outstanding.set(run, now)
     neighbour.outstandingBytes += this.#state.runBytes(run)
     this.count++
@@ -124,14 +123,14 @@ export class Requests {
     neighbour.triedWith = -1
   }
 
-  /** When a run under way was first requested, ms. */
+  /** When a run under way was last requested, ms. */
   askedAt(run: number): number {
     return this.#asked.get(run)!.at
   }
 
-  /** Runs that have waited so long that a second neighbour may be asked. */
-  *slow(now: number): Generator<number> {
-    for (const [run, asked] of this.#asked) if (!asked.isDouble && now - asked.at >= SLOW_MS) yield run
+  /** The runs that have waited for at least `waitMs`. */
+  slow(waitMs: number, now: number): number[] {
+    return [...this.#asked.keys()].filter((run) => now - this.askedAt(run) >= waitMs)
   }
 
   /** Gives a strike to each neighbour that has been silent for too long, and probes or drops it. */
@@ -218,7 +217,8 @@ export class Requests {
   }
 
   #timeoutMs(neighbour: Neighbour): number {
-    return Math.max(this.#state.limits.minRequestTimeoutMs * this.#state.pace.slowness, 6 * neighbour.latencyMs)
+    const { isMesh, limits, pace } = this.#state
+    return Math.max((isMesh ? MESH_TIMES : 1) * limits.minRequestTimeoutMs * pace.slowness, 6 * neighbour.latencyMs)
   }
 
   #forget(neighbour: Neighbour, run: number): void {

@@ -64,6 +64,8 @@ class Sender implements UplinkUser {
   leftBytes = Infinity
   /** Receives data but acknowledges none of it. */
   isStuck = false
+  /** The link was made behind a queue this long, and takes that for its delay. */
+  hiddenMs = 0
   readonly #world: World
 
   constructor(world: World) {
@@ -87,8 +89,8 @@ class Sender implements UplinkUser {
     this.ackedBytes += bytes
     this.movedAt = this.#world.now
     const { uplink, now } = this.#world
-    if (this.#world.isMesh) uplink.meshLimit(now)
-    uplink.measured(bytes, loadBytes, now - at, now - at, now)
+    if (this.#world.isMesh) uplink.meshLoad(now)
+    uplink.measured(bytes, loadBytes, now - at, now - at - this.hiddenMs, this.hiddenMs, now)
     uplink.add(this, -bytes)
     uplink.release(now)
     this.pump()
@@ -140,6 +142,23 @@ test('a node that is receiving keeps a shorter queue than one that only sends', 
   for (const world of [sending, receiving]) world.start(10_000)
   assert.ok(receiving.underWay() < 110 * 2500, `${receiving.underWay()} bytes`)
   assert.ok(sending.underWay() > 150 * 2500, `${sending.underWay()} bytes`)
+})
+
+test('links that were made behind a full queue do not lengthen it', () => {
+  const world = new World(2500, 12)
+  world.uplink.receivedAt = Infinity
+  world.senders.forEach((sender, index) => (sender.hiddenMs = index % 3 === 0 ? 0 : 300))
+  world.start(10_000)
+  assert.ok(world.uplink.limitBytes < 200 * 2500, `${world.uplink.limitBytes} bytes`)
+})
+
+test('the queue of trees drains when a mesh begins', () => {
+  const world = new World(200, 30)
+  world.isMesh = false
+  world.start(30_000)
+  world.isMesh = true
+  world.run(3000)
+  assert.ok(world.underWay() < 400 * 200, `${world.underWay()} bytes`)
 })
 
 test('a node that serves only trees lets seconds of data wait', () => {

@@ -14,16 +14,22 @@ const START_BYTES = 64 * 1024
 const MIN_BYTES = 16 * 1024
 /** The least wait among the last frames is taken for the uplink's own queue. The others may have waited at their receivers. */
 const WAIT_SAMPLES = 6
-const WAIT_SPAN_MS = 250
+const WAIT_SPAN_MS = 2000
 /** The queue that a node aims at while it serves a mesh and receives data, ms. */
 const AIMED_WAIT_MS = 90
+/** The same while the limit is below `THIN_BYTES`. There each frame adds much to the queue. */
+const THIN_WAIT_MS = 40
+const THIN_BYTES = 96 * 1024
 /** The same for a node that has received no data for `RECENT_MS`. It has no download to protect. */
 const SENDER_WAIT_MS = 180
 /** The same for a node that has served no mesh for as long. Trees have fixed loads, and a short queue only lets a slow uplink run dry. */
 const TREE_WAIT_MS = 2000
+/** If frames wait this many times too long, the limit falls at once and not within a round trip. */
+const FULL_TIMES = 5
 const RECENT_MS = 2000
-/** This many links are limited only by their own windows. A node of a tree has as many children. */
+/** This many links are limited only by their own windows, as a node of a tree needs. In a mesh that holds above `FREE_BYTES`. */
 const FREE_LINKS = 2
+const FREE_BYTES = 256 * 1024
 /** A link is not counted if it acknowledges nothing for this many usual round trips, and at least for `MIN_STALLED_MS`. */
 const STALLED_TRIPS = 4
 const MIN_STALLED_MS = 1000
@@ -36,9 +42,17 @@ export interface UplinkUser {
   readonly movedAt: number
 }
 
+/** The limit for the data under way on all links, and the time that data waits in the uplink's queue, ms. */
+export interface UplinkLoad {
+  readonly limitBytes: number
+  readonly waitMs: number
+}
+
 export class Uplink<User extends UplinkUser> {
   /** The current limit for data under way. */
   limitBytes: number = START_BYTES
+  /** The time that data waits in the uplink's queue, smoothed, ms. */
+  waitMs = 0
   /** When data last came on any link, and when a mesh last had something to send, ms. */
   receivedAt: number = -Infinity
   #meshAt = -Infinity
@@ -51,6 +65,7 @@ export class Uplink<User extends UplinkUser> {
   #turn: User | undefined
   #underWayBytes = 0
   readonly #waits: RecentLeast = new RecentLeast(WAIT_SAMPLES, WAIT_SPAN_MS)
+  readonly #delays: RecentLeast = new RecentLeast(WAIT_SAMPLES, WAIT_SPAN_MS)
   /** The smoothed round trip of data, ms. */
   #tripMs = MIN_STALLED_MS
 
@@ -73,10 +88,12 @@ export class Uplink<User extends UplinkUser> {
     else this.#users.delete(user)
   }
 
-  /** A mesh is about to send. Returns the limit, which from now on keeps the queue short. */
-  meshLimit(now: number): number {
+  /** A mesh is about to send. From now on the limit keeps the queue short. */
+  meshLoad(now: number): UplinkLoad {
+    // The queue that trees have left must drain, or the mesh's new links would take it for the delay of their paths.
+    if (now - this.#meshAt > RECENT_MS) this.limitBytes = this.waitMs > AIMED_WAIT_MS ? MIN_BYTES : START_BYTES
     this.#meshAt = now
-    return this.limitBytes
+    return this
   }
 
   /** The bytes under way on all links. */
@@ -86,18 +103,24 @@ export class Uplink<User extends UplinkUser> {
 
   /**
    * A link's `bytes` were acknowledged after `tripMs`, and have waited `linkWaitMs` on their way. They were sent with `loadBytes` under
-   * way. The limit moves towards the load that would wait as long as is aimed at, as in FAST TCP, or doubles while nothing waits.
+   * way, and the link's quickest round trip is `delayMs`. The limit moves towards the load that would wait as long as is aimed at, as in
+   * FAST TCP, or doubles while nothing waits.
    */
-  measured(bytes: number, loadBytes: number, tripMs: number, linkWaitMs: number, now: number): void {
-    const meshMs = now - this.receivedAt < RECENT_MS ? AIMED_WAIT_MS : SENDER_WAIT_MS
+  measured(bytes: number, loadBytes: number, tripMs: number, linkWaitMs: number, delayMs: number, now: number): void {
+    if (tripMs <= 0) return
+    const meshMs = now - this.receivedAt >= RECENT_MS ? SENDER_WAIT_MS : this.limitBytes < THIN_BYTES ? THIN_WAIT_MS : AIMED_WAIT_MS
     const aimMs = now - this.#meshAt < RECENT_MS ? meshMs : TREE_WAIT_MS
     this.#tripMs += (tripMs - this.#tripMs) / 8
-    const waitMs = Math.min(tripMs, this.#waits.add(linkWaitMs, now))
-    const fitBytes = waitMs < aimMs / 2 ? 2 * loadBytes : (loadBytes * (tripMs - waitMs + aimMs)) / tripMs
+    // A link that was made behind a queue takes that for its delay, and sees too little wait. So its longer delay counts as wait.
+    const waitMs = Math.min(tripMs, this.#waits.add(linkWaitMs + delayMs, now) - this.#delays.add(delayMs, now))
+    this.waitMs += (waitMs - this.waitMs) / 4
+    // A short wait says little if only a few frames were under way.
+    const isFree = waitMs < aimMs / 2 && (loadBytes > 3 * bytes || delayMs > aimMs)
+    const fitBytes = isFree ? 2 * loadBytes : (loadBytes * (tripMs - waitMs + aimMs)) / tripMs
     if (fitBytes < this.limitBytes && waitMs <= aimMs) return
     this.limitBytes = Math.max(
       aimMs === TREE_WAIT_MS ? START_BYTES : MIN_BYTES,
-      this.limitBytes + (fitBytes - this.limitBytes) * Math.min(1, bytes / loadBytes),
+      this.limitBytes + (fitBytes - this.limitBytes) * (waitMs > FULL_TIMES * aimMs ? 1 : Math.min(1, bytes / loadBytes)),
     )
   }
 
@@ -129,7 +152,8 @@ export class Uplink<User extends UplinkUser> {
       bytes += other.underWayBytes
       if (other !== user) others++
     }
+    const isFree = others < FREE_LINKS && (now - this.#meshAt > RECENT_MS || this.limitBytes > FREE_BYTES)
     // While links wait, each takes one run in its turn.
-    return bytes < this.limitBytes || (others < FREE_LINKS && (this.#waiting.size === 0 || user.underWayBytes === 0))
+    return bytes < this.limitBytes || (isFree && (this.#waiting.size === 0 || user.underWayBytes === 0))
   }
 }

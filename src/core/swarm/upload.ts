@@ -89,19 +89,28 @@ function chooseNext(
   mostAsked: number,
 ): ChunkRange | undefined {
   const isAskedsTurn = neighbour.freshInTurn >= FRESH_PER_ASKED
-  const first = isAskedsTurn ? takeAsked(neighbour, have, runChunks, mostAsked) : takeFresh(neighbour, have, runChunks, holdFrom)
+  const first = isAskedsTurn
+    ? takeAsked(neighbour.asked, neighbour.served, have, runChunks, mostAsked)
+    : takeFresh(neighbour, have, runChunks, holdFrom)
   if (first !== undefined) {
     neighbour.freshInTurn = isAskedsTurn ? 0 : neighbour.freshInTurn + 1
     return first
   }
   neighbour.freshInTurn = 0
-  const second = isAskedsTurn ? takeFresh(neighbour, have, runChunks, holdFrom) : takeAsked(neighbour, have, runChunks, mostAsked)
+  const second = isAskedsTurn
+    ? takeFresh(neighbour, have, runChunks, holdFrom)
+    : takeAsked(neighbour.asked, neighbour.served, have, runChunks, mostAsked)
   return second ?? takeScanned(neighbour, have, Math.min(known, holdFrom), runChunks)
 }
 
-/** Takes the next range that the neighbour has requested. The caller counts it as served. */
-export function takeAsked(neighbour: Neighbour, have: Bitfield, runChunks: number, most: number = Infinity): ChunkRange | undefined {
-  const { asked, served } = neighbour
+/** Takes the next range out of a neighbour's requests, without the chunks that are `served`. The caller counts it as served. */
+export function takeAsked(
+  asked: number[],
+  served: Bitfield,
+  have: Bitfield,
+  runChunks: number,
+  most: number = Infinity,
+): ChunkRange | undefined {
   while (asked.length > 0 && most > 0) {
     // The manifest may know more chunks than `have` covers yet.
     const end = Math.min(asked[0]! + asked[1]!, have.length)

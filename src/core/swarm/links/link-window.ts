@@ -86,6 +86,8 @@ export class LinkWindow implements UplinkUser {
   #quickestAt = 0
   /** The least time from sending to arrival, with the difference between the two clocks, ms. */
   #leastOneWayMs = Infinity
+  /** The round trip of the hello, ms. */
+  #helloMs = Infinity
   /** The recent acknowledgement rate, bytes per ms, and the byte count and time at which the current measurement began. */
   #ackRate = Infinity
   #ratedBytes = 0
@@ -156,6 +158,7 @@ export class LinkWindow implements UplinkUser {
 
   /** The other side has told when the hello arrived. That gives the delay of the empty path. */
   greeted(sentAt: number, arrivedAt: number, now: number): void {
+    this.#helloMs = now - sentAt
     this.#waitMs(sentAt, arrivedAt, now)
   }
 
@@ -182,7 +185,14 @@ export class LinkWindow implements UplinkUser {
       this.#quickestMs = tripMs
       this.#quickestAt = now
     }
-    this.#uplink.measured(ackedBytes, frame.loadBytes, tripMs, this.#waitMs(frame.at, arrivedAt, now), now)
+    this.#uplink.measured(
+      ackedBytes,
+      frame.loadBytes,
+      tripMs,
+      this.#waitMs(frame.at, arrivedAt, now),
+      Math.min(this.#helloMs, this.#path.delayMs),
+      now,
+    )
     const neededBytes = PRODUCTS * this.#path.bytes + this.#laneBytes(frame.bytes)
     const mostBytes = Math.min(this.#limits.maxWindowBytes, Math.max(MAX_QUEUED_BYTES, neededBytes))
     const isLate = tripMs > Math.min(MAX_TRIP_MS, this.#quickestMs + MAX_WAIT_MS)

@@ -1,9 +1,8 @@
 /**
  * Chooses the run to request from a neighbour: the rarest of a random sample of those that it has and this peer lacks.
  *
- * A slow neighbour is not asked for a run that a much quicker one has. That leaves thin uplinks and shared links to the runs that nobody
- * else can supply. A run from another site has one gateway that fetches it, chosen by rendezvous hashing, so it crosses the site's link
- * once. Other peers take it only when it is overdue and the link has room. docs/specs/02-swarm.md §5.
+ * A run from another site has one gateway that fetches it, chosen by rendezvous hashing, so it crosses the site's link once. Other peers
+ * take it from there only if that link turns out not to be the limit. docs/specs/02-swarm.md §5.
  */
 import { hashUnits } from '../../lib/text-hash.ts'
 import type { PlanMessage } from '../frames.ts'
@@ -13,11 +12,9 @@ import type { PeerState } from '../peer-state.ts'
 /** The sample ends with this many runs that may be requested, or after this many were looked at. */
 const SAMPLE_RUNS = 8
 const MAX_LOOKED_RUNS = 256
-/** A neighbour is much quicker than another if it answers in less than this share of the time. */
-const MUCH_QUICKER = 1 / 3
-/** The origin is asked for a run only if its other holders take this many times as long. */
-const ORIGIN_HANDICAP = 1.15
-/** A gateway has this many times the usual time of an answer to fetch its run, and at least `MIN_OVERDUE_MS`. */
+/** A remote neighbour counts as local if it answers within this many times the local ones' usual time, plus twice their quickest. */
+const NEAR_TIMES = 1.25
+/** A gateway has this many times the time of an answer to fetch its run, and at least `MIN_OVERDUE_MS`. */
 const OVERDUE_TIMES = 4
 const MIN_OVERDUE_MS = 1000
 /** The traffic between zones costs money, so there a run is overdue only after this many times as long. */
@@ -25,6 +22,9 @@ const ZONED_TIMES = 4
 /** A path is busy if its answers wait this long. That is believed for `RETRY_TIMES` the time of an answer. */
 const BUSY_MS = 100
 const RETRY_TIMES = 10
+/** A gateway loses its runs to the others if it has less than this share of their chunks, and `BEHIND_RUNS` fewer. */
+const BEHIND_SHARE = 0.8
+const BEHIND_RUNS = 16
 /** The cost of an overdue run, above that of any other. */
 const OVERDUE_COST = 1000
 
@@ -32,8 +32,10 @@ export class RunChoice {
   readonly #state: PeerState
   /** The ids of the other gateways of this site; undefined if this peer is no gateway. */
   #gateways: string[] | undefined
-  /** The smoothed time that neighbours at this site take to answer, ms. */
+  /** The time that neighbours at this site take to answer, smoothed and at its quickest, ms. */
   #localMs = 0
+  #quickestMs = 0
+  #localAnswers = 0
   #isZoned = false
 
   constructor(state: PeerState) {
@@ -41,13 +43,14 @@ export class RunChoice {
   }
 
   planned({ peers, mesh }: PlanMessage): void {
-    const local = peers.filter(({ isOrigin }, index) => !isOrigin && mesh?.remote.includes(index) === false)
-    this.#gateways = mesh?.isGateway === true ? local.map(({ id }) => id) : undefined
+    this.#gateways = mesh?.isGateway === true ? mesh.gateways.flatMap((index) => peers[index]?.id ?? []) : undefined
     this.#isZoned = mesh?.isZoned === true
   }
 
   answered(neighbour: Neighbour, latencyMs: number): void {
-    if (!neighbour.isRemote) this.#localMs += (latencyMs - this.#localMs) / 8
+    if (neighbour.isRemote) return
+    this.#quickestMs = this.#localAnswers === 0 ? latencyMs : Math.min(this.#quickestMs, latencyMs)
+    this.#localMs += (latencyMs - this.#localMs) / Math.min(8, ++this.#localAnswers)
   }
 
   /** The run to request from a neighbour, among those that `isOpen` allows; undefined if there is none. */
@@ -55,53 +58,49 @@ export class RunChoice {
     const { availability, have, limits, random, runChunks } = this.#state
     const { from, to } = this.#state.wantedSpan()
     const start = from + runChunks * random.below(Math.max(1, Math.min(limits.pickWindowRuns, Math.ceil((to - from) / runChunks))))
+    const isFar = neighbour.isRemote && (this.#isZoned || neighbour.answerMs(now) > NEAR_TIMES * this.#localMs + 2 * this.#quickestMs)
     let best: number | undefined
     let bestCost = Infinity
     let sampled = 0
     let looked = 0
-    for (const [first, end] of [
-      [start, to],
-      [from, start],
-    ] as const) {
-      for (let chunk = neighbour.announced.nextSetOutside(have, first); chunk < end;) {
+    for (let pass = 0; pass < 2; pass++) {
+      const end = pass === 0 ? to : start
+      for (let chunk = neighbour.announced.nextSetOutside(have, pass === 0 ? start : from); chunk < end;) {
         const run = Math.floor(chunk / runChunks)
-        const extra = isOpen(run) && this.#state.hasAnnounced(neighbour, run) ? this.#extraCost(neighbour, run, now) : Infinity
-        const cost = extra + availability.holders(run) + random.float()
-        if (cost < bestCost) [best, bestCost] = [run, cost]
-        if ((extra === 0 && ++sampled === SAMPLE_RUNS) || ++looked === MAX_LOOKED_RUNS) return best
         chunk = neighbour.announced.nextSetOutside(have, (run + 1) * runChunks)
+        if (!isOpen(run) || !this.#state.hasAnnounced(neighbour, run)) continue
+        const extra = isFar ? this.#farCost(neighbour, run, now) : 0
+        const cost = extra + availability.holders(run) + random.float()
+        if (cost < bestCost) {
+          best = run
+          bestCost = cost
+        }
+        if ((extra === 0 && ++sampled === SAMPLE_RUNS) || ++looked === MAX_LOOKED_RUNS) return best
       }
     }
     return best
   }
 
-  /** 0 if the run should come from this neighbour, and Infinity if it should not. */
-  #extraCost(neighbour: Neighbour, run: number, now: number): number {
+  /** 0 if the run should come from this neighbour at another site, and Infinity if it must not. */
+  #farCost(neighbour: Neighbour, run: number, now: number): number {
     const { availability, neighbours } = this.#state
     const answerMs = neighbour.answerMs(now)
-    let isAtSite = false
-    for (const other of neighbours.values()) {
-      if (other === neighbour || other.isOrigin || other.snubbedUntil > now || !this.#state.hasAnnounced(other, run)) continue
-      const isNearer = neighbour.isRemote && !other.isRemote
-      isAtSite ||= isNearer
-      if (
-        other.receivedAt > -Infinity &&
-        other.answerMs(now) < (neighbour.isOrigin ? ORIGIN_HANDICAP : isNearer ? 1 : MUCH_QUICKER) * answerMs
-      )
-        return Infinity
-    }
-    if (!neighbour.isRemote || (!isAtSite && this.#isOwn(run))) return 0
-    // A busy link to the site must not carry a run twice, unless the uplinks inside the site are busier still.
-    const isLinkBusy = answerMs > neighbour.delayMs + BUSY_MS && now - neighbour.receivedAt < RETRY_TIMES * answerMs
-    if (isLinkBusy && (this.#isZoned || (!isAtSite && answerMs > this.#localMs))) return Infinity
     const overdueMs = Math.max(MIN_OVERDUE_MS, OVERDUE_TIMES * answerMs) * (this.#isZoned ? ZONED_TIMES : 1)
-    return now - availability.seenAt(run) > overdueMs ? OVERDUE_COST : Infinity
+    const isOwn = this.#isOwn(run)
+    const isKnown = neighbour.outstanding.size > 0 || now - neighbour.receivedAt < RETRY_TIMES * neighbour.latencyMs
+    if (!isOwn && ((isKnown && answerMs > neighbour.delayMs + BUSY_MS) || now - availability.seenAt(run) < overdueMs)) return Infinity
+    for (const other of neighbours.values()) {
+      if (!other.isRemote && !other.isOrigin && other.snubbedUntil <= now && this.#state.hasAnnounced(other, run)) return Infinity
+    }
+    return isOwn ? 0 : OVERDUE_COST
   }
 
   /** Whether this peer fetches the run for its site. */
   #isOwn(run: number): boolean {
     if (this.#gateways === undefined) return false
-    const own = hashUnits(this.#state.options.id, run)
-    return !this.#gateways.some((id) => hashUnits(id, run) > own && this.#state.neighbours.has(id))
+    const { have, neighbours, options, runChunks } = this.#state
+    const own = hashUnits(options.id, run)
+    const leastChunks = BEHIND_SHARE * have.count - BEHIND_RUNS * runChunks
+    return !this.#gateways.some((id) => hashUnits(id, run) > own && (neighbours.get(id)?.announced.count ?? -Infinity) >= leastChunks)
   }
 }

@@ -1,116 +1,124 @@
 /**
- * Decides which neighbours a peer may ask for one more run, and in which order.
+ * Decides which neighbour a peer asks for its next run.
  *
- * Each neighbour has a window that follows its answers (`neighbour.ts`), so each supplies as much as it can. The total follows this peer's
- * receive rate, so that a slow peer does not wait behind its own queue. The origin and peers that are far ahead are spared, because the
- * quickest peers need their uplinks for newer runs. docs/specs/02-swarm.md §5.
+ * The peer has a window for all its open requests, and gives each free place to the neighbour that would answer soonest. So each
+ * neighbour supplies as much as its uplink can. A second window for each neighbour keeps the peer from queueing at a slow one while the
+ * others have nothing. Both follow the time of the answers, as in FAST TCP. docs/specs/02-swarm.md §5.
  */
+import { RecentLeast } from '../../lib/recent-least.ts'
+import { RecentRate } from '../../lib/recent-rate.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
-import { RecentLeast } from '../../lib/recent-least.ts'
 
-/** The limit for all outstanding bytes: as many as arrive in this time beyond the path's delay, but at least `MIN_OUTSTANDING_RUNS`. */
-const OUTSTANDING_MS = 500
-const MIN_OUTSTANDING_RUNS = 4
-/** The repairs of trees come in bursts, and may always have this much on quick links. */
+/**
+ * The windows aim at answers that wait this long beyond `PATH_TIMES` the path's delay and this node's own uplink, ms. For the window of
+ * all requests only the quickest of the last answers counts, because only a queue at this end delays them all.
+ */
+const NEIGHBOUR_WAIT_MS = 250
+const OWN_WAIT_MS = 200
+const PATH_TIMES = 1.5
+const ANSWER_SAMPLES = 4
+/** A neighbour may have two requests if it answers within this many times the quickest. */
+const TWO_RUNS_TIMES = 1.5
+/** The least window for all requests on a short path. The repairs of trees come in bursts, and may have `REPAIR_BYTES` on quick links. */
+const MIN_RUNS = 6
 const REPAIR_BYTES = 1024 * 1024
-/** Repairs wait behind the runs that the trees push, so this wait counts as shared, ms. */
-const REPAIR_WAIT_MS = 250
-/** In a mesh, this many neighbours may each be asked for one run beyond that limit. Otherwise the slow ones would use it up. */
-const FREE_SUPPLIERS = 12
-/** The least wait among this many answers is taken for a queue at this end. */
-const WAIT_SAMPLES = 8
-/** A peer is far ahead if it has this many times the chunks, and `AHEAD_RUNS` more. */
-const AHEAD_TIMES = 1.15
-const AHEAD_RUNS = 16
-/** A spared neighbour is asked freely if it answers in less than this share of the others' time. */
-const SPARED_SHARE = 0.7
-/** Otherwise it gets one request at a time, with pauses of this many times its answer. */
-const SPARED_PAUSE = 2
+/** Below this share of its peak the downlink has room, and slow neighbours hold the places. Up to `EXTRA_…` more are then allowed. */
+const IDLE_SHARE = 0.7
+const EXTRA_RUNS = 16
+const EXTRA_MS = 600
+/** Requests to a neighbour that takes this many times as long as the quickest, and `MIN_STUCK_MS`, take no place in the window. */
+const STUCK_TIMES = 3
+const MIN_STUCK_MS = 1000
+/** A neighbour is not asked while one that may have the same runs answers in half of its time, less this, ms. */
+const SLOWER_MS = 100
+/** A link that was made behind a queue seems long. So a path counts as no longer than the quickest answer, or this much at other sites. */
+const LONGER_REMOTE_MS = 150
+/** The wait in this node's uplink counts up to the first, and for as long after an upload as the second, ms. */
+const MAX_UPLINK_WAIT_MS = 500
+const UPLOADING_MS = 1000
 
 export class Suppliers {
-  /** The smoothed time that neighbours take to answer, without the spared ones, ms. */
+  /** The smoothed time that neighbours take to answer, ms. */
   answerMs = 100
+  /** The bytes that arrive from neighbours, asked for or not. */
+  readonly rate: RecentRate = new RecentRate(400, 20_000)
   readonly #state: PeerState
-  readonly #waits: RecentLeast = new RecentLeast(WAIT_SAMPLES, Infinity)
-  /** The smoothed receive rate, bytes per ms, and the bytes received since `#ratedAt`. */
-  #rate = 0
-  #ratedAt: number
-  #arrivedBytes = 0
+  readonly #answers: RecentLeast = new RecentLeast(ANSWER_SAMPLES, Infinity)
+  /** The quickest of the last answers, and of all, ms. */
+  #leastMs = 0
+  #quickestMs = Infinity
+  #windowBytes = 0
+  /** The shortest round trip to a neighbour, ms. */
+  #delayMs = 0
 
-  constructor(state: PeerState, now: number) {
+  constructor(state: PeerState) {
     this.#state = state
-    this.#ratedAt = now
-  }
-
-  /** Bytes have come from a neighbour, asked for or not. */
-  arrived(bytes: number): void {
-    this.#arrivedBytes += bytes
   }
 
   /** A requested run is here. */
   answered(neighbour: Neighbour, latencyMs: number, bytes: number, now: number): void {
-    let othersMs = Infinity
-    for (const other of this.#state.neighbours.values()) {
-      if (other !== neighbour && other.outstanding.size > 0) othersMs = Math.min(othersMs, other.latencyMs)
+    const { uplinkWaitMs, uploadedAt } = this.#state
+    neighbour.answered(latencyMs)
+    this.answerMs += (latencyMs - this.answerMs) / 8
+    const leastMs = (this.#leastMs = this.#answers.add(latencyMs, now))
+    this.#quickestMs = Math.min(this.#quickestMs, latencyMs)
+    const pathMs = PATH_TIMES * neighbour.delayMs + (now - uploadedAt < UPLOADING_MS ? Math.min(MAX_UPLINK_WAIT_MS, uplinkWaitMs) : 0)
+    // A window grows only while it is used, and at most doubles in a round trip.
+    const adapted = (windowBytes: number, openBytes: number, aimMs: number, tookMs: number): number =>
+      windowBytes +
+      bytes * Math.max(-0.5, Math.min(2 * openBytes >= windowBytes ? 1 : 0, (aimMs - tookMs) / Math.max(1, tookMs - neighbour.delayMs)))
+    const windowBytes = adapted(Math.max(bytes, neighbour.windowBytes), neighbour.outstandingBytes, pathMs + NEIGHBOUR_WAIT_MS, latencyMs)
+    neighbour.windowBytes = Math.max(windowBytes, latencyMs < TWO_RUNS_TIMES * leastMs ? 2 * bytes : bytes)
+    this.#windowBytes = adapted(this.#limitBytes(), this.#openBytes(now), pathMs + OWN_WAIT_MS, leastMs)
+  }
+
+  tick(): void {
+    const { isMesh, neighbours } = this.#state
+    if (neighbours.size > 0) this.#delayMs = Infinity
+    for (const neighbour of neighbours.values()) {
+      this.#delayMs = Math.min(this.#delayMs, neighbour.delayMs)
+      if (isMesh) neighbour.maxDelayMs = this.#quickestMs + (neighbour.isRemote ? LONGER_REMOTE_MS : 0)
+      neighbour.isDry = false
     }
-    // A neighbour that answers in half the time of all others is not late, however much its answers vary.
-    const sharedMs = Math.max(this.#waits.add(Math.max(0, latencyMs - neighbour.delayMs), now), Math.min(othersMs / 2, OUTSTANDING_MS))
-    neighbour.answered(latencyMs, bytes, now, this.#state.isMesh ? sharedMs : REPAIR_WAIT_MS)
-    if (!this.#isSpared(neighbour)) this.answerMs += (latencyMs - this.answerMs) / 8
   }
 
-  /** Runs may have become open that no neighbour has just announced. */
-  searchAnew(): void {
-    for (const neighbour of this.#state.neighbours.values()) neighbour.isDry = false
+  /** Whether the window allows one more request. */
+  hasRoom(now: number): boolean {
+    const { peak } = this.rate
+    const extraBytes = this.rate.at(now) < IDLE_SHARE * peak ? Math.min(EXTRA_RUNS * this.#state.runBytes(0), EXTRA_MS * peak) : 0
+    return this.#openBytes(now) < this.#limitBytes() + extraBytes
   }
 
-  tick(now: number): void {
-    this.searchAnew()
-    if (now <= this.#ratedAt) return
-    this.#rate += (this.#arrivedBytes / (now - this.#ratedAt) - this.#rate) / 4
-    this.#ratedAt = now
-    this.#arrivedBytes = 0
+  /** The neighbour that would bring a run soonest, among those that `isFit` allows; undefined if a quick one is worth waiting for. */
+  best(isFit: (neighbour: Neighbour) => boolean, now: number): Neighbour | undefined {
+    let best: Neighbour | undefined
+    let bestMs = Infinity
+    let quickestMs = Infinity
+    for (const neighbour of this.#state.neighbours.values()) {
+      if (neighbour.snubbedUntil > now || !isFit(neighbour)) continue
+      if (neighbour.receivedAt > -Infinity) quickestMs = Math.min(quickestMs, neighbour.answerMs(now))
+      const nextMs = neighbour.hasRoom(now) ? neighbour.nextMs(now) : Infinity
+      if (nextMs >= bestMs) continue
+      best = neighbour
+      bestMs = nextMs
+    }
+    return best !== undefined && best.answerMs(now) <= 2 * quickestMs + SLOWER_MS ? best : undefined
   }
 
-  /** The neighbours that may have something to request, the quickest first. */
-  inOrder(now: number): Neighbour[] {
-    const costOf = (one: Neighbour): number => one.latencyMs / (this.#isSpared(one) ? SPARED_SHARE : 1)
-    return [...this.#state.neighbours.values()].filter((one) => !one.isDry && one.hasRoom(now)).sort((a, b) => costOf(a) - costOf(b))
-  }
-
-  /** Whether the total allows one more request to this neighbour. */
-  hasRoom(neighbour: Neighbour): boolean {
+  #limitBytes(): number {
     const { isMesh, pace } = this.#state
-    const runBytes = this.#state.runBytes(0)
-    const free = isMesh ? FREE_SUPPLIERS : 0
+    return Math.max(
+      this.#windowBytes,
+      isMesh ? MIN_RUNS * (1 + this.#delayMs / OWN_WAIT_MS) * this.#state.runBytes(0) : REPAIR_BYTES / pace.slowness,
+    )
+  }
+
+  #openBytes(now: number): number {
+    const stuckMs = Math.max(MIN_STUCK_MS, STUCK_TIMES * this.#leastMs)
     let bytes = 0
-    let asked = 0
-    let delayMs = Infinity
-    for (const other of this.#state.neighbours.values()) {
-      if (other.outstanding.size === 0) continue
-      bytes += other.outstandingBytes - (asked++ < free ? runBytes : 0)
-      delayMs = Math.min(delayMs, other.delayMs)
-    }
-    if (isMesh && neighbour.outstanding.size === 0 && (asked < free || neighbour.isOrigin)) return true
-    const leastBytes = isMesh ? MIN_OUTSTANDING_RUNS * runBytes : REPAIR_BYTES / pace.slowness
-    return bytes < Math.max(leastBytes, this.#rate * (OUTSTANDING_MS + (delayMs === Infinity ? 0 : delayMs)))
-  }
-
-  /**
-   * Whether a neighbour may get one more request. If a spared one answers no sooner than the others, and half of those are sending, then it
-   * is busy or this peer's downlink is full. Asking it would gain nothing.
-   */
-  mayAsk(neighbour: Neighbour, now: number): boolean {
-    if (!neighbour.hasRoom(now) || !this.hasRoom(neighbour)) return false
-    if (!this.#state.isMesh || !this.#isSpared(neighbour) || neighbour.latencyMs < SPARED_SHARE * this.answerMs) return true
-    const others = [...this.#state.neighbours.values()].filter((one) => !this.#isSpared(one))
-    if (2 * others.filter(({ outstanding }) => outstanding.size > 0).length < Math.min(FREE_SUPPLIERS, others.length || 1)) return true
-    return neighbour.outstanding.size === 0 && now - neighbour.receivedAt > SPARED_PAUSE * neighbour.latencyMs
-  }
-
-  #isSpared({ announced, isOrigin }: Neighbour): boolean {
-    const { content, have, runChunks } = this.#state
-    return isOrigin || (announced.count > AHEAD_TIMES * have.count + AHEAD_RUNS * runChunks && announced.count < content.knownChunks)
+    for (const one of this.#state.neighbours.values())
+      if (one.outstandingBytes > 0 && one.answerMs(now) < stuckMs) bytes += one.outstandingBytes
+    return bytes
   }
 }

@@ -2,74 +2,151 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { Random } from '../../lib/random.ts'
-import { MeshPlan, type MeshNode, type Place } from './mesh-plan.ts'
+import type { AnnounceMessage } from '../frames.ts'
+import { MeshPlan, siteOf, type MeshNode } from './mesh-plan.ts'
+import type { TrackedPeer } from './tracker-types.ts'
 
-const ORIGIN = { id: 'origin', address: '10.9.9.1:7', zone: '' }
+const RUN_BYTES = 64 * 1024
+const STEP_MS = 200
+/** The bytes that each peer gains in a step. */
+const STEP_BYTES = 20 * RUN_BYTES
 
-function place(peer: number, sites: number, zone = ''): Place {
-  return { id: `p${peer}`, address: `10.0.${peer % sites}.${1 + (peer % 250)}:7`, zone }
+function peerOf(peer: number, sites: number, zone = ''): TrackedPeer {
+  return { id: `p${peer}`, address: `10.0.${peer % sites}.${1 + (peer % 250)}:7`, zone, haveBytes: 0, isComplete: false }
 }
 
-function meshOf(places: readonly Place[]): MeshPlan {
-  const mesh = new MeshPlan(ORIGIN, new Random('mesh'))
-  for (const one of places) mesh.add(one)
-  mesh.takeChanged()
+function meshOf(count: number, sites = 1, zone = ''): MeshPlan {
+  const origin = { originId: 'origin', originAddress: '10.9.9.1:7', originZone: '' }
+  const mesh = new MeshPlan({ ...origin, runChunks: 1, runBytes: RUN_BYTES, random: new Random('mesh') })
+  for (let peer = 0; peer < count; peer++) mesh.add(peerOf(peer, sites, zone))
+  mesh.takePlans(0)
   return mesh
 }
 
-function neighboursOf(node: MeshNode): Set<MeshNode> {
-  return new Set([...node.named, ...node.namedBy])
+function report(mesh: MeshPlan, id: string, now: number, what: Partial<AnnounceMessage>): void {
+  const nothing = { address: '', zone: '', haveBytes: 0, isComplete: false, lateStripes: [], slowPeers: [], lostPeers: [] }
+  mesh.reported(id, { type: 'announce', ...nothing, ...what }, now)
+}
+
+/** All peers gain alike for 3 s, and each sends the given multiple of that. Returns the last rank of each. */
+function run(mesh: MeshPlan, shareOf: (peer: number) => number, isBusy: boolean, fromStep = 0): Map<string, number | undefined> {
+  const ranks: Map<string, number | undefined> = new Map()
+  for (let step = fromStep + 1; step <= fromStep + 15; step++) {
+    for (const { id, sentBytes } of mesh.nodes.values()) {
+      const totals = { haveBytes: step * STEP_BYTES, sentBytes: sentBytes + shareOf(Number(id.slice(1))) * STEP_BYTES }
+      report(mesh, id, step * STEP_MS, { ...totals, slowPeers: isBusy ? [id] : [] })
+    }
+    for (const { to, rank } of mesh.takePlans(step * STEP_MS)) ranks.set(to, rank)
+  }
+  return ranks
+}
+
+function nodesOf(mesh: MeshPlan, isChosen: (node: MeshNode) => boolean): MeshNode[] {
+  return [...mesh.nodes.values()].filter(isChosen)
 }
 
 test('after any joins and departures, every peer is connected to one that is fed, and has few neighbours', () => {
-  const run = (sites: number, steps: number[]): void => {
-    const mesh = meshOf([])
+  const play = (sites: number, steps: number[]): void => {
+    const mesh = meshOf(0)
     for (const peer of steps) {
-      const known = mesh.nodes.get(`p${peer}`)
-      if (known === undefined) mesh.add(place(peer, sites))
-      else mesh.remove(known)
-      mesh.takeChanged()
+      if (mesh.nodes.has(`p${peer}`)) mesh.remove(`p${peer}`)
+      else mesh.add(peerOf(peer, sites))
+      mesh.takePlans(0)
     }
-    const reached = new Set([...mesh.nodes.values()].filter(({ isFed }) => isFed))
-    assert.equal(reached.size, Math.min(48, mesh.nodes.size))
-    for (const node of reached) for (const other of neighboursOf(node)) reached.add(other)
+    const reached = new Set(nodesOf(mesh, ({ isFed }) => isFed))
+    assert.equal(reached.size, Math.min(24, mesh.nodes.size))
+    for (const node of reached) for (const other of node.neighbours) reached.add(other)
     assert.deepEqual(reached, new Set(mesh.nodes.values()))
-    for (const node of reached) assert.ok(neighboursOf(node).size <= 40, `${node.id} has ${neighboursOf(node).size}`)
+    for (const node of reached) assert.ok(node.neighbours.size <= 48 && [...node.neighbours].every((one) => one.neighbours.has(node)))
   }
   const steps = fc.array(fc.nat(199), { maxLength: 300, size: 'max' })
-  fc.assert(fc.property(fc.integer({ min: 1, max: 30 }), steps, run), { numRuns: 30, seed: 1 })
+  fc.assert(fc.property(fc.integer({ min: 1, max: 30 }), steps, play), { numRuns: 30, seed: 1 })
 })
 
-test('only gateways have neighbours at other sites, and they all know each other', () => {
-  const nodes = [...meshOf(Array.from({ length: 120 }, (_, peer) => place(peer, 3))).nodes.values()]
-  assert.equal(nodes.filter(({ isGateway }) => isGateway).length, 3 * 12)
-  for (const node of nodes) {
+test('only gateways have neighbours at other sites, and those of one site all know each other', () => {
+  const mesh = meshOf(120, 3)
+  assert.equal(nodesOf(mesh, ({ isGateway }) => isGateway).length, 3 * 12)
+  for (const { neighbours, site, isGateway } of mesh.nodes.values()) {
     assert.equal(
-      [...neighboursOf(node)].some(({ site }) => site !== node.site),
-      node.isGateway,
+      [...neighbours].some((other) => other.site !== site),
+      isGateway,
     )
-    if (node.isGateway) assert.equal([...node.named].filter(({ site, isGateway }) => isGateway && site === node.site).length, 11)
+    if (isGateway) assert.equal([...neighbours].filter((other) => other.isGateway && other.site === site).length, 11)
   }
 })
 
 test('a site is a zone, or else a subnet', () => {
-  const isOneSite = (...[a, b]: (readonly [address: string, zone?: string])[]): boolean => {
-    const mesh = meshOf([a!, b!].map(([address, zone = ''], index) => ({ id: `p${index}`, address, zone })))
-    return mesh.nodes.get('p0')!.site === mesh.nodes.get('p1')!.site
-  }
-  assert.ok(isOneSite(['10.0.1.1:7'], ['10.0.1.200:8']))
-  assert.ok(!isOneSite(['10.0.1.1:7'], ['10.0.10.1:7']))
-  assert.ok(isOneSite(['[fd00:1:2:3::1]:7'], ['[fd00:1:2:3:a:b:c:d]:7']))
-  assert.ok(isOneSite(['[fd00:1::1]:7'], ['[fd00:1::2:3]:7']))
-  assert.ok(!isOneSite(['[fd00:1:2:3::1]:7'], ['[fd00:1:2:4::1]:7']))
-  assert.ok(isOneSite(['10.0.1.1:7', 'a'], ['10.0.2.1:7', 'a']))
-  assert.ok(!isOneSite(['10.0.1.1:7', 'a'], ['10.0.1.2:7', 'b']))
+  assert.equal(siteOf('10.0.1.1:7', ''), siteOf('10.0.1.200:8', ''))
+  assert.notEqual(siteOf('10.0.1.1:7', ''), siteOf('10.0.10.1:7', ''))
+  assert.equal(siteOf('[fd00:1:2:3::1]:7', ''), siteOf('[fd00:1:2:3:a:b:c:d]:7', ''))
+  assert.equal(siteOf('[fd00:1::1]:7', ''), siteOf('[fd00:1::2:3]:7', ''))
+  assert.notEqual(siteOf('[fd00:1:2:3::1]:7', ''), siteOf('[fd00:1:2:4::1]:7', ''))
+  assert.equal(siteOf('10.0.1.1:7', 'a'), siteOf('10.0.2.1:7', 'a'))
+  assert.notEqual(siteOf('10.0.1.1:7', 'a'), siteOf('10.0.1.2:7', 'b'))
 })
 
 test('the origin feeds another zone only through its gateways', () => {
-  const nodes = [...meshOf(Array.from({ length: 40 }, (_, peer) => place(peer, 1, 'far'))).nodes.values()]
+  const mesh = meshOf(40, 1, 'far')
   assert.deepEqual(
-    nodes.filter(({ isFed }) => isFed),
-    nodes.filter(({ isGateway }) => isGateway),
+    nodesOf(mesh, ({ isFed }) => isFed),
+    nodesOf(mesh, ({ isGateway }) => isGateway),
   )
+})
+
+test('busy peers that send little lose their roles, however many they are, and get them back when they send as much as the others', () => {
+  const mesh = meshOf(20)
+  const ranks = run(mesh, (peer) => (peer >= 18 ? 9 : 0.1), true)
+  assert.deepEqual(
+    nodesOf(mesh, ({ isGateway }) => isGateway).map(({ id }) => id),
+    ['p18', 'p19'],
+  )
+  assert.deepEqual([ranks.get('p0'), ranks.get('p19')], [2, 0])
+  assert.equal(run(mesh, () => 1, true, 15).get('p0'), 0)
+})
+
+test('an idle peer that sends little keeps its roles', () => {
+  const mesh = meshOf(20)
+  run(mesh, (peer) => (peer >= 18 ? 9 : 0.1), false)
+  assert.deepEqual(
+    nodesOf(mesh, ({ isWeak, isWeakAtSite }) => isWeak || isWeakAtSite),
+    [],
+  )
+})
+
+test('the peers that send the most get more neighbours, and are among those that the origin feeds', () => {
+  const mesh = meshOf(200)
+  run(mesh, (peer) => (peer % 20 === 19 ? 18 : 0.1), true)
+  for (const { id, neighbours, isFed } of nodesOf(mesh, ({ isWeak }) => !isWeak)) assert.ok(isFed && neighbours.size >= 48, id)
+  assert.equal(nodesOf(mesh, ({ isWeak }) => !isWeak).length, 10)
+})
+
+test('the origin feeds all peers if it sends nearly everything, and a few if they relay it', () => {
+  const fedWith = (share: number): number => {
+    const mesh = meshOf(300)
+    run(mesh, () => share, true)
+    return nodesOf(mesh, ({ isFed }) => isFed).length
+  }
+  assert.deepEqual([fedWith(0.1), fedWith(299 / 300)], [300, 24])
+})
+
+test('a lost neighbour is replaced and not chosen again', () => {
+  const mesh = meshOf(40)
+  const [node] = nodesOf(mesh, ({ isGateway }) => !isGateway)
+  const lost = [...node!.neighbours].slice(0, 8)
+  report(mesh, node!.id, 0, { lostPeers: lost.map(({ id }) => id) })
+  mesh.takePlans(0)
+  assert.ok(node!.neighbours.size >= 12 && lost.every((other) => !node!.neighbours.has(other)))
+})
+
+test('peers that have all been accused are still fed', () => {
+  const mesh = meshOf(2)
+  for (const id of ['p0', 'p1']) mesh.exclude(id)
+  mesh.takePlans(0)
+  assert.equal(nodesOf(mesh, ({ isFed }) => isFed).length, 2)
+})
+
+test('gateways that keep changing do not raise the neighbours of any peer above the limit', () => {
+  const mesh = meshOf(150)
+  for (let round = 0; round < 12; round++) run(mesh, (peer) => (peer === 0 || peer % 12 === round ? 9 : 0.1), true, 15 * round)
+  assert.equal(Math.max(...[...mesh.nodes.values()].map(({ neighbours }) => neighbours.size)), 48)
 })

@@ -1,186 +1,281 @@
 /**
  * Plans a mesh: the neighbours of each peer, and the peers that the origin feeds. The peers decide the rest by their requests.
  *
- * Peers are grouped into sites: by their zone, or by their subnet if they have none. The first peers of a site are its gateways. They all
- * know each other, and only they have neighbours at other sites, so they can agree on who fetches a run from there (`run-choice.ts`).
- * Every other peer has a few random neighbours at its own site. docs/specs/02-swarm.md §6.
+ * Peers are grouped into sites: by their zone, or by their subnet if they have none. Some peers of a site are its gateways. They all know
+ * each other and some gateways of other sites, so they can agree on who fetches a run from there (`run-choice.ts`). Every peer has some
+ * random neighbours at its own site. The roles go to the peers that send the most, and those get more neighbours (`upload-shares.ts`).
+ * docs/specs/02-swarm.md §6.
  */
-import type { Random } from '../../lib/random.ts'
-import type { PlanMessage } from '../frames.ts'
+import type { AnnounceMessage, PlanMessage } from '../frames.ts'
+import type { TrackedPeer, TrackerOptions, TrackerOutput } from './tracker-types.ts'
+import { UploadShares, type Uploader } from './upload-shares.ts'
 
-export interface Place {
+export interface MeshNode extends Uploader {
   readonly id: string
   readonly address: string
   readonly zone: string
-}
-
-export interface MeshNode extends Place {
   readonly site: string
-  /** The neighbours that its plan names. Two gateways name each other; otherwise only one end does. */
-  readonly named: Set<MeshNode>
-  /** The nodes whose plans name it. */
-  readonly namedBy: Set<MeshNode>
+  readonly neighbours: Set<MeshNode>
+  /** The nodes that it has failed to reach. They are not chosen for it again. */
+  readonly lost: WeakSet<MeshNode>
+  isComplete: boolean
+  /** It is chosen as a neighbour of others. */
+  canPassOn: boolean
   isGateway: boolean
   /** It gets new runs from the origin. */
   isFed: boolean
-  /** It may be named to others, and it may be fed. */
-  canPassOn: boolean
-  canBeFed: boolean
+  /** It cannot send nearly as much as the best peers: of all, and of its site. */
+  isWeak: boolean
+  isWeakAtSite: boolean
 }
 
-/** The peers that the origin feeds. That leaves room among its 64 neighbours for peers that come to it as a last resort. */
-const MAX_FED = 48
-/** The most gateways of a site. */
+/** The most gateways of a site, and their neighbours at other sites. */
 const GATEWAYS = 12
-/** The neighbours that a node is given when it joins. Later nodes choose it about as often. */
-const NEIGHBOURS = 5
-const MIN_REMOTE_NEIGHBOURS = 2
+const REMOTE_NEIGHBOURS = 4
+/** The neighbours of a peer that sends as much as the others, and the most that a plan names. */
+const NEIGHBOURS = 12
+const MAX_NEIGHBOURS = 48
+/** The peers that the origin feeds at first, and at most. */
+const MIN_FED = 24
+export const MAX_FED = 1000
+/** A node gets further neighbours once it deserves this many times as many. */
+const GROWTH = 1.5
 /** A new neighbour is the one with the fewest neighbours among this many random candidates. */
-const CANDIDATES = 3
+const CANDIDATES = 4
+/** Of a larger group, only this many random nodes are looked at. */
+const SAMPLE_NODES = 128
 
 export class MeshPlan {
   readonly nodes: Map<string, MeshNode> = new Map()
-  readonly #origin: Place & { readonly site: string }
-  readonly #random: Random
-  /** The nodes that may be named, by site. */
+  readonly #options: TrackerOptions
+  readonly #originSite: string
+  readonly #shares: UploadShares
+  /** The nodes that can pass on, the same by site, and the gateways among them. */
+  #all: MeshNode[] = []
   readonly #sites: Map<string, MeshNode[]> = new Map()
   #gateways: MeshNode[] = []
-  #changed: Set<MeshNode> = new Set()
+  /** The nodes that may need neighbours, and those whose plans have changed. */
+  readonly #lonely: Set<MeshNode> = new Set()
+  readonly #changed: Set<MeshNode> = new Set()
+  #covered: ReadonlySet<string> = new Set()
+  #fed: ReadonlySet<MeshNode> = new Set()
+  #fedPlaces = MIN_FED
   #isFeedingDue = false
 
-  constructor(origin: Place, random: Random) {
-    this.#origin = { ...origin, site: siteOf(origin) }
-    this.#random = random
+  constructor(options: TrackerOptions) {
+    this.#options = options
+    this.#originSite = siteOf(options.originAddress, options.originZone)
+    this.#shares = new UploadShares(options.runBytes)
   }
 
-  add({ id, address, zone }: Place): MeshNode {
-    const site = siteOf({ id, address, zone })
-    const flags = { isGateway: false, isFed: false, canPassOn: true, canBeFed: true }
-    const node: MeshNode = { id, address, zone, site, named: new Set(), namedBy: new Set(), ...flags }
+  add({ id, address, zone, haveBytes, isComplete }: TrackedPeer): void {
+    const site = siteOf(address, zone)
+    const flags = { isComplete, canPassOn: true, isGateway: false, isFed: false, isWeak: false, isWeakAtSite: false }
+    const node: MeshNode = {
+      id,
+      address,
+      zone,
+      site,
+      neighbours: new Set(),
+      lost: new WeakSet(),
+      ...flags,
+      ...this.#shares.begin(haveBytes),
+    }
     this.nodes.set(id, node)
-    this.#sites.set(site, [...(this.#sites.get(site) ?? []), node])
-    this.#promote(node)
-    this.#connect(node)
-    this.#isFeedingDue = true
-    return node
+    this.#all.push(node)
+    const members = this.#sites.get(site) ?? []
+    this.#sites.set(site, members)
+    // A larger site gets further gateways at the next review.
+    if (members.push(node) <= GATEWAYS) this.#setGateway(node, true)
+    this.#lonely.add(node)
+    this.#changed.add(node)
+    this.#isFeedingDue ||= this.#fed.size < this.#fedPlaces
   }
 
-  remove(node: MeshNode): void {
-    this.exclude(node)
-    for (const other of node.named) other.namedBy.delete(node)
-    this.nodes.delete(node.id)
+  remove(id: string): void {
+    const node = this.nodes.get(id)!
+    this.exclude(id)
+    this.nodes.delete(id)
+    this.#isFeedingDue ||= node.isFed
+    this.#lonely.delete(node)
     this.#changed.delete(node)
   }
 
-  /** No plan names the node any more. It keeps its own neighbours. */
-  exclude(node: MeshNode): void {
+  /** No plan names the node any more. It still has neighbours of its own. */
+  exclude(id: string): void {
+    const node = this.nodes.get(id)!
     if (!node.canPassOn) return
+    this.#setGateway(node, false)
     node.canPassOn = false
-    this.setFeedable(node, false)
+    this.#isFeedingDue ||= node.isFed
+    this.#all = this.#all.filter((other) => other !== node)
     const members = this.#sites.get(node.site)!.filter((other) => other !== node)
     if (members.length > 0) this.#sites.set(node.site, members)
     else this.#sites.delete(node.site)
-    this.#gateways = this.#gateways.filter((other) => other !== node)
-    const successor = node.isGateway ? members.find(({ isGateway }) => !isGateway) : undefined
-    node.isGateway = false
-    if (successor !== undefined && this.#promote(successor)) this.#connect(successor)
-    for (const other of [...node.namedBy]) this.replace(other, node)
+    this.#appointGateways(members)
+    for (const other of this.nodes.values()) {
+      if (!other.neighbours.delete(node)) continue
+      this.#lonely.add(other)
+      this.#changed.add(other)
+    }
   }
 
-  /** Gives the node another neighbour in place of one that it has lost. */
-  replace(node: MeshNode, lost: MeshNode): void {
-    if (!node.named.delete(lost)) return
-    lost.namedBy.delete(node)
-    this.#connect(node, lost)
+  reported(id: string, message: AnnounceMessage, now: number): void {
+    const node = this.nodes.get(id)!
+    this.#shares.note(node, message.haveBytes, message.sentBytes ?? 0, message.slowPeers.includes(id), now)
+    this.#isFeedingDue ||= message.isComplete && node.isFed
+    node.isComplete ||= message.isComplete
+    for (const other of node.neighbours) if (!node.lost.has(other) && message.lostPeers.includes(other.id)) this.#part(node, other)
   }
 
-  setFeedable(node: MeshNode, canBeFed: boolean): void {
-    if (node.canBeFed === (canBeFed && node.canPassOn)) return
-    node.canBeFed = !node.canBeFed
-    if (node.isFed) this.#changed.add(node)
-    node.isFed = false
-    this.#isFeedingDue = true
+  /** While multicast reaches some peers, the origin feeds no others. They ask their neighbours. */
+  cover(covered: ReadonlySet<string>): void {
+    this.#isFeedingDue ||= covered !== this.#covered
+    this.#covered = covered
   }
 
-  /** Nodes whose plans changed since the last call. */
-  takeChanged(): MeshNode[] {
+  /** The plans that have changed since the last call. */
+  takePlans(now: number): TrackerOutput[] {
+    if (this.#shares.update(this.nodes, now)) this.#review(now)
+    for (const node of this.#lonely) this.#giveNeighbours(node)
+    this.#lonely.clear()
     if (this.#isFeedingDue) this.#feed()
     const changed = [...this.#changed]
-    this.#changed = new Set()
-    return changed
+    this.#changed.clear()
+    // A run that is given to another zone has to be fetched back.
+    const rankOf = ({ isWeak, site, zone }: MeshNode): number => (isWeak ? 2 : 0) + (zone !== '' && site !== this.#originSite ? 1 : 0)
+    return changed.map((node) => ({ type: 'plan', to: node.id, message: this.#planOf(node), rank: rankOf(node) }))
   }
 
-  planOf(node: MeshNode, runChunks: number): PlanMessage {
-    const all = [this.#origin, ...node.named]
+  #planOf(node: MeshNode): PlanMessage {
+    const { originId, originAddress, originZone, runChunks } = this.#options
+    const all = [{ id: originId, address: originAddress, zone: originZone, site: this.#originSite, isGateway: false }, ...node.neighbours]
     const peers = all.map(({ id, address }, index) => ({ id, address, isOrigin: index === 0 }))
     const remote = [...all.keys()].filter((index) => all[index]!.site !== node.site)
-    const mesh = { remote, isGateway: node.isGateway, isZoned: [node, ...all].some(({ zone }) => zone !== '') }
+    const gateways = [...all.keys()].filter((index) => all[index]!.site === node.site && all[index]!.isGateway)
+    const mesh = { remote, gateways, isGateway: node.isGateway, isZoned: [node, ...all].some(({ zone }) => zone !== '') }
     return { type: 'plan', runChunks, stripes: 1, parents: [node.isFed ? 0 : -1], peers, mesh }
   }
 
-  /** Makes the node a gateway if its site needs one more, and returns whether it did. */
-  #promote(node: MeshNode): boolean {
-    const fellows = this.#gateways.filter(({ site }) => site === node.site)
-    if (fellows.length >= GATEWAYS) return false
-    for (const other of node.named) other.namedBy.delete(node)
-    node.named.clear()
-    for (const fellow of fellows) this.#name(node, fellow)
-    node.isGateway = true
-    for (const fellow of fellows) this.#name(fellow, node)
-    this.#gateways.push(node)
-    return true
-  }
+  // ---- roles ----
 
-  /** Adds neighbours other than `avoid` until the node has enough. */
-  #connect(node: MeshNode, avoid?: MeshNode): void {
-    const members = this.#sites.get(node.site) ?? []
-    const isRemote = ({ site }: MeshNode): boolean => site !== node.site
-    const candidates = node.isGateway ? this.#gateways.filter(isRemote) : members.length > 0 ? members : this.#gateways
-    const remote = [...node.named].filter(isRemote).length
-    let wanted = Math.max(NEIGHBOURS - node.named.size, node.isGateway ? MIN_REMOTE_NEIGHBOURS - remote : 0)
-    const free = candidates.filter((other) => other !== node && other !== avoid && !node.named.has(other))
-    for (; wanted > 0 && free.length > 0; wanted--) {
-      const picks = Array.from({ length: CANDIDATES }, () => this.#random.pick(free))
-      const other = picks.reduce((best, pick) => (pick.namedBy.size < best.namedBy.size ? pick : best))
-      free.splice(free.indexOf(other), 1)
-      this.#name(node, other)
-      if (node.isGateway) this.#name(other, node)
+  /** Takes the roles from weak nodes, and gives more neighbours to those that send more than their share, the origin too. */
+  #review(now: number): void {
+    const isWeak = this.#shares.weakAmong(this.#all, now)
+    for (const members of this.#sites.values()) {
+      const isWeakAtSite = this.#shares.weakAmong(members, now)
+      for (const node of members) {
+        node.isWeakAtSite = isWeakAtSite(node, node.isWeakAtSite)
+        if (node.isWeakAtSite) this.#setGateway(node, false)
+        if (isWeak(node, node.isWeak) === node.isWeak) continue
+        node.isWeak = !node.isWeak
+        this.#isFeedingDue = true
+        if (node.isFed) this.#changed.add(node)
+      }
+      this.#appointGateways(members)
     }
-    // A node that has only lost its link knows that already.
-    if (avoid?.canPassOn !== true) this.#changed.add(node)
+    const fed = Math.min(MAX_FED, Math.floor(NEIGHBOURS * this.#shares.originShare))
+    if (fed > GROWTH * this.#fedPlaces) [this.#fedPlaces, this.#isFeedingDue] = [fed, true]
+    for (const node of this.#all) {
+      const wanted = Math.min(MAX_NEIGHBOURS, NEIGHBOURS * this.#shares.shareOf(node))
+      if (wanted > GROWTH * node.neighbours.size) this.#connect(node, node.zone === '' ? this.#all : this.#sites.get(node.site)!, wanted)
+    }
   }
 
-  #name(node: MeshNode, other: MeshNode): void {
-    node.named.add(other)
-    other.namedBy.add(node)
+  #appointGateways(members: readonly MeshNode[]): void {
+    const places = GATEWAYS - members.filter(({ isGateway }) => isGateway).length
+    const candidates = places === 0 ? [] : members.filter(({ isGateway, isWeakAtSite }) => !isGateway && !isWeakAtSite)
+    for (const node of candidates.sort((a, b) => b.recentBytes - a.recentBytes).slice(0, places)) this.#setGateway(node, true)
+  }
+
+  #setGateway(node: MeshNode, isGateway: boolean): void {
+    if (node.isGateway === isGateway) return
+    node.isGateway = isGateway
     this.#changed.add(node)
+    const members = this.#sites.get(node.site)!
+    for (const fellow of members.length > GATEWAYS ? this.#gateways : members) {
+      if (fellow.isGateway && fellow.site === node.site && fellow !== node) this.#join(node, fellow)
+    }
+    if (isGateway) this.#lonely.add(node)
+    if (isGateway) this.#gateways.push(node)
+    else this.#gateways = this.#gateways.filter((other) => other !== node)
   }
 
-  /** Another zone gets its one copy through its gateways alone. */
-  #mayFeed({ isGateway, site, zone }: MeshNode): boolean {
-    return isGateway || zone === '' || site === this.#origin.site
-  }
-
-  /** Fills the origin's places: with gateways, those at its own site first, and then with other peers unless they are in another zone. */
+  /** Fills the origin's places, with strong peers and those of its own site first. Another zone is fed through its gateways alone. */
   #feed(): void {
     this.#isFeedingDue = false
-    const nodes = [...this.nodes.values()]
-    const places = MAX_FED - nodes.filter(({ isFed }) => isFed).length
-    if (places === 0) return
-    const rank = ({ isGateway, site }: MeshNode): number => (isGateway ? 0 : 2) + (site === this.#origin.site ? 0 : 1)
-    const waiting = nodes.filter((node) => node.canBeFed && !node.isFed && this.#mayFeed(node))
-    for (const node of this.#random
-      .shuffle(waiting)
-      .sort((a, b) => rank(a) - rank(b))
-      .slice(0, places)) {
-      node.isFed = true
-      this.#changed.add(node)
+    const isNear = ({ site }: MeshNode): boolean => site === this.#originSite
+    const isFit = (node: MeshNode): boolean =>
+      !node.isComplete && (this.#covered.size === 0 || this.#covered.has(node.id)) && (node.isGateway || node.zone === '' || isNear(node))
+    const order = (node: MeshNode): number => (node.isWeak ? 8 : 0) + (node.isFed ? 0 : 4) + (isNear(node) ? 0 : node.isGateway ? 1 : 2)
+    const fit = this.#options.random.shuffle(this.#all.filter(isFit)).sort((a, b) => order(a) - order(b))
+    // Without a subscriber, the origin would hand out nothing.
+    const excluded = fit.length > 0 || this.#covered.size > 0 ? [] : [...this.nodes.values()].filter(({ isComplete }) => !isComplete)
+    const before = this.#fed
+    this.#fed = new Set([...fit, ...excluded].slice(0, this.#fedPlaces))
+    for (const node of [...before, ...this.#fed]) {
+      if (node.isFed !== this.#fed.has(node) && this.nodes.get(node.id) === node) this.#changed.add(node)
+      node.isFed = this.#fed.has(node)
     }
+  }
+
+  // ---- neighbours ----
+
+  #giveNeighbours(node: MeshNode): void {
+    const members = this.#sites.get(node.site) ?? []
+    const isRemote = ({ isGateway, site }: MeshNode): boolean => isGateway && site !== node.site
+    const remote = node.isGateway || members.length === 0 ? this.#sampleOf(this.#gateways).filter(isRemote) : []
+    this.#connect(node, remote, node.neighbours.size + REMOTE_NEIGHBOURS - [...node.neighbours].filter(isRemote).length)
+    // The gateways of a large site need neighbours beside each other.
+    this.#connect(node, members, NEIGHBOURS + (node.isGateway ? Math.min(NEIGHBOURS / 2, members.length - GATEWAYS) : 0))
+    this.#connect(node, remote, NEIGHBOURS)
+  }
+
+  /** Gives the node neighbours among the candidates until it has `wanted`. */
+  #connect(node: MeshNode, candidates: readonly MeshNode[], wanted: number): void {
+    const isFree = (other: MeshNode): boolean =>
+      other !== node && other.neighbours.size < MAX_NEIGHBOURS && !node.neighbours.has(other) && !node.lost.has(other)
+    const free = node.neighbours.size < wanted ? this.#sampleOf(candidates).filter(isFree) : []
+    while (node.neighbours.size < Math.min(wanted, MAX_NEIGHBOURS) && free.length > 0) {
+      const picks = Array.from({ length: CANDIDATES }, () => this.#options.random.below(free.length))
+      const best = picks.reduce((a, b) => (free[b]!.neighbours.size < free[a]!.neighbours.size ? b : a))
+      this.#join(node, free.splice(best, 1)[0]!)
+    }
+  }
+
+  #sampleOf(nodes: readonly MeshNode[]): readonly MeshNode[] {
+    return nodes.length <= SAMPLE_NODES ? nodes : Array.from({ length: SAMPLE_NODES }, () => this.#options.random.pick(nodes))
+  }
+
+  /** Makes two nodes neighbours. Gateways must know each other, so a full one gives up another neighbour. */
+  #join(node: MeshNode, other: MeshNode): void {
+    for (const [one, added] of node.canPassOn ? [[node, other] as const, [other, node] as const] : [[node, other] as const]) {
+      this.#changed.add(one)
+      if (one.neighbours.add(added).size <= MAX_NEIGHBOURS) continue
+      this.#separate(
+        one,
+        [...one.neighbours].find(({ isGateway, site }) => !isGateway || site !== one.site)!,
+      )
+    }
+  }
+
+  #separate(node: MeshNode, other: MeshNode): void {
+    if (node.neighbours.delete(other)) this.#lonely.add(node)
+    if (other.neighbours.delete(node)) this.#lonely.add(other)
+  }
+
+  /** The node has lost a neighbour, and gets another one. If there is no other, or both are gateways of one site, it dials once more. */
+  #part(node: MeshNode, other: MeshNode): void {
+    node.lost.add(other)
+    other.lost.add(node)
+    this.#changed.add(node)
+    const isSmall = (this.#sites.get(node.site)?.length ?? 0) <= NEIGHBOURS
+    if (node.site !== other.site || !(isSmall || (node.isGateway && other.isGateway))) this.#separate(node, other)
   }
 }
 
 /** A zone is a site. Without one, peers are at the same site if they share a /24 of IPv4 or a /64 of IPv6. */
-function siteOf({ address, zone }: Place): string {
+export function siteOf(address: string, zone: string): string {
   if (zone !== '') return `zone ${zone}`
   const host = address.slice(0, address.lastIndexOf(':'))
   return (/^\d+\.\d+\.\d+\./.exec(host) ?? /^\[(?:[\da-f]+:){0,4}/i.exec(host))?.[0] ?? ''

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../../lib/random.ts'
 import type { AnnounceMessage, PlanMessage } from '../frames.ts'
-import { SwarmTracker, type TrackerLimits, type TrackerOptions } from './tracker.ts'
+import type { TrackerLimits, TrackerOptions } from './tracker-types.ts'
+import { SwarmTracker } from './tracker.ts'
 
 const RUN_BYTES = 64 * 1024
 /** The bytes that a peer of the usual rate gets in one period. */
@@ -19,6 +20,7 @@ function trackerWith(limits: Partial<TrackerLimits> = {}, options: Partial<Track
     runBytes: RUN_BYTES,
     random: new Random('tracker'),
     contentBytes: 1e9,
+    canMesh: true,
     limits,
     ...options,
   })
@@ -155,7 +157,7 @@ test('a peer that is accused of wrong bytes keeps its parents, and is named to n
   tracker.handle({ type: 'accused', from: child, id: parent }, 100)
   assert.deepEqual(childrenOf(tracker, parent), [])
   const later = progress(tracker, ids, 100, 400)
-  assert.deepEqual(childrenOf(tracker, parent), [], 'it is not tried again as weak peers are')
+  assert.deepEqual(childrenOf(tracker, parent), [], 'it is not tried again')
   tracker.handle({ type: 'gone', id: parent }, later)
   for (const id of [parent, ...Array.from({ length: 30 }, (_, index) => `late${index}`)]) announce(tracker, id, later)
   const plans = plansOf(tracker)
@@ -216,91 +218,80 @@ test('a peer to which a stripe comes late is moved, but not again within the pau
   assert.equal(plansOf(tracker).size, 0, 'it was moved just now')
 })
 
-test('one parent that sees runs pile up is enough to make a leaf of a peer that gets far less than others', () => {
+test('the trees stay while all keep the pace, also if a peer began late or is held up for a moment', () => {
   const tracker = trackerWith()
   const ids = join(tracker, 40)
-  const now = progress(tracker, ids, 0, 4, (id) => (id === 'p0' ? 0.1 : 1))
-  const reporter = [...tracker.forest().nodes.get('p0')!.parents].find((parent) => !parent!.isOrigin)!.id
-  announce(tracker, reporter, now, { slowPeers: ['p0'] })
-  assert.equal(tracker.forest().nodes.get('p0')!.isSlow, true)
-  assert.deepEqual(childrenOf(tracker, 'p0'), [])
-})
-
-test('a peer that is held up for a moment is no leaf, also where runs pile up before it', () => {
-  const tracker = trackerWith()
-  const ids = join(tracker, 40)
-  let now = progress(tracker, ids, 0, 3)
+  let now = progress(tracker, ids, 0, 5, (id) => (id === 'p7' ? 0 : 1))
   for (let round = 0; round < 5; round++) {
-    now = progress(tracker, ids, now, 2, (id) => (id === 'p0' ? 0.1 : 1))
-    for (const { id, haveBytes } of tracker.peers())
-      announce(tracker, id, now, { haveBytes, slowPeers: childrenOf(tracker, id).filter((child) => child === 'p0') })
-    now = progress(tracker, ids, now, 1)
+    now = progress(tracker, ids, now, 3)
+    now = progress(tracker, ids, now, 1, (id) => (id === 'p3' ? 0.1 : 1))
   }
-  assert.ok(tracker.forest().nodes.get('p0')!.canPassOn)
+  assert.ok(!tracker.isMesh)
 })
 
-test('one report does not make a peer of normal speed a leaf, nor does the report of a stranger make a slow peer one', () => {
-  const tracker = trackerWith()
-  const ids = join(tracker, 40)
-  const now = progress(tracker, ids, 0, 4, (id) => (id === 'p0' ? 0.1 : 1))
-  const parents = tracker
-    .forest()
-    .nodes.get('p0')!
-    .parents.map((parent) => parent!.id)
-  const stranger = ids.find((id) => id !== 'p0' && !parents.includes(id))!
-  announce(tracker, stranger, now, { slowPeers: ['p0'] })
-  for (const id of ids.slice(1)) announce(tracker, id, now, { slowPeers: childrenOf(tracker, id).filter((child) => child !== 'p0') })
-  assert.ok([...tracker.forest().nodes.values()].every((node) => node.canPassOn))
+test('the trees become a mesh for all when a peer keeps falling behind, however many are slow', () => {
+  for (const slow of [1, 39]) {
+    const tracker = trackerWith()
+    const ids = join(tracker, 40)
+    progress(tracker, ids, 0, 6, (id) => (ids.indexOf(id) >= ids.length - slow ? 0.7 : 1))
+    assert.equal([...plansOf(tracker).values()].filter(({ mesh }) => mesh !== undefined).length, 40)
+  }
 })
 
-test('a slow peer that then gets as much as others is an inner node again', () => {
-  const tracker = trackerWith()
-  const ids = join(tracker, 40)
-  const now = progress(tracker, ids, 0, 4, (id) => (id === 'p0' ? 0.1 : 1))
-  for (const id of ids) announce(tracker, id, now, { slowPeers: ['p0'] })
-  assert.equal(tracker.forest().nodes.get('p0')!.isSlow, true)
-  progress(tracker, ids, now, 8)
-  assert.equal(tracker.forest().nodes.get('p0')!.canPassOn, true)
+test('one slow period is enough if a parent reports a backlog, but not if a stranger does or the peer keeps the pace', () => {
+  const isMeshAfter = (isParent: boolean, rate: number): boolean => {
+    const tracker = trackerWith()
+    const ids = join(tracker, 40)
+    const now = progress(tracker, ids, 0, 3)
+    const reporter = ids.find((id) => id !== 'p39' && childrenOf(tracker, id).includes('p39') === isParent)!
+    announce(tracker, reporter, now, { haveBytes: 3 * STEP_BYTES, slowPeers: ['p39'] })
+    progress(tracker, ids, now, 1, (id) => (id === 'p39' ? rate : 1))
+    return tracker.isMesh
+  }
+  assert.deepEqual([isMeshAfter(true, 0.1), isMeshAfter(false, 0.1), isMeshAfter(true, 1)], [true, false, false])
 })
 
-test('a peer that reports overload for a second becomes a leaf, and one that reports it once does not', () => {
-  const tracker = trackerWith()
+test('a peer that reports overload ends the trees, but in a live content it becomes a leaf', () => {
+  const [file, live] = [trackerWith(), trackerWith({}, LIVE)]
+  for (const tracker of [file, live]) {
+    join(tracker, 40)
+    announce(tracker, 'p0', 1000, { slowPeers: ['p0'] })
+  }
+  assert.deepEqual([file.isMesh, live.isMesh, childrenOf(live, 'p0')], [true, false, []])
+})
+
+test('in a live content, a peer that keeps starving its children becomes a leaf', () => {
+  const tracker = trackerWith({ reparentPauseMs: 1000 }, LIVE)
   join(tracker, 40)
-  announce(tracker, 'p1', 1000, { slowPeers: ['p1'] })
-  for (let now = 1000; now <= 2000; now += 200) announce(tracker, 'p0', now, { haveBytes: now * RUN_BYTES, slowPeers: ['p0'] })
-  announce(tracker, 'p1', 4000, { slowPeers: ['p1'] })
   const { nodes } = tracker.forest()
-  assert.deepEqual([nodes.get('p0')!.canPassOn, nodes.get('p0')!.isSlow, nodes.get('p1')!.canPassOn], [false, false, true])
-  assert.deepEqual(childrenOf(tracker, 'p0'), [])
-})
-
-test('a parent that starves more children than it has slots becomes a leaf, unless it has no more data than they do', () => {
-  for (const [has, isLeaf] of [
-    [100 * STEP_BYTES, true],
-    [0, false],
-  ] as const) {
-    const tracker = trackerWith({ reparentPauseMs: 1000 })
-    const now = progress(tracker, join(tracker, 40), 0, 3)
-    const { nodes } = tracker.forest()
-    for (let count = 0; count < 30 && nodes.get('p0')!.canPassOn; count++) {
-      announce(tracker, 'p0', now + count, { haveBytes: has })
-      const [child] = childrenOf(tracker, 'p0')
-      const stripe = nodes.get(child ?? '')?.parents.findIndex((parent) => parent?.id === 'p0') ?? -1
-      if (stripe >= 0) announce(tracker, child!, now + count, { lateStripes: [stripe] })
-      // The next peer to join gets the slot.
-      announce(tracker, `q${count}`, now + count)
-    }
-    assert.equal(nodes.get('p0')!.canPassOn, !isLeaf)
+  for (let count = 0; count < 30 && nodes.get('p0')!.canPassOn; count++) {
+    const [child] = childrenOf(tracker, 'p0')
+    const stripe = nodes.get(child ?? '')?.parents.findIndex((parent) => parent?.id === 'p0') ?? -1
+    if (stripe >= 0) announce(tracker, child!, count, { lateStripes: [stripe] })
+    // The next peer to join gets the slot.
+    announce(tracker, `q${count}`, count)
   }
+  assert.deepEqual(
+    [...nodes.values()].filter(({ canPassOn }) => !canPassOn).map(({ id }) => id),
+    ['p0'],
+  )
 })
 
 test('when half of all are leaves, no more are made', () => {
-  const tracker = trackerWith()
-  const ids = join(tracker, 20)
-  for (let now = 1000; now <= 3000; now += 200)
-    for (const id of ids) announce(tracker, id, now, { haveBytes: now * RUN_BYTES, slowPeers: [id] })
+  const tracker = trackerWith({}, LIVE)
+  for (const id of join(tracker, 20)) announce(tracker, id, 1000, { slowPeers: [id] })
   const leaves = [...tracker.forest().nodes.values()].filter((node) => !node.canPassOn)
   assert.equal(leaves.length, 10)
+})
+
+test('the trees enter each subnet once for each stripe, although no zone is set', () => {
+  const tracker = trackerWith()
+  for (let peer = 0; peer < 60; peer++) announce(tracker, `p${peer}`, 0, { address: `10.0.${peer % 3}.${peer}:1` })
+  const subnetOf = (id: string): number => (id === 'origin' ? -1 : Number(id.slice(1)) % 3)
+  const crossing = [...tracker.forest().nodes.values()].flatMap((node) =>
+    node.parents.filter((one) => subnetOf(one!.id) !== subnetOf(node.id)),
+  )
+  assert.equal(crossing.length, 3 * 2)
 })
 
 test('a peer that has everything needs no parent', () => {
@@ -365,7 +356,7 @@ test('a few peers are a mesh from the start: all know each other, and the origin
     const plan = plans.get(id)!
     assert.deepEqual(parentsIn(plan), ['origin'])
     assert.deepEqual(plan.peers.map((peer) => peer.id).sort(), ['origin', ...ids.filter((other) => other !== id)].sort())
-    assert.deepEqual(plan.mesh, { remote: [], isGateway: true, isZoned: false })
+    assert.deepEqual(plan.mesh, { remote: [], gateways: [...plan.peers.keys()].slice(1), isGateway: true, isZoned: false })
   }
   for (const other of [
     { receivers: 13 },
@@ -373,6 +364,7 @@ test('a few peers are a mesh from the start: all know each other, and the origin
     { contentBytes: 1e6 },
     { contentBytes: undefined },
     { originZone: 'a' },
+    { canMesh: false },
     LIVE,
   ]) {
     assert.ok(!trackerWith({}, { receivers: 5, ...other }).isMesh, JSON.stringify(other))

@@ -26,6 +26,7 @@ import { LinkGather } from '../../../../core/swarm/links/link-gather.ts'
 import type { LinkIdentity, LinkMachine, LinkOutlet } from '../../../../core/swarm/links/link-machine.ts'
 import { MAX_QUEUED_BYTES } from '../../../../core/swarm/links/link-window.ts'
 import type { LinksMachine } from '../../../../core/swarm/links/links-machine.ts'
+import type { UplinkLoad } from '../../../../core/swarm/uplink.ts'
 import { isWireError, type WireError } from '../../../../core/wire/wire-error.ts'
 import { descriptorOf } from '../../../cluster/multicast/sockets/system-calls.ts'
 import { descriptors } from '../lanes/descriptors.ts'
@@ -153,7 +154,7 @@ export class Link implements LinkOutlet {
     return this.#machine.readsAddressee
   }
 
-  /** Whether the other side reads the plan of a mesh. Earlier versions treat its last fields as an error. */
+  /** Whether the other side reads the fields of a mesh in plans and announcements. Earlier versions treat them as an error. */
   get readsMesh(): boolean {
     return this.#machine.version >= 2
   }
@@ -315,9 +316,9 @@ export class Link implements LinkOutlet {
     return !this.#machine.window.isEmpty
   }
 
-  /** A mesh is about to send. Returns the most bytes that all links of this node may have under way. */
-  meshLimit(now: number): number {
-    return this.#options.links.uplink.meshLimit(now)
+  /** A mesh is about to send. Returns the load of this node's uplink. */
+  meshLoad(now: number): UplinkLoad {
+    return this.#options.links.uplink.meshLoad(now)
   }
 
   /** Bytes of chunks, of all contents, that are being read for the link or are not acknowledged yet. */

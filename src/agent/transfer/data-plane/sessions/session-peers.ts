@@ -5,7 +5,8 @@
 import { Random } from '../../../../core/lib/random.ts'
 import { withoutMesh, type AnnounceMessage, type SwarmMessage } from '../../../../core/swarm/frames.ts'
 import type { PeerOutput } from '../../../../core/swarm/peer-types.ts'
-import { SwarmTracker, type TrackerOutput } from '../../../../core/swarm/planning/tracker.ts'
+import type { TrackerOutput } from '../../../../core/swarm/planning/tracker-types.ts'
+import { SwarmTracker } from '../../../../core/swarm/planning/tracker.ts'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
 import { deserialiseError, fail, type PolycastError } from '../../../base/errors.ts'
 import type { Link } from '../links/link.ts'
@@ -62,6 +63,7 @@ export class SessionPeers {
       contentBytes: manifest.expectedBytes,
       receivers: view.receivers,
       isLive: view.isLive,
+      canMesh: true,
       random: new Random(`tracker ${swarmId}`),
       limits: host.trackerLimits,
     })
@@ -105,7 +107,7 @@ export class SessionPeers {
     const { host, peer } = this.#session
     this.#links.set(link.name, link)
     host.linkChanged(this.#session, link)
-    peer.handle({ type: 'neighbour-up', id: link.name, tripMs: link.tripMs }, host.now())
+    peer.handle({ type: 'neighbour-up', id: link.name, tripMs: link.tripMs, isOlder: !link.readsMesh }, host.now())
   }
 
   /** The peer `from` says that the peer `id` sent it wrong bytes. Returns whether this has changed the tracker's mind. */
@@ -141,7 +143,7 @@ export class SessionPeers {
       case 'plan': {
         const link = this.#tracked.get(output.to)
         link?.send(swarmId, link.readsMesh ? output.message : withoutMesh(output.message))
-        return peer.handle({ type: 'planned', to: output.to, plan: output.message }, host.now())
+        return peer.handle({ type: 'planned', to: output.to, plan: output.message, rank: output.rank }, host.now())
       }
       case 'send':
         this.#session.lanes.content.follow()
@@ -150,7 +152,7 @@ export class SessionPeers {
         if (output.message.type === 'close') this.#links.delete(output.to)
         return
       case 'announce':
-        return this.contact.link?.send(swarmId, output.message)
+        return this.contact.link?.send(swarmId, this.contact.link.readsMesh ? output.message : withoutMesh(output.message))
       case 'uploadable': {
         const link = this.#links.get(output.to)
         if (link !== undefined) host.offer(link, this.#session)

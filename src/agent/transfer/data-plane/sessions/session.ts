@@ -12,7 +12,7 @@ import { Random } from '../../../../core/lib/random.ts'
 import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { SwarmPeer } from '../../../../core/swarm/peer.ts'
 import type { PeerInput, PeerOutput } from '../../../../core/swarm/peer-types.ts'
-import type { TrackedPeer, TrackerOutput } from '../../../../core/swarm/planning/tracker.ts'
+import type { TrackedPeer, TrackerOutput } from '../../../../core/swarm/planning/tracker-types.ts'
 import { asPolycastError, fail, serialiseError, type PolycastError } from '../../../base/errors.ts'
 import { MachineDriver, type DrivenMachine } from '../../../base/time/machine-driver.ts'
 import { unlessAborted, whenAborted } from '../../../base/waiting.ts'
@@ -316,7 +316,7 @@ export class Session implements SessionState {
   /** Sends the next range on a link with room, or in its lanes. Returns its length in bytes, or 0 if there is none. */
   sendNext(link: Link, now: number): number {
     if (this.io.isBusy(link) || this.lanes.isAwaited(link)) return 0
-    const range = this.peer.nextUpload(link.name, now, this.peer.isMesh ? link.meshLimit(now) : Infinity)
+    const range = this.peer.nextUpload(link.name, now, this.peer.isMesh ? link.meshLoad(now) : undefined)
     if (range === undefined) {
       this.lanes.onSent?.()
       return 0

@@ -1,6 +1,6 @@
 /** The node as its sessions see it, which `swarm-sessions.ts` implements, and a session as its parts see it. */
 import type { PeerInput, PeerLimits } from '../../../../core/swarm/peer-types.ts'
-import type { TrackerLimits } from '../../../../core/swarm/planning/tracker.ts'
+import type { TrackerLimits } from '../../../../core/swarm/planning/tracker-types.ts'
 import type { SwarmPeer } from '../../../../core/swarm/peer.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { SessionLanes } from '../lanes/session-lanes.ts'

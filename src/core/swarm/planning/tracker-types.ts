@@ -1,0 +1,75 @@
+/** The inputs, outputs and options of a `SwarmTracker`. */
+import type { Random } from '../../lib/random.ts'
+import type { AnnounceMessage, PlanMessage } from '../frames.ts'
+
+export type TrackerInput =
+  /** A peer announces that it takes part, and its progress. */
+  | { readonly type: 'announce'; readonly from: string; readonly message: AnnounceMessage }
+  /** The connection to a peer is gone. */
+  | { readonly type: 'gone'; readonly id: string }
+  /** The peer `from` says that the peer `id` sent it wrong bytes. `id` still gets the content, but is no longer used to pass it on. */
+  | { readonly type: 'accused'; readonly from: string; readonly id: string }
+  /** All peers that currently get the content from the origin by multicast. The origin feeds no others meanwhile. */
+  | { readonly type: 'covered'; readonly ids: Iterable<string> }
+  /** A peer sent wrong bytes or broke the protocol: it gets no place any more. */
+  | { readonly type: 'banned'; readonly id: string }
+
+export interface TrackerOutput {
+  readonly type: 'plan'
+  readonly to: string
+  readonly message: PlanMessage
+  /** In a mesh: how well the peer suits new runs; 0 is the best. The driver passes it to the origin's peer machine with `planned`. */
+  readonly rank?: number
+}
+
+export interface TrackerOptions {
+  /** The node that has the content and runs the tracker. */
+  readonly originId: string
+  readonly originAddress: string
+  readonly originZone: string
+  readonly runChunks: number
+  /** The approximate length of a run. */
+  readonly runBytes: number
+  /** The number of peers that are expected, and the size of the content, where they are known. */
+  readonly receivers?: number | undefined
+  readonly contentBytes?: number | undefined
+  /** The content is consumed while it is made. Trees have the least delay. */
+  readonly isLive?: boolean
+  /** The swarm may become a mesh. The driver must then give the origin's peer each plan as `planned`, and older agents `withoutMesh`. */
+  readonly canMesh?: boolean
+  readonly random: Random
+  readonly limits?: Partial<TrackerLimits>
+}
+
+export interface TrackerLimits {
+  /** Trees, and children of an inner node. More: lower trees, more connections per node. */
+  readonly stripes: number
+  /** Neighbours beyond parents and children, for the runs that the trees do not bring. */
+  readonly extraNeighbours: number
+  /** Limit for the number of peers. */
+  readonly maxPeers: number
+  /** A peer is not moved in a stripe again within this time, ms. */
+  readonly reparentPauseMs: number
+  /** The shortest time over which a peer's progress is compared with the leader's, ms. */
+  readonly ratePeriodMs: number
+  /** The largest share of peers that may be made leaves. */
+  readonly maxSlowShare: number
+}
+
+export const DEFAULT_TRACKER_LIMITS: TrackerLimits = {
+  stripes: 2,
+  extraNeighbours: 4,
+  maxPeers: 20_000,
+  reparentPauseMs: 4000,
+  ratePeriodMs: 180,
+  maxSlowShare: 0.5,
+}
+
+/** A peer as the tracker knows it. */
+export interface TrackedPeer {
+  readonly id: string
+  readonly address: string
+  readonly zone: string
+  readonly haveBytes: number
+  readonly isComplete: boolean
+}

@@ -1,0 +1,86 @@
+/**
+ * Tells when the trees cannot carry a content at the origin's pace.
+ *
+ * On equal links every peer is a fixed time behind the first one, however deep it stands. Behind a link that is too slow, that lag keeps
+ * growing. The cause need not be known: a slow downlink, a thin uplink and a shared link all look like this. docs/specs/02-swarm.md §6.
+ */
+
+/** A peer falls behind if it gains less than this share of what the leader gains, in `PERIODS` periods in a row. */
+const KEEPING_UP = 0.8
+const PERIODS = 3
+/** Trees that have held for long are given up less readily: as many periods again are needed for each `HELD_MS`, up to `MAX_TIMES`. */
+const HELD_MS = 1500
+const MAX_TIMES = 4
+/** A peer whose rate has grown by this factor is still speeding up, and not falling behind. */
+const SPEEDING_UP = 1.25
+/** A period counts this many times if the peer gains less than half, and again if a parent has a backlog for it. */
+const BAD_PERIOD = 1.75
+/** A period lasts until the leader has gained this many runs, so that a single run does not decide. */
+const PERIOD_RUNS = 16
+/** It also lasts as long as the first run took, up to this limit, ms. */
+const MAX_PERIOD_MS = 3000
+const LONG_PERIOD_MS = 1500
+
+interface Progress {
+  /** The start of the current period, with the peer's bytes and the leader's. */
+  at: number
+  bytes: number
+  leaderBytes: number
+  /** Its rate in the period before, bytes per ms. */
+  rate: number
+  slowPeriods: number
+  /** A parent has reported a backlog for it in this period. */
+  hasBacklog: boolean
+}
+
+export class TreeLag {
+  readonly #runBytes: number
+  #periodMs: number
+  #startedAt: number | undefined
+  readonly #peers: Map<string, Progress> = new Map()
+  /** The most bytes that a peer has, and when the first came. */
+  #leaderBytes = 0
+  #firstAt = 0
+
+  constructor(runBytes: number, periodMs: number) {
+    this.#runBytes = runBytes
+    this.#periodMs = periodMs
+  }
+
+  /** Notes the progress of a peer that is still receiving, and returns whether it keeps falling behind. */
+  isFallingBehind(id: string, bytes: number, now: number): boolean {
+    this.#startedAt ??= now
+    // On long paths the first run takes several round trips, and so does each step of the growing windows.
+    if (this.#leaderBytes === 0 && bytes > 0) this.#periodMs = Math.max(this.#periodMs, Math.min(MAX_PERIOD_MS, now - this.#startedAt))
+    if (this.#leaderBytes === 0) this.#firstAt = now
+    const leaderBytes = (this.#leaderBytes = Math.max(this.#leaderBytes, bytes))
+    const last = this.#peers.get(id)
+    let slowPeriods = 0
+    const rate = last === undefined || now === last.at ? 0 : (bytes - last.bytes) / (now - last.at)
+    // The first runs of a peer come when the trees above it have filled.
+    if (last !== undefined && last.bytes > 0) {
+      const leaderGain = leaderBytes - last.leaderBytes
+      if (now - last.at < this.#periodMs || leaderGain < PERIOD_RUNS * this.#runBytes) return false
+      if (bytes - last.bytes < KEEPING_UP * leaderGain && rate <= SPEEDING_UP * last.rate)
+        slowPeriods = last.slowPeriods + (last.hasBacklog ? BAD_PERIOD : 1) * (2 * (bytes - last.bytes) < leaderGain ? BAD_PERIOD : 1)
+    }
+    this.#peers.set(id, { at: now, bytes, leaderBytes, rate, slowPeriods, hasBacklog: false })
+    const times = this.isPathLong ? MAX_TIMES : 1 + Math.floor((now - this.#firstAt) / (HELD_MS + this.#periodMs))
+    return slowPeriods >= PERIODS * Math.min(MAX_TIMES, times)
+  }
+
+  /** On long paths the windows take many seconds to grow, and until then every relay seems overloaded. */
+  get isPathLong(): boolean {
+    return this.#periodMs > LONG_PERIOD_MS
+  }
+
+  /** A parent says that runs pile up for the peer. */
+  noteBacklog(id: string): void {
+    const progress = this.#peers.get(id)
+    if (progress !== undefined) progress.hasBacklog = true
+  }
+
+  forget(id: string): void {
+    this.#peers.delete(id)
+  }
+}

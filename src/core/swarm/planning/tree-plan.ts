@@ -1,0 +1,185 @@
+/**
+ * Plans trees: a parent for each stripe (`stripe-forest.ts`), and a few extra neighbours for the runs that the trees do not bring.
+ *
+ * A peer that loses its parent, or to which a stripe comes late, gets another one. `reported` names the peers at which that is not enough.
+ * docs/specs/02-swarm.md §6.
+ */
+import type { AnnounceMessage, PeerAddress, PlanMessage } from '../frames.ts'
+import { siteOf } from './mesh-plan.ts'
+import { StripeForest, type ForestNode } from './stripe-forest.ts'
+import type { TrackedPeer, TrackerLimits, TrackerOptions, TrackerOutput } from './tracker-types.ts'
+import { TreeLag } from './tree-lag.ts'
+
+/** A peer is at fault after this many complaints that each follow the last within `COMPLAINT_PAUSES` pauses. */
+const MAX_COMPLAINTS = 3
+const COMPLAINT_PAUSES = 4
+/** Limit for the peers that are moved down in one stripe at a time, to make way for a peer that multicast reaches. */
+const MAX_UNCOVERED_MOVES = 8
+/** The most recent children of the origin that are named to a new one. */
+const MAX_ROOTS = 6
+
+interface Member {
+  readonly node: ForestNode
+  readonly address: string
+  /** Its neighbours beside the trees. */
+  readonly extra: Set<string>
+  /** By stripe: when it last got another parent for a complaint, ms. */
+  readonly movedAt: number[]
+  /** The recent complaints that it has made or caused, and the time of the last one, ms. */
+  complaints: number
+  complainedAt: number
+}
+
+export class TreePlan {
+  readonly forest: StripeForest
+  readonly #options: TrackerOptions
+  readonly #limits: TrackerLimits
+  readonly #lag: TreeLag
+  readonly #members: Map<string, Member> = new Map()
+  /** The members that may be named as extra neighbours, in the order of joining. */
+  #named: ForestNode[] = []
+  /** The peers that were last planned as children of the origin, the most recent at the end. */
+  #roots: string[] = []
+  /** The peers that were made leaves because multicast does not reach them. */
+  readonly #uncovered: Set<ForestNode> = new Set()
+
+  constructor(options: TrackerOptions, limits: TrackerLimits) {
+    this.#options = options
+    this.#limits = limits
+    const { originId, runBytes } = options
+    const originZone = this.#zoneOf(options.originAddress, options.originZone)
+    this.forest = new StripeForest({ originId, originZone, stripes: limits.stripes, slackBytes: 64 * runBytes })
+    this.#lag = new TreeLag(runBytes, limits.ratePeriodMs)
+  }
+
+  add({ id, address, zone, haveBytes, isComplete }: TrackedPeer): void {
+    const node = this.forest.add(id, this.#zoneOf(address, zone), haveBytes, isComplete)
+    const movedAt = new Array<number>(this.#limits.stripes).fill(-Infinity)
+    const member: Member = { node, address, extra: new Set(), movedAt, complaints: 0, complainedAt: -Infinity }
+    this.#members.set(id, member)
+    this.#giveNeighbours(member)
+    this.#named.push(node)
+  }
+
+  remove(id: string): void {
+    this.#uncovered.delete(this.#members.get(id)!.node)
+    this.#members.delete(id)
+    this.forest.remove(id)
+    this.#lag.forget(id)
+    this.#unname(id)
+  }
+
+  /** The peer becomes a leaf for good, and no plan names it any more. */
+  exclude(id: string): void {
+    const { node } = this.#members.get(id)!
+    this.#unname(id)
+    this.#uncovered.delete(node)
+    this.makeLeaf(node)
+  }
+
+  /** Makes a peer a leaf, unless half of all peers are leaves already. Then the network is slow and no peer is at fault. */
+  makeLeaf(node: ForestNode): void {
+    const leaves = [...this.forest.nodes.values()].filter(({ canPassOn }) => !canPassOn).length
+    if (leaves + 1 <= Math.max(1, this.#limits.maxSlowShare * this.forest.nodes.size)) this.forest.markWeak(node)
+  }
+
+  /** Takes a peer's announcement, and returns the peers that cannot carry their load. */
+  reported(id: string, { haveBytes, isComplete, lateStripes, lostPeers, slowPeers }: AnnounceMessage, now: number): ForestNode[] {
+    const member = this.#members.get(id)!
+    const { node } = member
+    node.haveBytes = haveBytes
+    node.lateStripes = lateStripes
+    if (isComplete) this.forest.markComplete(node)
+    for (const lost of lostPeers) {
+      if (member.extra.delete(lost)) this.#giveNeighbours(member)
+      for (const [stripe, parent] of node.parents.entries()) if (parent?.id === lost) this.forest.reparent(node, stripe)
+    }
+    for (const slow of slowPeers) if (this.forest.nodes.get(slow)?.parents.includes(node) === true) this.#lag.noteBacklog(slow)
+    const isBehind = !node.isComplete && this.#lag.isFallingBehind(id, haveBytes, now)
+    const blamed = lateStripes.flatMap((stripe) => this.#late(member, stripe, now))
+    return isBehind || (slowPeers.includes(id) && !this.#lag.isPathLong) ? [node, ...blamed] : blamed
+  }
+
+  /**
+   * A child of the origin that multicast does not reach would make the origin send its stripe a second time. So it becomes a leaf, and a
+   * peer that multicast reaches takes its place. When multicast ends, these leaves are restored.
+   */
+  cover(covered: ReadonlySet<string>): void {
+    if (covered.size === 0) {
+      for (const node of this.#uncovered) this.forest.restore(node)
+      return this.#uncovered.clear()
+    }
+    if (![...covered].some((id) => this.forest.nodes.get(id)?.canPassOn === true)) return
+    for (const roots of this.forest.origin.children) {
+      for (let moves = 0; moves < MAX_UNCOVERED_MOVES; moves++) {
+        const root = [...roots].find(({ id, canPassOn }) => canPassOn && !covered.has(id))
+        if (root === undefined) break
+        this.forest.markWeak(root)
+        this.#uncovered.add(root)
+      }
+    }
+  }
+
+  /** The plans that have changed since the last call. */
+  takePlans(): TrackerOutput[] {
+    return this.forest.takeChanged().map((node) => ({ type: 'plan', to: node.id, message: this.#planOf(node) }))
+  }
+
+  #planOf(node: ForestNode): PlanMessage {
+    const { originId, originAddress, runChunks } = this.#options
+    const peers: PeerAddress[] = [{ id: originId, address: originAddress, isOrigin: true }]
+    const index = (id: string): number => {
+      const found = peers.findIndex((other) => other.id === id)
+      if (found >= 0) return found
+      const address = this.#members.get(id)?.address
+      return address === undefined ? -1 : peers.push({ id, address, isOrigin: false }) - 1
+    }
+    const parents = node.parents.map((parent) => (parent === undefined ? -1 : index(parent.id)))
+    for (const id of this.#members.get(node.id)!.extra) index(id)
+    if (node.parents.includes(this.forest.origin)) {
+      // The origin withholds the chunks that it gave to earlier children. Those may be in another zone, and so no neighbours.
+      const earlier = this.#roots.filter((id) => id !== node.id).slice(-MAX_ROOTS)
+      for (const id of earlier) index(id)
+      this.#roots = [...earlier, node.id]
+    }
+    return { type: 'plan', runChunks, stripes: this.#limits.stripes, parents, peers }
+  }
+
+  /** The trees cross each site's link once. A live content keeps to the zones that are tagged, because sites make the trees deeper. */
+  #zoneOf(address: string, zone: string): string {
+    return this.#options.isLive === true ? zone : siteOf(address, zone)
+  }
+
+  /** Gives the peer another parent. Either end may be at fault, and the one that is will be in the next complaints too. */
+  #late({ node, movedAt }: Member, stripe: number, now: number): ForestNode[] {
+    const parent = node.parents[stripe]
+    const { reparentPauseMs } = this.#limits
+    // If the stripe is late at the parent too, the cause is further up.
+    if (parent === undefined || parent.isOrigin || parent.lateStripes.includes(stripe) || now - movedAt[stripe]! < reparentPauseMs)
+      return []
+    movedAt[stripe] = now
+    this.forest.reparent(node, stripe)
+    return [node, parent].filter(({ id }) => {
+      const end = this.#members.get(id)!
+      end.complaints = now - end.complainedAt > COMPLAINT_PAUSES * reparentPauseMs ? 1 : end.complaints + 1
+      end.complainedAt = now
+      return end.complaints >= MAX_COMPLAINTS
+    })
+  }
+
+  #unname(id: string): void {
+    this.#named = this.#named.filter((node) => node.id !== id)
+    this.#roots = this.#roots.filter((root) => root !== id)
+    for (const member of this.#members.values()) if (member.extra.delete(id)) this.#giveNeighbours(member)
+  }
+
+  /** Picks random extra neighbours from the same zone, or from all peers if the zone has no others. */
+  #giveNeighbours({ node, extra }: Member): void {
+    const same = this.#named.filter((other) => other !== node && other.zone === node.zone)
+    const from = same.length > 0 ? same : this.#named
+    for (let tries = 0; extra.size < Math.min(this.#limits.extraNeighbours, from.length) && tries < 32; tries++) {
+      const other = this.#options.random.pick(from)
+      if (other !== node) extra.add(other.id)
+    }
+  }
+}
