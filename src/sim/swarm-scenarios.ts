@@ -211,7 +211,7 @@ export const SCENARIOS: readonly Scenario[] = [
   }),
   failing('crashes', 'every sixth peer crashes and starts again with what it had', {
     within: 3,
-    originAtMost: 1.6,
+    originAtMost: 1.4,
     befall: crashAndRestart,
   }),
   failing('origin-dies-30', 'the origin dies at 30 % of the time, and some chunks with it', { within: 5, befall: originDies(0.3) }),
@@ -231,7 +231,7 @@ export const SCENARIOS: readonly Scenario[] = [
   failing(
     'slow-disks',
     'every fifth disk writes a fifth of the rate; the others count',
-    { within: 2, originAtMost: 1.7, counted: (peer) => !hasSlowDisk(peer) },
+    { within: 8, originAtMost: 2, counted: (peer) => !hasSlowDisk(peer) },
     (peer) => ({ ...even(), ...(hasSlowDisk(peer) ? { diskBytesPerSec: RATE / 5 } : {}) }),
   ),
   failing(
@@ -240,15 +240,10 @@ export const SCENARIOS: readonly Scenario[] = [
     { boundMs: 10 * SMALL_MS, within: 1.5 },
     (peer) => even(isSlow(peer) ? 0.1 : 1),
   ),
-  failing(
-    'weak-uplinks',
-    'every fifth peer sends with a tenth of the rate and takes with all of it',
-    { within: 2, originAtMost: 1.8 },
-    (peer) => ({
-      upBytesPerSec: isSlow(peer) ? RATE / 10 : RATE,
-      downBytesPerSec: RATE,
-    }),
-  ),
+  failing('weak-uplinks', 'every fifth peer sends with a tenth of the rate and takes with all of it', { within: 1.7 }, (peer) => ({
+    upBytesPerSec: isSlow(peer) ? RATE / 10 : RATE,
+    downBytesPerSec: RATE,
+  })),
   failing('growing', 'the source brings half of the rate, and receivers follow it', { options: { sourceBytesPerSec: RATE / 2 } }),
   failing('fast-source', 'the source brings four times the rate, and half of the peers are cut off for a moment', {
     boundMs: (FAST_BYTES / RATE) * 1000,

@@ -86,7 +86,7 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
   }),
   uneven('strong-origin-16', 'the origin alone can fill the downlinks of 16 peers with thin uplinks, which begin in trees', {
     ...{ megabytes: 24, receivers: 16, bound: 20, origin: link(400), peer: () => link(20, 2) },
-    ...{ within: 2.2, originAtMost: 16.1 },
+    ...{ within: 2, originAtMost: 16.1 },
   }),
   uneven('sites-without-tags-24', 'two sites of twelve, each behind a quarter of the rate', {
     ...{ ...twoSites, receivers: 24, within: 1.1 },

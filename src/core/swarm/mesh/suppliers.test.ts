@@ -71,12 +71,16 @@ test('the windows fill a long path, and do not grow with its queue', () => {
 })
 
 test('a slow downlink is kept full with a short queue, however many neighbours there are', () => {
-  const { runs, latencyMs } = download(new Array<Supply>(20).fill([100, 1]), 20_000, 20)
+  const { runs, latencyMs } = download(
+    Array.from({ length: 20 }, () => [100, 1]),
+    20_000,
+    20,
+  )
   assert.ok(runs.reduce((sum, count) => sum + count) > 0.95 * 20 * 20)
   assert.ok(latencyMs < 400, `${latencyMs} ms`)
 })
 
 test('neighbours that never answer do not hold up a quick one', () => {
-  const { runs } = download([[100, 1], ...new Array<Supply>(10).fill([0.001, 1])], 10_000)
+  const { runs } = download([[100, 1], ...Array.from({ length: 10 }, (): Supply => [0.001, 1])], 10_000)
   assert.ok(runs[0]! > 0.8 * 10 * 100, `${runs[0]} runs`)
 })

@@ -69,7 +69,7 @@ export class TreeLag {
     return slowPeriods >= PERIODS * Math.min(MAX_TIMES, times)
   }
 
-  /** On long paths the windows take many seconds to grow, and until then every relay seems overloaded. */
+  /** On long paths the windows take many seconds to grow, and until then relays seem overloaded and runs late. */
   get isPathLong(): boolean {
     return this.#periodMs > LONG_PERIOD_MS
   }

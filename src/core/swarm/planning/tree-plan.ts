@@ -97,7 +97,8 @@ export class TreePlan {
     for (const slow of slowPeers) if (this.forest.nodes.get(slow)?.parents.includes(node) === true) this.#lag.noteBacklog(slow)
     const isBehind = !node.isComplete && this.#lag.isFallingBehind(id, haveBytes, now)
     const blamed = lateStripes.flatMap((stripe) => this.#late(member, stripe, now))
-    return isBehind || (slowPeers.includes(id) && !this.#lag.isPathLong) ? [node, ...blamed] : blamed
+    if (this.#lag.isPathLong && this.#options.isLive !== true) return isBehind ? [node] : []
+    return isBehind || slowPeers.includes(id) ? [node, ...blamed] : blamed
   }
 
   /**
