@@ -237,7 +237,8 @@ export class Deliveries {
 
   /** Stops all work without cancelling it, once the node's closing signal has aborted. It resumes at the next start. */
   async stop(): Promise<void> {
-    const stopped = [this.outbounds.close(), this.#gets.close(), this.inbounds.close(), this.orders.opened(), this.#archive.close()]
+    this.#archive.close()
+    const stopped = [this.outbounds.close(), this.#gets.close(), this.inbounds.close(), this.orders.opened()]
     await Promise.allSettled(stopped)
     this.#rates.close()
     this.#endMarking()

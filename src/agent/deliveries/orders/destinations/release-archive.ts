@@ -62,9 +62,9 @@ export class ReleaseArchive {
     for (const subject of records.subjects('delivery')) this.#changed(subject)
   }
 
-  async close(): Promise<void> {
+  /** Does not wait for a running write, whose replicas may be silent. The next start archives everything again. */
+  close(): void {
     this.#unwatch?.()
-    await this.#writing
   }
 
   /** The entries of all destinations. Never rejects. */
@@ -106,7 +106,7 @@ export class ReleaseArchive {
       for (const dest of new Set(entries.map((entry) => entry.dest))) {
         await this.#write(dest, entries).catch((error: unknown) => {
           const fields = { logCode: 'release-not-archived', dest, reason: asPolycastError(error).message } as const
-          log.warn(fields, 'the history of a destination could not be written')
+          if (!closing.aborted) log.warn(fields, 'the history of a destination could not be written')
         })
       }
     }
@@ -126,9 +126,10 @@ export class ReleaseArchive {
   }
 
   async #write(dest: string, entries: readonly ArchivedRelease[]): Promise<void> {
-    const { calls, records } = this.#parts
+    const { calls, closing, records } = this.#parts
     const subject = subjectOf(dest)
     const { records: found } = await records.read(subject)
+    if (closing.aborted) return
     const known = entriesIn(found)
     const merged = historyOf(merge([...known, ...entries.filter((entry) => entry.dest === dest)]))
     if (JSON.stringify(merged.map((entry) => archivedRelease.parse(entry))) === JSON.stringify(historyOf(known))) return

@@ -65,8 +65,13 @@ export class RelayService {
     }
   }
 
-  /** Answers `images.fetch`. Errors: bad-request, and those of `BlobOrders.open`. */
-  async fetch(params: FetchParams): Promise<{ key?: string | undefined }> {
+  /** Answers `images.fetch`. Errors: bad-request, shutting-down, and those of `BlobOrders.open`. */
+  fetch(params: FetchParams): Promise<{ key?: string | undefined }> {
+    // With `shutting-down` the member asks another seed.
+    return this.#fetch(params).catch((error: unknown) => Promise.reject(this.#closed.signal.aborted ? fail('shutting-down', {}) : error))
+  }
+
+  async #fetch(params: FetchParams): Promise<{ key?: string | undefined }> {
     const { orders, log } = this.#parts
     const { digest, size, isForKey } = params
     const { signal } = this.#closed
