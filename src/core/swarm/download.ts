@@ -35,6 +35,8 @@ const STUCK_MS = 1000
 /** Below this share of its peak rate, a peer expects idle neighbours to answer within `IDLE_ANSWER_MS`. */
 const STARVED_SHARE = 0.3
 const IDLE_ANSWER_MS = 150
+/** In a mesh, a reader's run is requested from the origin if it lies this many runs beyond those that peers have. */
+const AHEAD_RUNS = 128
 /** The least time between two picks, ms. */
 const PICK_PAUSE_MS = 5
 
@@ -293,15 +295,23 @@ export class Downloads {
   /** Whether to connect to the origin, because a run is due that no neighbour has. In a mesh that is usual while runs keep coming. */
   #needsOrigin(now: number): boolean {
     const { availability, isDone, isMesh, limits, neighbours, options, pace } = this.#state
+    if (!isDone && !options.isOrigin && this.#wantedRuns().some((run) => this.#isFarAhead(run))) return true
     if (isDone || options.isOrigin || (isMesh && now - this.#arrivedAt < limits.originGraceMs * pace.patience)) return false
     const due = [...this.#lateness.runs, ...this.#wantedRuns()]
     if (this.#hasUncovered()) this.#state.eachMissing(limits.pickWindowRuns, (run) => this.#isCovered(run, now) || due.push(run))
     return (isMesh && neighbours.size === 0) || due.some((run) => availability.holders(run) === 0 && this.#mayAskOrigin(run, now))
   }
 
+  /** Whether the origin of a mesh, which hands out its runs in order, is far from this one. */
+  #isFarAhead(run: number): boolean {
+    const { availability, isMesh } = this.#state
+    return isMesh && availability.holders(run) === 0 && run > availability.seenRuns + AHEAD_RUNS
+  }
+
   /** The neighbour that would bring the run soonest, among those that announced it and have room. In trees the origin comes last. */
   #bestHolder(run: number, now: number): Neighbour | undefined {
-    const holds = (one: Neighbour): boolean => !one.outstanding.has(run) && this.#state.hasAnnounced(one, run)
+    const holds = (one: Neighbour): boolean =>
+      !one.outstanding.has(run) && (this.#state.hasAnnounced(one, run) || (one.isOrigin && this.#isFarAhead(run)))
     const best = this.#suppliers.best((one) => (this.#state.isMesh || !one.isOrigin) && holds(one), now)
     return best ?? this.#suppliers.best((one) => holds(one) && this.#mayAskOrigin(run, now), now)
   }

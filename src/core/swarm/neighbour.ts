@@ -18,7 +18,7 @@ export const MAX_CHUNKS: number = 4 * 1024 * 1024
 /** The first window of requests, for the repairs of trees, the origin of a mesh, and round trips above `LONG_PATH_MS`. */
 const START_WINDOW_BYTES = 256 * 1024
 const LONG_PATH_MS = 250
-/** While a neighbour is not asked, the time of its answers is taken to fall by this share of the time that passes. So it is tried again. */
+/** The expected time of an idle neighbour's answer falls by this much in each ms, so that a slow one is tried again. */
 const FADING = 0.5
 /** Limit for the fresh ranges queued for one neighbour. Beyond it, some are left to the scan. */
 const MAX_FRESH = 256
@@ -64,7 +64,7 @@ export class Neighbour {
   freshInTurn = 0
   /** Chunk ranges it asked for, `[first, count, …]`. */
   asked: number[] = []
-  /** Since when some have been waiting, ms. */
+  /** When `asked` was last empty, ms. */
   waitingSince = 0
   /** The driver was told that there is something to send. */
   isOffered = false
@@ -85,7 +85,7 @@ export class Neighbour {
   windowBytes: number = START_WINDOW_BYTES
   /** The round trip that the driver has measured, ms. */
   tripMs: number = Infinity
-  /** A longer round trip is taken for a queue, ms. */
+  /** The cap for `delayMs`. */
   maxDelayMs: number = Infinity
   /** The time from request to arrival, smoothed and at its quickest, ms. */
   latencyMs = 100

@@ -42,7 +42,9 @@ export class Neighbourhood {
       return undefined
     }
     if (neighbours.has(id)) this.down(id, now)
-    if (neighbours.size >= this.limit && !this.#makeRoom(now)) {
+    // Refusing the origin would also end the contact with its tracker.
+    const isNeeded = this.#state.isMesh && this.#contacts.isOrigin(id)
+    if (neighbours.size >= this.limit && !this.#makeRoom(now) && !isNeeded) {
       this.#state.send(id, { type: 'close', reason: `${this.limit} neighbours are the limit, and all are in use` })
       return undefined
     }
@@ -172,7 +174,7 @@ export class Neighbourhood {
   }
 
   #dismiss(neighbour: Neighbour, now: number): void {
-    this.#state.send(neighbour.id, { type: 'close', reason: 'nothing is exchanged, and others want the place' })
+    this.#state.send(neighbour.id, { type: 'close', reason: 'neither of the two needs the other one any more' })
     this.#remove(neighbour, now)
   }
 }

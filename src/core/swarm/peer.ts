@@ -97,7 +97,7 @@ export class SwarmPeer {
     return this.#state.have
   }
 
-  /** The most neighbours that it takes. */
+  /** The limit for its neighbours. */
   get maxNeighbours(): number {
     return this.#neighbourhood.limit
   }

@@ -27,7 +27,7 @@ const TREE_WAIT_MS = 2000
 /** If frames wait this many times too long, the limit falls at once and not within a round trip. */
 const FULL_TIMES = 5
 const RECENT_MS = 2000
-/** This many links are limited only by their own windows, as a node of a tree needs. In a mesh that holds above `FREE_BYTES`. */
+/** This many links are limited only by their own windows, as a node of a tree needs. A mesh needs a limit above `FREE_BYTES` for that. */
 const FREE_LINKS = 2
 const FREE_BYTES = 256 * 1024
 /** A link is not counted if it acknowledges nothing for this many usual round trips, and at least for `MIN_STALLED_MS`. */
@@ -103,7 +103,7 @@ export class Uplink<User extends UplinkUser> {
 
   /**
    * A link's `bytes` were acknowledged after `tripMs`, and have waited `linkWaitMs` on their way. They were sent with `loadBytes` under
-   * way, and the link's quickest round trip is `delayMs`. The limit moves towards the load that would wait as long as is aimed at, as in
+   * way, and the link's quickest round trip is `delayMs`. The limit moves towards the load that has the intended queue, as in
    * FAST TCP, or doubles while nothing waits.
    */
   measured(bytes: number, loadBytes: number, tripMs: number, linkWaitMs: number, delayMs: number, now: number): void {

@@ -97,7 +97,7 @@ export const SWARM_OPTIONS = {
     min: 1,
     max: 32,
     summary: 'number of relay trees that a content is spread over',
-    doc: "The number of stripes that a content's runs are divided into. Each is relayed along its own tree through the receivers. Raising it makes the trees lower, limits the harm of one slow relay, and fills lossy links better. But more connections then meet at each receiver's port and hold each other up: 16 receivers took 1.20 times the time that their links need with 4 stripes, and 1.08 with 2. Raise it to 4 for lossy networks. Deliveries on uneven links use a mesh and no stripes, and so do those of 4 MiB or more to 2 to 12 receivers.",
+    doc: "The number of stripes that a content's runs are divided into. Each is relayed along its own tree through the receivers. Raising it makes the trees lower, limits the harm of one slow relay, and fills lossy links better. But more connections then meet at each receiver's port and hold each other up: 16 receivers took 1.20 times the time that their links need with 4 stripes, and 1.08 with 2. Raise it to 4 for lossy networks. Deliveries on uneven links use a mesh and no stripes, and so do those of 4 MiB or more to 2 to 12 receivers from a sender without a zone.",
   },
   swarmMaxNeighbours: {
     key: 'swarm-max-neighbours',

@@ -12,14 +12,14 @@ import type { PeerState } from '../peer-state.ts'
 /** The sample ends with this many runs that may be requested, or after this many were looked at. */
 const SAMPLE_RUNS = 8
 const MAX_LOOKED_RUNS = 256
-/** A remote neighbour counts as local if it answers within this many times the local ones' usual time, plus twice their quickest. */
+/** A remote neighbour counts as local if it answers about as quickly: within `NEAR_TIMES` their usual time, plus two quickest answers. */
 const NEAR_TIMES = 1.25
 /** A gateway has this many times the time of an answer to fetch its run, and at least `MIN_OVERDUE_MS`. */
 const OVERDUE_TIMES = 4
 const MIN_OVERDUE_MS = 1000
 /** The traffic between zones costs money, so there a run is overdue only after this many times as long. */
 const ZONED_TIMES = 4
-/** A path is busy if its answers wait this long. That is believed for `RETRY_TIMES` the time of an answer. */
+/** A path is busy if its answers wait this long. It is tried again after `RETRY_TIMES` the time of an answer. */
 const BUSY_MS = 100
 const RETRY_TIMES = 10
 /** A gateway loses its runs to the others if it has less than this share of their chunks, and `BEHIND_RUNS` fewer. */

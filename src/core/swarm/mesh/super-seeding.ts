@@ -17,7 +17,7 @@ import { takeAsked, type ChunkRange } from '../upload.ts'
 const PATIENCE_MS = 1200
 const PATIENCE_TRIPS = 6
 const PATIENCE_RUN_MS = 100
-/** If the subscribers have less than this share of the released chunks, they cannot keep up, and get only a part of that time. */
+/** Subscribers with less than `BEHIND_SHARE` of the released chunks cannot keep up. The patience is then cut to `BEHIND_PATIENCE`. */
 const BEHIND_SHARE = 0.7
 const BEHIND_PATIENCE = 0.2
 /** While the link is busy with new runs, it repeats one run for this many new ones. */
@@ -29,10 +29,11 @@ const NEW_PER_REPEAT = 32
 const SPARE_SHARE = 0.7
 const RATE_MS = 400
 const PEAK_MS = 30_000
-/** This often all subscribers are served for `RATE_MS`, which shows the peak, ms. */
+/** Every `PROBE_MS` the ranks are set aside for `RATE_MS`, to find the peak. */
 const PROBE_MS = 8000
-/** After this long without a new run, repeats take nothing from new ones, ms. */
+/** Repeats take nothing from new runs after a pause of `PAUSE_MS`, or of `PAUSE_RUN_MS` times the slowness if that is more. */
 const PAUSE_MS = 150
+const PAUSE_RUN_MS = 36
 
 export class SuperSeeding {
   /** Chunks that were handed out. */
@@ -79,9 +80,12 @@ export class SuperSeeding {
     const { have, runChunks } = this.#state
     const take = (ranges: number[]): ChunkRange | undefined => takeAsked(ranges, neighbour.served, have, runChunks)
     let range = take(this.#begun.get(neighbour) ?? [])
-    if (range === undefined && (this.#hasSpare(now) || this.#newInTurn >= NEW_PER_REPEAT)) {
+    // A reader may ask for a run before it is handed out.
+    const isNew = neighbour.asked.length > 0 && this.released.nextSet(neighbour.asked[0]!) !== neighbour.asked[0]
+    if (range === undefined && (isNew || this.#hasSpare(now) || this.#newInTurn >= NEW_PER_REPEAT)) {
       range = take(neighbour.asked)
-      if (range !== undefined) this.#newInTurn = 0
+      if (range !== undefined && isNew) this.elsewhere(range.firstChunk, range.count, now)
+      else if (range !== undefined) this.#newInTurn = 0
     }
     if (range === undefined && neighbour.isChild) range = this.#give(neighbour, now)
     if (range === undefined && this.#mayRepeat(now)) range = take(neighbour.asked)
@@ -122,7 +126,7 @@ export class SuperSeeding {
     return undefined
   }
 
-  /** Whether a run should go to this subscriber: no better one waits, or the better ones have left the run although the link has room. */
+  /** Whether a run should go to this subscriber: no better one waits, or none has taken the run although the link has room. */
   #isDue(neighbour: Neighbour, firstChunk: number, now: number): boolean {
     const rank = this.ranks.get(neighbour.id) ?? 0
     const isProbing = (now - this.#startedAt) % PROBE_MS < RATE_MS
@@ -134,11 +138,12 @@ export class SuperSeeding {
   }
 
   #hasSpare(now: number): boolean {
-    return this.#rate.at(now) <= SPARE_SHARE * this.#rate.peak
+    // The peak was taken just after a run was sent, which matters on slow links.
+    return this.#rate.at(now) + this.#state.runChunks / RATE_MS <= SPARE_SHARE * this.#rate.peak
   }
 
   #mayRepeat(now: number): boolean {
-    return this.#hasSpare(now) || now - this.#pushedAt > PAUSE_MS
+    return this.#hasSpare(now) || now - this.#pushedAt > Math.max(PAUSE_MS, PAUSE_RUN_MS * this.#state.pace.slowness)
   }
 
   /** A peer has these chunks or gets them, or multicast carries them. Those that were not handed out yet now need not be. */

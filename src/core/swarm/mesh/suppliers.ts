@@ -30,11 +30,11 @@ const EXTRA_MS = 600
 /** Requests to a neighbour that takes this many times as long as the quickest, and `MIN_STUCK_MS`, take no place in the window. */
 const STUCK_TIMES = 3
 const MIN_STUCK_MS = 1000
-/** A neighbour is not asked while one that may have the same runs answers in half of its time, less this, ms. */
+/** A neighbour is not asked if it takes twice as long as the quickest, plus `SLOWER_MS`. */
 const SLOWER_MS = 100
-/** A link that was made behind a queue seems long. So a path counts as no longer than the quickest answer, or this much at other sites. */
+/** A link that was made behind a queue seems long. So its delay is capped at the quickest answer, plus this for other sites, ms. */
 const LONGER_REMOTE_MS = 150
-/** The wait in this node's uplink counts up to the first, and for as long after an upload as the second, ms. */
+/** The wait in this node's uplink counts up to `MAX_UPLINK_WAIT_MS`, and only for `UPLOADING_MS` after an upload. */
 const MAX_UPLINK_WAIT_MS = 500
 const UPLOADING_MS = 1000
 

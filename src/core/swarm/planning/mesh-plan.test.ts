@@ -32,7 +32,7 @@ function report(mesh: MeshPlan, id: string, now: number, what: Partial<AnnounceM
 function run(mesh: MeshPlan, shareOf: (peer: number) => number, isBusy: boolean, fromStep = 0): Map<string, number | undefined> {
   const ranks: Map<string, number | undefined> = new Map()
   for (let step = fromStep + 1; step <= fromStep + 15; step++) {
-    for (const { id, sentBytes } of mesh.nodes.values()) {
+    for (const { id, sentBytes = 0 } of mesh.nodes.values()) {
       const totals = { haveBytes: step * STEP_BYTES, sentBytes: sentBytes + shareOf(Number(id.slice(1))) * STEP_BYTES }
       report(mesh, id, step * STEP_MS, { ...totals, slowPeers: isBusy ? [id] : [] })
     }
@@ -149,4 +149,32 @@ test('gateways that keep changing do not raise the neighbours of any peer above 
   const mesh = meshOf(150)
   for (let round = 0; round < 12; round++) run(mesh, (peer) => (peer === 0 || peer % 12 === round ? 9 : 0.1), true, 15 * round)
   assert.equal(Math.max(...[...mesh.nodes.values()].map(({ neighbours }) => neighbours.size)), 48)
+})
+
+test('a peer that comes back does not make the others weak with the bytes that it sent before', () => {
+  const mesh = meshOf(8)
+  run(mesh, () => 1, true)
+  mesh.add({ ...peerOf(8, 1), haveBytes: 15 * STEP_BYTES })
+  report(mesh, 'p8', 3000, { haveBytes: 15 * STEP_BYTES })
+  report(mesh, 'p8', 3100, { haveBytes: 15 * STEP_BYTES, sentBytes: 1000 * STEP_BYTES })
+  mesh.takePlans(3200)
+  assert.equal(nodesOf(mesh, ({ isWeak }) => isWeak).length, 0)
+})
+
+test('a peer that refuses all its neighbours is not planned with every other one in turn', () => {
+  const mesh = meshOf(300)
+  const node = mesh.nodes.get('p299')!
+  for (let round = 0; round < 10; round++) {
+    report(mesh, node.id, 0, { lostPeers: [...node.neighbours].map(({ id }) => id) })
+    mesh.takePlans(0)
+  }
+  assert.equal(node.neighbours.size, 2)
+})
+
+test('complete peers get no new plans when their neighbours leave', () => {
+  const mesh = meshOf(100)
+  for (const id of mesh.nodes.keys()) report(mesh, id, 0, { isComplete: true })
+  mesh.takePlans(0)
+  mesh.remove('p99')
+  assert.deepEqual(mesh.takePlans(0), [])
 })

@@ -18,6 +18,7 @@ export interface MeshNode extends Uploader {
   readonly neighbours: Set<MeshNode>
   /** The nodes that it has failed to reach. They are not chosen for it again. */
   readonly lost: WeakSet<MeshNode>
+  losses: number
   isComplete: boolean
   /** It is chosen as a neighbour of others. */
   canPassOn: boolean
@@ -38,8 +39,11 @@ const MAX_NEIGHBOURS = 48
 /** The peers that the origin feeds at first, and at most. */
 const MIN_FED = 24
 export const MAX_FED = 1000
-/** A node gets further neighbours once it deserves this many times as many. */
+/** A node gets further neighbours once its share of the sending calls for this many times their number. */
 const GROWTH = 1.5
+/** A node that has lost this many neighbours may have a low limit for them. It then gets no more than `MIN_NEIGHBOURS`. */
+const MAX_LOSSES = 24
+const MIN_NEIGHBOURS = 2
 /** A new neighbour is the one with the fewest neighbours among this many random candidates. */
 const CANDIDATES = 4
 /** Of a larger group, only this many random nodes are looked at. */
@@ -50,7 +54,7 @@ export class MeshPlan {
   readonly #options: TrackerOptions
   readonly #originSite: string
   readonly #shares: UploadShares
-  /** The nodes that can pass on, the same by site, and the gateways among them. */
+  /** The nodes that can pass on: all of them, those of each site, and the gateways. */
   #all: MeshNode[] = []
   readonly #sites: Map<string, MeshNode[]> = new Map()
   #gateways: MeshNode[] = []
@@ -78,6 +82,7 @@ export class MeshPlan {
       site,
       neighbours: new Set(),
       lost: new WeakSet(),
+      losses: 0,
       ...flags,
       ...this.#shares.begin(haveBytes),
     }
@@ -114,7 +119,7 @@ export class MeshPlan {
     else this.#sites.delete(node.site)
     this.#appointGateways(members)
     for (const other of this.nodes.values()) {
-      if (!other.neighbours.delete(node)) continue
+      if (!other.neighbours.delete(node) || other.isComplete) continue
       this.#lonely.add(other)
       this.#changed.add(other)
     }
@@ -122,7 +127,7 @@ export class MeshPlan {
 
   reported(id: string, message: AnnounceMessage, now: number): void {
     const node = this.nodes.get(id)!
-    this.#shares.note(node, message.haveBytes, message.sentBytes ?? 0, message.slowPeers.includes(id), now)
+    this.#shares.note(node, message.haveBytes, message.sentBytes, message.slowPeers.includes(id), now)
     this.#isFeedingDue ||= message.isComplete && node.isFed
     node.isComplete ||= message.isComplete
     for (const other of node.neighbours) if (!node.lost.has(other) && message.lostPeers.includes(other.id)) this.#part(node, other)
@@ -210,9 +215,9 @@ export class MeshPlan {
     const order = (node: MeshNode): number => (node.isWeak ? 8 : 0) + (node.isFed ? 0 : 4) + (isNear(node) ? 0 : node.isGateway ? 1 : 2)
     const fit = this.#options.random.shuffle(this.#all.filter(isFit)).sort((a, b) => order(a) - order(b))
     // Without a subscriber, the origin would hand out nothing.
-    const excluded = fit.length > 0 || this.#covered.size > 0 ? [] : [...this.nodes.values()].filter(({ isComplete }) => !isComplete)
+    const fallback = fit.length > 0 || this.#covered.size > 0 ? [] : [...this.nodes.values()].filter(({ isComplete }) => !isComplete)
     const before = this.#fed
-    this.#fed = new Set([...fit, ...excluded].slice(0, this.#fedPlaces))
+    this.#fed = new Set([...fit, ...fallback].slice(0, this.#fedPlaces))
     for (const node of [...before, ...this.#fed]) {
       if (node.isFed !== this.#fed.has(node) && this.nodes.get(node.id) === node) this.#changed.add(node)
       node.isFed = this.#fed.has(node)
@@ -233,10 +238,9 @@ export class MeshPlan {
 
   /** Gives the node neighbours among the candidates until it has `wanted`. */
   #connect(node: MeshNode, candidates: readonly MeshNode[], wanted: number): void {
-    const isFree = (other: MeshNode): boolean =>
-      other !== node && other.neighbours.size < MAX_NEIGHBOURS && !node.neighbours.has(other) && !node.lost.has(other)
+    const isFree = (other: MeshNode): boolean => other !== node && hasRoom(other) && !node.neighbours.has(other) && !node.lost.has(other)
     const free = node.neighbours.size < wanted ? this.#sampleOf(candidates).filter(isFree) : []
-    while (node.neighbours.size < Math.min(wanted, MAX_NEIGHBOURS) && free.length > 0) {
+    while (node.neighbours.size < wanted && hasRoom(node) && free.length > 0) {
       const picks = Array.from({ length: CANDIDATES }, () => this.#options.random.below(free.length))
       const best = picks.reduce((a, b) => (free[b]!.neighbours.size < free[a]!.neighbours.size ? b : a))
       this.#join(node, free.splice(best, 1)[0]!)
@@ -264,14 +268,20 @@ export class MeshPlan {
     if (other.neighbours.delete(node)) this.#lonely.add(other)
   }
 
-  /** The node has lost a neighbour, and gets another one. If there is no other, or both are gateways of one site, it dials once more. */
+  /** The node has lost a neighbour, and gets another one. In a small site, or between its gateways, the new plan makes it dial again. */
   #part(node: MeshNode, other: MeshNode): void {
     node.lost.add(other)
     other.lost.add(node)
+    node.losses++
+    other.losses++
     this.#changed.add(node)
     const isSmall = (this.#sites.get(node.site)?.length ?? 0) <= NEIGHBOURS
     if (node.site !== other.site || !(isSmall || (node.isGateway && other.isGateway))) this.#separate(node, other)
   }
+}
+
+function hasRoom({ neighbours, losses }: MeshNode): boolean {
+  return neighbours.size < (losses < MAX_LOSSES ? MAX_NEIGHBOURS : MIN_NEIGHBOURS)
 }
 
 /** A zone is a site. Without one, peers are at the same site if they share a /24 of IPv4 or a /64 of IPv6. */

@@ -8,12 +8,12 @@
 /** A peer falls behind if it gains less than this share of what the leader gains, in `PERIODS` periods in a row. */
 const KEEPING_UP = 0.8
 const PERIODS = 3
-/** Trees that have held for long are given up less readily: as many periods again are needed for each `HELD_MS`, up to `MAX_TIMES`. */
+/** Each `HELD_MS` that the trees have lasted adds `PERIODS` more, up to `MAX_TIMES` as many in all. */
 const HELD_MS = 1500
 const MAX_TIMES = 4
 /** A peer whose rate has grown by this factor is still speeding up, and not falling behind. */
 const SPEEDING_UP = 1.25
-/** A period counts this many times if the peer gains less than half, and again if a parent has a backlog for it. */
+/** A period's weight is multiplied by this if the peer gains less than half, and if a parent has a backlog for it. */
 const BAD_PERIOD = 1.75
 /** A period lasts until the leader has gained this many runs, so that a single run does not decide. */
 const PERIOD_RUNS = 16

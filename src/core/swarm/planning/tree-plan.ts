@@ -1,7 +1,7 @@
 /**
  * Plans trees: a parent for each stripe (`stripe-forest.ts`), and a few extra neighbours for the runs that the trees do not bring.
  *
- * A peer that loses its parent, or to which a stripe comes late, gets another one. `reported` names the peers at which that is not enough.
+ * A peer that loses its parent, or to which a stripe comes late, gets another one. `reported` names the peers that cannot carry their load.
  * docs/specs/02-swarm.md §6.
  */
 import type { AnnounceMessage, PeerAddress, PlanMessage } from '../frames.ts'
@@ -151,7 +151,7 @@ export class TreePlan {
     return this.#options.isLive === true ? zone : siteOf(address, zone)
   }
 
-  /** Gives the peer another parent. Either end may be at fault, and the one that is will be in the next complaints too. */
+  /** Gives the peer another parent. Either end may be at fault. The faulty one will also be part of the next complaints. */
   #late({ node, movedAt }: Member, stripe: number, now: number): ForestNode[] {
     const parent = node.parents[stripe]
     const { reparentPauseMs } = this.#limits

@@ -1,11 +1,11 @@
 /**
- * Compares the nodes of a mesh by the bytes that they have sent lately, going by their announcements. The origin has sent the rest of the
- * bytes that they have gained. A node that sends little may only be idle, so it counts as weak only if requests wait for its uplink.
+ * Compares the nodes of a mesh by the bytes that they have sent lately, going by their announcements. Bytes that peers have gained and no
+ * peer has sent came from the origin. A node that sends little may only be idle, so it is weak only if requests wait for its uplink.
  */
 
 /** The figures are updated this often, ms. */
 const UPDATE_MS = 150
-/** Sent bytes fade with this time, ms, but no sooner than the average peer gains `MEMORY_RUNS`. */
+/** Sent bytes fade within `MEMORY_MS`, or within the time in which a peer gains `MEMORY_RUNS` if that is longer. */
 const MEMORY_MS = 1000
 const MEMORY_RUNS = 32
 /** A busy node is weak below this share of the best one's bytes. It recovers with twice that, or when it has not been busy for long. */
@@ -18,7 +18,7 @@ const AVERAGE_SLACK_RUNS = 16
 export interface Uploader {
   /** Its totals as it has announced them. */
   haveBytes: number
-  sentBytes: number
+  sentBytes: number | undefined
   /** The bytes that it has sent lately. */
   recentBytes: number
   /** When it last said that requests wait for its uplink, ms. */
@@ -40,14 +40,17 @@ export class UploadShares {
   }
 
   begin(haveBytes: number): Uploader {
-    return { haveBytes, sentBytes: 0, recentBytes: 0, busyAt: -Infinity }
+    return { haveBytes, sentBytes: undefined, recentBytes: 0, busyAt: -Infinity }
   }
 
-  note(node: Uploader, haveBytes: number, sentBytes: number, isBusy: boolean, now: number): void {
-    this.#newBytes += Math.max(0, haveBytes - node.haveBytes)
-    node.recentBytes += Math.max(0, sentBytes - node.sentBytes)
+  note(node: Uploader, haveBytes: number, sentBytes: number | undefined, isBusy: boolean, now: number): void {
+    const gainedBytes = Math.max(0, haveBytes - node.haveBytes)
+    this.#newBytes += gainedBytes
+    // A node that comes back announces all that it has ever sent.
+    const before = node.sentBytes ?? Math.max(0, (sentBytes ?? 0) - gainedBytes)
+    node.recentBytes += Math.max(0, (sentBytes ?? before) - before)
     node.haveBytes = haveBytes
-    node.sentBytes = sentBytes
+    node.sentBytes = sentBytes ?? node.sentBytes
     if (isBusy) node.busyAt = now
   }
 
