@@ -95,7 +95,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
   await t.test('a host whose port passes no multicast gets it from its neighbours, not from the sender', async () => {
     lan.multicastFlood(3, false)
     await reaches(origin, RECEIVERS - 1)
-    // While the session is slow, the sender offers chunks that still wait in its queue, and h3 takes a few MiB. The size dwarfs those.
+    // The sender feeds h3 too until the session has begun. The size dwarfs those few MiB.
     const bytes = sampleBytes('blocked', 32 * MIB)
     const { receipts, copies } = await send('blocked.bin', bytes, [h1, h2, h4])
     for (const [name, receipt] of receipts) {

@@ -180,7 +180,8 @@ export class SwarmPeer {
       case 'skip':
         return this.#skip(input.toChunk, now)
       case 'handed-out':
-        return (this.#seeding ?? this.#handOut)?.elsewhere(input.firstChunk, input.count, now)
+        this.#handOut?.elsewhere(input.firstChunk, input.count)
+        return this.#seeding?.carried(input.firstChunk, input.count, now)
       case 'planned':
         return this.#planned(input, now)
       case 'tracker':

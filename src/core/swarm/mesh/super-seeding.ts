@@ -34,6 +34,8 @@ const PROBE_MS = 8000
 /** Repeats take nothing from new runs after a pause of `PAUSE_MS`, or of `PAUSE_RUN_MS` times the slowness if that is more. */
 const PAUSE_MS = 150
 const PAUSE_RUN_MS = 36
+/** Multicast fills the link too, and its chunks may still wait in its queue. So nothing is announced for this long after one, ms. */
+const MULTICAST_MS = 2000
 
 export class SuperSeeding {
   /** Chunks that were handed out. */
@@ -55,6 +57,7 @@ export class SuperSeeding {
   #earlierCount = 0
   #grownAt: number
   #pushedAt: number
+  #multicastAt = -Infinity
   /** The rate of sent chunks. */
   readonly #rate: RecentRate = new RecentRate(RATE_MS, PEAK_MS)
   readonly #startedAt: number
@@ -84,7 +87,7 @@ export class SuperSeeding {
     const isNew = neighbour.asked.length > 0 && this.released.nextSet(neighbour.asked[0]!) !== neighbour.asked[0]
     if (range === undefined && (isNew || this.#hasSpare(now) || this.#newInTurn >= NEW_PER_REPEAT)) {
       range = take(neighbour.asked)
-      if (range !== undefined && isNew) this.elsewhere(range.firstChunk, range.count, now)
+      if (range !== undefined && isNew) this.#release(range.firstChunk, range.count, now)
       else if (range !== undefined) this.#newInTurn = 0
     }
     if (range === undefined && neighbour.isChild) range = this.#give(neighbour, now)
@@ -115,7 +118,7 @@ export class SuperSeeding {
       else {
         const rest = [first, end - first]
         this.#begun.set(neighbour, rest)
-        this.elsewhere(first, end - first, now)
+        this.#release(first, end - first, now)
         this.#newInTurn++
         this.#pushedAt = now
         const range = takeAsked(rest, served, have, runChunks)
@@ -146,8 +149,14 @@ export class SuperSeeding {
     return this.#hasSpare(now) || now - this.#pushedAt > Math.max(PAUSE_MS, PAUSE_RUN_MS * this.#state.pace.slowness)
   }
 
-  /** A peer has these chunks or gets them, or multicast carries them. Those that were not handed out yet now need not be. */
-  elsewhere(firstChunk: number, count: number, now: number): void {
+  /** Multicast carries these chunks. */
+  carried(firstChunk: number, count: number, now: number): void {
+    this.#multicastAt = now
+    this.#release(firstChunk, count, now)
+  }
+
+  /** Peers have these chunks or get them. Those that were not handed out yet now need not be. */
+  #release(firstChunk: number, count: number, now: number): void {
     const { released } = this
     const end = Math.min(firstChunk + count, this.#state.have.length)
     released.grow(this.#state.have.length)
@@ -169,7 +178,7 @@ export class SuperSeeding {
     for (let at = 0; at < ranges.length; at += 2) {
       const end = Math.min(ranges[at]! + ranges[at + 1]!, have.length)
       for (let run = Math.floor(Math.max(ranges[at]!, this.#releasedBelow) / runChunks); run * runChunks < end; run++) {
-        if (this.#state.hasAnnounced(neighbour, run)) this.elsewhere(run * runChunks, runChunks, now)
+        if (this.#state.hasAnnounced(neighbour, run)) this.#release(run * runChunks, runChunks, now)
       }
     }
   }
@@ -187,7 +196,7 @@ export class SuperSeeding {
     const subscribers = [...neighbours.values()].filter(({ isChild }) => isChild)
     const spread = subscribers.reduce((sum, { announced }) => sum + announced.count, 0) / subscribers.length / this.released.count
     const young = this.#hidden.findIndex(({ at }) => now - at < (spread < BEHIND_SHARE ? BEHIND_PATIENCE : 1) * this.#patienceMs)
-    const due = this.#mayRepeat(now) ? this.#hidden.splice(0, young < 0 ? Infinity : young) : []
+    const due = this.#mayRepeat(now) && now - this.#multicastAt > MULTICAST_MS ? this.#hidden.splice(0, young < 0 ? Infinity : young) : []
     if (due.length > 0) this.#announcements.show(due.flatMap(({ firstChunk, count }) => [firstChunk, count]))
     const withheld = mergeRanges(this.#untold.splice(0))
     let tripMs = Infinity
