@@ -47,7 +47,7 @@ export class ReleaseArchive {
   /** The deliveries whose copy here has changed since they were archived. */
   readonly #due = new Set<string>()
   readonly #stages = new Map<string, string>()
-  #writing: Promise<void> | undefined
+  #isWriting = false
   #unwatch: (() => void) | undefined
 
   constructor(parts: Parts) {
@@ -90,7 +90,9 @@ export class ReleaseArchive {
     if (head.ended === undefined && this.#stages.get(subject) === stage) return
     remember(this.#stages, subject, stage, MAX_STAGES)
     this.#due.add(subject)
-    this.#writing ??= this.#writeDue().finally(() => (this.#writing = undefined))
+    if (this.#isWriting) return
+    this.#isWriting = true
+    void this.#writeDue().finally(() => (this.#isWriting = false))
   }
 
   async #writeDue(): Promise<void> {
