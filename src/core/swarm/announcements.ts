@@ -236,7 +236,7 @@ export class Announcements {
     let pushed = 0
     const children: Neighbour[] = []
     for (const neighbour of this.#state.neighbours.values()) {
-      if (neighbour.subscription === undefined || neighbour.subscription.mask === 0) continue
+      if (!neighbour.isChild) continue
       // A child that has not cleared the waiting runs is not slow.
       if (neighbour.hasFresh() && neighbour.fresh[neighbour.freshHead]! >= neighbour.clearTo) continue
       children.push(neighbour)

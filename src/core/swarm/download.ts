@@ -16,7 +16,7 @@ import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
 import { Requests, type RequestsHost } from './requests.ts'
 import { RunChoice } from './mesh/run-choice.ts'
-import { Suppliers } from './mesh/suppliers.ts'
+import { MIN_STUCK_MS, Suppliers } from './mesh/suppliers.ts'
 import { WithheldRuns } from './withheld-runs.ts'
 
 /** The services that downloads need from the peer machine. */
@@ -29,9 +29,8 @@ export interface DownloadHost extends RequestsHost {
 const MAX_LATE_RUNS = 8
 /** How long the tracker has to name another parent before the runs of a lost one are asked for, ms. */
 const PLAN_GRACE_MS = 300
-/** A request may be repeated at another neighbour after `SLOW_MS` if something waits for it, and else after `STUCK_MS`. */
+/** A request may be repeated at another neighbour after `SLOW_MS` if something waits for it, and else after `MIN_STUCK_MS`. */
 const SLOW_MS = 150
-const STUCK_MS = 1000
 /** Below this share of its peak rate, a peer expects idle neighbours to answer within `IDLE_ANSWER_MS`. */
 const STARVED_SHARE = 0.3
 const IDLE_ANSWER_MS = 150
@@ -231,7 +230,7 @@ export class Downloads {
       appendTo(orders, neighbour, run)
     }
     for (const run of this.#wantedRuns()) ask(run, this.#bestHolder(run, now))
-    if (state.isMesh && isTick) for (const run of this.#requests.slow(STUCK_MS, now)) ask(run, this.#secondHolder(run, false, now))
+    if (state.isMesh && isTick) for (const run of this.#requests.slow(MIN_STUCK_MS, now)) ask(run, this.#secondHolder(run, false, now))
     while (this.#hasUncovered() && state.clearedTo > 0 && this.#suppliers.hasRoom(now)) {
       const neighbour = this.#suppliers.best(({ isDry }) => !isDry, now)
       if (neighbour === undefined) break
@@ -295,9 +294,11 @@ export class Downloads {
   /** Whether to connect to the origin, because a run is due that no neighbour has. In a mesh that is usual while runs keep coming. */
   #needsOrigin(now: number): boolean {
     const { availability, isDone, isMesh, limits, neighbours, options, pace } = this.#state
-    if (!isDone && !options.isOrigin && this.#wantedRuns().some((run) => this.#isFarAhead(run))) return true
-    if (isDone || options.isOrigin || (isMesh && now - this.#arrivedAt < limits.originGraceMs * pace.patience)) return false
-    const due = [...this.#lateness.runs, ...this.#wantedRuns()]
+    if (isDone || options.isOrigin) return false
+    const wanted = this.#wantedRuns()
+    if (wanted.some((run) => this.#isFarAhead(run))) return true
+    if (isMesh && now - this.#arrivedAt < limits.originGraceMs * pace.patience) return false
+    const due = [...this.#lateness.runs, ...wanted]
     if (this.#hasUncovered()) this.#state.eachMissing(limits.pickWindowRuns, (run) => this.#isCovered(run, now) || due.push(run))
     return (isMesh && neighbours.size === 0) || due.some((run) => availability.holders(run) === 0 && this.#mayAskOrigin(run, now))
   }

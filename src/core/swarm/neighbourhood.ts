@@ -170,7 +170,7 @@ export class Neighbourhood {
   /** Neither of the two wants anything from the other now, and the plan does not name it. */
   #isIdle(neighbour: Neighbour): boolean {
     if (neighbour.mask !== 0 || neighbour.isManifestParent || neighbour.outstanding.size > 0 || neighbour.asked.length > 0) return false
-    return (neighbour.subscription?.mask ?? 0) === 0 && neighbour.manifestFrom < 0 && !this.#contacts.isPlanned(neighbour.id)
+    return !neighbour.isChild && neighbour.manifestFrom < 0 && !this.#contacts.isPlanned(neighbour.id)
   }
 
   #dismiss(neighbour: Neighbour, now: number): void {

@@ -443,7 +443,7 @@ export class SwarmPeer {
     if (mask !== 0) {
       this.#children.push(neighbour)
       if (this.#handOut !== undefined) withhold(this.#state, this.#handOut.released, neighbour)
-      this.#seeding?.withhold(neighbour, this.#seeding.released.ranges().flat())
+      if (neighbour.isOlder) this.#seeding?.withhold(neighbour, this.#seeding.released.ranges().flat())
     }
     neighbour.manifestFrom = manifestFrom
     if (manifestFrom >= 0) this.#manifest.sendTo(neighbour)

@@ -106,7 +106,7 @@ export const SWARM_OPTIONS = {
     min: 2,
     max: 1024,
     summary: 'peers that a node exchanges one content with at the same time',
-    doc: 'How many peers a node exchanges one content with at the same time; further ones are turned away and find others. Raising it survives more failing peers at once, and costs a connection and have-messages for each.',
+    doc: 'How many peers a node exchanges one content with at the same time; further ones are turned away and find others. Raising it survives more failing peers at once, and costs a connection and have-messages for each. The sender of a mesh takes up to 1,000 more.',
   },
   swarmUploadWindowBytes: {
     key: 'swarm-upload-window',

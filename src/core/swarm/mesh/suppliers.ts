@@ -29,7 +29,7 @@ const EXTRA_RUNS = 16
 const EXTRA_MS = 600
 /** Requests to a neighbour that takes this many times as long as the quickest, and `MIN_STUCK_MS`, take no place in the window. */
 const STUCK_TIMES = 3
-const MIN_STUCK_MS = 1000
+export const MIN_STUCK_MS = 1000
 /** A neighbour is not asked if it takes twice as long as the quickest, plus `SLOWER_MS`. */
 const SLOWER_MS = 100
 /** A link that was made behind a queue seems long. So its delay is capped at the quickest answer, plus this for other sites, ms. */

@@ -206,8 +206,7 @@ export class Session implements SessionState {
   /** Somebody here waits for the content, or another node gets it from this one. */
   isUsed(now: number): boolean {
     if (this.#users > 0 || this.#waiters.size > 0 || this.multicast?.isActive === true) return true
-    for (const neighbour of this.peer.neighbours.values())
-      if ((neighbour.subscription?.mask ?? 0) !== 0 || now - neighbour.askedAt < this.host.idleMs) return true
+    for (const neighbour of this.peer.neighbours.values()) if (neighbour.isChild || now - neighbour.askedAt < this.host.idleMs) return true
     return false
   }
 
