@@ -183,6 +183,10 @@ const CASES: Record<string, [Evidence, string]> = {
   'one partner, whose children came late': [onePartner(300, 5, { b: { receivingMs: MS / 5 }, c: { receivingMs: MS / 5 } }), 'path a'],
   'loss to one member': [withLinks(slowToC(), (_, to) => to === 'c' && tcp(0.05)), 'loss c'],
   'loss to a relay above the slowest member': [withLinks(sampleEvidence(), (_, to) => (to === 'a' ? tcp(0.2) : FAST)), 'loss a'],
+  'loss to a relay, which misses acknowledgements too': [
+    withLinks(sampleEvidence(), (from, to) => (to === 'a' ? tcp(0.2) : from === 'a' ? tcp(0.1) : FAST)),
+    'loss a',
+  ],
   'the link of a relay above the slowest member': [withLinks(sampleEvidence(), (_, to) => to !== 'a' && FAST), 'link a'],
   'loss from the origin': [withLinks(sampleEvidence(), (from) => from === 's' && tcp(0.1)), 'loss s'],
   'queues that overflow everywhere': [withLinks(sampleEvidence(), (_, to) => (to === 'c' ? tcp(0.12, 98) : tcp(0.24, 150))), 'nothing'],

@@ -32,9 +32,9 @@ export function loss(scene: Scene): Verdict | undefined {
     const losses = packetsOf(own)
     // Under heavy loss the links stall in turns, so their times add up. Only the kernel counts a stall that has not ended yet.
     const busyMs = own.reduce((sum, link) => sum + (link.tcp?.busyMs ?? 0), 0)
-    return isLossy(losses) && busyMs >= scene.ms / 2
-      ? [{ name, end, losses, others: packetsOf(links.filter((link) => link[end] !== name)) }]
-      : []
+    // Links in the other direction lose their acknowledgements on the same way, and then send packets again too.
+    const others = packetsOf(links.filter(({ from, to }) => from !== name && to !== name))
+    return isLossy(losses) && busyMs >= scene.ms / 2 ? [{ name, end, losses, others }] : []
   })
   // The fault is at the machine without which the rest is cleanest.
   const [found] = lossy.toSorted((a, b) => shareOf(a.others) - shareOf(b.others))
