@@ -13,7 +13,7 @@ import { Random } from '#src/core/lib/random.js'
 import { emptyHistory, EVERYBODY } from './history.ts'
 import { playStorm } from './play/actors.ts'
 import { sendAfterwards, takeStock, warmUp } from './play/calm.ts'
-import { reviveCrashed } from './play/faults.ts'
+import { recordStalls, reviveCrashed } from './play/faults.ts'
 import { Messaging } from './play/messaging.ts'
 import { sabotage } from './play/sabotage.ts'
 import { Recorder } from './recorder.ts'
@@ -76,7 +76,7 @@ const broken = new Promise((_, reject) => {
   process.on('uncaughtException', reject)
   setTimeout(() => reject(new Error('it does not come to an end')), 1000 * request.seconds + MAX_OVERTIME_MS)
 })
-await Promise.race([storm(), keepAgentsRunning(), broken]).catch((error: unknown) => {
+await Promise.race([storm(), keepAgentsRunning(), recordStalls(world), broken]).catch((error: unknown) => {
   process.stderr.write(`The storm has broken off: ${inspect(error)}\n`)
   process.exitCode = 2
 })

@@ -25,6 +25,9 @@ export const SANDBOX_FAULTS: Readonly<Record<string, Strike>> = {
   'full disk': fillDisk,
 }
 
+/** No agent gives a server up after a shorter silence. */
+const MIN_STALL_MS = 5000
+
 export function isFaulty({ recorder }: World, party: string): boolean {
   return recorder.history.faults.some(({ at, to }) => at === party && to === undefined)
 }
@@ -46,6 +49,18 @@ export async function reviveCrashed(world: World): Promise<void> {
     member.isMeantToRun = false
     world.recorder.crash(member.name, `the agent has ended by itself with ${member.agent.exit}`)
     await suffer(world, { kind: 'crash', at: member.name }, 'crash', () => member.start())
+  }
+}
+
+/** The upstreams run in the storm's process. So it is an outage too if a busy disk blocks that process for long. */
+export async function recordStalls({ recorder }: World): Promise<never> {
+  for (;;) {
+    const from = recorder.now()
+    await sleep(100)
+    const to = recorder.now()
+    if (to - from < MIN_STALL_MS) continue
+    recorder.history.faults.push({ kind: 'outage', at: UPSTREAM, from, to })
+    recorder.note(EVERYBODY, `the upstreams were blocked for ${to - from} ms`)
   }
 }
 

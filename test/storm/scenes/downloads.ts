@@ -1,4 +1,6 @@
 /** Scenes in which the clients of several members download the same thing through their agents, and then its next version. */
+import { once } from 'node:events'
+import http, { type IncomingMessage } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
@@ -82,7 +84,7 @@ async function download(scene: Scene, { way, subject, read }: Offering, hashes: 
       const get: Get = (target) => bodyOf(`http://${member.addresses[way]}${target}`, signal, () => entry.progress.push(recorder.now()))
       return await read(get).then(
         (bytes) => ({ hash: hashOf(bytes) }),
-        (error: Error) => ({ error: `${error.message} ${(error.cause as Error | undefined)?.message ?? ''}` }),
+        (error: Error) => ({ error: error.message }),
       )
     }
     const result = await recorder.supervise(attempt, () => downloadStandstillMs(recorder.history, entry) > MAX_WAIT_MS)
@@ -91,14 +93,18 @@ async function download(scene: Scene, { way, subject, read }: Offering, hashes: 
   })
 }
 
+/** The `fetch` of Node 20 does not do here: it never settles if a server closes its first connection at once. */
 async function bodyOf(url: string, signal: AbortSignal, onProgress: () => void): Promise<Buffer> {
-  const response = await fetch(url, { signal, headers: { accept: `${OCI_MANIFEST}, */*`, connection: 'close' } })
-  const pieces: Uint8Array[] = []
-  for await (const piece of response.body!) {
-    pieces.push(piece as Uint8Array)
+  const request = http.get(url, { signal, agent: false, headers: { accept: `${OCI_MANIFEST}, */*` } })
+  // After the head, the body tells of each error too.
+  request.on('error', () => undefined)
+  const [response] = (await once(request, 'response')) as [IncomingMessage]
+  const pieces: Buffer[] = []
+  for await (const piece of response) {
+    pieces.push(piece as Buffer)
     onProgress()
   }
   const body = Buffer.concat(pieces)
-  if (response.status !== 200) throw new Error(`${response.status} ${body.toString('utf8', 0, 400)}`)
+  if (response.statusCode !== 200) throw new Error(`${response.statusCode} ${body.toString('utf8', 0, 400)}`)
   return body
 }
