@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { treeOf } from '../../../outputs/testing/sample-source.ts'
 import { fastDirectory } from '../../transfer/store/testing/store-fixture.ts'
 import type { Readied, ReleaseContent } from './releases.ts'
+import { checkShared } from './shared-paths.ts'
 import { Bed } from './testing/bed.ts'
 
 const SAMPLES = { 'config/settings.env': 'password=example', 'storage/shop.db': '' }
@@ -118,6 +119,28 @@ test("a sample never takes the place of the machine's file that the running rele
   fs.symlinkSync(bed.at('real.env'), bed.at('current/config/settings.env'))
   await assert.rejects(release(bed, 'two', 'v2', ['config/settings.env']), { code: 'shared-path-missing', message: /leads to .*real\.env/ })
   assert.equal(fs.existsSync(bed.at('shared')), false)
+})
+
+test('a dry run refuses the links that the delivery refuses', async (context) => {
+  const bed = new Bed(fastDirectory(context))
+  const path = 'config/settings.env'
+  const sample = { kind: 'file', path, mode: 0o640, bytes: 1 } as const
+  const refuses = async (message: RegExp): Promise<void> => {
+    await assert.rejects(checkShared(bed.place.path, [path], [sample]), { code: 'shared-path-missing', message })
+    await assert.rejects(release(bed, 'two', 'v2', [path]), { code: 'shared-path-missing', message })
+  }
+  await release(bed, 'one', 'v1')
+  await checkShared(bed.place.path, [path], [])
+  put(bed.at('real.env'), 'password=real')
+  fs.rmSync(bed.at(`current/${path}`))
+  await checkShared(bed.place.path, [path], [sample])
+  const link = { ...sample, kind: 'symlink', target: '../../../real.env' } as const
+  await assert.rejects(checkShared(bed.place.path, [path], [link]), { message: /leads to .*real\.env/ })
+  fs.symlinkSync(bed.at('real.env'), bed.at(`current/${path}`))
+  await refuses(/leads to .*real\.env/)
+  fs.mkdirSync(bed.at('shared/config'), { recursive: true })
+  fs.symlinkSync('gone', bed.at(`shared/${path}`))
+  await refuses(/leads nowhere/)
 })
 
 test('a move to shared that a crash has interrupted is finished', async (context) => {

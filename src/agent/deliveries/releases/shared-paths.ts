@@ -5,7 +5,7 @@
  * from the new release, or as an empty directory if the order wrote it with a slash at its end.
  */
 import * as fs from 'node:fs'
-import { basename, dirname, join, relative } from 'node:path'
+import { basename, dirname, join, relative, resolve } from 'node:path'
 import type { TreeEntry } from '../../../core/content/tree.ts'
 import type { DeliveredRecords } from '../../../outputs/delivered.ts'
 import { isWithin, namesIn } from '../../../outputs/disk/directory.ts'
@@ -14,7 +14,7 @@ import { lookAt } from '../../../outputs/disk/look.ts'
 import { rightsFor, setRights } from '../../../outputs/disk/rights.ts'
 import type { OrderedRights } from '../../../outputs/disk/rights.ts'
 import { nativePath, realPath } from '../../../outputs/native-path.ts'
-import { CURRENT } from '../../../outputs/release-links.ts'
+import { CURRENT, RELEASES } from '../../../outputs/release-links.ts'
 import { removeTree } from '../../../outputs/removal.ts'
 import { errnoOf, explainError } from '../../base/errno.ts'
 import { fail } from '../../base/errors.ts'
@@ -43,13 +43,19 @@ export function barePath(path: string): string {
   return path.replace(/\/$/, '')
 }
 
-/** For a dry run: refuses a shared path that neither the destination nor the content has. Errors: shared-path-missing. */
+/** For a dry run: refuses the shared paths that `linkShared` would refuse. Errors: shared-path-missing. */
 export async function checkShared(dest: string, paths: readonly string[], entries: readonly TreeEntry[]): Promise<void> {
-  for (const path of paths) {
-    if (path !== barePath(path) || entries.some((entry) => entry.path === path)) continue
-    const found = await Promise.all([SHARED, CURRENT].map((folder) => realPath(join(dest, folder, path)).catch(() => undefined)))
-    if (found.every((real) => real === undefined))
-      throw fail('shared-path-missing', { path: join(dest, SHARED, path), reason: NOT_IN_RELEASE })
+  const running = await existingPath(join(dest, CURRENT))
+  for (const given of paths) {
+    const path = barePath(given)
+    if (await isProvided(dest, path)) continue
+    if (running !== undefined && (await hasOwn(dest, running, path))) continue
+    const entry = entries.find((one) => one.path === path)
+    if (entry === undefined && given === path) throw missing(dest, path, NOT_IN_RELEASE)
+    if (entry?.target === undefined) continue
+    // The new release is not there, so only a link that leads out of it can be followed.
+    const outside = await existingPath(resolve(dest, RELEASES, 'new', dirname(path), entry.target))
+    if (outside !== undefined) throw missing(dest, path, `the release's link leads to ${outside}`)
   }
 }
 
@@ -59,7 +65,7 @@ export async function linkShared(sharing: Sharing, folder: string, paths: readon
   const running = await layout.folderInUse()
   for (const given of paths) {
     const path = barePath(given)
-    if (!(await layout.leadsSomewhere(join(SHARED, path)))) await provide(sharing, running, folder, given)
+    if (!(await isProvided(layout.path, path))) await provide(sharing, running, folder, given)
     if (running !== undefined) {
       await finishMove(sharing, running, path)
       await keepOwnFiles(sharing, running, path)
@@ -68,31 +74,55 @@ export async function linkShared(sharing: Sharing, folder: string, paths: readon
   }
 }
 
+/** Whether DEST/shared has a path. Errors: shared-path-missing. */
+async function isProvided(dest: string, path: string): Promise<boolean> {
+  const place = join(dest, SHARED, path)
+  if ((await existingPath(place)) !== undefined) return true
+  // A file in the place of a directory above it is refused when that directory is made.
+  const found = await lookAt(nativePath(place)).catch(() => undefined)
+  if (found !== undefined) throw missing(dest, path, 'it is a link that leads nowhere')
+  return false
+}
+
+/** Whether a release's folder has its own entry at a path. Errors: shared-path-missing. */
+async function hasOwn(dest: string, folder: string, path: string): Promise<boolean> {
+  const place = join(folder, path)
+  const real = await existingPath(place)
+  // A copy of the build's sample would take the place of the machine's real file.
+  if (real !== undefined && !isWithin(folder, real)) throw missing(dest, path, `${place} leads to ${real}`)
+  return real === place
+}
+
+function existingPath(path: string): Promise<string | undefined> {
+  return realPath(path).catch(() => undefined)
+}
+
+function missing(dest: string, path: string, reason: string): Error {
+  return fail('shared-path-missing', { path: join(dest, SHARED, path), reason })
+}
+
 async function provide(sharing: Sharing, running: string | undefined, staged: string, given: string): Promise<void> {
   const { layout, rights, samples } = sharing
   const path = barePath(given)
-  const missing = (reason: string): Error => fail('shared-path-missing', { path: layout.pathOf(join(SHARED, path)), reason })
   const inShared = (model: string, work: (shared: Directory) => Promise<void>): Promise<void> =>
     inSharedParent(sharing, model, path, async (shared) => {
-      if ((await lookAt(shared.at(basename(path)))) !== undefined) throw missing('it is a link that leads nowhere')
       await work(shared)
       await shared.sync()
     })
   for (const owner of running === undefined ? [staged] : [running, staged]) {
-    const [folder, place] = [layout.pathOf(linkTo(owner)), layout.pathOf(join(linkTo(owner), path))]
-    const real = await realPath(place).catch(() => undefined)
-    // A copy of the build's sample would take the place of the machine's real file.
-    if (real !== undefined && !isWithin(folder, real)) throw missing(`${place} leads to ${real}`)
-    if (real !== place) continue
+    const folder = layout.pathOf(linkTo(owner))
+    if (!(await hasOwn(layout.path, folder, path))) continue
     return inShared(owner, (shared) =>
       move(sharing, owner, path, shared).catch((error: unknown) => {
-        throw errnoOf(error) === 'EXDEV' ? missing(`${place} cannot be moved to another file system`) : error
+        throw errnoOf(error) === 'EXDEV'
+          ? missing(layout.path, path, `${join(folder, path)} cannot be moved to another file system`)
+          : error
       }),
     )
   }
   const entries = []
   for await (const entry of samples(path)) entries.push(entry)
-  if (entries.length === 0 && given === path) throw missing(NOT_IN_RELEASE)
+  if (entries.length === 0 && given === path) throw missing(layout.path, path, NOT_IN_RELEASE)
   const copied = entries.length > 0 ? entries : [{ kind: 'directory', mode: 0o755, path } as const]
   await inShared(staged, async (shared) => {
     await removeTree(shared.at(UNFINISHED))
@@ -172,7 +202,7 @@ function targetOf(layout: Layout, folder: string, path: string): string {
 
 /** Whether something is at a path, and no link is at it or on the way. */
 async function isOwnEntry(path: string): Promise<boolean> {
-  return (await realPath(path).catch(() => undefined)) === path
+  return (await existingPath(path)) === path
 }
 
 async function copy(
@@ -197,7 +227,7 @@ async function copy(
 async function link({ layout, rights }: Sharing, folder: string, path: string): Promise<void> {
   const place = join(linkTo(folder), path)
   // It is linked already, or a directory above it is.
-  if ((await realPath(layout.pathOf(place)).catch(() => undefined)) === (await realPath(layout.pathOf(join(SHARED, path))))) return
+  if ((await existingPath(layout.pathOf(place))) === (await realPath(layout.pathOf(join(SHARED, path))))) return
   const [name, target] = [basename(path), targetOf(layout, folder, path)]
   await layout.inDirectory(dirname(place), rights, async (parent) => {
     const found = await lookAt(parent.at(name))
