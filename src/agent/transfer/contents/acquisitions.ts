@@ -98,9 +98,9 @@ export class Acquisitions {
     const isFresh = options.isFresh && source.kind === 'url'
     const [avoid, emptied] = [new Set<string>(), new Set<string>()]
     for (let failed = 0, refused = 0; ;) {
-      const opened = await findProvider(this.#parts, source, { freshness: { isFresh, mayBeStale, since }, avoid, signal }).catch(
-        (error: unknown) => Promise.reject(signal.aborted ? cancelled(error) : error),
-      )
+      // A reading that others share may wait long for its source's first answer. It ends by itself if nobody wants it then.
+      const found = findProvider(this.#parts, source, { freshness: { isFresh, mayBeStale, since }, avoid, signal })
+      const opened = await orCancelled(found, signal)
       const { publication, source: url, warnings = [] } = opened
       const letGo = this.#keep(opened.ticket.swarmId, options)
       try {

@@ -13,6 +13,9 @@ import { decodePercent, redirectTarget, showUrl } from './location.ts'
 import { explainFailure, toldFailure, TransientError } from './network-failure.ts'
 import type { Proxy } from './proxy.ts'
 
+/** The wait for the head of an answer is counted in steps. A pause of this process then takes one step, and is not blamed on the server. */
+const HEAD_STEPS = 4
+
 /** A URL without its user and password, and the headers that belong to it. */
 export interface HttpTarget {
   readonly url: URL
@@ -205,10 +208,11 @@ export async function getOnce(
       const request = connections.send(method, url, proxy, own, abort.signal, body)
       request.on('socket', () => {
         isReused = request.reusedSocket
-        timer = setTimeout(() => {
-          isLate = true
-          abort.abort()
-        }, headTimeoutMs)
+        let steps = 0
+        timer = setInterval(() => {
+          isLate = ++steps >= HEAD_STEPS
+          if (isLate) abort.abort()
+        }, headTimeoutMs / HEAD_STEPS)
       })
       request.on('response', (message) => resolve(new HttpAnswer(client, url, request, message, proxy)))
       request.on('error', reject)
@@ -224,7 +228,7 @@ export async function getOnce(
     if (told instanceof TransientError || isPolycastError(told)) throw told
     throw fail('source-failed', { url: showUrl(url), reason: told.message }, error)
   } finally {
-    clearTimeout(timer)
+    clearInterval(timer)
     unlisten()
   }
 }

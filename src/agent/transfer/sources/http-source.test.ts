@@ -47,6 +47,15 @@ for (const [name, validators] of Object.entries({ 'an ETag': { etag: '"v1"' }, '
   })
 }
 
+test('a pause of this process is not taken for a silent server', async (t) => {
+  const idleTimeoutMs = 1000
+  const server = await serverFor(t, (...request) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, idleTimeoutMs + 100)
+    serve({ bytes: BYTES })(...request)
+  })
+  assert.deepEqual(await fetchFrom(server, { idleTimeoutMs, retries: 0 }), Buffer.from(BYTES))
+})
+
 // Faults of network and server that a fetch must survive. The first answer breaks off at 30 %.
 const cut: Served = { bytes: BYTES, cutAt: 90_000 }
 const survived: { name: string; handler: Handler; ranges: (string | undefined)[] }[] = [

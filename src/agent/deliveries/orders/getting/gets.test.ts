@@ -146,6 +146,16 @@ test('a get that is cancelled lets the transfer go; others that want the same ke
   assert.equal((await second.done).totalBytes, 8 * KIB)
 })
 
+test('a get is cancelled at once, although its source has not answered yet', async (t) => {
+  const bed = await Bed.open(t, ['seed1'])
+  let isAsked = false
+  t.mock.method(bed.node('seed1'), 'publish', () => new Promise(() => (isAsked = true)))
+  const get = bed.of('seed1').get({ source: URL_A })
+  await until(() => isAsked)
+  get.cancel('the test')
+  await assert.rejects(get.done, failsWith('cancelled'))
+})
+
 test('another node cannot have a seed read its files', async (t) => {
   const bed = await Bed.open(t, ['seed1', 'n1'])
   const call = bed.node('n1').call(bed.node('seed1').address, 'content.open', { url: 'file:///etc/hostname' }, { timeoutMs: 1000 })
