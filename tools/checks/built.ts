@@ -20,8 +20,11 @@ const SAMPLE_SCENARIOS = ['swarm/loss', 'swarm/crashes', 'swarm/growing', 'gossi
 /** Another Node runs one large scenario too. */
 const TRACED_SCENARIOS = [...SAMPLE_SCENARIOS, 'gossip/join-500']
 
-/** With a larger young generation, most simulated messages have arrived before the garbage collector would copy them. */
-const SIMULATOR = ['--min-semi-space-size=64', '--max-semi-space-size=64', 'dist/sim/main.js', 'check']
+/**
+ * With a larger young generation, most simulated messages have arrived before the garbage collector would copy them. The collector's
+ * helper threads gain nothing on full cores.
+ */
+const SIMULATOR = ['--min-semi-space-size=64', '--max-semi-space-size=64', '--single-threaded-gc', 'dist/sim/main.js', 'check']
 
 /** Checks that some scenarios give the committed figures, and prints any difference. */
 export async function checkSampleScenarios(context: Context): Promise<PartResult> {

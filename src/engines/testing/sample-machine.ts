@@ -20,7 +20,8 @@ export class SampleMachine extends Machine {
 
   /** Creates a machine. `versions` maps each of its programs to the output of `--version`. */
   static with(context: TestContext, versions: Readonly<Record<string, string>>, files: Files): SampleMachine {
-    const root = temporaryDirectory(context)
+    // In memory, because each setup syncs many files.
+    const root = temporaryDirectory(context, fs.existsSync('/dev/shm') ? '/dev/shm' : undefined)
     fs.mkdirSync(join(root, 'var/lib'), { recursive: true })
     for (const name of Object.keys(versions)) put(root, `/usr/bin/${name}`, '')
     for (const [path, text] of Object.entries(files)) put(root, path, text)

@@ -151,8 +151,8 @@ export class SampleHost implements OutputHost {
 const mountPoints: string[] = []
 
 /** A directory that is removed after the test, once nothing is mounted in it any more. */
-export function temporaryDirectory(context: TestContext): string {
-  const path = fs.realpathSync(fs.mkdtempSync(join(tmpdir(), 'polycast-outputs-')))
+export function temporaryDirectory(context: TestContext, parent: string = tmpdir()): string {
+  const path = fs.realpathSync(fs.mkdtempSync(join(parent, 'polycast-outputs-')))
   context.after(() => {
     for (const point of mountPoints.toReversed()) {
       if (!point.startsWith(`${path}/`)) continue
